@@ -1,7 +1,7 @@
 /**
- * `npm run bench catch-up -- [--mib 400] [--batch-mib 4] [--only log,snapshot] [--old BUILT_CHECKOUT] [--builds old,this]`:
- * a member of three returns far behind, while a publisher stays connected to the leader.
- * Fails if this build has an election or shows no progress.
+ * `npm run bench catch-up -- [--mib 400] [--batch-mib 4] [--only log,snapshot] [--old BUILT_CHECKOUT]
+ * [--builds old,this]` restarts a follower that is far behind, while a publisher stays connected to the leader. It
+ * fails if this build holds an election or reports no catch-up progress.
  */
 
 import { spawnSync } from "node:child_process";
@@ -34,11 +34,11 @@ interface Plan {
 interface Sample {
   readonly times: readonly number[];
   readonly elections: number;
-  /** The places that showed progress. */
+  /** The endpoints, and the log, in which catch-up progress was reported. */
   readonly shown: ReadonlySet<string>;
 }
 
-/** Old data is rarely in the page cache. Needs GNU dd; elsewhere the files stay cached. */
+/** Evicts a node's files from the page cache, where old data rarely is. Without GNU dd they stay cached. */
 function uncache({ place }: ClusterNode): void {
   spawnSync("find", [place.dataDir, "-size", "+1M", "-exec", "dd", "if={}", "iflag=nocache", "count=0", ";"]);
 }

@@ -1,4 +1,4 @@
-/** The servers that are measured, each with its default configuration unless its start says otherwise. */
+/** Starts the servers that are measured. Each has its default configuration, except where noted. */
 import { mkdirSync, readFileSync, writeFileSync } from "node:fs";
 import { basename, dirname, join } from "node:path";
 import { Child, type SpawnOptions } from "../lib/children.js";
@@ -82,7 +82,7 @@ export class Group {
     return this.children.map(({ pid }) => pid);
   }
 
-  /** Resident MiB of all processes. */
+  /** The total resident memory of all processes, in MiB. */
   get memory(): number {
     return this.pids.reduce((sum, pid) => sum + residentMib(pid), 0);
   }

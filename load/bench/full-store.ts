@@ -1,4 +1,4 @@
-/** A node whose store is at its limit of retention, as that of a node is which has run for long. The store is filled once, and copied. */
+/** Prepares a store at its retention limit, like that of a long-running node. It is filled once, then copied. */
 import { randomBytes } from "node:crypto";
 import {
   closeSync,
@@ -20,14 +20,14 @@ const MIB = 2 ** 20;
 /** The default of `--retention-bytes`. */
 export const STORE_MIB = 1_024;
 /**
- * Readings in the newest file, of its 64 MiB. The rest is so small that a minute of a fleet fills the file, which the node then packs,
- * and takes the store over its limit again.
+ * The MiB of readings in the newest 64 MiB segment. A minute of fleet traffic fills the rest, so the node compresses
+ * that segment and exceeds its retention limit again during the run.
  */
 const READINGS_MIB = 44;
 const DEVICES = 100;
 const NOISE_BYTES = 4_096;
 const STOP_MS = 60_000;
-/** Several rounds of retention. */
+/** The timeout for a removal, which spans several rounds of retention. */
 const REMOVAL_MS = 60_000;
 
 const storedMib = async (http: Address): Promise<number> =>
@@ -35,7 +35,7 @@ const storedMib = async (http: Address): Promise<number> =>
 const removed = (http: Address): Promise<number> =>
   metricOf(http, 'jangada_retention_early_messages_total{retention="node"}');
 
-/** Readings alone would take ninety million to fill the limit once they are packed, so the older files hold what cannot be packed. */
+/** Fills most of the store with random bytes, because it would take ninety million compressed readings. */
 async function fillStore(program: string | undefined, limitMib: number): Promise<string> {
   const dataDir = temporaryDirectory("full-store");
   const flags = ["--retention-bytes", `${2 * limitMib}MiB`];
@@ -49,12 +49,12 @@ async function fillStore(program: string | undefined, limitMib: number): Promise
   return dataDir;
 }
 
-/** Each build fills its own, because an older one may not open the files of a newer one. */
+/** The filled directory of each build. An older build may be unable to open a newer one's files. */
 const filled = new Map<string, Promise<string>>();
 
 /**
- * A snapshot has hard links to the files of messages, and they stay links within the copy. It is synced, so that the system does not
- * write it out during the measurement.
+ * Copies a data directory, preserving the hard links between its snapshot and its segments. The copy is synced, so
+ * that the kernel does not write it back during the measurement.
  */
 function copyDirectory(from: string, to: string): void {
   const copies = new Map<number, string>();
@@ -84,12 +84,12 @@ export async function copyFullStore(
   copyDirectory(await source, to);
 }
 
-/** None at the default limit. */
+/** Returns the flags that set a retention limit, or none for the default limit. */
 export function limitFlags(limitMib: number): NonNullable<ServerOptions["flags"]> {
   return limitMib === STORE_MIB ? [] : ["--retention-bytes", `${limitMib}MiB`];
 }
 
-/** Call it before the load. Resolves with the proof for afterwards: the store was full, and the node has removed messages for that reason. */
+/** Call this before the load. The returned check passes if the store was full and retention removed messages. */
 export async function watchLimit(
   { http }: Pick<Server, "http">,
   limitMib: number,

@@ -18,14 +18,14 @@ export interface Settings {
   readonly storeMib?: number;
   /** The contestants to measure; empty for all. */
   readonly keys: readonly string[];
-  /** For the options that only one part has. */
+  /** The command line, for options that only one benchmark has. */
   readonly given: Pick<Options, "has" | "number" | "numbers">;
 }
 
 /** A figure in the summary table of the results page. */
 export interface Headline {
   readonly figure: Figure;
-  /** The name of the work. The default is the part's last work. */
+  /** The name of the workload. The default is the benchmark's last one. */
   readonly work?: string;
 }
 
@@ -61,15 +61,15 @@ export interface Contest<Ends> {
   /** The named loads. They all run on the same servers, which restart for each round. */
   readonly works: readonly (readonly [string, Measure<Ends>])[];
   readonly warmUp?: (ends: Ends, group: Group) => Promise<unknown>;
-  /** The contestants run each work at the same time. */
+  /** Whether the servers run each workload at the same time, instead of taking turns. */
   readonly together?: boolean;
 }
 
 export const PAYLOAD_BYTES = 100;
-/** Time for a loader to connect and to drain. */
+/** The extra time that a load generator gets to connect and to drain. */
 export const MARGIN_MS = 120_000;
 
-/** V8 has compiled the hot code of two Node processes on one core after some eight seconds of load. */
+/** V8 needs about eight seconds of load to optimise two Node processes that share a core. */
 const WARM_UP_SECONDS = 8;
 
 /** A short trial gets a short warm-up. */
@@ -132,7 +132,7 @@ async function runTurn<Ends>(
         rows.find((row) => row.work === work && row.name === name)?.samples.push(sample);
         console.log(`  ${work}, ${name}: ${describeSample(sample)}`);
       });
-      // No load may run on into the next turn.
+      // Wait for every load even if one fails, so that none overlaps the next server's turn.
       await Promise.allSettled(measuring);
       await Promise.all(measuring);
     }
@@ -145,7 +145,7 @@ async function runTurn<Ends>(
   for (const group of groups) await group.stop();
 }
 
-/** A row for each work and contestant. A contestant that is missing or fails says so there, and the others go on. */
+/** Returns a row for each workload and server. A missing or failing server is noted in its row, and others continue. */
 export async function contest<Ends>(
   { rounds, keys }: Pick<Settings, "rounds" | "keys">,
   plan: Contest<Ends>,
@@ -170,7 +170,7 @@ export async function contest<Ends>(
   return rows;
 }
 
-/** Like `contest`, with fresh servers for each work. */
+/** Like `contest`, but restarts the servers for each workload. */
 export async function contestEach<Ends>(settings: Settings, plan: Contest<Ends>): Promise<Row[]> {
   const rows: Row[] = [];
   for (const work of plan.works) rows.push(...(await contest(settings, { ...plan, works: [work] })));

@@ -1,9 +1,9 @@
 /**
- * Deliberate failures: tests of others that ask for more than the standard does, or for something else, each with the clause that we
- * hold against it. Everything that fails and is not here is a failure.
+ * Lists the third-party tests that we fail deliberately, because they require more than the MQTT specification or
+ * contradict it. Each entry cites the clause that justifies it. Any other failure is a real one.
  */
 
-// The suites by name: in the table of results, and in the list of deliberate failures.
+// The suites' names, as used in the results table and in the list of deviations.
 
 export const PAHO_311 = "Paho 3.1.1";
 export const PAHO_5 = "Paho 5.0";
@@ -13,11 +13,11 @@ export const CLIENT_SESSION = "MQTT.js sessions (ours)";
 
 export interface Deviation {
   readonly suite: string;
-  /** Which tests: matched against the whole name of a failure. */
+  /** Selects the tests, by matching a failure's full name. */
   readonly pattern: RegExp;
-  /** How they may fail: matched against the failure's detail. In any way when left out. */
+  /** Restricts how they may fail, by matching the failure's detail. Without it, any failure is accepted. */
   readonly detail?: RegExp;
-  /** Clause of the standard, by its number there; of 5.0 where nothing else is said. */
+  /** The number of the specification's clause. It refers to MQTT 5.0 unless it names another version. */
   readonly clause: string;
   readonly reason: string;
 }

@@ -1,7 +1,7 @@
 /**
- * `npm run campaign conformance -- [--paho DIR] [--mosquitto DIR] [--mqttjs DIR] [--only paho-5,...] [--broker HOST:PORT]
- * [--through edge|workers] [--json FILE]`: suites of others, from checkouts of theirs, and our own, against a node of ours or a
- * broker that runs already. Exit code 1 when something fails that we do not fail on purpose.
+ * `npm run campaign conformance -- [--paho DIR] [--mosquitto DIR] [--mqttjs DIR] [--only paho-5,...]
+ * [--broker HOST:PORT] [--through edge|workers] [--json FILE]` runs third-party MQTT suites from their checkouts, and
+ * our own, against a new node or a running broker. It exits with 1 if a failure is not a listed deviation.
  */
 import { writeFileSync } from "node:fs";
 import { Options } from "../lib/options.js";
@@ -17,10 +17,10 @@ import { runSequences } from "./sequences/suite.js";
 
 const SUITES = ["paho-3.1.1", "paho-5", "sequences", "client-session", "mqttjs"] as const;
 type Suite = (typeof SUITES)[number];
-/** What stands between the clients and the log. */
+/** What the clients connect to: a node, an edge, or a node's worker processes. */
 const WAYS = ["node", "edge", "workers"] as const;
 type Way = (typeof WAYS)[number];
-/** With several, the clients of one test meet at different workers. */
+/** With several workers, the clients of one test connect to different processes. */
 const WORKERS = 3;
 const SECONDS_MAX = 1_800;
 

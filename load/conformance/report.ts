@@ -6,7 +6,7 @@ import { type Deviation, deviationOf } from "./deviations.js";
 export interface Failure {
   /** The test's own name, with the file or group in front where that is needed to find it. */
   readonly name: string;
-  /** One line. */
+  /** The failure's message, in one line. */
   readonly detail: string;
 }
 
@@ -16,14 +16,14 @@ export interface Skipped {
 }
 
 export interface SuiteReport {
-  /** The name of the suite: deviations are listed by it. */
+  /** The suite's name, which its deviations refer to. */
   readonly suite: string;
   readonly passed: number;
   readonly failures: readonly Failure[];
   readonly skipped: readonly Skipped[];
-  /** Why it did not run at all; null when it did. */
+  /** The reason why the suite could not run, or null if it ran. */
   readonly notRun: string | null;
-  /** Sentences under the table. */
+  /** Notes to print below the table. */
   readonly notes: readonly string[];
 }
 
@@ -68,7 +68,7 @@ export interface Verdict {
   readonly table: Table;
   /** Every failure and every skipped test, one line each. */
   readonly lines: readonly string[];
-  /** Whether nothing failed that we do not fail on purpose. */
+  /** Whether every failure is a listed deviation. */
   readonly clean: boolean;
 }
 
@@ -86,7 +86,7 @@ function* linesOf({ report, expected, unexpected }: Judged): Iterable<string> {
   }
 }
 
-/** Everything that was run, judged. */
+/** Combines the suites' reports into a table, a list of failures and an overall result. */
 export function verdictOf(reports: readonly SuiteReport[]): Verdict {
   const judged = reports.map(judge);
   return {

@@ -1,4 +1,4 @@
-/** Busy publishers and event streams on one topic. */
+/** A k6 scenario with a high publish rate and several event streams on one topic. */
 import { setting, withStreams } from "./jangada.js";
 
 export { finish, listen, publish, setupStreams as setup, teardown } from "./jangada.js";

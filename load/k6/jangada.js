@@ -1,6 +1,6 @@
 /**
- * The steps that the k6 scenarios share; the variables are in docs/measuring.md. Stock k6 hands over a response only when it has
- * ended, so a run ends its streams by deleting its topic, and each stream is checked then.
+ * The steps that the k6 scenarios share. Their variables are in docs/measuring.md. Stock k6 returns a response only
+ * once it has ended, so a run deletes its topic to end the streams, and checks each stream afterwards.
  */
 import { check, fail, sleep } from "k6";
 import encoding from "k6/encoding";
@@ -76,14 +76,14 @@ function demand(answer, step) {
   return fail(`${step}: ${answer.body || answer.error}`);
 }
 
-/** Gives the address of a new topic. A wrong address or login ends the run here. */
+/** Creates a new topic and returns its URL. A wrong address or wrong credentials abort the run here. */
 export function setup() {
   const topic = `${BASE}/topics/${encodeURIComponent(`bench/k6-${Math.random().toString(36).slice(2)}`)}`;
   demand(post(topic, "first", "setup"), "the first publish failed");
   return topic;
 }
 
-/** Also tries the right to delete, without which the streams would never end. */
+/** Also checks the permission to delete topics, without which the streams would never end. */
 export function setupStreams() {
   demand(http.del(setup(), null, { headers: LOGIN }), "this scenario needs a login in @admins");
   return setup();

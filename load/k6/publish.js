@@ -1,4 +1,4 @@
-/** Publishers that each wait for their answer, as fast as the node takes them. */
+/** A k6 scenario in which each publisher sends its next message as soon as the last is acknowledged. */
 import { common, DURATION, setting } from "./jangada.js";
 
 export { publish, setup, teardown } from "./jangada.js";

@@ -1,4 +1,4 @@
-/** Many event streams on a quiet topic. */
+/** A k6 scenario with many event streams on a topic with a low publish rate. */
 import { setting, withStreams } from "./jangada.js";
 
 export { finish, listen, publish, setupStreams as setup, teardown } from "./jangada.js";

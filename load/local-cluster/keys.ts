@@ -11,11 +11,11 @@ const CTRL_D = "\u0004";
 export const KEY_HELP =
   "k1 kill -9 node 1 · s1 stop it · p1 pause it or go on · r1 start it again · q or Ctrl-C stop all";
 
-/** Puts keys together; a key that fits nothing is forgotten. */
+/** Assembles key presses into commands, and ignores keys that belong to none. */
 export class KeyReader {
   #letter = "";
 
-  /** The letter that waits for a number, empty for none. */
+  /** The command letter that is waiting for a node's number, or an empty string. */
   get pending(): string {
     return this.#letter;
   }

@@ -1,6 +1,6 @@
 /**
  * `npm run cluster -- [--nodes 3|5] [--mqtt-port 1883] [--http-port 8080] [--peer-port 7001] [--data-dir data/cluster]`: a cluster
- * on this machine, for trying things: a live line per node, keys that kill, stop, pause and start nodes, and Ctrl-C stops all.
+ * on this machine, for experiments. It shows each node's status, and has keys to kill, stop, pause and start nodes.
  * Each node's log is beside its directory (data/cluster/1.log).
  */
 import { closeSync } from "node:fs";
@@ -29,7 +29,7 @@ function readOptions(): ClusterOptions {
   };
 }
 
-/** Runs `task` at once and then every so often, one at a time, until the function that it returns is called. */
+/** Runs `task` now, and again `everyMs` after each run ends. Returns a function that stops it. */
 function repeat(task: () => Promise<void> | void, everyMs: number): () => void {
   let timer: NodeJS.Timeout | undefined;
   let isOver = false;
@@ -55,10 +55,10 @@ function listenToKeys(reader: KeyReader, carryOut: (command: KeyCommand) => void
   });
 }
 
-/** One Ctrl-C may come twice, from the terminal and from npm: so close together they are one. */
+/** One Ctrl-C can arrive twice, from the terminal and from npm. Signals this close together count as one. */
 const SAME_WISH_MS = 200;
 
-/** The first wish ends in order, a later one at once. */
+/** Returns a handler whose first call starts a graceful shutdown. A later call exits at once. */
 function endOrGiveUp(end: () => void): () => void {
   let wishedAtMs: number | undefined;
   return () => {
@@ -103,7 +103,7 @@ async function watch(members: readonly Member[]): Promise<number> {
   return allDied ? 1 : 0;
 }
 
-/** A closed terminal must not cut the nodes' orderly stop short. At the exit Node would abort on it, unless its descriptors are closed. */
+/** Lets the shutdown finish after the terminal closes. Node would abort at exit unless its descriptors are closed. */
 function outliveTerminal(): void {
   for (const stream of [process.stdin, process.stdout]) stream.on("error", () => undefined);
   const terminals = [0, 1, 2].filter(isatty);
@@ -130,7 +130,7 @@ async function main(): Promise<number> {
     return 1;
   }
   handleSignalsYourself();
-  // Without a listener Node would open its debugger.
+  // Without a listener, SIGUSR1 would start Node's debugger.
   process.on("SIGUSR1", () => undefined);
   outliveTerminal();
   const members = plans.map((plan) => new Member(plan, join(options.dataDir, `${plan.id}.log`)));

@@ -6,7 +6,7 @@ import type { Deed } from "./keys.js";
 import { HOST, type PlannedNode } from "./plan.js";
 import { type NodeStatus, type ProcessState, warningIn } from "./screen.js";
 
-/** The group as one node sees it. */
+/** The Raft state that one node reports. */
 export interface GroupView {
   readonly role: string;
   readonly term: number;
@@ -14,9 +14,9 @@ export interface GroupView {
   readonly appliedIndex: number;
 }
 
-/** Numbers of `GET /metrics` that the status line shows. */
+/** The values from `GET /metrics` that the status line shows. */
 export interface Traffic {
-  /** Messages taken from publishers since the node started, all edges together. */
+  /** The messages received from publishers since the node started, over all protocols. */
   readonly messagesIn: number;
   readonly connections: number;
 }
@@ -29,7 +29,7 @@ function isRecord(value: unknown): value is Readonly<Record<string, unknown>> {
   return typeof value === "object" && value !== null;
 }
 
-/** leader, follower, learner; "no leader" while the node knows of none; "?" for an answer that says nothing about itself. */
+/** Returns leader, follower, learner or "no leader", or "?" if the response does not list the node itself. */
 function roleIn(answer: Readonly<Record<string, unknown>>): string {
   const own = String(answer["nodeId"]);
   const leader = answer["leaderId"];
@@ -41,7 +41,7 @@ function roleIn(answer: Readonly<Record<string, unknown>>): string {
   return self["role"] === "learner" ? "learner" : "follower";
 }
 
-/** Reads the answer of `GET /cluster`. Throws when it is not JSON. */
+/** Parses the response of `GET /cluster`. Throws if it is not JSON. */
 export function parseGroup(body: string): GroupView {
   const answer: unknown = JSON.parse(body);
   const fields = isRecord(answer) ? answer : {};
@@ -98,18 +98,18 @@ export class Member {
   #perSecond = Number.NaN;
   #lastWarning = "";
 
-  /** Its log lines go to `logFile`, which begins anew. */
+  /** The node's log is written to `logFile`, which is truncated first. */
   constructor(plan: PlannedNode, logFile: string) {
     this.plan = plan;
     this.#log = createWriteStream(logFile, { flags: "w", mode: 0o600 });
   }
 
-  /** Whether there is a process. */
+  /** Whether the node's process is running. */
   get isAlive(): boolean {
     return this.#child !== null && !this.#child.ended;
   }
 
-  /** Resolves when the process that runs now has ended. */
+  /** Resolves when the current process has exited. */
   get exited(): Promise<unknown> {
     return this.#child?.exited ?? Promise.resolve();
   }
@@ -143,7 +143,7 @@ export class Member {
     }
   }
 
-  /** Stops it by SIGTERM and waits for its end. */
+  /** Stops the node with SIGTERM, and waits for it to exit. */
   async stop(): Promise<void> {
     const child = this.#child;
     if (child === null || child.ended) return;
@@ -152,7 +152,7 @@ export class Member {
     await child.stop("SIGTERM");
   }
 
-  /** Asks the node how it is. Never rejects: a node that does not answer in time is silent. */
+  /** Polls the node's status. It never rejects: a node that does not respond in time is marked as silent. */
   async ask(): Promise<void> {
     if (!this.isAlive || this.#process === "paused") return this.#forget();
     try {
@@ -183,7 +183,7 @@ export class Member {
     };
   }
 
-  /** A pause, stop or exit in the meantime takes precedence. */
+  /** Updates the state after a poll, unless the node was paused, stopped or has exited in the meantime. */
   #becomes(state: ProcessState): void {
     if (this.#process === "starting" || this.#process === "up" || this.#process === "silent")
       this.#process = state;

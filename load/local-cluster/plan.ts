@@ -1,4 +1,4 @@
-/** Which nodes there are: ports, directories and flags of each, from the options of `npm run cluster`. */
+/** Derives each node's ports, directory and flags from the options of `npm run cluster`. */
 import { existsSync, mkdirSync, readFileSync, writeFileSync } from "node:fs";
 import { createServer } from "node:net";
 import { join } from "node:path";
@@ -45,7 +45,7 @@ export function planNodes(options: ClusterOptions): readonly PlannedNode[] {
   });
 }
 
-/** Null when each port is at most 65535 and given once. */
+/** Returns an error message if a port is above 65535 or assigned twice, and otherwise null. */
 export function portComplaint(nodes: readonly PlannedNode[]): string | null {
   const taken = new Map<number, string>();
   for (const { port, flag } of portsOf(nodes)) {
@@ -73,7 +73,7 @@ function isFree(port: number): Promise<boolean> {
   });
 }
 
-/** The first port that is in use, as a sentence; null when all are free. */
+/** Returns an error message for the first port that is in use, or null if all are free. */
 export async function takenPort(nodes: readonly PlannedNode[]): Promise<string | null> {
   for (const { port, flag, what } of portsOf(nodes)) {
     if (!(await isFree(port)))
@@ -83,8 +83,8 @@ export async function takenPort(nodes: readonly PlannedNode[]): Promise<string |
 }
 
 /**
- * Makes the directory, or says why the one that is there belongs to another cluster: members know each other by their peer addresses,
- * so those and the number of founders cannot change.
+ * Creates the data directory, or returns an error message if it belongs to a different cluster. Members know each
+ * other by peer address, so the peer ports and the number of nodes cannot change.
  */
 export function claimDirectory({ dataDir, nodes, peerPort }: ClusterOptions): string | null {
   mkdirSync(dataDir, { recursive: true });

@@ -1,14 +1,14 @@
 /** The status of the cluster as text, one line for each node. A terminal is redrawn in place; other outputs get the lines when they change. */
 import { formatNumber } from "../lib/table.js";
 
-/** How the process of a node is. */
+/** The state of a node's process. */
 export type ProcessState = "starting" | "up" | "silent" | "paused" | "stopping" | "dead";
 
-/** All that is known of a node now; NaN where it is not. */
+/** A node's current status. Unknown numbers are NaN. */
 export interface NodeStatus {
   readonly id: string;
   readonly process: ProcessState;
-  /** How a dead one ended: an exit code, or null for a signal. */
+  /** The exit code of a dead process, or null if a signal killed it. */
   readonly exitCode: number | null;
   readonly role: string;
   readonly term: number;
@@ -18,7 +18,7 @@ export interface NodeStatus {
   readonly connections: number;
   readonly mqtt: string;
   readonly http: string;
-  /** Its newest log line of level warn or above, empty for none. */
+  /** The node's newest log line at level warn or above, or an empty string. */
   readonly lastWarning: string;
 }
 
@@ -48,7 +48,7 @@ const COLUMNS: readonly Column[] = [
   { title: "HTTP", width: -15, cell: ({ http }) => http },
 ];
 
-/** The role of a node that answers; for the others how their process is. */
+/** Returns a running node's Raft role, and otherwise the state of its process. */
 function describeRole({ process, exitCode, role }: NodeStatus): string {
   if (process === "up") return role;
   if (process !== "dead") return process;
@@ -59,7 +59,7 @@ function pad(text: string, width: number): string {
   return width < 0 ? text.padEnd(-width) : text.padStart(width);
 }
 
-/** Cuts a line for a terminal, so that it never takes a second row. */
+/** Truncates a line to the terminal's width, so that it never wraps. */
 export function cutTo(line: string, columns: number): string {
   return line.length <= columns ? line : `${line.slice(0, Math.max(0, columns - 1))}…`;
 }
@@ -70,7 +70,7 @@ function headLine(): string {
     .trimEnd();
 }
 
-/** The newest entry that any node knows to be committed; NaN when none answers. */
+/** Returns the highest commit index of any node, or NaN if none responds. */
 function newestCommit(nodes: readonly NodeStatus[]): number {
   const known = nodes.map(({ commitIndex }) => commitIndex).filter((index) => !Number.isNaN(index));
   return known.length === 0 ? Number.NaN : Math.max(...known);
@@ -84,7 +84,7 @@ function nodeLine(node: NodeStatus, commitIndex: number): string {
     .trimEnd();
 }
 
-/** The whole picture: the head, a line per node and, indented below it, its last warning. */
+/** Renders the display: a header, and one line for each node with its last warning below it. */
 export function picture(nodes: readonly NodeStatus[]): string[] {
   const commitIndex = newestCommit(nodes);
   const lines = nodes.flatMap((node) => {
@@ -94,7 +94,7 @@ export function picture(nodes: readonly NodeStatus[]): string[] {
   return [headLine(), ...lines];
 }
 
-/** The node's log line for people when its level is warn or above, null when it is below or no log line. */
+/** Formats a log line at level warn or above, and returns null for lower levels. Other text is only trimmed. */
 export function warningIn(line: string): string | null {
   let fields: Readonly<Record<string, unknown>>;
   try {

@@ -1,18 +1,18 @@
-/** The topics of a house with Zigbee2MQTT, Home Assistant and Tasmota, and what is published on them. Pure. */
+/** Generates the topics and readings of a house with Zigbee2MQTT, Home Assistant and Tasmota. */
 
 export type Reading = readonly [topic: string, payload: string | object];
 
 export const METER = "tele/meter/SENSOR";
-/** It began to thaw, and has been silent for the last days. */
+/** The topic of a freezer that began to thaw, and whose sensor has been silent for the last few days. */
 export const DEAD = "cellar/freezer";
 export const CAMERA = "frigate/porch/snapshot";
 export const zigbee = (device: string): string => `zigbee2mqtt/${device}`;
 
 const HOUR_MS = 3_600_000;
-/** When the meter was put in. */
+/** The hour in which the meter was installed. */
 const FIRST_HOUR = Date.UTC(2025, 0) / HOUR_MS;
 const ROOMS = ["Bathroom", "Bedroom", "Garden", "Hall", "Kitchen", "Living room", "Nursery", "Office"];
-/** Five for each of a room's three devices, which makes 120 discovery topics. */
+/** Each of a room's three devices has five entities, which makes 120 discovery topics. */
 const ENTITIES = {
   climate: ["battery", "humidity", "linkquality", "temperature", "voltage"],
   door: ["battery", "battery_low", "contact", "linkquality", "voltage"],
@@ -39,7 +39,7 @@ function discoveryOf(room: string, at: number): readonly Reading[] {
   });
 }
 
-/** Published once, and retained. */
+/** Messages that are published once, and retained. */
 export const STATES: readonly Reading[] = [
   ...ROOMS.flatMap(discoveryOf),
   ["homeassistant/status", "online"],
@@ -47,7 +47,7 @@ export const STATES: readonly Reading[] = [
   [zigbee("bridge/state"), { state: "online" }],
 ];
 
-/** From -1 at two in the night to 1 at two in the afternoon. */
+/** A daily cycle, from -1 at 02:00 to 1 at 14:00. */
 const daylightAt = (hours: number): number => Math.sin(((hours - 8) * Math.PI) / 12);
 const weatherAt = (hours: number): number => Math.sin(hours / 41) + 0.5 * Math.sin(hours / 17);
 
@@ -83,7 +83,7 @@ function roomAt(room: string, at: number, hours: number, random: () => number): 
   ];
 }
 
-/** What the devices report at one time. */
+/** Returns the readings that the devices report at the given time. */
 export function readingsAt(atMs: number, random: () => number): readonly Reading[] {
   const hours = atMs / HOUR_MS;
   const cooking = [7, 19].includes(Math.floor(hours % 24)) ? 1_700 * random() : 0;

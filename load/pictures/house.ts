@@ -12,7 +12,7 @@ import { delay, seededRandom } from "../lib/support.js";
 import { CAMERA, DEAD, readingsAt, zigbee } from "./devices.js";
 import { publish, writePast } from "./past.js";
 
-/** What the pictures open. */
+/** The names of the topics, clients and consumers that the screenshots show. */
 export interface Names {
   readonly sensor: string;
   readonly field: string;
@@ -46,7 +46,7 @@ export const LONG: Names = {
   bridge: long("headquarters"),
 };
 
-/** Only the freezer's is raised. The rooms' lamps and doors have no temperature, which makes them unreadable. */
+/** Only the freezer's alarm is raised. Lamps and doors have no temperature, so they show as unreadable. */
 const ALARM_RULES = {
   freezer: { filter: DEAD, when: "temperature_C > -15", until: "temperature_C < -17" },
   frost: { filter: zigbee("+"), when: "temperature < 0", for: "10m" },
@@ -54,16 +54,16 @@ const ALARM_RULES = {
 };
 
 const STEP_MS = 400;
-/** Each device reports about once in so many steps. */
+/** Each device reports about once in this many steps. */
 const STEPS_A_ROUND = 10;
 
 export class House {
   readonly url: string;
   readonly #node: Server;
-  /** The other end of the bridges. */
+  /** The bridges' remote broker. */
   readonly #cloud: Server;
   readonly #admin: Administrator;
-  /** Stands for a webhook's endpoint. */
+  /** A mock endpoint for the webhook. */
   readonly #endpoint = createServer((request, response) =>
     request.resume().on("end", () => response.writeHead(204).end()),
   );
@@ -77,7 +77,7 @@ export class House {
     this.#admin = admin;
   }
 
-  /** With the readings of so many days; with 0, the node is empty. */
+  /** Starts a node with `days` of readings. With 0, the node is empty. */
   static async start(directory: string, days: number): Promise<House> {
     if (days > 0) await writePast(join(directory, "house"), days);
     const node = await startServer({ dataDir: join(directory, "house") });
@@ -97,9 +97,9 @@ export class House {
     await page.getByRole("navigation", { name: "Views" }).waitFor();
   }
 
-  /** The devices go on publishing until `close`. */
+  /** Adds the users, devices, consumers and alarm rules. The devices keep publishing until `close`. */
   async fill(snapshot: Buffer): Promise<void> {
-    // The clock that hurried through the past has made the node wary.
+    // The clock's jumps have started retention's grace period, so end it now.
     await this.#ask("POST", "/retention/apply", {});
     const devices = await this.#addUser("devices");
     await this.#addWork(HOUSE);
@@ -126,7 +126,7 @@ export class House {
     await delay(STEPS_A_ROUND * STEP_MS);
   }
 
-  /** Adds one of everything with a name of 60 characters. */
+  /** Adds a user, client, topic, consumer, bridge and rule whose names have 60 characters. */
   async addLongNames(): Promise<void> {
     await this.#addWork(LONG);
     await this.#ask("PUT", `/alarms/${long("rule")}`, { filter: LONG.sensor, when: `${LONG.field} >= 0` });
@@ -145,7 +145,7 @@ export class House {
 
   #every(publishStep: (step: number) => Promise<unknown>): void {
     let step = 0;
-    // A publish that is under way fails when the house is closed.
+    // A publish that is in flight fails when `close` is called.
     this.#timers.push(setInterval(() => publishStep(step++).catch(() => {}), STEP_MS));
   }
 
@@ -155,7 +155,7 @@ export class House {
     return account;
   }
 
-  /** A gateway with a will, which is returned, and a device with a wrong password. */
+  /** Connects and returns a gateway with a will, and lets another device fail with a wrong password. */
   async #addDevices({ client, refused, lamp }: Names, account: Account): Promise<mqtt.MqttClient> {
     const will = {
       topic: `${client}/bridge/state`,
@@ -169,7 +169,7 @@ export class House {
     return gateway;
   }
 
-  /** A consumer with a dead letter, a failing job and a backlog, a bridge, and a delayed message. */
+  /** Adds a consumer with a dead letter, a failing job and a backlog, and also a bridge and a delayed message. */
   async #addWork({ consumer, bridge, sensor, lamp }: Names): Promise<void> {
     const topic = `jobs/${consumer}`;
     await this.#ask("PUT", `/consumers/${consumer}`, { filters: [topic], maxAttempts: 3 });

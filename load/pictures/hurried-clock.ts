@@ -1,4 +1,4 @@
-/** Loaded into a node with `--import`. Its clocks start `?spanMs=` in the past, and each line of input says how many milliseconds they have gained. */
+/** A fake clock for `--import`. It starts `?spanMs=` in the past, and each input line sets its total advance in ms. */
 import { createInterface } from "node:readline";
 
 const spanMs = Number(new URL(import.meta.url).searchParams.get("spanMs"));

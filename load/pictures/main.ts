@@ -1,6 +1,6 @@
 /**
  * `npm run pictures [-- --all DIRECTORY --only VIEW,VIEW --days 21]`: writes the README's picture of the dashboard, from a
- * node with `--days` of a house's readings. With `--all` it writes the views into a directory instead, to be looked through.
+ * node with `--days` of a house's readings. With `--all` it writes screenshots of the views to a directory instead.
  */
 import { mkdirSync, writeFileSync } from "node:fs";
 import { join, resolve } from "node:path";
@@ -16,19 +16,19 @@ import { STEPS, viewsOf } from "./views.js";
 
 const COMMON_PHONE = { width: 390, height: 844 };
 const README_SIZE = { width: 1_280, height: 830 };
-/** The picture is in the repository and in the package. */
+/** The size limit for the picture, which is part of the repository and of the package. */
 const README_BYTES_MAX = 130_000;
-/** A view fills in over several requests. */
+/** The time for a view to load, which takes several requests. */
 const SETTLE_MS = 2_000;
 
 async function open(page: Page, address: string): Promise<void> {
-  // A new document, so that no view keeps what the one before had unfolded.
+  // Load a new document, so that nothing stays expanded from the previous view.
   await page.goto("about:blank");
   await page.goto(address);
   await page.locator("main section").first().waitFor();
   await delay(SETTLE_MS);
   await page.getByText("…", { exact: true }).first().waitFor({ state: "hidden" });
-  // In a still picture, a row that lights up looks like an error.
+  // In a screenshot, a row that is highlighted for an update looks like an error.
   await page.evaluate('document.styleSheets[0].insertRule(".tree-flash { display: none }")');
 }
 
@@ -45,11 +45,11 @@ async function writeViews(
       await page.setViewportSize(size);
       for (const colorScheme of ["light", "dark"] as const) {
         await page.emulateMedia({ colorScheme });
-        // Charts are drawn anew in a later frame.
+        // Charts are redrawn in a later animation frame.
         await delay(200);
         await page.screenshot({
           path: `${start}-${name}-${size.width}-${colorScheme}.png`,
-          // A dialog stands in the middle of the window.
+          // A dialog is centred in the window, so it needs no full-page screenshot.
           fullPage: (await page.locator("dialog").count()) === 0,
         });
       }

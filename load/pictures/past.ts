@@ -1,4 +1,4 @@
-/** Gives a data directory weeks of a house's readings. A node dates each message itself, so it runs on a clock that hurries. */
+/** Fills a data directory with weeks of readings. A node timestamps messages itself, so its clock is fast-forwarded. */
 import { pathToFileURL } from "node:url";
 import mqtt from "mqtt";
 import { builtFile } from "../lib/paths.js";
@@ -42,8 +42,8 @@ export async function writePast(dataDir: string, days: number): Promise<void> {
   const node = await startServer({ dataDir, nodeArgs: ["--import", clock] });
   try {
     await setRules(node.http);
-    // When the clock jumps, a command of the node's own that waits for the disk misses its deadline, and so do the publishes behind
-    // it. The node then closes the connection, and the client has to send them again.
+    // When the clock jumps, an internal command that is waiting for the disk misses its deadline, and so do the
+    // publishes behind it. The node then closes the connection, and the client has to resend them.
     const client = await mqtt.connectAsync(`mqtt://${node.mqtt.host}:${node.mqtt.port}`, {
       keepalive: 0,
       reconnectPeriod: 100,

@@ -1,9 +1,9 @@
-/** Writes a screenshot again in fewer bytes: with fewer shades, and without Chromium's row filters, which suit photographs and not text. */
+/** Re-encodes a screenshot as a smaller PNG, with fewer shades and without row filters, which do not suit text. */
 import { crc32, deflateSync } from "node:zlib";
 import type { Page } from "playwright-core";
 
 const SIGNATURE_BYTES = 8;
-/** Where a PNG has its width and its height. */
+/** The byte range of a PNG's width and height. */
 const SIZE = { start: 16, end: 24 } as const;
 const SHADE_STEP = 10;
 const RGB_OF_8_BITS = [8, 2, 0, 0, 0];
@@ -15,7 +15,7 @@ function chunk(type: string, data: Uint8Array): Buffer {
   return whole;
 }
 
-/** The page decodes it. */
+/** Returns the smaller PNG. It uses the browser page to decode the original. */
 export async function smallPng(page: Page, png: Buffer): Promise<Buffer> {
   const rows: string = await page.evaluate(`(async () => {
     const image = Object.assign(new Image(), { src: "data:image/png;base64,${png.toString("base64")}" });

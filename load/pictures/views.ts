@@ -1,4 +1,4 @@
-/** The addresses of the dashboard's views in the house. */
+/** The URLs of the dashboard's views for the sample house. */
 import type { Page } from "playwright-core";
 import { CAMERA, DEAD, METER, zigbee } from "./devices.js";
 import type { Names } from "./house.js";
@@ -6,7 +6,7 @@ import type { Names } from "./house.js";
 const addressOf = (view: string, open: Record<string, string> | [string, string][] = {}): string =>
   `#/${view}?${new URLSearchParams(open)}`;
 
-/** What is done at the address of a view that shows something unfolded. */
+/** For some views, the steps that open a dialog or expand a section after the page has loaded. */
 export const STEPS: Readonly<Record<string, (page: Page) => Promise<void>>> = {
   async rule(page) {
     await page.getByRole("button", { name: "Tell me when" }).click();

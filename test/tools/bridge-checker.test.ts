@@ -35,8 +35,13 @@ it.for([
 
 it.for([
   ["a loss", SENT, "a1 b2 b4 a5", "lost: 3 of a"],
-  ["the loss of a stored message whose publisher got no answer", SENT, "a1 b2 a3 b4", "lost: 5 of a"],
-  ["a disorder", SENT, "a3 a1 a3 b2 b4 a5", "out of order: 3 is number 2 of a, and came after number 0"],
+  [
+    "the loss of a stored message whose publisher got no acknowledgement",
+    SENT,
+    "a1 b2 a3 b4",
+    "lost: 5 of a",
+  ],
+  ["a reordering", SENT, "a3 a1 a3 b2 b4 a5", "out of order: 3 is number 2 of a, and came after number 0"],
   [
     "a replay with a gap",
     SENT,
@@ -44,7 +49,7 @@ it.for([
     "out of order: 5 is number 3 of a, and came after number 1",
   ],
   ["an old value at the end", SENT, `${SENT} a3`, "out of order: a ends with number 2 of 3"],
-  ["an echo", `${SENT} a3`, SENT, "echoed: 3 came back in a"],
+  ["a message that is echoed back to its origin", `${SENT} a3`, SENT, "echoed: 3 came back in a"],
   ["a message in another topic", SENT, `${SENT} c5`, "invented: 5 was never published in c"],
   ["a broker that loses what it acknowledged", "a1 b2 a3", "a1 b2 a3", "lost by the origin: 4"],
 ] as const)("finds %s", ([, near, far, detail]) => {

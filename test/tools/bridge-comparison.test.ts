@@ -21,19 +21,19 @@ function seen(text: string): { near: Seen; far: Seen } {
 }
 
 it.each<[string, SetName, "cut" | null, string, string, (string | null)[]]>([
-  ["nothing", "kept", "cut", "124/4", "124/4", []],
+  ["identical results", "kept", "cut", "124/4", "124/4", []],
   ["a lost message", "kept", "cut", "124/4", "14/4", [null]],
   ["a lost retained message", "kept", "cut", "124/4", "24/4", [null]],
-  ["a doubled message", "kept", "cut", "124/4", "1224/4", [null]],
+  ["a duplicated message", "kept", "cut", "124/4", "1224/4", [null]],
   ["a wrong order", "kept", "cut", "124/4", "214/4", [null]],
   ["an old retained value", "kept", "cut", "124/4", "124/1", [null]],
   ["a missing retained value", "kept", "cut", "124/4", "124", [null]],
   ["a stale command", "clean", "cut", "4/4", "24/4", [null]],
   ["a stale command at QoS 0", "qos-0", "cut", "4/4", "34/4", [null]],
   ["any difference while the link is up", "kept", null, "124/4", "1234/4", [null]],
-  ["mosquitto's repeat", "kept", "cut", "1244/4", "124/4", ["repeats"]],
+  ["a duplicate from mosquitto", "kept", "cut", "1244/4", "124/4", ["repeats"]],
   ["mosquitto's loss at QoS 0", "kept", "cut", "124/4", "1234/4", ["qos-0"]],
-  ["mosquitto's old value", "kept", "cut", "124/1", "124/4", ["outdated"]],
+  ["an outdated retained value from mosquitto", "kept", "cut", "124/1", "124/4", ["outdated"]],
 ])(
   "comparing with mosquitto's bridge gives the expected verdict for %s",
   (_, set, fault, theirs, ours, verdicts) => {

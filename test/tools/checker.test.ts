@@ -98,9 +98,9 @@ describe("checkStream", () => {
   });
 
   const planted: readonly (readonly [string, ViolationKind, (world: World) => void])[] = [
-    ["an event that never came", "missing", ({ seen }) => void seen.splice(4, 1)],
-    ["the newest event that never came", "missing", ({ seen }) => void seen.pop()],
-    ["an event that came again", "doubled", ({ seen }) => void seen.splice(7, 0, seen[3]!)],
+    ["a missing event", "missing", ({ seen }) => void seen.splice(4, 1)],
+    ["a missing last event", "missing", ({ seen }) => void seen.pop()],
+    ["a duplicated event", "doubled", ({ seen }) => void seen.splice(7, 0, seen[3]!)],
     [
       "two events of a topic in the wrong order",
       "reordered",

@@ -25,8 +25,8 @@ describe("the stream check", () => {
 
   it.each([
     ["a missing event", [event(1, "a", 0), event(3, "a", 2)], "a: offset 2 where 1 is due"],
-    ["one that is missing at the beginning", [event(2, "a", 1)], "a: offset 1 where 0 is due"],
-    ["one that comes again", [event(1, "a", 0), event(1, "a", 0)], "a: event id 1-1 came twice"],
+    ["a missing first event", [event(2, "a", 1)], "a: offset 1 where 0 is due"],
+    ["a duplicated event", [event(1, "a", 0), event(1, "a", 0)], "a: event id 1-1 came twice"],
     ["a wrong order", [event(1, "a", 0), event(3, "a", 2), event(2, "a", 1)], "a: offset 1 where 3 is due"],
   ])("reports %s", (_, received, complaint) => {
     expect(streamComplaints(received)).toContain(complaint);

@@ -94,21 +94,25 @@ describe("the check of a whole run", () => {
   });
 
   it.each<[string, (sample: Sample) => Partial<Sample>, RegExp[]]>([
-    ["a good hour", () => ({}), []],
+    ["a healthy run", () => ({}), []],
     ["growth in the first half alone", (one) => ({ residentMib: Math.min(one.second, 1_800) / 4 }), []],
     [
       "a leak of 1 MiB a minute",
       (one) => ({ residentMib: one.residentMib + one.second / 60 }),
       [/^resident/],
     ],
-    ["a leak below the garbage", (one) => ({ heapMib: one.heapMib! + one.second / 100 }), [/^heap/]],
     [
-      "a descriptor in two minutes",
+      "a heap leak that is smaller than the garbage collector's sawtooth",
+      (one) => ({ heapMib: one.heapMib! + one.second / 100 }),
+      [/^heap/],
+    ],
+    [
+      "a leak of one file descriptor every two minutes",
       (one) => ({ descriptors: one.descriptors + one.second / 120 }),
       [/^descr/],
     ],
     ["sessions that never expire", (one) => ({ sessions: 10 * one.second }), [/^sessions: gained 18,000/]],
-    ["a tail that grows", slower, [/^p99 of resumers/]],
+    ["a p99 latency that grows", slower, [/^p99 of resumers/]],
     ["a figure that is missing", () => ({ heapMib: null }), [/^heap.*too few samples/]],
     [
       "a store that is half empty once",

@@ -37,12 +37,16 @@ describe("the check of sampled subscribers", () => {
   it.each([
     ["a lost message", { ...report, samples: [sample, { ...sample, received: 9 }] }, "LOST 1"],
     [
-      "a hole that answers do not show",
+      "a gap among messages beyond the acknowledged count",
       { ...report, samples: [sample, { ...sample, largest: MEASURED_BASE + 99 }] },
       "LOST 90",
     ],
-    ["a doubled message", { ...report, samples: [sample, { ...sample, doubled: 1 }] }, "DOUBLED"],
-    ["two orders", { ...report, samples: [sample, { ...sample, fingerprint: 2 }] }, "ORDER DIFFERS"],
+    ["a duplicated message", { ...report, samples: [sample, { ...sample, doubled: 1 }] }, "DOUBLED"],
+    [
+      "two subscribers with different orders",
+      { ...report, samples: [sample, { ...sample, fingerprint: 2 }] },
+      "ORDER DIFFERS",
+    ],
     ["a closed stream", { ...report, closed: 1 }, "overloaded: 1 disconnected"],
     ["a stream that fell behind", { ...report, samples: [sample, behind] }, "overloaded: 2 undelivered"],
     ["a duplicate under overload", { ...report, closed: 1, samples: [{ ...behind, doubled: 1 }] }, "DOUBLED"],

@@ -80,9 +80,9 @@ describe("the checker of publishers' sequences", () => {
   });
 
   it.each<[string, readonly number[], string]>([
-    ["a hole", [0, 1, 3], "one: a: 3 comes after 1, and no gap was told"],
-    ["a repeat", [0, 1, 1], "one: a: 1 comes after 1"],
-    ["another order", [0, 2, 1], "one: a: 1 comes after 2"],
+    ["a gap", [0, 1, 3], "one: a: 3 comes after 1, and no gap was told"],
+    ["a duplicate", [0, 1, 1], "one: a: 1 comes after 1"],
+    ["a reordering", [0, 2, 1], "one: a: 1 comes after 2"],
   ])("reports %s", (_name, numbers, what) => {
     take(reader(), "a", ...numbers);
     expect(found).toContain(what);

@@ -28,9 +28,9 @@ describe("isAsFast, compared with the baseline latency", () => {
 
   it.each([
     ["the same latency", { p50Ms: 20, p99Ms: 100 }, true],
-    ["the machine's noise", { p50Ms: 35, p99Ms: 240 }, true],
+    ["a change within the noise margin", { p50Ms: 35, p99Ms: 240 }, true],
     ["a slower median", { p50Ms: 60, p99Ms: 100 }, false],
-    ["a longer tail", { p50Ms: 20, p99Ms: 400 }, false],
+    ["a much higher p99", { p50Ms: 20, p99Ms: 400 }, false],
     ["nothing received", { p50Ms: Number.NaN, p99Ms: Number.NaN }, false],
   ])("for %s, %o, returns %s", (_, stalled, expected) => {
     expect(isAsFast(baseline, stalled)).toBe(expected);

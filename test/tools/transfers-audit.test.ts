@@ -38,8 +38,12 @@ const SOUND: Books = {
 
 it.each<[string, Partial<Books>, string[]]>([
   ["a replaced worker that was refused", {}, []],
-  ["the refused repeat of a commit without a key", { outcomes: [told(2, false, false)] }, []],
-  ["the refused repeat of a commit with a key", { outcomes: [told(2, false)] }, ["refused_but_stored"]],
+  ["a refused retry of a commit without an idempotency key", { outcomes: [told(2, false, false)] }, []],
+  [
+    "a refused retry of a commit with an idempotency key",
+    { outcomes: [told(2, false)] },
+    ["refused_but_stored"],
+  ],
   ["a commit that is not stored", { outcomes: [told(1, true)] }, ["missing"]],
   ["no result", { journal: [], outcomes: [] }, ["missing"]],
   ["two results", { journal: [entry("done", 2), entry("done", 1)] }, ["doubled", "refused_but_stored"]],
@@ -56,7 +60,7 @@ it.each<[string, Partial<Books>, string[]]>([
   ],
   ["half a transfer", { balances: balancesAfter(1, 0) }, ["torn_batch", "wrong_answer"]],
   [
-    "a doubled transfer, which keeps the sum",
+    "a duplicated transfer, which preserves the total",
     { balances: balancesAfter(2, 2) },
     ["wrong_answer", "wrong_answer"],
   ],

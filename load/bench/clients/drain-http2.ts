@@ -1,6 +1,6 @@
 /**
- * Event streams of one HTTP/2 connection that are only drained. Node's client would spend more on them than the server
- * does, so this one opens its windows wide and reads nothing but the heads of frames (RFC 9113, 4.1).
+ * Opens event streams on one HTTP/2 connection, and discards their data. Node's client would use more CPU than the
+ * server, so this one uses large flow-control windows and parses only frame headers (RFC 9113, 4.1).
  */
 
 import { drainSocket } from "../../lib/drain-socket.js";
@@ -14,9 +14,9 @@ const INITIAL_WINDOW_SETTING = Buffer.from([0, 4]);
 const WINDOW_BYTES = 2 ** 30;
 
 export interface Http2DrainHandlers {
-  /** Bytes of events. */
+  /** Called with the payload length of each DATA frame. */
   readonly onBytes: (length: number) => void;
-  /** A stream or the connection has ended. */
+  /** Called when a stream or the connection ends. */
   readonly onClose: () => void;
 }
 
@@ -36,7 +36,7 @@ function frame(type: number, flags: number, stream: number, ...parts: Buffer[]):
   ]);
 }
 
-/** A text behind its length, which is an integer with a prefix of seven bits (RFC 7541, 5.1 and 5.2). */
+/** Encodes an HPACK string: its length as an integer with a 7-bit prefix, then its bytes (RFC 7541, 5.1 and 5.2). */
 function literal(text: string): number[] {
   const length = [Math.min(text.length, 127)];
   if (text.length >= 127) {
@@ -47,12 +47,12 @@ function literal(text: string): number[] {
   return [...length, ...Buffer.from(text)];
 }
 
-/** As a literal with a new name (RFC 7541, 6.2.2). */
+/** Encodes a header field as a literal with a new name (RFC 7541, 6.2.2). */
 function field([name, value]: [string, string]): Buffer {
   return Buffer.from([0, ...literal(name), ...literal(value)]);
 }
 
-/** Returns a reader of chunks that calls `onFrame` with the head of each frame. */
+/** Returns a function that parses incoming chunks, and calls `onFrame` with each frame header. */
 function frameReader(onFrame: (head: Buffer) => void): (buffer: Buffer, length: number) => void {
   const head = Buffer.alloc(HEAD_BYTES);
   let [headBytes, skip] = [0, 0];
@@ -69,7 +69,7 @@ function frameReader(onFrame: (head: Buffer) => void): (buffer: Buffer, length: 
   };
 }
 
-/** Resolves when all `count` streams are answered. A refusal ends its stream, and so shows in `onClose`. */
+/** Resolves once all `count` streams have a response. A refused stream ends, which calls `onClose`. */
 export async function drainHttp2(
   address: Address,
   path: string,

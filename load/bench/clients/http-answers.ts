@@ -1,10 +1,10 @@
-/** The least that a load generator has to understand of HTTP answers: where one ends, and its status. */
+/** A minimal HTTP response parser for load generators. It finds only each response's end and status. */
 
 const HEAD_BYTES_MAX = 16 * 1024;
 const HEAD_END = "\r\n\r\n";
 const LAST_CHUNK = "\r\n0\r\n\r\n";
 
-/** Where the answer at the front of `text` ends; -1 when it is not complete. Throws for one whose end cannot be known. */
+/** Returns the end of the first response in `text`, or -1 if it is incomplete. Throws if it has no framing. */
 function answerEnd(text: string, headEnd: number): number {
   const head = text.slice(0, headEnd);
   const bodyAt = headEnd + HEAD_END.length;
@@ -14,23 +14,23 @@ function answerEnd(text: string, headEnd: number): number {
     return text.length < end ? -1 : end;
   }
   if (!/\r\ntransfer-encoding: *chunked/i.test(head)) throw new Error(`an answer without length:\n${head}`);
-  // JSON has no bare line ends, so the last chunk is the first thing that looks like it.
+  // JSON bodies contain no raw line breaks, so the first match is the terminating chunk.
   const lastChunkAt = text.indexOf(LAST_CHUNK, headEnd + 2);
   return lastChunkAt < 0 ? -1 : lastChunkAt + LAST_CHUNK.length;
 }
 
 export const statusOf = (answer: string): number => Number(answer.slice(9, 12));
 
-/** Cuts the answers of one connection out of its bytes. */
+/** Splits the bytes of one connection into HTTP responses. */
 export class AnswerReader {
   #rest = "";
 
-  /** Takes bytes as latin1 text; returns the statuses of the answers that are now complete. */
+  /** Takes bytes as latin1 text, and returns the status codes of the responses that are now complete. */
   feed(text: string): number[] {
     return this.take(text).map(statusOf);
   }
 
-  /** Like `feed`, but returns the whole answers. */
+  /** Like `feed`, but returns the full responses. */
   take(text: string): string[] {
     this.#rest += text;
     const answers: string[] = [];

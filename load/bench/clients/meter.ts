@@ -1,4 +1,4 @@
-/** The figures of a stretch of load: rate, latency, and processor time on both sides. */
+/** Measures a period of load: its rate, its latency, and the CPU time of the servers and the load generator. */
 import { cpuSeconds, threadMeter } from "../../lib/machine.js";
 import type { LatencyHistogram } from "../../lib/statistics.js";
 import { delay } from "../../lib/support.js";
@@ -6,7 +6,7 @@ import { delay } from "../../lib/support.js";
 export interface Timing {
   readonly warmUpMs: number;
   readonly measureMs: number;
-  /** The processes of the servers. */
+  /** The process ids of the servers. */
   readonly pids: readonly number[];
 }
 
@@ -18,20 +18,20 @@ export function latencyOf(latencies: LatencyHistogram | undefined): Latency {
   return { p50: at(0.5), p99: at(0.99), p999: at(0.999) };
 }
 
-/** Returns a function that gives the processor seconds that these processes have used since. */
+/** Returns a function that reports the CPU seconds that these processes have used since this call. */
 export function cpuMeter(pids: readonly number[]): () => number {
   const total = (): number => pids.reduce((sum, pid) => sum + cpuSeconds(pid), 0);
   const before = total();
   return () => total() - before;
 }
 
-/** Returns a function that gives the share of a core that these processes have used since. */
+/** Returns a function that reports the fraction of a core that these processes have used since the last reading. */
 export function coreMeter(pids: readonly number[]): () => number {
   const meters = pids.map(threadMeter);
   return () => meters.reduce((sum, read) => sum + read().core, 0);
 }
 
-/** Watches a load that runs in this process; `done` counts its finished messages. */
+/** Measures a load that runs in this process. `done` returns the number of messages completed so far. */
 export async function meter(
   timing: Timing,
   done: () => number,

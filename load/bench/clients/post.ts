@@ -1,12 +1,12 @@
 /** The text of an HTTP publish, for servers that take the payload as it is or inside an envelope. */
 import type { Address } from "../../lib/server.js";
 
-/** Stands for the payload in a route's `body`. */
+/** The placeholder for the payload in a route's `body`. */
 export const PAYLOAD = "<payload>";
 
 export interface PostRoute extends Address {
   readonly path: string;
-  /** Each with its line end. */
+  /** Extra header lines, each ending in CRLF. */
   readonly headers?: string;
   readonly body?: string;
 }

@@ -1,6 +1,6 @@
 /**
- * A connection whose publishes are acknowledged, over MQTT or by NATS JetStream. Both copy a prepared frame, so that neither server
- * loses more of the shared cores to its load than the other.
+ * Publishes with acknowledgements, over MQTT or to NATS JetStream. Both clients copy a prepared frame, so that load
+ * generation takes the same CPU time from either server.
  */
 import type { Socket } from "node:net";
 import type { Account } from "../../lib/accounts.js";
@@ -14,23 +14,23 @@ export type Protocol = "mqtt" | "nats";
 
 export interface Target extends Address {
   readonly protocol: Protocol;
-  /** For MQTT only. */
+  /** The credentials, which only MQTT uses. */
   readonly account?: Account | undefined;
   readonly payloadBytes: number;
 }
 
 export interface ConnectionEvents {
   onAck(slot: number): void;
-  /** Follows the acknowledgements that one read has brought. */
+  /** Called after all acknowledgements of one socket read have been reported. */
   onRead(): void;
-  /** The run cannot go on: an error answer, a closed connection. */
+  /** Called when the run cannot continue, after an error response or a closed connection. */
   onFailure(reason: string): void;
 }
 
-/** Sends one publish for each slot, numbered on from `firstSequence`. A slot is below `PACKET_IDS` and not in use. */
+/** Sends one publish for each slot, numbered from `firstSequence`. A slot is an unused index below `PACKET_IDS`. */
 export type Send = (slots: readonly number[], firstSequence: number) => void;
 
-/** The frame has a numbered payload. `writeSlot` gets the place where the payload of a copy begins. */
+/** Returns a sender that copies `frame`. `writeSlot` writes the slot into a copy, given its payload's offset. */
 function sender(
   socket: Socket,
   frame: Buffer,
@@ -49,7 +49,7 @@ function sender(
   };
 }
 
-/** MQTT 3.1.1, where a slot is the packet identifier less one. */
+/** Returns an MQTT 3.1.1 sender. The packet identifier is the slot plus one. */
 export function mqttSender(socket: Socket, topic: string, payloadBytes: number, qos: 1 | 2): Send {
   const packet = publishPacket(topic, Buffer.from(numberedPayload(WARM_UP_BASE, payloadBytes)), 1);
   packet[0] = (PUBLISH << 4) | (qos << 1);
@@ -71,7 +71,7 @@ async function openMqtt(args: Target, topic: string, events: ConnectionEvents): 
   return mqttSender(socket, topic, args.payloadBytes, 1);
 }
 
-/** Returns a function that takes what a NATS server sends. An acknowledgement is one line of JSON, whose subject ends with the slot. */
+/** Returns a parser for a NATS server's output. An acknowledgement is a JSON line whose subject ends with the slot. */
 function natsReader(
   events: ConnectionEvents,
   onPing: () => void,
@@ -86,7 +86,7 @@ function natsReader(
       else if (line.startsWith('{"stream"')) events.onAck(slot);
       else if (line === "PING") onPing();
       else if (line === "PONG") onPong();
-      // Only the answer "no responders" has headers.
+      // Only the "no responders" status has headers.
       else if (line.startsWith("HMSG ")) events.onFailure("no stream takes the subject");
       else if (!line.startsWith("INFO ")) events.onFailure(line);
     }
@@ -94,7 +94,7 @@ function natsReader(
   };
 }
 
-/** What `jetstream().publish` of NATS's clients sends, with a reply subject for each slot. */
+/** Sends the same frames as `jetstream().publish` of the NATS clients, with a reply subject for each slot. */
 async function openNats(args: Target, subject: string, events: ConnectionEvents): Promise<Send> {
   let endGreeting: (() => void) | undefined;
   const read = natsReader(
@@ -124,7 +124,7 @@ async function openNats(args: Target, subject: string, events: ConnectionEvents)
   );
 }
 
-/** `channel` is a topic, or a subject that has its stream already. */
+/** Connects a publisher. `channel` is an MQTT topic, or a NATS subject whose stream already exists. */
 export function openPublisher(target: Target, channel: string, events: ConnectionEvents): Promise<Send> {
   return (target.protocol === "mqtt" ? openMqtt : openNats)(target, channel, events);
 }

@@ -6,7 +6,7 @@ export const machineMs = (): number => Number(process.hrtime.bigint()) / 1e6;
 export interface Schedule {
   /** When the first message is due, on the clock of `machineMs`. */
   readonly startMs: number;
-  /** Messages a second. */
+  /** The number of messages per second. */
   readonly rate: number;
   readonly messages: number;
 }

@@ -1,10 +1,10 @@
 /**
- * Numbered payloads, and the proof that they arrived: each has `"seq":` with nine digits in front, so that a reader finds
- * the number without parsing the rest and every payload of a run has the same length.
+ * Builds numbered payloads, and checks their delivery. Each starts with `"seq":` and nine digits, so a reader finds
+ * the number without parsing the rest, and all payloads of a run have the same length.
  */
 
 export const SEQUENCE_DIGITS = 9;
-/** Runs number their payloads from a base of their own, so that late ones of an earlier run are told apart. */
+/** Each phase numbers its payloads from its own base, so that late messages of an earlier phase are recognized. */
 export const WARM_UP_BASE = 200_000_000;
 export const MEASURED_BASE = 500_000_000;
 
@@ -29,7 +29,7 @@ export function writeSequence(target: Buffer, at: number, sequence: number): voi
   }
 }
 
-/** The number in a payload's text, or in an envelope around it; -1 when there is none. */
+/** Returns the sequence number in a payload or in its envelope, or -1 if there is none. */
 export function sequenceIn(text: string): number {
   const at = text.indexOf(MARK);
   if (at < 0) return -1;
@@ -44,10 +44,10 @@ export function readSequence(bytes: Buffer, at: number): number {
 }
 
 export interface SequenceReport {
-  /** Payloads of the run that arrived, and how many of them had arrived before. */
+  /** The number of payloads that arrived. `doubled` counts the duplicates among them. */
   readonly received: number;
   readonly doubled: number;
-  /** The same for two readers exactly when they got the same numbers in the same order. */
+  /** A hash of the received numbers and their order, for comparing two readers. */
   readonly fingerprint: number;
   readonly largest: number;
 }
@@ -68,7 +68,7 @@ export class SequenceTally {
   #largest = 0;
   #fingerprint = 0x811c9dc5;
 
-  /** Starts counting anew: numbers below `base` are of an earlier run. */
+  /** Resets the counts. Numbers below `base` belong to an earlier run, and are ignored. */
   begin(base: number): void {
     this.#base = base;
     this.#seen.fill(0);

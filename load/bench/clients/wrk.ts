@@ -1,4 +1,4 @@
-/** wrk as the source of HTTP publishes: one thread, numbered 100-byte JSON payloads through a Lua script. */
+/** Generates HTTP publishes with wrk, using one thread and a Lua script that numbers the payloads. */
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { Child } from "../../lib/children.js";
@@ -8,7 +8,7 @@ import type { HttpLoadArgs, HttpLoadReport } from "../loaders/http-load.js";
 import { postOf } from "./post.js";
 import { numberedPayload, SEQUENCE_DIGITS } from "./sequence.js";
 
-/** wrk calls `request` once before it sends anything, to look at the text: the first number is one below the base. */
+/** Builds the Lua script. wrk calls `request` once without sending the result, so numbering starts one lower. */
 function script(args: HttpLoadArgs): string {
   const post = postOf(args, numberedPayload(args.base, args.payloadBytes));
   const at = post.lastIndexOf(String(args.base));

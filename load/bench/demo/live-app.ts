@@ -1,18 +1,19 @@
 /**
- * A small live app: a page on which each visitor's words appear to all visitors at once. Its three versions differ in how a word gets
- * from its sender to the others; their common code is here. Prints {"msg":"ready","app":"host:port","events":"host:port","path":...}.
+ * A small live app: a page that shows each visitor's messages to all visitors at once. Its three versions differ only
+ * in how they distribute a message, and share this code. Prints
+ * {"msg":"ready","app":"host:port","events":"host:port","path":...}.
  */
 import { createServer, type IncomingMessage, type ServerResponse } from "node:http";
 
-/** How words get around. */
+/** Distributes messages to the browsers. */
 export interface Wire {
-  /** Where browsers listen: an address of its own, or `null` for this app's `/events`. */
+  /** The event stream that browsers open: a separate server's, or `null` for this app's `/events`. */
   readonly stream: { readonly address: string; readonly path: string } | null;
-  /** Takes a word, JSON as it came. Resolves when the sender may go on. */
+  /** Publishes a message, given as JSON text. Resolves when the sender's request can be acknowledged. */
   say(word: string): Promise<void>;
 }
 
-/** Browsers that listen at the app itself. */
+/** The event streams of the browsers that are connected to the app itself. */
 export class Listeners {
   readonly #open = new Set<ServerResponse>();
 
@@ -51,7 +52,7 @@ async function bodyOf(request: IncomingMessage): Promise<string> {
   return body;
 }
 
-/** Serves the app on `port` (0: any) of this machine. */
+/** Serves the app on a local port. Port 0 picks a free one. */
 export function serveLiveApp(
   wire: Wire,
   listeners: Listeners,

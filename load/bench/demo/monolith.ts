@@ -1,4 +1,4 @@
-/** The live app as one process that does it all: a word is written to each browser in turn. Nothing is kept. */
+/** The live app as a single process, which writes each message to every browser and stores nothing. */
 import { Listeners, serveLiveApp } from "./live-app.js";
 
 const listeners = new Listeners();

@@ -1,4 +1,4 @@
-/** The live app with Jangada: the app publishes, browsers listen at the broker. A browser that was offline gets the words that it missed. */
+/** The live app with Jangada. The app publishes, and browsers stream from the broker, which replays missed messages. */
 import { connectAsync } from "mqtt";
 import { Listeners, serveLiveApp } from "./live-app.js";
 

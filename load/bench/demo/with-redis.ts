@@ -1,4 +1,4 @@
-/** The live app with Redis pub/sub, so that there may be several of it: each writes the words to its own browsers. Nothing is kept. */
+/** The live app with Redis pub/sub, so it can run as several instances. It stores nothing. */
 import { createClient } from "@redis/client";
 import { Listeners, serveLiveApp } from "./live-app.js";
 

@@ -1,7 +1,7 @@
-// Gives any server a network and a disk with delays that are finer than Node's timers, on Linux 5.19 or newer and without root.
+// Adds network and disk latency to any server, more precisely than Node's timers. Needs Linux 5.19, but not root.
 //
 //   delay links MICROSECONDS FROM:TO...    relays each port FROM of 127.0.0.1 to the port TO, with this round trip
-//   delay disk MICROSECONDS PROGRAM...     becomes the program, and holds each of its synced writes for this long
+//   delay disk MICROSECONDS PROGRAM...     executes the program, and delays each of its synced writes for this long
 //   delay probe FROM:TO FILE               prints the microseconds of a round trip, an fsync and an O_DSYNC write, again and again
 #define _GNU_SOURCE
 #include <arpa/inet.h>
@@ -37,7 +37,7 @@
 #endif
 
 #define SECOND_NS 1000000000
-// Prime, so that the probe keeps no step with a load's schedule.
+// A prime number, so that the probe does not synchronize with a load's schedule.
 #define PROBE_PAUSE_US 19997
 
 static int64_t delay_ns;
@@ -53,7 +53,7 @@ static int64_t now_ns(void) {
   return time.tv_sec * SECOND_NS + time.tv_nsec;
 }
 
-// A wire does not wait for a core. Real-time priority needs root, and is not taken in a run that was asked to be nice.
+// Uses real-time priority, so that waiting for a core adds no delay. That needs root, and is skipped in a niced run.
 static void be_punctual(void) {
   prctl(PR_SET_TIMERSLACK, 1);
   if (getpriority(PRIO_PROCESS, 0) <= 0) sched_setscheduler(0, SCHED_FIFO, &(struct sched_param){1});
@@ -135,7 +135,7 @@ static int dial(int port) {
   return -1;
 }
 
-// Carries one direction of a connection. An empty item is its end.
+// Forwards one direction of a connection. An empty item marks the end of the input.
 static void *carry(void *argument) {
   struct pair *ends = argument;
   struct queue queue = {0};
@@ -209,16 +209,16 @@ static int is_synced(const struct seccomp_notif *call) {
   return flags != NULL && (strtol(flags + strlen("flags:"), NULL, 8) & O_DSYNC) != 0;
 }
 
-// Fails only for a caller that was killed meanwhile.
+// Lets a held system call continue. This fails only if its caller has been killed in the meantime.
 static void release(int calls, uint64_t id) {
   struct seccomp_notif_resp answer = {.id = id, .flags = SECCOMP_USER_NOTIF_FLAG_CONTINUE};
   ioctl(calls, SECCOMP_IOCTL_NOTIF_SEND, &answer);
 }
 
-// Calls of several threads wait side by side, as they do on a disk with a queue.
+// Delays synced writes. Calls from several threads wait concurrently, as on a disk with a command queue.
 static void supervise(int calls) {
   be_punctual();
-  // From Linux 6.6, this makes the detour of a write that is not synced several times shorter.
+  // From Linux 6.6, this flag makes intercepting an unsynced write several times faster.
   ioctl(calls, SECCOMP_IOCTL_NOTIF_SET_FLAGS, SECCOMP_USER_NOTIF_FD_SYNC_WAKE_UP);
   for (struct queue queue = {0};;) {
     struct item *due = wait_for(&queue, calls);
@@ -238,8 +238,8 @@ static void supervise(int calls) {
 
 #define REPORT(call) BPF_JUMP(BPF_JMP | BPF_JEQ | BPF_K, call, 0, 1), BPF_STMT(BPF_RET | BPF_K, SECCOMP_RET_USER_NOTIF)
 
-// Seccomp reaches Go too, which calls the kernel without the C library. Plain write() is left out, because every write to a socket
-// would take the detour with it.
+// Seccomp also intercepts Go programs, which bypass the C library. Plain write() is not intercepted, because that
+// would slow down every write to a socket.
 static int disk(char **command) {
   struct sock_filter rules[] = {
       BPF_STMT(BPF_LD | BPF_W | BPF_ABS, offsetof(struct seccomp_data, nr)),
@@ -252,14 +252,14 @@ static int disk(char **command) {
   };
   int handover[2], calls;
   must(pipe2(handover, O_CLOEXEC), "pipe");
-  // The program keeps this process's id. The supervisor shares its descriptors until the exec, and so gets the one of the filter.
+  // The program keeps this pid. The supervisor shares its descriptor table until the exec, and so gets the filter's.
   if (must(syscall(SYS_clone, CLONE_FILES | SIGCHLD, 0, 0, 0, 0), "clone") == 0) {
     prctl(PR_SET_PDEATHSIG, SIGKILL);
     must(read(handover[0], &calls, sizeof calls), "read");
     supervise(calls);
   }
   must(prctl(PR_SET_NO_NEW_PRIVS, 1, 0, 0, 0), "prctl");
-  // Go's scheduler sends signals, each of which would begin an interruptible wait anew.
+  // Go's scheduler sends signals, and each of them would restart an interruptible wait.
   int flags = SECCOMP_FILTER_FLAG_NEW_LISTENER | SECCOMP_FILTER_FLAG_WAIT_KILLABLE_RECV;
   struct sock_fprog filter = {sizeof rules / sizeof *rules, rules};
   calls = must(syscall(SYS_seccomp, SECCOMP_SET_MODE_FILTER, flags, &filter), "needs seccomp's notifications of Linux 5.19");

@@ -1,4 +1,4 @@
-/** Builds delay.c, and with it puts servers behind slow links and on slow disks. */
+/** Compiles delay.c, and uses it to add network and disk latency to servers. */
 import { mkdirSync, mkdtempSync, rmdirSync, symlinkSync } from "node:fs";
 import { join } from "node:path";
 import { type Child, hookExit } from "../../lib/children.js";
@@ -13,10 +13,10 @@ export interface Delays {
   readonly syncMs: number;
 }
 
-/** Milliseconds. The writes are synced with fsync and with O_DSYNC in turn. */
+/** The delays that the probe measured, in milliseconds. Its writes alternate between fsync and O_DSYNC. */
 export type Probed = Record<"roundTrips" | "syncs", number[]>;
 
-/** A sync costs nothing there. On a disk its own time would come on top, which differs with the way a server writes. */
+/** Data is kept on tmpfs, where a sync is free. A real disk would add latency that differs between servers. */
 const MEMORY = "/dev/shm";
 const START_MS = 20_000;
 
@@ -58,7 +58,7 @@ export class Delayer {
     return new Delayer(program, delays);
   }
 
-  /** For one group at a time: the data of the one before is removed. */
+  /** Sets up the delays for a group, and removes the previous group's data. Only one group can run at a time. */
   site(group: Group): Site {
     for (let node = 0; node < NODES; node++) {
       const [place, data] = [group.directory(node), join(this.#data, String(node))];
@@ -70,12 +70,12 @@ export class Delayer {
     return { launcher: this.#launcher, link: (ports) => this.#link(group, ports) };
   }
 
-  /** The group's processes, without those that delay and probe. */
+  /** Returns the pids of the group's servers, without the delay and probe processes. */
   serversOf(group: Group): readonly number[] {
     return group.children.filter((child) => !this.#helpers.has(child)).map(({ pid }) => pid);
   }
 
-  /** The lists grow until the group stops. The probe has a link and a disk like those of a node, on the same busy cores. */
+  /** Starts a probe with the same delays as a node. The returned lists grow until the group stops. */
   async probe(group: Group): Promise<Probed> {
     const port = await freePort();
     const route = `${at(await this.#link(group, [port]), 0)}:${port}`;

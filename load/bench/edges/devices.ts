@@ -1,4 +1,4 @@
-/** The names of a large fleet's clients and topics, its payloads, and the proof of what each client has received. */
+/** Defines the client ids, topics and payloads of the edges benchmark, and tracks what each client received. */
 
 export const COMMON_TOPIC = "devices/all";
 const PAYLOAD_BYTES = 64;
@@ -10,16 +10,16 @@ export const topicOf = (device: number): string => `devices/${device}/commands`;
 export const payloadOf = (topic: string, message: number): string =>
   `${message} ${topic}`.padEnd(PAYLOAD_BYTES);
 
-/** Every second client of a killed edge stays away until the cluster has declared that edge gone. */
+/** Whether a client of the killed edge reconnects only after the cluster declares the edge gone. Half of them do. */
 export function isLate(device: number, edges: number): boolean {
   return Math.floor(device / edges) % 2 === 1;
 }
 
 export class DeviceTally {
-  /** QoS 1 allows a repeat after a lost connection. The other two are faults. */
+  /** QoS 1 allows duplicates after a lost connection. Reordered and misdelivered messages are faults. */
   readonly counts = { repeated: 0, disordered: 0, astray: 0 };
   readonly #first: number;
-  /** For each client, a bit for each message. */
+  /** One bit mask for each client, with a bit for each message that it received. */
   readonly #heard: Uint32Array;
 
   constructor(first: number, count: number) {

@@ -1,6 +1,7 @@
 /**
- * `npm run bench edges -- [--clients 100000] [--edges 7]`: three members and their edges take a large fleet, and one edge is killed.
- * Fails if a client does not get in, misses a message or is dropped by a living edge, or if the members hold an election.
+ * `npm run bench edges -- [--clients 100000] [--edges 7]` connects a large fleet to the edges of three members, and
+ * kills one edge. It fails if a client cannot connect, misses a message or is disconnected by a surviving edge, or if
+ * the members hold an election.
  */
 
 import { askOnce } from "../../lib/http-client.js";
@@ -17,14 +18,14 @@ import type { AwaitArgs, DevicesArgs, DevicesReport } from "../loaders/devices.j
 import { leaderOf, startThree } from "../stores/jangada.js";
 import { COMMON_TOPIC, clientIdOf, isLate, payloadOf, topicOf } from "./devices.js";
 
-/** Leaves room below the 20,000 open files and connections of a process. */
+/** This stays below a process's limit of 20,000 open files. */
 const CLIENTS_PER_PROCESS = 17_000;
 const WINDOW = 500;
-/** These times leave room for a machine that has other work too. */
+/** These timeouts allow for a machine that is busy with other work. */
 const PATIENCE_MS = 300_000;
 const STEP_MS_MAX = 1_200_000;
 const RUN_MS_MAX = 2_400_000;
-/** The edge that is killed. */
+/** The index of the edge that is killed. */
 const DOOMED = 0;
 const Message = { Own: 0, Common: 1, AtKill: 2, AfterKill: 3, AfterGone: 4, Last: 5 } as const;
 
@@ -66,7 +67,7 @@ async function publish(
   onHalf?: () => void,
 ): Promise<void> {
   const publisher = await openBatchPublisher(at, `publisher-${message}`);
-  // A small run too has acknowledged publishes before `onHalf`.
+  // Shrink the window in a small run, so that some publishes are acknowledged before `onHalf`.
   const window = Math.min(WINDOW, topics.length / 4);
   for (const [sent, topic] of topics.entries()) {
     if (sent === Math.ceil(topics.length / 2)) onHalf?.();
@@ -83,7 +84,7 @@ async function expectMessage(stage: Stage, name: keyof typeof Message, among: Aw
   if (missing > 0) stage.faults.push(`${formatNumber(missing)} clients miss the message ${name}`);
 }
 
-/** Returns a function that prints the time from now on. */
+/** Returns a function that prints a message with the time elapsed since this call. */
 function stopwatch(): (what: string) => void {
   const startedAt = performance.now();
   return (what) =>
@@ -155,7 +156,7 @@ interface Watched {
   lines: number;
 }
 
-/** Counts the lines that the server logs from now on, and by their text those above the level "info", which is 30. */
+/** Counts the server's log lines from now on, and groups those above the info level (30) by their text. */
 function watch(name: string, server: Server, warnings: Map<string, number>): Watched {
   const watched = { name, server, restingMib: residentMib(server.child.pid), lines: 0 };
   server.child.onLine((line) => {

@@ -1,21 +1,21 @@
-/** What a message costs in a member and in an edge, and the rates that follow for machines with more cores. */
+/** Computes the CPU cost of a message in a member and in an edge, and extrapolates rates for more cores. */
 import { sum } from "../../lib/statistics.js";
 import { formatNumber, type Table } from "../../lib/table.js";
 
-/** Microseconds of processor time for each message, in a run in which some edges have clients and one has none. */
+/** CPU microseconds per message in each process, from a run in which exactly one edge has no clients. */
 export interface Spread {
   readonly member: number;
-  /** The edges that have clients. */
+  /** The values of the edges that have clients. */
   readonly busy: readonly number[];
   readonly idle: number;
 }
 
-/** Microseconds of processor time for each message. docs/edges.md explains them. */
+/** The components of a message's CPU time, in microseconds. docs/edges.md explains them. */
 export type Costs = Readonly<Record<"log" | "feed" | "apply" | "serve", number>>;
 
 const MICROSECONDS = 1e6;
 
-/** Noise can make the member look cheaper with more edges, which would promise a gain from every further edge. */
+/** Derives the costs from two runs. `feed` is clamped at zero, because noise could make it negative. */
 export function costsOf(few: Spread, many: Spread): Costs {
   const feed = Math.max(0, (many.member - few.member) / (many.busy.length - few.busy.length));
   return {
@@ -26,7 +26,7 @@ export function costsOf(few: Spread, many: Spread): Costs {
   };
 }
 
-/** The messages a second that fill the member's core, and those that fill the core of each edge. */
+/** Returns the message rates that would saturate the member's core, and each edge's core. */
 function ceilings({ log, feed, apply, serve }: Costs, edges: number): { member: number; edge: number } {
   return { member: MICROSECONDS / (log + feed * edges), edge: MICROSECONDS / (apply + serve / edges) };
 }
@@ -59,7 +59,7 @@ export function costTable(costs: Costs, alone: number): Table {
   };
 }
 
-/** One core is the member's, and each of the others has a worker. */
+/** Tabulates the predicted rates, assuming one core for the member and one worker on each other core. */
 export function computedTable(costs: Costs, sizes: readonly number[]): Table {
   const rounded = (rate: number): string => formatNumber(Number(rate.toPrecision(2)));
   const row = (cores: number): string[] => {

@@ -1,6 +1,6 @@
 /**
- * `npm run bench workers -- [--workers 4] [--pairs 9000] [--rate 5000] [--seconds 6]`:
- * where the work is in a node with workers, beside a node without. Fails if a message is lost or doubled.
+ * `npm run bench workers -- [--workers 4] [--pairs 9000] [--rate 5000] [--seconds 6]` compares the CPU usage of each
+ * process of a node with workers and of one without. It fails if a message is lost or duplicated.
  */
 
 import { readFileSync } from "node:fs";
@@ -26,7 +26,7 @@ const BEHIND_MS = 100;
 
 interface Run extends FleetReport {
   readonly name: string;
-  /** Peak MiB of each process. As in `cores`, the member is the first. */
+  /** The peak memory of each process, in MiB. As in `cores`, the member comes first. */
   readonly memory: readonly number[];
 }
 
@@ -42,7 +42,7 @@ async function inGroup<Result>(work: (group: Group) => Promise<Result>): Promise
   }
 }
 
-/** The node's own process, and then its workers. */
+/** Returns the pid of the node, followed by those of its workers. */
 function processesOf({ child: { pid } }: Server, count: number): number[] {
   const children = readFileSync(`/proc/${pid}/task/${pid}/children`, "utf8").match(/\d+/g) ?? [];
   if (children.length !== count) throw new Error(`the node has ${children.length} workers, not ${count}`);
@@ -73,7 +73,7 @@ function pairsAtNode(count: number): Promise<Run> {
   });
 }
 
-/** A worker cannot be kept free of clients, but an edge can. The last edge has none, so all that it does is to apply. */
+/** Uses edges, because a worker cannot be kept free of clients. The last edge has none, and only applies entries. */
 function pairsAtEdges(busy: number): Promise<Run> {
   return inGroup(async (group) => {
     const { http } = await group.serve({});

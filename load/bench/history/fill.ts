@@ -12,7 +12,7 @@ export function topicOf(device: number): string {
 
 export type Reading = Record<"temperature" | "humidity" | "battery" | "rssi", number>;
 
-/** A source of readings, which gives the same ones in each run. */
+/** Returns a generator of sensor readings, which yields the same values in each run. */
 export function readingsOf(): (device: number, day: number) => Reading {
   const random = seededRandom(1);
   return (device, day) => ({
@@ -24,7 +24,7 @@ export function readingsOf(): (device: number, day: number) => Reading {
   });
 }
 
-/** Publishes `count` messages in batches, and waits for all answers. */
+/** Publishes `count` messages in batches, and waits for all acknowledgements. */
 async function publishAll(
   address: Address,
   count: number,
@@ -37,7 +37,7 @@ async function publishAll(
   publisher.close();
 }
 
-/** `payloadOf` gives other payloads than readings. */
+/** Publishes `rounds` readings for each device. `payloadOf` can replace their payloads. */
 export function fill(
   address: Address,
   devices: number,

@@ -5,19 +5,19 @@ import { openSse } from "../../lib/sse-stream.js";
 import { delay } from "../../lib/support.js";
 import { topicOf } from "./fill.js";
 
-/** The flags of a node that removes no reading. */
+/** Flags that keep retention from removing any reading. */
 export const KEEP_ALL = ["--retention-bytes", "100GiB", "--retention-age", "365d"];
-/** Longer than the time between two rounds of packing. */
+/** This is longer than the interval between two compression rounds. */
 const SETTLE_MS = 12_000;
 const SEGMENT_BYTES = 64 * 2 ** 20;
 
-/** Whether full segments wait to be packed; never for an older build, which has no such metric. */
+/** Whether full segments are waiting for compression. Always false for an older build that lacks the metric. */
 async function hasFullSegments({ http }: Server): Promise<boolean> {
   const bytes = await metricOf(http, "jangada_store_bytes");
   return bytes - (await metricOf(http, "jangada_store_packed_bytes")) > SEGMENT_BYTES;
 }
 
-/** Waits for the packing, and then for the merges. */
+/** Waits until the node has finished compressing and merging its segments. */
 export async function settle(node: Server): Promise<void> {
   for (let before = -1; ; await delay(SETTLE_MS)) {
     const bytes = await metricOf(node.http, "jangada_store_bytes");
@@ -36,7 +36,7 @@ export class HistoryReader {
     this.#readings = readings;
   }
 
-  /** Asks for the histories of devices that are far apart, and gives the milliseconds for one. */
+  /** Reads the histories of `count` scattered devices, and returns the mean time in milliseconds. */
   async readHistories({ http }: Server, count: number): Promise<number> {
     const connection = new HttpConnection(http);
     const [last, startMs] = [Math.min(1_000, this.#readings), performance.now()];
@@ -53,7 +53,7 @@ export class HistoryReader {
     return (performance.now() - startMs) / count;
   }
 
-  /** Gives the messages a second of a stream of `#`, which reads a twentieth of the history. */
+  /** Streams a twentieth of the history through the filter `#`, and returns the rate in messages per second. */
   async readAll({ http }: Server): Promise<number> {
     const { body } = await askOnce(http, "GET", `/topic/messages?topic=${topicOf(0)}&last=1000`);
     const { messages } = JSON.parse(body) as { messages: { id: string }[] };

@@ -1,6 +1,6 @@
 /**
- * Notes the span of each full garbage collection, from the start of its marking. A process goes on between the steps of marking, so it
- * shows no stall, but a message that needs several turns waits for a step in each.
+ * Records the duration of each full garbage collection, from the start of its marking. Incremental marking causes no
+ * single long stall, but it delays every event loop iteration that a message needs.
  */
 import { constants, type PerformanceEntry, PerformanceObserver } from "node:perf_hooks";
 import { isMainThread } from "node:worker_threads";

@@ -1,4 +1,4 @@
-/** Fills the store to its limit with readings on the topics of the load, so that it looks as it would after hours of that load. */
+/** Fills the store to its retention limit with readings, so that it looks as it would after hours of the load. */
 import { openBatchPublisher } from "../../lib/mqtt-socket.js";
 import { delay } from "../../lib/support.js";
 import { formatNumber } from "../../lib/table.js";
@@ -6,22 +6,22 @@ import { gaugesOf, type Node } from "./node.js";
 import { readingOf, topicOf } from "./readings.js";
 import { type Gauges, MIB, type Plan } from "./run.js";
 
-/** Of a file, between two looks at the metrics. */
+/** The fraction of a segment that is published between two checks of the metrics. */
 const STEP_SHARE = 1 / 32;
 const WRITE_BYTES = 256 * 1024;
 const PATIENCE_MS = 180_000;
 const PROGRESS_MS = 15_000;
 
 /**
- * Files that wait to be packed only seem to fill the store: it would fall far below its limit afterwards. So the fill pauses for them, and
- * exceeds the limit only without any. A build that does not pack has none.
+ * Decides the next step of the fill. Uncompressed segments will shrink and leave the store far below its limit, so the
+ * fill waits for their compression before it exceeds the limit. A build without compression never waits.
  */
 function nextStep(
   { storeMib, packedMib }: Gauges,
   plan: Plan,
 ): "publish" | "await packing" | "await removal" {
   const [store, slackMib] = [storeMib ?? 0, 4 * STEP_SHARE * plan.fileMib];
-  // The newest file may have grown a little beyond its size.
+  // The newest segment may have grown slightly beyond its nominal size.
   if (packedMib !== null && store - packedMib > plan.fileMib + slackMib)
     return store > plan.retentionMib - slackMib ? "await packing" : "publish";
   return store > plan.retentionMib ? "await removal" : "publish";

@@ -1,12 +1,12 @@
-/** Judges a kept run: the proofs, the store at its limit, a level second half, and what explains each peak. Pure. */
+/** Pure checks of a recorded run: deliveries, store size, growth in the second half, and the causes of peaks. */
 import { describeGrowth, GROWTH_MINUTES_MIN, judgeGrowth, type Limit, type Trend } from "../../lib/growth.js";
 import { sum } from "../../lib/statistics.js";
 import { formatNumber } from "../../lib/table.js";
 import { KIND_NAMES, type Peak, type Run, type Sample, type Span } from "./run.js";
 
-/** The store shrinks by nearly a file when one is packed, and by up to a file when the oldest is removed. */
+/** The allowed distance from the limit, in segments. Compression and removal each free up to one segment. */
 const FILES_OFF_LIMIT = 2;
-/** Retention removes whole files, and a packed one can hold 256 MiB of readings, which the default load sends in about four minutes. */
+/** Retention removes whole segments, and a compressed one can hold about four minutes of the default load. */
 const REMOVAL_MINUTES_MAX = 8;
 
 interface Figure extends Limit {
@@ -28,7 +28,7 @@ export function isJudged({ plan }: Run): boolean {
   return plan.seconds >= 60 * GROWTH_MINUTES_MIN;
 }
 
-/** A figure that most samples lack is not level. */
+/** Computes each figure's trend. A figure that is missing from most samples does not count as flat. */
 export function trendsOf({ samples, plan }: Run): Trend[] {
   const pointsMin = Math.floor(plan.seconds / plan.sampleSeconds / 4) + 1;
   return FIGURES.map((figure) => {
@@ -44,7 +44,7 @@ export interface StoreFigures {
   readonly leastMib: number;
   readonly mostMib: number;
   readonly removed: number;
-  /** The samples that saw a removal, and the longest time without one. */
+  /** The number of samples in which retention had removed messages. `quietMinutes` is the longest time without. */
   readonly removals: number;
   readonly quietMinutes: number;
 }
@@ -78,7 +78,7 @@ function storeFaults(run: Run): string[] {
   ];
 }
 
-/** Empty if the run has passed. */
+/** Lists the run's faults. The list is empty if the run passed. */
 export function faultsOf(run: Run): string[] {
   const { outcomes, samples, failure = "it has no end" } = run;
   if (outcomes === undefined) return [`the run broke off: ${failure}`];
@@ -103,8 +103,9 @@ export function describeStall({ ms, cause, during }: Run["stalls"][number]): str
 }
 
 /**
- * What else happened during a peak's longest wait. It is explained if the node's stalls, its full collections, the load's pauses or
- * collections, or the steal time cover half of that wait. They are not added up, because a machine that stands still shows in all of them.
+ * Describes what overlapped a latency peak. The peak is explained if one kind of event covers half of it: the node's
+ * stalls, its full collections, the load generator's pauses or collections, or steal time. The kinds are not summed,
+ * because a paused machine shows up in all of them.
  */
 export function explain(peak: Peak, run: Run): { readonly isExplained: boolean; readonly words: string } {
   const during = <One extends Span>(spans: readonly One[]): One[] =>

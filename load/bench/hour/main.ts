@@ -71,7 +71,7 @@ function progressOf({ second, residentMib, descriptors, storeMib, core, loadCore
   return `${formatNumber(Math.round(second))} s: ${sizes}, ${cores}, p99 of pairs ${formatNumber(latency.pairs.p99)} ms`;
 }
 
-/** Adds to `run` until its time is over. `keep` is called now and then, so that an interrupted run leaves its samples. */
+/** Adds samples to `run` until it ends. It calls `keep` periodically, so that an interrupted run is saved. */
 async function measure(run: Run, node: Node, load: Loader, keep: () => void): Promise<void> {
   const { seconds, sampleSeconds } = run.plan;
   const [nodeMeter, loadMeter] = [threadMeter(node.child.pid), threadMeter(load.child.pid)];

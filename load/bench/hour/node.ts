@@ -1,4 +1,4 @@
-/** The node of the hour: its start, its log, and what can be seen of it from outside. */
+/** Starts the node of the one-hour benchmark, and reads its log, its metrics and its resource usage. */
 import { appendFileSync, readdirSync, readFileSync, writeFileSync } from "node:fs";
 import { bytesUnder } from "../../lib/disk-use.js";
 import { askOnce } from "../../lib/http-client.js";
@@ -14,7 +14,7 @@ const TICK_MS = 10;
 
 export interface Node extends Server {
   readonly dataDir: string;
-  /** Both grow as the node prints them. */
+  /** This list and `collections` grow as the node logs its stalls and garbage collections. */
   readonly stalls: Stall[];
   readonly collections: Span[];
 }
@@ -51,7 +51,7 @@ export async function startNode(program: string, plan: Plan, logFile: string): P
 
 export async function gaugesOf({ http }: Node): Promise<Gauges> {
   const lines = (await askOnce(http, "GET", "/metrics")).body.split("\n");
-  /** The sum over its labels. */
+  /** Returns a metric's sum over all its labels, or null if the node lacks the metric. */
   const read = (name: string, unit = 1): number | null => {
     const own = lines.filter((line) => line.startsWith(`${name} `) || line.startsWith(`${name}{`));
     const sum = own.reduce((total, line) => total + Number(line.slice(line.lastIndexOf(" "))), 0);
@@ -76,7 +76,7 @@ export function diskMibOf({ dataDir }: Node): number {
   return bytesUnder(dataDir) / MIB;
 }
 
-/** Notes each period in which the machine's host took time from a core. Returns the way to stop. */
+/** Records each period with CPU steal time, and returns a function that stops the recording. */
 export function watchSteal(steals: Steal[]): () => void {
   const read = (): { atMs: number; ticks: number[] } => {
     const cores = readFileSync("/proc/stat", "utf8").match(/^cpu\d.*/gm) ?? [];

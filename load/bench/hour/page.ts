@@ -36,7 +36,7 @@ export function hourChartOf(run: Run): string {
   const minuteOf = ({ second }: Sample): number =>
     Math.ceil((Math.round(second / plan.sampleSeconds) * plan.sampleSeconds) / 60);
   const minutes = groupBy(samples, minuteOf);
-  // One stall would set the scale, and hide whether the usual latency is level. The next panel has the stalls.
+  // Plot each minute's median, because one stall would dominate the scale. The next panel shows the stalls.
   const typical =
     (read: Read): Read =>
     (sample) =>
@@ -67,7 +67,7 @@ export function hourChartOf(run: Run): string {
   ]);
 }
 
-/** Minutes and seconds since the measured time began. */
+/** Formats an event's start as minutes and seconds since the measurement began. */
 function clockOf({ endAtMs, ms }: Span, { beganAtMs }: Run): string {
   const tenths = Math.max(0, Math.round((endAtMs - ms - beganAtMs) / 100));
   return `${Math.floor(tenths / 600)}:${((tenths % 600) / 10).toFixed(1).padStart(4, "0")}`;

@@ -1,9 +1,9 @@
-/** The topics and payloads of the hour, which the fill and the load share. */
+/** The topics and payloads of the one-hour benchmark, shared by the fill and the load. */
 import { letters } from "../../lib/noise.js";
 import { sequenceIn } from "../clients/sequence.js";
 import type { Kind } from "./run.js";
 
-/** Keeps the numbers at nine digits. */
+/** This offset keeps every sequence number at nine digits. */
 const FIRST_SEQUENCE = 200_000_000;
 const SERIES_LENGTH = 80;
 
@@ -12,8 +12,8 @@ export function topicOf(kind: Kind, topic: number): string {
 }
 
 /**
- * About 570 bytes of JSON that vary as a meter's do. Retention removes whole files, and readings without the series would fit into one
- * packed file for a quarter of an hour.
+ * Builds about 570 bytes of JSON that vary like a meter's readings. The `watts` array makes them compress less well.
+ * Without it, one compressed segment would hold a quarter of an hour, and retention would rarely run.
  */
 export function readingOf(message: number, device: number, noiseBytes: number): string {
   const near = (middle: number, width: number, digits: number): number =>
@@ -33,7 +33,7 @@ export function readingOf(message: number, device: number, noiseBytes: number): 
   });
 }
 
-/** Negative for a payload that is no reading. */
+/** Returns a payload's message number, which is negative if the payload is not a reading. */
 export function messageIn(payload: string): number {
   return sequenceIn(payload) - FIRST_SEQUENCE;
 }

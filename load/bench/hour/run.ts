@@ -1,4 +1,4 @@
-/** The plan of a steady hour, and what is kept of it. Times named `…AtMs` are of the wall clock, which all processes share. */
+/** The plan and the recorded results of a one-hour run. Times named `…AtMs` are wall-clock times. */
 
 export const KINDS = {
   pairs: "persistent MQTT pairs at QoS 1",
@@ -17,9 +17,9 @@ export function byKind<Value>(make: (kind: Kind) => Value): Record<Kind, Value> 
 }
 
 export interface Size {
-  /** Readers; for the consumer and the visitors, topics. */
+  /** The number of readers. For the kinds `consumer` and `visitors`, it is the number of topics. */
   readonly count: number;
-  /** Publishes a second. Each visitor makes one. */
+  /** Publishes per second. For `visitors`, each publish comes from a new client. */
   readonly rate: number;
 }
 
@@ -27,16 +27,16 @@ export interface Plan {
   readonly seconds: number;
   readonly warmUpSeconds: number;
   readonly sampleSeconds: number;
-  /** A client that leaves and returns is away for half of this time. A visitor's session outlives it by as much. */
+  /** A reconnecting client is offline for half of this time. It is also the visitors' Session Expiry Interval. */
   readonly cycleSeconds: number;
   readonly sizes: Readonly<Record<Kind, Size>>;
   readonly retentionMib: number;
   readonly fileMib: number;
-  /** Random letters in each reading. They pack badly, so that a short run fills its store sooner. */
+  /** The number of random letters in each reading. They compress badly, so a short run fills its store sooner. */
   readonly noiseBytes: number;
 }
 
-/** Milliseconds; null without a delivery. */
+/** Latencies in milliseconds, which are null if there was no delivery. */
 export interface Latency extends Readonly<Record<"p50" | "p99" | "p999" | "max", number | null>> {
   readonly deliveries: number;
 }
@@ -46,19 +46,19 @@ export interface Span {
   readonly ms: number;
 }
 
-/** Late deliveries whose waits overlap. The span is the longest of these waits. */
+/** A group of late deliveries that overlap in time. Its span is that of the slowest one. */
 export interface Peak extends Span {
   readonly kinds: readonly Kind[];
   readonly deliveries: number;
 }
 
-/** A late timer of the load, or its full garbage collection. With little `runningMs`, the load was waiting for a processor. */
+/** A late timer or a full collection in the load generator. A low `runningMs` means that it waited for a CPU. */
 export interface Pause extends Span {
   readonly runningMs: number;
   readonly isCollection?: boolean;
 }
 
-/** A time in which the machine's host took `stolenMs` from one core. */
+/** A period in which the hypervisor took `stolenMs` from one core. */
 export interface Steal extends Span {
   readonly stolenMs: number;
 }
@@ -68,18 +68,18 @@ export interface Stall extends Span {
   readonly during: readonly string[];
 }
 
-/** What the node's metrics say; null where a build lacks the series. */
+/** Values of the node's metrics, each null if the build lacks that metric. */
 export type Gauges = Readonly<
   Record<"heapMib" | "storeMib" | "packedMib" | "removed" | "lost" | "sessions" | "stalls", number | null>
 >;
 
 export interface Sample extends Gauges {
-  /** Since the measured time began. */
+  /** The seconds since the measurement began. */
   readonly second: number;
   readonly residentMib: number;
   readonly descriptors: number;
   readonly diskMib: number;
-  /** Shares of a core since the last sample. */
+  /** The fraction of a core that the node used since the last sample. `loadCore` is the load generator's. */
   readonly core: number;
   readonly loadCore: number;
   readonly loadResidentMib: number;
@@ -87,9 +87,9 @@ export interface Sample extends Gauges {
 }
 
 export interface Outcome {
-  /** Of the whole measured time. */
+  /** The latency over the whole measurement. */
   readonly latency: Latency;
-  /** "ok", or the faults. It covers the warm-up too. */
+  /** The verdict: "ok", or a list of the faults. It also covers the warm-up. */
   readonly proof: string;
 }
 
@@ -99,16 +99,16 @@ export interface Run {
   readonly nodeOptions: string;
   readonly plan: Plan;
   readonly beganAtMs: number;
-  /** When the measured time began. */
+  /** The metrics at the start of the measurement. */
   readonly first: Gauges;
   readonly samples: Sample[];
   readonly peaks: Peak[];
   readonly pauses: Pause[];
   readonly steals: Steal[];
   readonly stalls: Stall[];
-  /** Full garbage collections of the node, with their marking. */
+  /** The node's full garbage collections, including their marking phase. */
   readonly collections: Span[];
-  /** Missing if the run broke off. */
+  /** The result of each kind of load. It is missing if the run was aborted. */
   outcomes?: Readonly<Record<Kind, Outcome>>;
   failure?: string;
 }

@@ -1,6 +1,6 @@
 /**
- * Writers that each replace one value again and again, under the condition of its last version. All three protocols are written by hand,
- * so that no server loses more of the shared cores to a client library than another.
+ * Writers that each update one value repeatedly with compare-and-swap. All three protocols are encoded by hand, so
+ * that no server loses more CPU time to a client library than another.
  *
  *   run ConditionalArgs -> ConditionalReport
  */
@@ -33,7 +33,7 @@ export interface ConditionalArgs extends Address, Timing {
 
 export interface ConditionalReport {
   readonly figures: Metered;
-  /** Of the whole run. */
+  /** The number of acknowledged writes, including the warm-up. */
   readonly acknowledged: number;
 }
 
@@ -42,9 +42,9 @@ type Outcome = string | null;
 
 interface Wire {
   readonly greeting: Buffer | string;
-  /** The version `null` expects an absent value. */
+  /** Encodes a conditional write. With the version `null`, it requires that no value exists. */
   encode(version: string | null, payload: string): Buffer | string;
-  /** Throws for an answer that is no outcome. */
+  /** Parses received bytes. Throws for a response that is neither a success nor a conflict. */
   feed(bytes: Buffer): void;
 }
 
@@ -77,7 +77,7 @@ const http: WireOf = (bucket, key, { onOutcome }) => {
 const RETAINED_AT_QOS_1 = 0x33;
 const USER_PROPERTY = 0x26;
 
-/** MQTT 5 with a clean session. The packet identifier is always 1. */
+/** Writes over MQTT 5 with a clean session. The packet identifier is always 1. */
 const mqtt: WireOf = (bucket, key, { onOutcome }) => {
   const head = Buffer.concat([text(`${bucket}/${key}`), Buffer.of(0, 1)]);
   const [ifMatch, ifNoneMatch] = [text("jangada-if-match"), text("jangada-if-none-match")];
@@ -101,7 +101,7 @@ const NATS_CONFLICT = '"err_code":10071';
 /** NATS may acknowledge a write while it still counts the key as being written. The next write then has to be sent again. */
 const NATS_KEY_BUSY = '"err_code":10164';
 
-/** What `update(key, value, revision)` of NATS's key-value clients sends. */
+/** Sends the same frames as `update(key, value, revision)` of the NATS key-value clients. */
 const nats: WireOf = (bucket, key, { onOutcome, send }) => {
   const inbox = `_INBOX.${bucket}.${key}`;
   let [rest, sent] = ["", ""];

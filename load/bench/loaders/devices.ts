@@ -1,10 +1,11 @@
 /**
- * A part of a large fleet: MQTT clients with kept sessions, each subscribed to a topic of its own and to a common one. A client
- * that has to move does not subscribe again, so it gets its messages only if its session has followed it.
+ * One process of a large fleet: MQTT clients with persistent sessions, each subscribed to its own topic and to a
+ * common one. A client that moves to another edge does not resubscribe, so it gets its messages only if its session
+ * survived.
  *
  *   enter DevicesArgs -> null, when all are subscribed
- *   doom { edge } -> null: the clients of this edge may lose their connections. Every second one then moves at once.
- *   moved { isLate } -> null, when the prompt clients have moved; with `isLate` it moves the others
+ *   doom { edge } -> null: the clients of this edge may lose their connections. Half of them then reconnect at once.
+ *   moved { isLate } -> null, when that half has reconnected; with `isLate`, reconnects the other half
  *   await AwaitArgs -> the number of clients that still miss the message
  *   report -> DevicesReport
  */
@@ -17,7 +18,7 @@ import { COMMON_TOPIC, clientIdOf, DeviceTally, isLate, topicOf } from "../edges
 import { nodeAt } from "./fleet/plan.js";
 
 export interface DevicesArgs {
-  /** Client N begins at edge N modulo their number. */
+  /** The edges' addresses. Client N first connects to edge N modulo their number. */
   readonly edges: readonly Address[];
   readonly first: number;
   readonly count: number;
@@ -25,7 +26,7 @@ export interface DevicesArgs {
 
 export interface AwaitArgs {
   readonly message: number;
-  /** Which clients are meant: all, those of the doomed edge, or those of them that move at once. */
+  /** The clients to wait for: all, those of the killed edge, or those of them that reconnect at once. */
   readonly among: "all" | "doomed" | "prompt";
   readonly patienceMs: number;
 }
@@ -88,10 +89,10 @@ async function join(device: number, isMoving: boolean): Promise<void> {
   }
 }
 
-/** Without a limit on how many connect at once, because real clients lose their edge in the same instant too. */
+/** Reconnects a client to another edge, with no limit on concurrency, because real clients reconnect at once too. */
 function move(device: number): void {
   const moving = join(device, true);
-  // `moved` reports the failure.
+  // The `moved` command reports any failure.
   moving.catch(() => undefined);
   moves.push(moving);
 }

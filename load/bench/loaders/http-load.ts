@@ -1,6 +1,6 @@
 /**
- * HTTP publishes where wrk is not installed: keep-alive connections with one request each in flight, hand-written request
- * bytes, and no more parsing of an answer than its status and length.
+ * Generates HTTP publishes where wrk is not installed. Each keep-alive connection has one request in flight. Requests
+ * are encoded by hand, and only the status and length of a response are parsed.
  *
  *   run {host, port, path, connections, payloadBytes, base, measureMs} -> HttpLoadReport
  *   follow ScheduleArgs -> Answers      on a schedule, over as many connections as that takes
@@ -23,13 +23,13 @@ export interface HttpLoadArgs extends PostRoute {
   readonly account?: Account | undefined;
   readonly connections: number;
   readonly payloadBytes: number;
-  /** Number of the first payload. */
+  /** The sequence number of the first payload. */
   readonly base: number;
   readonly measureMs: number;
 }
 
 export interface HttpLoadReport {
-  /** Answered with 2xx within the time, and otherwise. */
+  /** The number of 2xx responses during the run. `refused` counts all other responses. */
   readonly answered: number;
   readonly refused: number;
   /** The number of connections that failed, or that the server closed. */
@@ -73,7 +73,7 @@ async function run(args: HttpLoadArgs): Promise<HttpLoadReport> {
     return send;
   };
 
-  // Publishes that began during the handshakes of other connections would count without their time.
+  // Open all connections first. Publishes sent during other handshakes would be counted but not timed.
   const senders = await Promise.all(Array.from({ length: args.connections }, openConnection));
   const startedAt = performance.now();
   for (const send of senders) send();

@@ -24,7 +24,7 @@ export interface FillArgs extends Address {
 
 export interface WorkArgs extends FillArgs {
   readonly workers: number;
-  /** One worker asks for the next batch without waiting for the answer to its acknowledgements. */
+  /** Whether a worker pulls the next batch without waiting for the response to its acknowledgements. */
   readonly readsAhead: boolean;
   readonly pids: readonly number[];
 }
@@ -59,7 +59,7 @@ class Tally {
     return this.#received === this.#seen.length ? "ok" : `${this.#received - this.#seen.length} DOUBLED`;
   }
 
-  /** How many jobs to ask for. No worker asks for more than are left, so none waits at the end. */
+  /** Returns how many jobs to pull. No worker asks for more than are left, so none blocks at the end. */
   claim(): number {
     const count = Math.min(BATCH, this.#seen.length - this.#claimed);
     this.#claimed += count;
@@ -77,7 +77,7 @@ class Tally {
   }
 }
 
-/** Connects, and resolves with the function that works until nothing is left. */
+/** Connects a worker, and resolves with a function that processes jobs until none is left. */
 type StartWorker = (args: WorkArgs, tally: Tally) => Promise<() => Promise<void>>;
 
 const httpWorker: StartWorker = async (args, tally) => {
@@ -98,7 +98,7 @@ const httpWorker: StartWorker = async (args, tally) => {
   };
 };
 
-/** The server commits a connection's acknowledgements in order, so the answer to the last one of a batch stands for all. */
+/** NATS commits a connection's acknowledgements in order, so this worker awaits only the last of a batch. */
 const natsWorker: StartWorker = async ({ host, port, channel, readsAhead }, tally) => {
   const client = await connect({ servers: `${host}:${port}`, reconnect: false, noAsyncTraces: true });
   const consumer = await jetstream(client).consumers.get(channel, channel);

@@ -19,7 +19,7 @@ export interface SubscribeArgs extends Address {
 }
 
 export interface PublishArgs {
-  /** Messages a second. */
+  /** The number of messages per second. */
   readonly rate: number;
   readonly seconds: number;
   readonly payloadBytes: number;

@@ -1,5 +1,5 @@
 /**
- * Many idle connections: opened as fast as the server takes them, and held.
+ * Opens many idle MQTT connections as fast as the server accepts them, and keeps them open.
  *
  *   connect {host, port, count, accounts} -> connects a second
  *   drop
@@ -11,12 +11,12 @@ import type { Address } from "../../lib/server.js";
 import { inParallel } from "../../lib/support.js";
 
 interface ConnectArgs extends Address {
-  /** One for each connection. */
+  /** The credentials, with one entry for each connection. */
   readonly accounts?: readonly Account[];
   readonly count: number;
 }
 
-/** Requests under way at a time. */
+/** The number of connection attempts in flight. */
 const WIDTH = 200;
 const held: MqttSocket[] = [];
 const onClose = (): void => undefined;

@@ -1,5 +1,5 @@
 /**
- * MQTT subscribers that only drain, some of them at QoS 1 with acknowledgements.
+ * MQTT subscribers that only count the bytes that they receive. Some use QoS 1, and acknowledge their messages.
  *
  *   connect {host, port, prefix, filter, count, qos1}   until every subscription is granted
  *   report {} -> MqttDrainReport
@@ -11,11 +11,11 @@ import type { Address } from "../../lib/server.js";
 import { inParallel } from "../../lib/support.js";
 
 export interface MqttDrainArgs extends Address {
-  /** Of the client ids. */
+  /** The prefix of the client ids. */
   readonly prefix: string;
   readonly filter: string;
   readonly count: number;
-  /** How many of them subscribe at QoS 1. */
+  /** The number of clients that subscribe at QoS 1. */
   readonly qos1: number;
 }
 

@@ -1,6 +1,6 @@
 /**
- * QoS 0: one publisher, N subscribers, in one process. The publisher keeps a bounded number of messages outstanding, by
- * what the subscribers have received, so that no broker has to drop; what is counted is what was delivered.
+ * One QoS 0 publisher and many subscribers, in one process. The publisher limits the messages that subscribers have
+ * not yet received, so that no broker has to drop any. Only deliveries are counted.
  *
  *   run FanoutArgs -> FanoutReport
  */
@@ -27,13 +27,13 @@ export interface FanoutArgs extends Address, Timing {
   readonly topic: string;
   readonly subscribers: number;
   readonly samples: number;
-  /** Messages published and not yet received by the average subscriber. */
+  /** The limit on messages that are published but not yet received by the average subscriber. */
   readonly window: number;
   readonly payloadBytes: number;
 }
 
 export interface FanoutReport {
-  /** Of deliveries to all subscribers. */
+  /** The measurements, which count the deliveries to all subscribers. */
   readonly figures: Metered;
   readonly published: number;
   /** Deliveries of the whole run, as counted by bytes; `published` x subscribers when nothing was dropped. */
@@ -43,7 +43,7 @@ export interface FanoutReport {
 }
 
 const PACKETS_PER_WRITE = 128;
-/** A broker that drops leaves messages outstanding for ever: after this long without progress they are written off. */
+/** Dropped messages would block the window for ever, so they are written off after this long without progress. */
 const WRITE_OFF_MS = 5_000;
 /** Long enough for a slow broker to deliver a whole window, so that it does not count as overloaded. */
 const DRAIN_MS = 60_000;
@@ -123,7 +123,7 @@ class Fanout {
     });
   }
 
-  /** Sends what the window and the socket take. */
+  /** Publishes until the window or the socket's buffer is full. */
   #pump(): void {
     const { subscribers, window } = this.#args;
     const socket = this.#publisher;

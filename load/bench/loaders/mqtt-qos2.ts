@@ -1,7 +1,6 @@
 /**
- * QoS 2 from end to end: one publisher, one subscriber, each perhaps on a node of its own. A slot of the window is free again when the
- * publisher has PUBCOMP and the subscriber has the message and PUBREL for it; latency is from PUBLISH to that PUBREL, which is when an
- * application may have it.
+ * One publisher and one subscriber at QoS 2, possibly on different nodes. A message is in flight until the publisher
+ * has its PUBCOMP and the subscriber its PUBREL. Latency is measured from PUBLISH to that PUBREL.
  *
  *   run Qos2Args -> Qos2Report
  */
@@ -20,7 +19,7 @@ export interface Qos2Args extends Timing {
   readonly publisher: Address;
   readonly subscriber: Address;
   readonly topic: string;
-  /** The most messages that are under way. */
+  /** The maximum number of messages in flight. */
   readonly window: number;
   readonly payloadBytes: number;
 }
@@ -90,7 +89,7 @@ class Exchange {
     await waitUntil(() => isDone() || this.failure !== null, DRAIN_MS);
   }
 
-  /** As many as there is room for, by the slower of the two ends; in one write. */
+  /** Fills the window in one write. A message stays in flight until both the publisher and the subscriber are done. */
   #fill(): void {
     const underWay = this.published - Math.min(this.delivered, this.#acknowledged);
     const count = this.#args.window - underWay;

@@ -13,15 +13,15 @@ import { openPublisher, type Send, type Target } from "../clients/publisher.js";
 import { WARM_UP_BASE } from "../clients/sequence.js";
 
 export interface PublishArgs extends Target, Timing {
-  /** Topics or subjects that nothing else writes to. A subject must have its stream already. */
+  /** Topics or subjects that nothing else writes to. A NATS subject's stream must already exist. */
   readonly channels: readonly string[];
-  /** The most publishes of one channel that wait for their answer. */
+  /** The maximum number of unacknowledged publishes on each channel. */
   readonly window: number;
 }
 
 export interface PublishReport {
   readonly figures: Metered;
-  /** Of the whole run: equal when every publish was acknowledged in the end. */
+  /** The total of the whole run. It equals `acknowledged` if every publish was eventually acknowledged. */
   readonly published: number;
   readonly acknowledged: number;
   /** The reason why the run ended early, or null. */
@@ -33,7 +33,7 @@ const latencies = new LatencyHistogram();
 const totals = { published: 0, acknowledged: 0, failure: null as string | null };
 let isPublishing = false;
 
-/** Resolves with the function that fills the window. */
+/** Connects a publisher for one channel, and resolves with a function that fills its window. */
 async function openWindow(args: PublishArgs, channel: string): Promise<() => void> {
   const sentAtMs = new Float64Array(args.window);
   let freed = [...sentAtMs.keys()];

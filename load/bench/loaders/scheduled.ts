@@ -1,6 +1,6 @@
 /**
- * Publishers with a connection and a channel each, who take turns on a schedule that does not wait for answers. Latency is from the
- * moment at which a message was due until its acknowledgement.
+ * Publishers that each have a connection and a channel, and take turns on a fixed schedule without waiting for
+ * acknowledgements. Latency is measured from a message's scheduled time to its acknowledgement.
  *
  *   run ScheduledArgs -> PublishReport
  */
@@ -18,11 +18,11 @@ import type { PublishReport } from "./publish.js";
 
 export interface ScheduledArgs extends Timing {
   readonly protocol: Protocol;
-  /** The publishers are dealt to these in turn. */
+  /** The nodes, to which the publishers are assigned round-robin. */
   readonly nodes: readonly Address[];
   readonly channels: readonly string[];
   readonly payloadBytes: number;
-  /** Publishes a second, all together. */
+  /** The total number of publishes per second. */
   readonly rate: number;
 }
 
@@ -75,7 +75,7 @@ async function run(args: ScheduledArgs): Promise<PublishReport> {
   const figures = await meter(args, () => totals.acknowledged, latencies);
   clearInterval(timer);
   await waitUntil(() => totals.acknowledged >= totals.published || totals.failure !== null, DRAIN_MS);
-  // The messages that were still under way include those of a stall at the end.
+  // Recompute the latency after the drain, so that it includes a stall at the very end.
   return { figures: { ...figures, ...latencyOf(latencies) }, ...totals };
 }
 

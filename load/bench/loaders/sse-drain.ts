@@ -1,9 +1,9 @@
 /**
- * Subscribers of the HTTP benchmark: N SSE streams in one process that only drains. A few are parsed completely: they
- * prove that deliveries happen, without loss and in one order for all.
+ * The subscribers of the HTTP benchmark: SSE streams that mostly just count bytes. A few are parsed, to check that
+ * messages arrive without loss and in the same order.
  *
- *   connect {host, port, path, count, samples}   until every stream has answered 200
- *   begin {base}                                 counts anew; payload numbers below `base` do not count
+ *   connect {host, port, path, count, samples}   until every stream has a 200 response
+ *   begin {base}                                 resets the counts; payload numbers below `base` do not count
  *   begin {base, schedule, unmeasured}           and times the deliveries after the first `unmeasured` messages
  *   report {} -> SseDrainReport
  */
@@ -24,15 +24,15 @@ import { dueMs, machineMs, type Schedule } from "../clients/schedule.js";
 import { type SequenceReport, SequenceTally, sequenceIn } from "../clients/sequence.js";
 
 export interface SseDrainReport {
-  /** Bytes that the streams that are only drained have read, and how many streams those are. */
+  /** The bytes read by the streams that are not parsed. `drainedStreams` is their number. */
   readonly drainedBytes: number;
   readonly drainedStreams: number;
-  /** Bytes that the parsed streams have read, all together. */
+  /** The total bytes read by the parsed streams. */
   readonly sampledBytes: number;
   readonly samples: readonly SequenceReport[];
-  /** Streams that were closed from the other side. */
+  /** The number of streams that the server closed. */
   readonly closed: number;
-  /** Of the parsed streams, where messages have a schedule. */
+  /** The latency on the parsed streams, if the messages were published on a schedule. */
   readonly latency?: Latency;
 }
 
@@ -46,7 +46,7 @@ interface ConnectArgs extends Address {
   readonly path: string;
   readonly count: number;
   readonly samples: number;
-  /** Streams of each HTTP/2 connection; HTTP/1.1 without it. */
+  /** The number of streams on each HTTP/2 connection. Without it, the streams use HTTP/1.1. */
   readonly http2Streams?: number;
 }
 
@@ -124,7 +124,7 @@ function openDrained(args: ConnectArgs): Promise<void> {
   });
 }
 
-/** As large as a browser's. */
+/** The HTTP/2 flow-control window, which is as large as a browser's. */
 const SAMPLED_WINDOW_BYTES = 6 * 2 ** 20;
 
 async function openSampledHttp2(args: ConnectArgs): Promise<void> {
@@ -160,7 +160,7 @@ async function openDrainedHttp2(args: ConnectArgs, streams: number): Promise<voi
   drainedStreams += streams;
 }
 
-/** A server may write to its streams in the order of their arrival, so the parsed ones are spread from the first to the last. */
+/** Opens all streams. A server may write in connection order, so the parsed ones are spread evenly among them. */
 function connect(args: ConnectArgs): Promise<unknown> {
   const { count, http2Streams } = args;
   const [samples, each] = [Math.min(args.samples, count), http2Streams ?? 1];

@@ -1,4 +1,4 @@
-/** The cost of access control beside an open node: grants for each message, and a fleet that logs in again. */
+/** Measures the cost of access control against a node without users: permission checks, and logins. */
 import { type Account, Administrator, basic, post } from "../../lib/accounts.js";
 import { askOnce, topicPath } from "../../lib/http-client.js";
 import { threadMeter } from "../../lib/machine.js";
@@ -24,9 +24,9 @@ import { fanningOut, manyPublishers } from "./mqtt.js";
 /** The two nodes and their optimising compilers share one core. */
 const WARM_UP_SECONDS = 7;
 const TOPIC = "load/shop/0";
-/** An open node ignores a login. */
+/** Credentials for the node without users, which ignores them. */
 const IGNORED: Account = { name: "shop", password: "x".repeat(32) };
-/** Each for reading and writing. The load uses the last. */
+/** The user gets read and write permission on each filter. The load matches only the last. */
 const FILTERS = [
   ...["alarms/+/high", "billing/#", "config", "devices/%u/#", "fleet/+/+/gps", "jobs/%c"],
   ...["load/+/other", "load/eu/#", "prices", "load/%u/#"],
@@ -34,7 +34,7 @@ const FILTERS = [
 
 type Entrance = Node & { readonly account?: Account | undefined; readonly accounts: readonly Account[] };
 
-/** A node with the users that `admit` adds, and an open one: of the other build, where there is one. */
+/** Returns a node with the users that `admit` adds, and one without users, which runs the old build if given. */
 function closedAndOpen(
   { old }: Settings,
   admit: (administrator: Administrator) => Promise<Account[]>,
@@ -46,7 +46,7 @@ function closedAndOpen(
   };
   const open = async (group: Group): Promise<Entrance> => {
     const node = await group.serve({ cpu: SERVER_CPU, program: old });
-    // V8 specialises the HTTP server of a node that has only ever seen one route, so the open node is managed too.
+    // V8 specialises an HTTP server that has seen only one route, so send this node management requests too.
     for (const at of FILTERS.keys()) await post(node.http, "/topics", { name: `other/${at}` });
     return { ...node, accounts: [] };
   };
@@ -117,7 +117,7 @@ export const logins: Part = {
     });
     const measure: Measure<Entrance> = ({ mqtt, accounts }, { pids }) =>
       withLoader("mqtt-connections", LOAD_CPU, async (loader) => {
-        // The node first ends the sessions of the warm-up.
+        // Wait until the node has cleaned up the sessions of the warm-up.
         const meters = pids.map(threadMeter);
         await waitUntil(() => delay(300).then(() => meters.every((read) => read().core < 0.05)), 30_000);
         const used = cpuMeter(pids);

@@ -18,7 +18,7 @@ import { nats } from "../stores/nats.js";
 import { judgeAnswers, type Store } from "../stores/store.js";
 
 const COLUMNS: Columns = { rate: "publishes/s", ...LATENCY, cpuEach: "CPU time each", ...CPU };
-/** Servers still write and compact after a run. */
+/** A pause after each run, during which the servers finish writing and compacting. */
 export const SETTLE_MS = 300;
 let runs = 0;
 
@@ -37,7 +37,7 @@ function publishing(settings: Settings, payloadBytes: number, window: number): M
   };
 }
 
-/** Large windows make few commits, and V8 compiles a commit's code only after some thousands. */
+/** Warms up mostly with a window of 1, because V8 optimises the commit path only after thousands of commits. */
 const warmingUp =
   (settings: Settings): Measure<Store> =>
   async (store, group) => {

@@ -1,4 +1,4 @@
-/** Writes that name the version which they replace, on three nodes. */
+/** Measures conditional writes (compare-and-swap) on three nodes. */
 import { delay } from "../../lib/support.js";
 import type { ConditionalArgs, ConditionalReport } from "../loaders/conditional.js";
 import { CPU, LATENCY } from "../report.js";
@@ -41,7 +41,7 @@ export const conditional: Part = {
         natsBuckets(false),
         natsBuckets(true),
       ],
-      // V8 compiles a commit's code only after some thousands.
+      // V8 optimises the commit path only after thousands of commits.
       warmUp: writing({ ...settings, seconds: warmUpMsOf(settings.seconds) / 1000 }, 4),
       works: settings.given
         .numbers("writers", [1, 64])

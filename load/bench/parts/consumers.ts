@@ -23,7 +23,7 @@ const ASSUMED_RATE = 4_000;
 const HEADROOM = 1.1;
 /** The timeout for each job of a backlog. */
 const JOB_MS_MAX = 5;
-/** Servers still write and compact after a backlog is filled. */
+/** A pause after filling a backlog, during which the servers finish writing and compacting. */
 const SETTLE_MS = 500;
 let runs = 0;
 

@@ -10,7 +10,7 @@ import { natsReplicas } from "../stores/nats.js";
 import { at, type FollowerClient, type Replicas } from "../stores/store.js";
 
 const SECONDS = 20;
-/** Messages a second. New messages do not wait for earlier ones, so retries do not lengthen the outage. */
+/** Messages per second. New messages do not wait for earlier ones, so retries do not lengthen the outage. */
 const RATE = 50;
 /** The fraction of the run after which the leader is killed. */
 const KILL_AFTER = 1 / 4;

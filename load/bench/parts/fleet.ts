@@ -1,4 +1,4 @@
-/** Many clients that each send little: four shapes at several sizes, on one node and on three. */
+/** Measures many clients that each send little, in four workloads of several sizes, on one node and on three. */
 
 import { peakResidentMib } from "../../lib/machine.js";
 import type { Address } from "../../lib/server.js";
@@ -29,7 +29,7 @@ import {
 import { leaderOf, startThree } from "../stores/jangada.js";
 
 const WARM_UP_SECONDS = 10;
-/** Publishes a second. A slower load would take hours to get a server's code compiled. */
+/** The minimum publishes per second of a warm-up. At a lower rate, V8 would take hours to optimise a server. */
 const WARM_UP_RATE_MIN = 1_000;
 const SECONDS = 10;
 const MINUTE = 60;
@@ -39,11 +39,11 @@ const SHARE_MEMBERS = 10;
 const BROADCASTERS = 5;
 
 interface Work {
-  /** The number that `--clients` selects it by. */
+  /** The number of clients, which `--clients` selects by. */
   readonly clients: number;
-  /** Publishes a second; `--rates` selects by it. */
+  /** Publishes per second, which `--rates` selects by. */
   readonly rate: number;
-  /** The measured time, unless `--duration` gives it. */
+  /** The length of the measurement, unless `--duration` overrides it. */
   readonly seconds?: number;
   /** Whether the results page measures this size. */
   readonly isOnPage?: boolean;
@@ -116,7 +116,7 @@ function running(plan: Plan, seconds: number): Measure<Target> {
       dialect,
       pids,
       warmUpMs: warmUpFor(group, Math.min(2 * seconds, WARM_UP_SECONDS) * 1000),
-      // Each message of a broadcast is thousands of deliveries.
+      // A broadcast warms up at its own rate, because each message causes thousands of deliveries.
       warmUpRate: plan.shape === "broadcast" ? plan.rate : Math.max(plan.rate, WARM_UP_RATE_MIN),
       measureMs: seconds * 1000,
     };

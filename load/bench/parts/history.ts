@@ -1,4 +1,4 @@
-/** The room that readings take, and the time to read them. */
+/** Measures the disk space that compressed readings use, and the time to read them. */
 import { metricOf } from "../../lib/http-client.js";
 import type { Server } from "../../lib/server.js";
 import { formatNumber } from "../../lib/table.js";

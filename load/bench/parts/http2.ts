@@ -52,7 +52,7 @@ function ours(settings: Settings, protocol: string, http2Streams?: number): Cont
   });
 }
 
-/** The first is the one that the others are compared with. */
+/** Returns the servers to measure. The others are compared with the first. */
 function contestantsOf(settings: Settings): Contestant<Site>[] {
   const peer: Contestant<Site> = {
     ...centrifugo(),

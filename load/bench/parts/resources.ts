@@ -1,4 +1,4 @@
-/** Counts that a noisy machine hardly changes: bytes written to disk, bytes in memory and bytes allocated. */
+/** Measures what machine noise hardly affects: bytes written to disk, held in memory and allocated. */
 import { statSync } from "node:fs";
 import { join } from "node:path";
 import { output, peakResidentMib } from "../../lib/machine.js";
@@ -26,7 +26,7 @@ export const pairsOf = (pairs: number, rate: number): Plan => ({
   rate,
 });
 
-/** One round is the default, because the counts repeat. */
+/** The default is one round, because these counts barely vary between runs. */
 function turnsOf({ given, keys }: Settings): Pick<Settings, "rounds" | "keys"> {
   return { rounds: given.number("rounds", 1), keys };
 }

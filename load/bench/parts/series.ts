@@ -1,4 +1,4 @@
-/** The time to draw a chart of five years, beside a database for time series. */
+/** Measures the time to query a chart of five years, compared with InfluxDB. */
 import { readdirSync, statSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { setTimeout as delay } from "node:timers/promises";
@@ -34,7 +34,7 @@ const QUERY_TIMEOUT_MS = 120_000;
 /** How long InfluxDB may take to move the readings from its write-ahead log to its data files. */
 const FLUSH_TIMEOUT_MS = 120_000;
 
-/** Seconds since 1970. */
+/** A time range, in Unix seconds. */
 interface Range {
   readonly from: number;
   readonly to: number;

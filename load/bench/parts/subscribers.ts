@@ -18,7 +18,7 @@ const COUNTS = [0, 100, 1_000];
 /** The measured time for each number of subscribers, and the wait after a server's start. */
 const SECONDS = 20;
 const WARM_UP_SECONDS = 3;
-/** Messages a second. */
+/** The number of messages per second. */
 const RATE = 5;
 
 type Resource = "core" | "memory" | "network";

@@ -1,4 +1,4 @@
-/** aedes on a port of its own, as its documentation starts it. Prints {"msg":"ready","mqtt":"host:port"}. */
+/** Runs aedes on a free port, set up as in its documentation. Prints {"msg":"ready","mqtt":"host:port"}. */
 import { createServer } from "node:net";
 import { Aedes } from "aedes";
 

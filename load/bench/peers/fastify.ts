@@ -1,6 +1,7 @@
 /**
- * Event streams as a Fastify app has them without a broker: a POST goes to each stream of its topic through `@fastify/sse`. Nothing is
- * stored. It has Jangada's paths, so that one load serves both. Prints {"msg":"ready","http":"host:port"}.
+ * A Fastify app that serves event streams without a broker: each POST goes to its topic's streams through
+ * `@fastify/sse`, and nothing is stored. It uses Jangada's paths, so the same load runs against both. Prints
+ * {"msg":"ready","http":"host:port"}.
  */
 import { fastifySSE, type SSEReplyInterface } from "@fastify/sse";
 import Fastify from "fastify";
@@ -13,7 +14,7 @@ const streamsByTopic = new Map<string, Set<SSEReplyInterface>>();
 let lastId = 0;
 
 const app = Fastify();
-// The publish makes the JSON once, and not each stream anew.
+// Each publish serializes its JSON once, so the streams must not serialize it again.
 await app.register(fastifySSE, { serializer: (text: string) => text });
 
 app.get<OfTopic>("/topics/:topic/stream", { sse: "only" }, async ({ params: { topic } }, { sse }) => {

@@ -1,8 +1,8 @@
 /**
- * The least that a durable MQTT broker on Node's sockets can do: the publishes that came during one synced write go into the next,
- * and are then acknowledged and passed on as they came. It has no sessions, checks or retries. It knows QoS 1, filters that are a
- * topic or its parent with "/#", and one share, which gets everything. FLOOR_LOG names a file that it overwrites in a circle.
- * Prints {"msg":"ready","mqtt":"host:port"}.
+ * A minimal durable MQTT broker, as a baseline for the cost of Node and the disk. It group-commits publishes, then
+ * acknowledges and forwards them unchanged. It has no sessions, checks or retries. It supports only QoS 1, filters
+ * that are a topic or its parent with "/#", and one shared subscription, which gets every message. FLOOR_LOG names the
+ * file that it uses as a circular log. Prints {"msg":"ready","mqtt":"host:port"}.
  */
 import { constants, fstatSync, openSync, write } from "node:fs";
 import { type AddressInfo, createServer, type Socket } from "node:net";
@@ -11,7 +11,7 @@ import { PacketReader, PUBLISH, packet, pubackPacket, readPublish } from "../../
 const CONNECT = 1;
 const SUBSCRIBE = 8;
 const CONNACK = Buffer.from([0x20, 2, 0, 0]);
-/** For packet identifier 1, at QoS 1. */
+/** A SUBACK that grants QoS 1 for packet identifier 1. */
 const SUBACK = Buffer.from([0x90, 3, 0, 1, 1]);
 
 interface Publish {

@@ -1,9 +1,8 @@
 /**
- * `npm run bench stalled -- [--sse 1000] [--mqtt 1000] [--stalled 20] [--seconds 60] [--baseline 15] [--rate 10] [--bytes 16384]`: stalled
- * subscribers cost a cursor, not memory, and do not slow the others. Exit code 1 when that is not so.
- *
- * First all subscribers read, then more join and do not read, and then these read too. The sampled and the stalled subscribers run in
- * this process. The others, the crowd, only count bytes in processes of their own.
+ * `npm run bench stalled -- [--sse 1000] [--mqtt 1000] [--stalled 20] [--seconds 60] [--baseline 15] [--rate 10]
+ * [--bytes 16384]` fails if subscribers that stop reading fill the node's memory or slow down the others. First all
+ * subscribers read, then more join without reading, and finally those resume. The sampled and the stalled subscribers
+ * run in this process. The rest only count bytes, in separate processes.
  */
 import { canPin } from "../../lib/children.js";
 import { JSON_BODY } from "../../lib/consumer-api.js";
@@ -33,7 +32,7 @@ const RESIDENT_MIB_MAX = 400;
 const CATCH_UP_MS_MAX = 60_000;
 const SETTLE_MS = 5_000;
 const OVERHEAD_SECONDS_MAX = 300;
-/** The first messages meet cold code on both sides, so they are not timed. */
+/** The first messages run unoptimised code on both sides, so they are not timed. */
 const WARM_UP_SECONDS = 2;
 const SAMPLED = { sse: 5, mqtt: 5 };
 const CROWD_AT_QOS_1 = 100;
@@ -56,7 +55,7 @@ function settle(subscribers: readonly Stallable[], timeoutMs: number): Promise<b
   return waitUntil(() => subscribers.every(({ receiver }) => receiver.isSettled), timeoutMs);
 }
 
-/** Resolves with a function that checks what the crowd has received, and ends it. */
+/** Connects the subscribers that only count bytes. Resolves with a function that checks and stops them. */
 async function openCrowd({ http, mqtt }: Server): Promise<() => Promise<Check[]>> {
   const countOf = (kind: "sse" | "mqtt"): number => Math.max(0, all[kind] - stalled[kind] - SAMPLED[kind]);
   const streams = await Loader.start("load/bench/loaders/sse-drain.js", LOAD_CPU);
@@ -69,7 +68,7 @@ async function openCrowd({ http, mqtt }: Server): Promise<() => Promise<Check[]>
     const ofSse = await streams.ask<SseDrainReport>("report");
     const ofMqtt = await clients.ask<MqttDrainReport>("report");
     await Promise.all([streams.stop(), clients.stop()]);
-    // Headers come on top of these bytes.
+    // This counts only payloads, so the received bytes, which include headers, must be at least as many.
     const due = sentAtMs.length * payloadBytes * (countOf("sse") + countOf("mqtt"));
     const [share, closed] = [(ofSse.drainedBytes + ofMqtt.bytes) / due, ofSse.closed + ofMqtt.closed];
     return [
@@ -96,7 +95,7 @@ async function publishFor({ http }: Server, seconds: number): Promise<void> {
   console.log(`published for ${seconds} s, at most ${formatMs(lateMs)} behind schedule`);
 }
 
-/** The latencies since the last call. */
+/** Returns and clears the latencies measured since the last call. */
 function takeLatencies(sampled: readonly Stallable[]): Record<"sse" | "mqtt", PhaseLatency> {
   const taken = { sse: latencyOf(sampled, "-sse-"), mqtt: latencyOf(sampled, "-mqtt-") };
   for (const { receiver } of sampled) receiver.latencies.clear();
@@ -116,8 +115,8 @@ async function run(server: Server): Promise<Check[]> {
   takeLatencies(sampled);
   await publishFor(server, baselineSeconds);
   const baseline = takeLatencies(sampled);
-  // They stall from the start. A socket that has been read for a while has megabytes of buffers in the kernel, which would take the
-  // whole run, and the server would meet no backpressure.
+  // These subscribers stall from the start. Once a socket has been read for a while, the kernel grows its buffers to
+  // megabytes, which would absorb the whole run without backpressure on the server.
   const stallers = await openReceivers(server, "stalled", stalled, sentAtMs);
   for (const staller of stallers) staller.pause();
   await publishFor(server, stalledSeconds);

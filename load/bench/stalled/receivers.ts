@@ -15,12 +15,12 @@ export interface PhaseLatency {
   readonly p99Ms: number;
 }
 
-/** The others do not slow down: within a half at the median and twice at p99, plus a margin for noise. */
+/** Whether latency stayed within 1.5 times the baseline at p50 and twice at p99, plus a margin for noise. */
 export function isAsFast(baseline: PhaseLatency, stalled: PhaseLatency): boolean {
   return stalled.p50Ms <= baseline.p50Ms * 1.5 + 10 && stalled.p99Ms <= baseline.p99Ms * 2 + 50;
 }
 
-/** A sampled or stalled subscriber: its numbers are checked and timed. */
+/** A sampled or stalled subscriber, which checks the sequence and the latency of its messages. */
 export class Receiver extends Numbering {
   readonly latencies = new LatencyHistogram();
   readonly #faults: string[];
@@ -44,7 +44,7 @@ export class Receiver extends Numbering {
     this.#faults.push(`${this.name}: closed after number ${this.last}`);
   }
 
-  /** True when the receiver has the last number sent, or a fault. */
+  /** Whether the subscriber has received the last message sent, or has found a fault. */
   get isSettled(): boolean {
     return this.last + 1 >= this.#sentAtMs.length || this.#faults.length > 0;
   }
@@ -58,7 +58,7 @@ export class Receiver extends Numbering {
 
 export interface Stallable {
   readonly receiver: Receiver;
-  /** Of the two, the port of the server's end and of ours. */
+  /** The server's port of the connection. `localPort` is the client's. */
   readonly serverPort: number;
   readonly localPort: number;
   pause(): void;
@@ -95,7 +95,7 @@ async function openMqttReceiver(server: Server, qos: 0 | 1, receiver: Receiver):
   };
 }
 
-/** `sse` SSE and `mqtt` MQTT receivers, every second one of the latter at QoS 1. */
+/** Opens the given numbers of SSE and MQTT subscribers. Every second MQTT subscriber uses QoS 1. */
 export async function openReceivers(
   server: Server,
   kind: string,
@@ -117,14 +117,14 @@ export async function openReceivers(
 
 export function latencyOf(sampled: readonly Stallable[], kind: string): PhaseLatency {
   const of = sampled.map(({ receiver }) => receiver).filter(({ name }) => name.includes(kind));
-  // Every sampled subscriber gets the same messages: the worst of them stands for all.
+  // All sampled subscribers get the same messages, so report the slowest.
   return {
     p50Ms: Math.max(...of.map(({ latencies }) => latencies.percentile(0.5))),
     p99Ms: Math.max(...of.map(({ latencies }) => latencies.percentile(0.99))),
   };
 }
 
-/** The largest share of `due` bytes that the kernel holds for one of the stalled subscribers. */
+/** Returns the largest fraction of `due` bytes that the kernel buffers for any stalled subscriber. */
 export function kernelHeldShare(stallers: readonly Stallable[], due: number): number {
   const byServerPort = new Map<number, ReadonlyMap<number, number>>();
   let most = 0;

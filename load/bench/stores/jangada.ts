@@ -36,7 +36,7 @@ async function askJson<Shape>(address: Address, path: string): Promise<Shape | n
   return answer.status === 200 ? (JSON.parse(answer.body) as Shape) : null;
 }
 
-/** Index of the leader as all nodes see it. Throws when they do not agree in time. */
+/** Returns the leader's index once all nodes agree on it. Throws after a timeout. */
 export async function leaderOf(servers: readonly Server[]): Promise<number> {
   let leader: string | null = null;
   const agreed = async (): Promise<boolean> => {

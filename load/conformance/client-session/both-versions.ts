@@ -4,7 +4,7 @@ import type { IClientOptions } from "mqtt";
 import type { Specification } from "./clients.js";
 import { type Clients, publishAll } from "./clients.js";
 
-/** A session that outlives its connection, in the terms of either version. */
+/** Returns the options for a persistent session in the client's MQTT version. */
 function kept({ version }: Clients): IClientOptions {
   return version === 5 ? { clean: false, properties: { sessionExpiryInterval: 3_600 } } : { clean: false };
 }
@@ -112,7 +112,7 @@ async function keptSession(clients: Clients): Promise<void> {
   await after.messages(payloads.length);
   await publisher.mqtt.publishAsync(one, "live", { qos: 1 });
   await after.message("live");
-  // Order is a topic's own (MQTT-4.6.0-6).
+  // MQTT guarantees order only within a topic (MQTT-4.6.0-6).
   const inOrder = (topic: string): readonly string[] =>
     after.received.filter((received) => received.topic === topic).map(({ payload }) => payload);
   const isEven = (payload: string): boolean => Number(payload) % 2 === 0;
@@ -126,7 +126,7 @@ async function keptSession(clients: Clients): Promise<void> {
   equal(clean.connack.sessionPresent, false);
 }
 
-/** The client keeps its store: it resends unacknowledged messages, and nothing comes twice at QoS 2. */
+/** A publisher that reconnects resends its unacknowledged QoS 2 messages, and none is delivered twice. */
 async function reconnecting(clients: Clients): Promise<void> {
   const topic = clients.name("store");
   const subscriber = await clients.open();
@@ -145,7 +145,7 @@ async function reconnecting(clients: Clients): Promise<void> {
   deepEqual([...subscriber.payloads].sort(), [...payloads].sort());
 }
 
-/** A subscriber that breaks off again and again hears everything once. */
+/** A QoS 2 subscriber whose connection breaks repeatedly receives every message exactly once. */
 async function breakingSubscriber(clients: Clients): Promise<void> {
   const topic = clients.name("resumed");
   const clientId = clients.name("subscriber");
@@ -181,13 +181,16 @@ async function takeover(clients: Clients): Promise<void> {
 
 export const BOTH_VERSIONS: readonly Specification[] = [
   { name: "publishes and subscribes at every QoS, with wildcards", run: qualities },
-  { name: "a thousand messages at QoS 1, in order", run: (clients) => thousand(clients, 1) },
-  { name: "a thousand messages at QoS 2, in order, none twice", run: (clients) => thousand(clients, 2) },
-  { name: "unsubscribes", run: unsubscribing },
+  { name: "receives a thousand QoS 1 messages in order", run: (clients) => thousand(clients, 1) },
+  { name: "receives a thousand QoS 2 messages in order, each once", run: (clients) => thousand(clients, 2) },
+  { name: "receives no more messages on a topic after unsubscribing", run: unsubscribing },
   { name: "gets retained messages and can delete them", run: retained },
-  { name: "leaves a will when its connection breaks, and none when it says goodbye", run: wills },
-  { name: "finds its session again, with what was published meanwhile", run: keptSession },
-  { name: "with a store publishes at QoS 2 once through a broken connection", run: reconnecting },
-  { name: "subscribed at QoS 2 hears everything once through broken connections", run: breakingSubscriber },
-  { name: "with the identifier of another takes its place", run: takeover },
+  { name: "has its will published when its connection breaks, but not after DISCONNECT", run: wills },
+  {
+    name: "resumes its persistent session, and gets the messages published while it was offline",
+    run: keptSession,
+  },
+  { name: "publishes each QoS 2 message exactly once across a broken connection", run: reconnecting },
+  { name: "receives each QoS 2 message exactly once across broken connections", run: breakingSubscriber },
+  { name: "takes over the session of a connected client with the same client id", run: takeover },
 ];

@@ -1,4 +1,4 @@
-/** MQTT.js clients of one specification: opened as applications open them, with their messages collected, and all closed in the end. */
+/** Manages the MQTT.js clients of one conformance test: opens them, collects their messages and closes them. */
 
 import { EventEmitter, once } from "node:events";
 import mqtt, { type IClientOptions, type IConnackPacket, type IPublishPacket, type MqttClient } from "mqtt";
@@ -19,7 +19,7 @@ export interface Received {
 
 const PATIENCE_MS = 20_000;
 
-/** One client, and everything that came to it. */
+/** An MQTT.js client, with the messages and CONNACKs that it has received. */
 class Client {
   readonly mqtt: MqttClient;
   readonly received: Received[] = [];
@@ -51,7 +51,7 @@ class Client {
     return this.received.map(({ payload }) => payload);
   }
 
-  /** Waits for the message with this payload, and gives it. */
+  /** Waits for the message with this payload, and returns it. */
   async message(payload: string): Promise<Received> {
     const find = (): Received | undefined => this.received.find((one) => one.payload === payload);
     await this.#until(() => find() !== undefined, `a message "${payload}"`);
@@ -60,18 +60,18 @@ class Client {
     return found;
   }
 
-  /** Waits until so many messages have come. */
+  /** Waits until `count` messages have arrived. */
   async messages(count: number): Promise<readonly Received[]> {
     await this.#until(() => this.received.length >= count, `${count} messages`);
     return this.received;
   }
 
-  /** Waits until it has been connected so many times. */
+  /** Waits until the client has connected the given number of times. */
   async connected(times: number): Promise<void> {
     await this.#until(() => this.connacks.length >= times, `connection ${times}`);
   }
 
-  /** Breaks the connection off, as a network does. */
+  /** Destroys the socket without sending DISCONNECT, like a network failure. */
   breakOff(): void {
     this.mqtt.stream.destroy();
   }
@@ -110,13 +110,13 @@ export class Clients {
   async open(options: IClientOptions = {}): Promise<Client> {
     const client = this.start({ reconnectPeriod: 0, ...options });
     const refusal = refused(client.mqtt);
-    // A connection that is closed later is no refusal.
+    // The promise also rejects when an accepted connection closes later, which is not an error.
     refusal.catch(() => undefined);
     await Promise.race([client.connected(1), refusal]);
     return client;
   }
 
-  /** Opens a client and does not wait. */
+  /** Opens a client without waiting for its CONNACK. */
   start(options: IClientOptions): Client {
     const { host, port } = this.#address;
     const client = new Client(
@@ -129,7 +129,7 @@ export class Clients {
     return client;
   }
 
-  /** Does not wait: of a client whose connection was closed before, nothing tells the end. */
+  /** Closes all clients without waiting, because one that is already disconnected emits no event. */
   close(): void {
     for (const { mqtt: client } of this.#clients) client.end(true);
   }
@@ -143,7 +143,7 @@ function refused(client: MqttClient): Promise<never> {
   });
 }
 
-/** Publishes all of them, as fast as the client takes them; resolves when all are acknowledged. */
+/** Publishes all payloads without waiting in between, and resolves when all are acknowledged. */
 export function publishAll(
   { mqtt: client }: Client,
   topic: string,

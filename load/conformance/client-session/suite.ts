@@ -1,4 +1,4 @@
-/** Our own specifications of an MQTT.js client's session, run against one broker: with the client that is in our dependencies, always. */
+/** Runs our own tests of an MQTT.js client's session against a broker. They need no external checkout. */
 import type { Address } from "../../lib/server.js";
 import { CLIENT_SESSION } from "../deviations.js";
 import type { Failure, SuiteReport } from "../report.js";

@@ -6,7 +6,7 @@ import { type Clients, eventually, publishAll } from "./clients.js";
 
 const SESSION_TAKEN_OVER = 0x8e;
 const NO_SUBSCRIPTION_EXISTED = 0x11;
-/** Longer than the shortest delay and expiry, which are of a second. */
+/** This is longer than the one-second delays and expiry intervals in these tests. */
 const AFTER_A_SECOND_MS = 2_500;
 
 async function assignedId(clients: Clients): Promise<void> {
@@ -34,7 +34,7 @@ async function properties(clients: Clients): Promise<void> {
     const received = { ...(await client.message(`at ${qos}`)).properties };
     const seconds = received.messageExpiryInterval ?? 0;
     ok(seconds > 900 && seconds <= 1_000, `expiry of ${seconds}`);
-    // A null prototype is the client's own.
+    // MQTT.js returns objects with a null prototype, so compare the properties as plain JSON.
     const plain = { ...received, messageExpiryInterval: 1_000 };
     deepEqual(JSON.parse(JSON.stringify(plain)), JSON.parse(JSON.stringify(sent)));
   }
@@ -217,16 +217,28 @@ async function packetSize(clients: Clients): Promise<void> {
 }
 
 export const VERSION_5: readonly Specification[] = [
-  { name: "is given an identifier when it has none", run: assignedId },
+  { name: "is assigned a unique client id when it sends an empty one", run: assignedId },
   { name: "gets every property of a message as it was sent", run: properties },
-  { name: "asks and is answered", run: requestResponse },
-  { name: "hears by which subscriptions a message came", run: identifiers },
+  {
+    name: "makes requests with a Response Topic, and gets replies with their Correlation Data",
+    run: requestResponse,
+  },
+  { name: "gets the Subscription Identifier of each subscription that a message matches", run: identifiers },
   { name: "subscribes with No Local, Retain As Published, Retain Handling", run: options },
   { name: "uses topic aliases both ways", run: aliases },
-  { name: "shares a subscription: each message to one member, all have their part", run: shared },
-  { name: "is told reasons", run: reasons },
+  {
+    name: "in a shared subscription, each message goes to one member and every member gets some",
+    run: shared,
+  },
+  {
+    name: "gets reason codes for a session takeover and for an UNSUBSCRIBE that matches nothing",
+    run: reasons,
+  },
   { name: "loses its session when it expires, and not before", run: sessionExpiry },
-  { name: "does not get expired messages, and is told what is left of the others", run: messageExpiry },
-  { name: "with a will delay leaves no will when it returns in time", run: willDelay },
-  { name: "gets no packet that is larger than it takes", run: packetSize },
+  {
+    name: "does not get expired messages, and gets the remaining expiry interval of the others",
+    run: messageExpiry,
+  },
+  { name: "has no will published if it reconnects within its Will Delay Interval", run: willDelay },
+  { name: "gets no packet above its Maximum Packet Size", run: packetSize },
 ];

@@ -1,7 +1,7 @@
 /**
- * Runs a test file of MQTT.js (`gateway.js FILE`, in the checkout's directory): the server that the tests build for themselves is replaced by one that
- * passes every connection on to a broker, and each test is written down as a JSON line: where it is, how it ended, and whether its
- * client has spoken to the broker.
+ * Runs a test file of MQTT.js (`gateway.js FILE`, in its checkout), and replaces the tests' mock server with a relay
+ * to a real broker. It prints JSON lines that give each test's name and result, and whether its client reached the
+ * broker.
  */
 
 import { writeSync } from "node:fs";
@@ -15,9 +15,8 @@ import type { Address } from "../../lib/server.js";
 import type { TestLine } from "./lines.js";
 
 /**
- * A connection of a client under test, passed on to the broker. The test sees the client's packets, may put publishes of its own
- * between the broker's packets, and may break the connection off, as it does with the mock server that it was written for. Reads come
- * from the client, and writes go to the client.
+ * Relays a test client's connection to the broker. As with the original mock server, the test sees the client's
+ * packets, can inject publishes and can break the connection. Reads come from the client, and writes go to the client.
  */
 class Relay extends Duplex {
   readonly #client: Socket;
@@ -29,7 +28,7 @@ class Relay extends Duplex {
       this.#own.add(body.readUInt16BE(2 + body.readUInt16BE(0)));
     this.#toClient(packet(first, body));
   });
-  /** Identifiers of publishes that the test put in: their exchange is none of the broker's business. */
+  /** The packet identifiers of injected publishes. Their acknowledgements are not forwarded to the broker. */
   readonly #own = new Set<number>();
 
   constructor(client: Socket, { host, port }: Address) {
@@ -65,7 +64,7 @@ class Relay extends Duplex {
   }
 
   override _read(): void {
-    // Everything is pushed as it comes.
+    // There is nothing to do, because data is pushed as it arrives.
   }
 
   override _write(bytes: Buffer, _: BufferEncoding, done: (error?: Error | null) => void): void {
@@ -89,12 +88,12 @@ class Relay extends Duplex {
 type Anything = (...args: readonly unknown[]) => unknown;
 type Exports = Readonly<Record<string, unknown>>;
 
-/** `host:port`; left out, the tests keep their own server and are only written down. */
+/** The broker's `host:port`. If it is empty, the tests use their own mock server, and are only recorded. */
 const broker = process.env["CONFORMANCE_BROKER"] ?? "";
 const SERVER_MODULE = "./server_helpers_for_client_tests";
-/** The last lines of a test are still on their way when its file ends the process. */
+/** Delays the exit, because a test file ends the process while its last output is still pending. */
 const EXIT_DELAY_MS = 300;
-/** Of a test that has no limit of its own. */
+/** The timeout for a test that does not set its own. */
 const TEST_MS_MAX = 15_000;
 
 const require = createRequire(join(process.cwd(), "test", "node", "gateway.js"));
@@ -115,7 +114,7 @@ interface Publish {
   readonly retain?: boolean;
 }
 
-/** Left on the broker by a test. */
+/** The topics on which tests have left retained messages. */
 const retained = new Set<string>();
 
 function addressOfBroker(): Address {
@@ -129,7 +128,7 @@ function connectionOf(socket: Socket): Connection {
   const Constructor = require("mqtt-connection") as new (stream: Relay) => Connection;
   const connection = new Constructor(new Relay(socket, addressOfBroker()));
   const emit = connection.emit.bind(connection);
-  // An assertion that fails in a handler is this test's failure, and not the end of all.
+  // An assertion that fails in a handler must fail only this test, and not crash the process.
   connection.emit = (event, ...args) => {
     try {
       return emit(event, ...args);
@@ -152,7 +151,7 @@ function connectionOf(socket: Socket): Connection {
   return connection;
 }
 
-/** Every test finds a broker without retained messages. */
+/** Clears the retained messages of earlier tests. */
 async function clean(): Promise<void> {
   if (retained.size === 0) return;
   const client = await mqtt.connectAsync({ ...addressOfBroker(), protocolVersion: 4 });
@@ -176,7 +175,7 @@ function gatewayServer(): Server {
   return server;
 }
 
-/** A server with handlers of its own plays a part that no broker plays: it stays as it is. */
+/** Replaces only the default mock server. One with custom handlers does things that a real broker would not. */
 function buildServer(original: Anything): Anything {
   return (protocol, handler, ...more) =>
     protocol === "mqtt" && handler === undefined ? gatewayServer() : original(protocol, handler, ...more);
@@ -196,7 +195,7 @@ function threw(error: unknown): void {
 
 process.on("uncaughtExceptionMonitor", threw);
 
-/** A test's function with its beginning and its end written down. */
+/** Wraps a test function so that its start and its result are reported. */
 function noted(name: string, run: Anything): Anything {
   const begin = (): ((error?: unknown) => void) => {
     current = name;

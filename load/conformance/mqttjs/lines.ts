@@ -2,27 +2,27 @@
 import { z } from "zod";
 
 const LINE = z.object({
-  /** Its groups and its name. */
+  /** The test's full name, including its `describe` blocks. */
   test: z.string(),
-  /** `relayed`: its client speaks to the broker. `threw`: a handler did, which fails the test whatever it says afterwards. */
+  /** `relayed` means that its client reached the broker. `threw` means that a handler threw, which fails the test. */
   event: z.enum(["began", "relayed", "threw", "passed", "failed"]),
   detail: z.string().optional(),
 });
 export type TestLine = z.infer<typeof LINE>;
 
 export interface Outcome {
-  /** Null until it has ended. */
+  /** Whether the test passed, or null until it has ended. */
   passed: boolean | null;
   detail: string;
   relayed: boolean;
 }
 
-/** Undefined for other output. */
+/** Parses a line of the gateway's output. Returns undefined if it is not a test event. */
 export function testLine(text: string): TestLine | undefined {
   return text.startsWith('@{"test":') ? LINE.parse(JSON.parse(text.slice(1))) : undefined;
 }
 
-/** Outcomes by test; the first failure counts, and one that did not end has failed. */
+/** Collects each test's outcome. The first failure is final, and a test that never ends counts as failed. */
 export class Outcomes {
   readonly all = new Map<string, Outcome>();
 

@@ -1,6 +1,6 @@
 /**
- * MQTT.js's own client tests against a broker, from a checkout of it with its dependencies installed. Its tests play with a server of
- * their own; where that server acts as an ordinary broker, a gateway puts the broker in its place.
+ * Runs MQTT.js's client tests against a broker, from a checkout with its dependencies installed. The tests use a mock
+ * server, and the gateway substitutes the broker wherever that mock acts like an ordinary one.
  */
 import { existsSync } from "node:fs";
 import { join } from "node:path";
@@ -17,7 +17,7 @@ const FILE_MS_MAX = 300_000;
 const OWN_SERVER = "speaks to a server with a part of its own to play, which no broker has";
 const FAILS_ANYWAY = "fails on this machine with its own server, too";
 
-/** Runs one file; with an address its default server is the broker there. */
+/** Runs one test file against `broker`, or against the tests' own mock server if that is null. */
 async function runFile(checkout: string, file: string, broker: Address | null): Promise<Outcomes> {
   const outcomes = new Outcomes();
   const args = [builtFile("load", "conformance", "mqttjs", "gateway.js"), join("test", "node", file)];
@@ -44,8 +44,8 @@ interface Tally {
 }
 
 /**
- * Those that fail are tried again (many give themselves a second, and machines are busy), and then with their own server, which tells
- * whether the broker is why.
+ * Tallies a file's outcomes. Failed tests are retried, because many have a timeout of one second. They are also run
+ * against their own mock server, to find out whether the broker caused the failure.
  */
 async function judge(
   checkout: string,

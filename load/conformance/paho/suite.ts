@@ -1,4 +1,4 @@
-/** The interoperability suites of Eclipse Paho, 3.1.1 and 5.0, run with python3 against one broker, a process for each test. */
+/** Runs Eclipse Paho's interoperability suites for 3.1.1 and 5.0 against a broker, in one Python process per test. */
 import { existsSync } from "node:fs";
 import { join } from "node:path";
 import { z } from "zod";
@@ -9,8 +9,8 @@ import { deviationOf, PAHO_5, PAHO_311 } from "../deviations.js";
 import { type Failure, notRun, type Skipped, type SuiteReport } from "../report.js";
 
 /**
- * The few lines of Python that run one test of a Paho suite: the suite's own main program sets it up, and our runner, in place of the
- * one that unittest brings, prints JSON lines. Without a test's name it prints the names of all.
+ * A Python script that runs one test of a Paho suite. The suite's main program does the setup, and our replacement for
+ * unittest's runner prints JSON lines. Without a test name, it lists all tests.
  */
 const DRIVER = `
 import json, runpy, sys, unittest
@@ -51,7 +51,7 @@ runpy.run_path(script, run_name="__main__")
 /** The suites expect a keep-alive of at most 60 s and one forbidden filter. */
 export const PAHO_FLAGS = ["--max-keep-alive", "60s", "--deny-subscribe", "test/nosubscribe"] as const;
 
-/** Some tests hang when they fail. */
+/** The timeout for one test, because some hang when they fail. */
 const TEST_MS_MAX = 90_000;
 
 const FILES: Readonly<Record<string, string>> = {
@@ -65,7 +65,7 @@ type Outcome = z.infer<typeof OUTCOME>;
 
 interface Suite {
   readonly python: string;
-  /** Where its packages lie. */
+  /** The directory of the suite's Python packages. */
   readonly directory: string;
   readonly script: string;
   readonly address: Address;
@@ -105,7 +105,7 @@ function pahoReport(name: string, outcomes: ReadonlyMap<string, Outcome>): Suite
   return { suite: name, passed, failures, skipped, notRun: null, notes: [] };
 }
 
-/** Runs one of the suites. Throws when it cannot even name its tests. */
+/** Runs one of the suites. Throws if its tests cannot be listed. */
 export async function runPaho(name: string, checkout: string, address: Address): Promise<SuiteReport> {
   const python = findProgram("python3");
   if (python === null) return notRun(name, "python3 is not installed");
@@ -118,7 +118,7 @@ export async function runPaho(name: string, checkout: string, address: Address):
   const outcomes = new Map<string, Outcome>();
   for (const test of NAMES.parse(listed.line).names) {
     const first = await runTest(suite, test);
-    // Many give the broker a second or less, and machines are busy.
+    // Retry an unexpected failure once, because many tests give the broker a second or less.
     const isWorthAnother = first.outcome === "failed" && deviationOf(name, test, first.detail) === undefined;
     const outcome = isWorthAnother ? await runTest(suite, test) : first;
     console.log(`  ${test}: ${outcome.outcome}`);

@@ -1,6 +1,6 @@
 /**
- * A packet of a broker, taken apart as far as two brokers may differ in it: where the standard leaves a choice to the server, two
- * packets that differ in nothing else are the same.
+ * Compares a broker's packet with an expected one, and ignores the differences that the MQTT specification leaves to
+ * the server.
  */
 export const CONNACK = 2;
 export const PUBLISH = 3;
@@ -12,7 +12,7 @@ const SUBACK = 9;
 const UNSUBACK = 11;
 export const DISCONNECT = 14;
 
-/** A packet as it came, without its length. */
+/** A received packet: its first byte and its body, without the Remaining Length. */
 export interface Answer {
   readonly first: number;
   readonly body: Buffer;
@@ -21,13 +21,13 @@ export interface Answer {
 /** The parts of a packet that are compared. */
 interface Parts {
   readonly packetId: number;
-  /** Everything but the identifier that has to agree. */
+  /** Everything that must match, apart from the packet identifier. */
   readonly text: string;
 }
 
 const ASSIGNED_CLIENT_ID = 0x12;
 const USER_PROPERTY = 0x26;
-/** By property: bytes of its value; -2 one length-prefixed text, -4 two of them, 0 a variable byte integer. */
+/** Each property's size in bytes. -2 is a length-prefixed string, -4 a pair of them, 0 a variable byte integer. */
 const PROPERTY_BYTES: ReadonlyMap<number, number> = new Map([
   ...[0x01, 0x17, 0x19, 0x24, 0x25, 0x28, 0x29, 0x2a].map((id) => [id, 1] as const),
   ...[0x13, 0x21, 0x22, 0x23].map((id) => [id, 2] as const),
@@ -61,7 +61,7 @@ function valueEnd(body: Buffer, id: number, at: number): number {
 }
 
 interface Properties {
-  /** Identifier and value in hex, in the order in which they came. */
+  /** Each property's identifier and hex value, in the order received. */
   readonly all: readonly (readonly [number, string])[];
   readonly end: number;
 }
@@ -79,7 +79,7 @@ function propertiesAt(body: Buffer, at: number): Properties {
   return { all, end };
 }
 
-/** The order of properties says nothing, but for user properties among themselves (MQTT-3.3.2-18). */
+/** Sorts the properties, because only the relative order of user properties matters (MQTT-3.3.2-18). */
 function canonical({ all }: Properties): string {
   const text = ([id, value]: readonly [number, string]): string => `${id}=${value}`;
   const users = all.filter(([id]) => id === USER_PROPERTY).map(text);
@@ -97,7 +97,7 @@ function publishParts(level: number, { first, body }: Answer): Parts {
   return { packetId, text: `${topic} ${canonical(properties)} ${body.toString("hex", properties.end)}` };
 }
 
-/** Session present and code; of the properties only whether a client identifier was assigned: all others are the server's own limits. */
+/** Keeps Session Present, the reason code, and whether a client id was assigned. Other properties may differ. */
 function connackParts({ body }: Answer): Parts {
   const properties = body.length > 2 ? propertiesAt(body, 2).all : [];
   const assigned = properties.some(([id]) => id === ASSIGNED_CLIENT_ID);
@@ -107,7 +107,7 @@ function connackParts({ body }: Answer): Parts {
 const SUCCESS = 0;
 const NO_MATCHING_SUBSCRIBERS = 0x10;
 
-/** A server MAY report "no matching subscribers" (MQTT 5.0, 3.4.2.1 and 3.5.2.1); reason strings are its own. */
+/** Ignores reason strings, and treats the optional "no matching subscribers" as success (MQTT 5.0, 3.4.2.1). */
 function acknowledgementParts({ body }: Answer): Parts {
   const reason = body.length > 2 ? body.readUInt8(2) : SUCCESS;
   return {
@@ -135,7 +135,7 @@ function partsOf(level: number, answer: Answer): Parts {
   return { packetId: 0, text: body.toString("hex") };
 }
 
-/** Identifiers of a server's own publishes: as the file has them, and as this broker chose them (MQTT-2.2.1-4 leaves them free). */
+/** Maps the packet identifiers in a sequence file to those that the broker chose (MQTT-2.2.1-4). */
 export class ChosenIds {
   readonly #chosen = new Map<number, number>();
 
@@ -147,7 +147,7 @@ export class ChosenIds {
     return this.#chosen.get(written) ?? written;
   }
 
-  /** A packet to be sent, with the identifier that the broker chose in place of the one that the file has. */
+  /** Rewrites an outgoing acknowledgement to use the packet identifier that the broker chose. */
   applyTo(packet: Buffer): Buffer {
     const type = (packet[0] ?? 0) >> 4;
     const answersPublish = type === PUBACK || type === PUBREC || type === PUBCOMP;
@@ -158,7 +158,7 @@ export class ChosenIds {
   }
 }
 
-/** Whether a broker that answers `got` has answered as one that answers `wanted`; learns the identifier of a publish. */
+/** Whether `got` is equivalent to `wanted`. For a PUBLISH, it also records the broker's packet identifier. */
 export function isSameAnswer(level: number, wanted: Answer, got: Answer, ids: ChosenIds): boolean {
   if (wanted.first !== got.first) return false;
   const type = got.first >> 4;
@@ -174,7 +174,7 @@ export function isSameAnswer(level: number, wanted: Answer, got: Answer, ids: Ch
     const due = type === PUBREL ? ids.chosenFor(one.packetId) : one.packetId;
     return due === other.packetId;
   } catch {
-    // Too short or of unknown form.
+    // The packet is truncated or malformed, so compare its bytes.
     return wanted.body.equals(got.body);
   }
 }

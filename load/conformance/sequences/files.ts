@@ -1,4 +1,4 @@
-/** The sequence files of a mosquitto checkout: groups of conversations with a broker, each a list of packets to send and to receive. */
+/** Reads mosquitto's sequence files. Each sequence is a list of packets to send to a broker and to expect from it. */
 import { readdirSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 import { z } from "zod";
@@ -51,11 +51,11 @@ export function packetOf(script: string): Buffer {
 }
 
 const TRAITS = {
-  /** 3, 4 or 5: level of the protocol. */
+  /** The MQTT protocol level: 3, 4 or 5. */
   ver: z.number().optional(),
-  /** Whether an ordinary CONNECT goes before. */
+  /** Whether to send an ordinary CONNECT first. */
   connect: z.boolean().optional(),
-  /** Whether the broker has to close the connection in the end. */
+  /** Whether the broker must close the connection at the end. */
   expect_disconnect: z.boolean().optional(),
 };
 
@@ -94,7 +94,7 @@ export type Step =
 
 export interface Sequence {
   readonly file: string;
-  /** Group and test. */
+  /** The group's name, followed by the test's. */
   readonly name: string;
   readonly level: number;
   readonly connects: boolean;

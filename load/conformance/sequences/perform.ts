@@ -1,6 +1,6 @@
 /**
- * One sequence performed before a broker. Publishes and answers to the client's own packets are two streams whose order among each
- * other no clause fixes (a publish to oneself may come before or after its acknowledgement), so each is compared on its own.
+ * Runs one packet sequence against a broker. MQTT does not order deliveries relative to responses: a client's own
+ * message may arrive before or after its PUBACK. So the two kinds of packet are compared separately.
  */
 import { connect, type Socket } from "node:net";
 import { generate } from "mqtt-packet";
@@ -9,7 +9,7 @@ import type { Address } from "../../lib/server.js";
 import { type Answer, ChosenIds, CONNACK, DISCONNECT, isSameAnswer, PUBLISH } from "./answer.js";
 import type { Sequence, Step } from "./files.js";
 
-/** A packet, the end of the connection, or nothing in time. */
+/** The result of a read: a packet, a closed connection, or a timeout. */
 export type Heard = Answer | "closed" | "silence";
 
 /** One connection to a broker, which sends only the packets that it is given, unlike a real client. */
@@ -61,7 +61,7 @@ class Conversation {
     return this.#heard.shift() ?? (this.#closed ? "closed" : "silence");
   }
 
-  /** Breaks the connection off. */
+  /** Destroys the socket without sending DISCONNECT. */
   close(): void {
     this.#socket.destroy();
   }
@@ -69,9 +69,9 @@ class Conversation {
 
 export interface PerformOptions {
   readonly address: Address;
-  /** How long a broker may take for one answer. */
+  /** The timeout for each response of the broker. */
   readonly patienceMs: number;
-  /** Client identifiers of the ordinary CONNECT and of the helper that publishes. */
+  /** The client id of the ordinary CONNECT, and the prefix for that of the helper that publishes. */
   readonly clientId: string;
 }
 
@@ -112,7 +112,7 @@ class Performance {
   readonly #options: PerformOptions;
   readonly #conversation: Conversation;
   readonly #ids = new ChosenIds();
-  /** Packets that arrived before their turn. */
+  /** Packets that arrived before the step that expects them. */
   readonly #early: Answer[] = [];
   #isConnected = false;
   #sentConnect = false;
@@ -180,7 +180,7 @@ class Performance {
     }
   }
 
-  /** Whether the packet belongs to the other stream and is expected later. */
+  /** Whether a later step expects this packet, and it may overtake `wanted` because only one is a PUBLISH. */
   #mayBeEarly(wanted: Answer, got: Answer, later: readonly Step[]): boolean {
     const isPublish = ({ first }: Answer): boolean => first >> 4 === PUBLISH;
     if (isPublish(wanted) === isPublish(got)) return false;
@@ -188,8 +188,8 @@ class Performance {
   }
 
   /**
-   * A server says why before it closes: DISCONNECT once connected (MQTT 5.0, 4.13), CONNACK with an error before (3.2.2-6), whether or
-   * not the file says so.
+   * Expects the broker to close the connection. It may first send a reason, even if the file omits that: DISCONNECT
+   * after a successful connect (MQTT 5.0, 4.13), or a CONNACK with an error before (3.2.2-6).
    */
   async #expectClose(): Promise<void> {
     let heard = await this.#hear();
@@ -237,7 +237,7 @@ class Performance {
   }
 }
 
-/** Performs a sequence; resolves with the deviation from the file, or null. */
+/** Runs a sequence. Resolves with the first difference from the file, or with null if there is none. */
 export async function perform(sequence: Sequence, options: PerformOptions): Promise<string | null> {
   const conversation = await Conversation.open(options.address);
   try {

@@ -1,6 +1,6 @@
 /**
- * All sequences of a mosquitto checkout against one broker. Those that share topics or client identifiers with others go one after
- * another, in the order of the files; the rest, malformed packets nearly all, go in parallel.
+ * Runs all sequences of a mosquitto checkout against one broker. Those that share topics or client ids run one after
+ * another, in file order. The rest, which are nearly all malformed packets, run in parallel.
  */
 import { existsSync } from "node:fs";
 import { join } from "node:path";
@@ -14,15 +14,15 @@ import { perform } from "./perform.js";
 const WIDTH = 8;
 const PATIENCE_MS = 5_000;
 const SUBACK_FIRST = 0x90;
-/** The bits of a packet's first byte that say PUBLISH with RETAIN. */
+/** The bits of a packet's first byte that mark a PUBLISH with RETAIN. */
 const RETAINED = { mask: 0xf1, bits: 0x31 } as const;
 
-/** One sequence retains a message and the next deletes it. At the same time, they could leave it behind for later subscribers. */
+/** Whether a step sets or clears a retained message. Run in parallel, such steps could leave one behind. */
 function retains(step: Step): boolean {
   return step.kind === "send" && ((step.bytes[0] ?? 0) & RETAINED.mask) === RETAINED.bits;
 }
 
-/** Whether another sequence at the same time could change the outcome. */
+/** Whether a sequence running in parallel could change this one's outcome. */
 function isSociable({ connects, steps }: Sequence): boolean {
   return (
     !connects ||
@@ -33,7 +33,7 @@ function isSociable({ connects, steps }: Sequence): boolean {
   );
 }
 
-/** Failures by file, and how many there are of each. */
+/** Lists each file that has failures, with how many of its sequences passed. */
 function tally(sequences: readonly Sequence[], failures: readonly (readonly [Sequence, string])[]): string[] {
   const files = [...new Set(sequences.map(({ file }) => file))];
   return files.flatMap((file) => {

@@ -317,8 +317,12 @@ it("chat.py reports a wrong password, and with the correct one its messages reac
 });
 
 it.each([
-  ["may only talk", "connected", ["chat/narrow/said"]],
-  ["may only read the list", "here: lamp", ["chat/narrow/said", "chat/narrow/here/+"]],
+  ["may only read and write messages", "connected", ["chat/narrow/said"]],
+  [
+    "may also read the presence list, but not write to it",
+    "here: lamp",
+    ["chat/narrow/said", "chat/narrow/here/+"],
+  ],
 ])("the chat works for a user who %s", async (_, state, readable) => {
   const account = await admin.addUser(`guest${readable.length}`, "chat/narrow/said");
   for (const filter of readable) await admin.grant(account.user, filter);

@@ -70,7 +70,7 @@ it("in tabs that share a connection, a refusal, a revocation and a logout end on
   for (const tab of tabs) await has(tab, { ...refused, "a/ana": ["a/ana"], "a/all": [] });
   await expect.poll(() => admin.readersOf("a/ana"), PATIENCE).toEqual(["ana"]);
 
-  // The public message is published before any subscriber has had a message, while the streams are reconnecting.
+  // Publish while the stream reconnects, before this subscription has received any message to resume from.
   let published: Promise<void> | undefined;
   await browser().route(/stream\?topic=a%2Fall/, async (route) => {
     published ??= publish("a/all");
@@ -114,6 +114,6 @@ it("a subscription works when requests to /login are blocked", async () => {
   await has(tab, { "c/all": ["c/all"] });
 });
 
-it("logging in across origins without withCredentials fails with an error that names the option", async () => {
+it("a cross-origin login without withCredentials fails with an error that names the option", async () => {
   await expect(logIn(await openTab({}), ana)).rejects.toThrow("needs withCredentials");
 });

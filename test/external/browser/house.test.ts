@@ -160,7 +160,7 @@ it("clippedParts finds an element that scrolls, one that cuts off its content, a
 });
 
 describe.each([
-  ["the names of a house", HOUSE],
+  ["ordinary names", HOUSE],
   ["names of 60 characters", LONG],
 ])("with %s", (_, names) => {
   beforeAll(() => (names === LONG ? house.addLongNames() : undefined));

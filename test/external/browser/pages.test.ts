@@ -34,7 +34,7 @@ beforeEach(async () => {
 });
 
 describe.each([
-  ["on a desk", DESK, "light"],
+  ["on a desktop", DESK, "light"],
   ["on a phone", PHONE, "dark"],
 ] as const)("%s", (where, size, colorScheme) => {
   beforeEach(async () => {

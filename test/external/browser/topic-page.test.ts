@@ -341,7 +341,7 @@ it("a filter's page starts from retained messages or an event id, can pause, and
 });
 
 describe.each([
-  ["on a desk", DESK, "light"],
+  ["on a desktop", DESK, "light"],
   ["on a phone", PHONE, "dark"],
 ] as const)("%s", (_, size, colorScheme) => {
   it("markup in topic names and payloads is shown as text, fits the window and passes axe", async () => {

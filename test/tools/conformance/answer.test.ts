@@ -11,20 +11,20 @@ function answer(script: string): Answer {
 
 const same: readonly (readonly [string, 4 | 5, string, string])[] = [
   ["the same bytes", 4, "90 m1 01", "90 m1 01"],
-  ["another identifier of a publish", 4, "32 s1 'p' m1 'x'", "32 s1 'p' m9 'x'"],
-  ["the limits in CONNACK", 5, "20 00 00 v3 22 H10", "20 00 00 v8 21 H5 27 L100"],
-  ["another identifier that was assigned", 5, "20 00 00 v4 12 s1 'a'", "20 00 00 v5 12 s2 'bc'"],
+  ["a different packet identifier in a PUBLISH", 4, "32 s1 'p' m1 'x'", "32 s1 'p' m9 'x'"],
+  ["different server limits in CONNACK", 5, "20 00 00 v3 22 H10", "20 00 00 v8 21 H5 27 L100"],
+  ["a different assigned client id", 5, "20 00 00 v4 12 s1 'a'", "20 00 00 v5 12 s2 'bc'"],
   ["properties in another order", 5, "30 s1 'p' v7 01 01 02 L1", "30 s1 'p' v7 02 L1 01 01"],
-  ["nobody subscribes, and that is said", 5, "40 m1 10", "40 m1"],
-  ["a reason in words", 5, "E0 82", "E0 82 v4 1F s1 'p'"],
-  ["a reason in words of a subscription", 5, "90 m1 v0 87", "90 m1 v4 1F s1 'p' 87"],
+  ["the reason code for no matching subscribers in only one", 5, "40 m1 10", "40 m1"],
+  ["a Reason String in only one DISCONNECT", 5, "E0 82", "E0 82 v4 1F s1 'p'"],
+  ["a Reason String in only one SUBACK", 5, "90 m1 v0 87", "90 m1 v4 1F s1 'p' 87"],
 ];
 
 const different: readonly (readonly [string, 4 | 5, string, string])[] = [
   ["another payload", 4, "30 s1 'p' 'x'", "30 s1 'p' 'y'"],
   ["another topic", 5, "30 s1 'p' v0 'x'", "30 s1 'q' v0 'x'"],
   ["another QoS", 4, "32 s1 'p' m1 'x'", "30 s1 'p' 'x'"],
-  ["DUP", 4, "32 s1 'p' m1", "3A s1 'p' m1"],
+  ["the DUP flag in only one", 4, "32 s1 'p' m1", "3A s1 'p' m1"],
   ["a lost property", 5, "30 s1 'p' v2 01 01", "30 s1 'p' v0"],
   [
     "user properties in another order",
@@ -32,10 +32,10 @@ const different: readonly (readonly [string, 4 | 5, string, string])[] = [
     "30 s1 'p' v14 26 s1 'a' s1 'b' 26 s1 'c' s1 'd'",
     "30 s1 'p' v14 26 s1 'c' s1 'd' 26 s1 'a' s1 'b'",
   ],
-  ["session present", 5, "20 00 00 v0", "20 01 00 v0"],
-  ["no identifier assigned", 5, "20 00 00 v4 12 s1 'a'", "20 00 00 v0"],
-  ["another reason", 5, "E0 82", "E0 81"],
-  ["another reason of an acknowledgement", 5, "40 m1", "40 m1 97"],
+  ["Session Present in only one", 5, "20 00 00 v0", "20 01 00 v0"],
+  ["an assigned client id in only one", 5, "20 00 00 v4 12 s1 'a'", "20 00 00 v0"],
+  ["a different reason code in DISCONNECT", 5, "E0 82", "E0 81"],
+  ["a different reason code in PUBACK", 5, "40 m1", "40 m1 97"],
   ["an acknowledgement of another packet", 4, "40 m1", "40 m2"],
   ["a refused filter", 4, "90 m1 01", "90 m1 80"],
 ];

@@ -37,20 +37,20 @@ const open = { expect_disconnect: false };
 describe("a packet sequence passes with", () => {
   it.each<[string, object[], string[], object]>([
     [
-      "what is answered as written",
+      "exactly the expected responses",
       [SUBSCRIBE, { type: "recv", payload: "90 r3 m1 01" }],
       [CONNACK, "90 r3 m1 01"],
       open,
     ],
-    ["a connection that is closed", [SUBSCRIBE], [CONNACK, "end"], {}],
+    ["a connection that is closed as expected", [SUBSCRIBE], [CONNACK, "end"], {}],
     [
-      "a reason before the end that the file leaves out",
+      "a DISCONNECT before the close that the file omits",
       [SUBSCRIBE],
       ["20 r3 00 00 00", "E0 r1 82 end"],
       { ver: 5 },
     ],
     [
-      "an acknowledgement before the publish that it came with",
+      "a PUBACK that overtakes the delivery of the same message",
       [
         { type: "send", payload: "32 r5 s1 'p' m2" },
         { type: "recv", payload: "32 r5 s1 'p' m1" },
@@ -66,24 +66,36 @@ describe("a packet sequence passes with", () => {
 
 describe("a packet sequence fails with", () => {
   it.each<[string, object[], string[], object, RegExp]>([
-    ["a refusal", [], ["20 r2 00 05"], open, /CONNACK: received 20 0005/],
+    ["a refused CONNECT", [], ["20 r2 00 05"], open, /CONNACK: received 20 0005/],
     [
-      "another answer",
+      "a different response",
       [SUBSCRIBE, { type: "recv", payload: "90 r3 m1 01" }],
       [CONNACK, "90 r3 m1 80"],
       open,
       /received 90 000180, not 90 000101/,
     ],
     [
-      "silence",
+      "no response",
       [SUBSCRIBE, { type: "recv", payload: "90 r3 m1 01" }],
       [CONNACK, ""],
       open,
       /received nothing/,
     ],
-    ["a connection that stays open", [SUBSCRIBE], [CONNACK, ""], {}, /received nothing, not the end/],
-    ["a connection that does not", [SUBSCRIBE], [CONNACK, "end"], open, /the connection closed/],
-    ["a packet too many", [SUBSCRIBE], [CONNACK, "90 r3 m1 01 90 r3 m1 01"], open, /received 90/],
+    [
+      "a connection that stays open but should close",
+      [SUBSCRIBE],
+      [CONNACK, ""],
+      {},
+      /received nothing, not the end/,
+    ],
+    [
+      "a connection that closes but should stay open",
+      [SUBSCRIBE],
+      [CONNACK, "end"],
+      open,
+      /the connection closed/,
+    ],
+    ["an extra packet", [SUBSCRIBE], [CONNACK, "90 r3 m1 01 90 r3 m1 01"], open, /received 90/],
     [
       "publishes in another order",
       [SUBSCRIBE, { type: "recv", payload: "30 r4 s1 'p' 31" }, { type: "recv", payload: "30 r4 s1 'p' 32" }],

@@ -152,10 +152,18 @@ describe("a client with a persistent session", () => {
 
 describe("a client reports a protocol violation for", () => {
   it.each<[string, Packet[], RegExp]>([
-    ["an identifier used again", [message(2, 7), message(2, 7)], /used identifier 7 again/],
-    ["an answer that was not due", [{ cmd: "puback", messageId: 9 }], /puback for identifier 9/],
+    [
+      "a packet identifier that is reused while in flight",
+      [message(2, 7), message(2, 7)],
+      /used identifier 7 again/,
+    ],
+    [
+      "an acknowledgement of an unknown packet identifier",
+      [{ cmd: "puback", messageId: 9 }],
+      /puback for identifier 9/,
+    ],
     ["PUBCOMP before PUBREC", [{ cmd: "pubcomp", messageId: 1 }], /pubcomp for identifier 1/],
-    ["what only clients send", [{ cmd: "pingreq" }], /sent pingreq/],
+    ["a packet type that only clients may send", [{ cmd: "pingreq" }], /sent pingreq/],
   ])("%s", async (_, packets, complaint) => {
     const client = await open();
     client.publish("t", "p", 2);

@@ -1,6 +1,6 @@
 /**
- * The schedule and the proof of one kind of load. Message n is due n / rate seconds after the start, and goes to topic n % topics. A
- * reader therefore needs only one number to know what must come next, however long the run is.
+ * Schedules one kind of load, and checks its deliveries. Message n is due n / rate seconds after the start, and goes
+ * to topic n % topics. A reader therefore tracks only its next expected number, however long the run is.
  */
 import { formatNumber } from "../../../lib/table.js";
 
@@ -11,7 +11,7 @@ export class Flow {
   readonly #onLatency: (ms: number) => void;
   readonly #faults = { SKIPPED: 0, "DOUBLED OR LATE": 0, ASTRAY: 0 };
   #failure: string | undefined;
-  /** On the clock of `performance.now()`. */
+  /** The start of the schedule, on the clock of `performance.now()`. */
   startMs = Number.POSITIVE_INFINITY;
   #sent = 0;
   #acknowledged = 0;
@@ -43,8 +43,9 @@ export class Flow {
   }
 
   /**
-   * Adds a reader that must get message `first` and every later one of its topic below `end`. It is called with each delivery. One that
-   * was away adds when its return was due, since no message could reach it sooner.
+   * Adds a reader that must get message `first` and every later one of its topic below `end`. Call the returned
+   * function for each delivery. After a reconnect, pass its scheduled time as `backMs`, so that the time offline does
+   * not count as latency.
    */
   reader(first: number, end = this.messages): (message: number, backMs?: number) => void {
     let next = first;
@@ -63,12 +64,12 @@ export class Flow {
     };
   }
 
-  /** Waiting longer would not change the verdict. */
+  /** Whether the verdict is final, because everything has arrived or the flow has failed. */
   get isOver(): boolean {
     return this.#failure !== undefined || (this.#awaited === 0 && this.#acknowledged >= this.messages);
   }
 
-  /** "ok", or the faults. */
+  /** The verdict: "ok", or a list of the faults. */
   get proof(): string {
     const counts = {
       UNACKNOWLEDGED: this.messages - this.#acknowledged,

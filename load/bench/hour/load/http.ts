@@ -1,4 +1,4 @@
-/** The hour's HTTP clients: event streams, a worker, and the back end that publishes to them. */
+/** The HTTP clients of the one-hour benchmark: event streams, a consumer's worker, and their publisher. */
 import type { Socket } from "node:net";
 import { askJson, finish, pull } from "../../../lib/consumer-api.js";
 import { drainSocket } from "../../../lib/drain-socket.js";
@@ -11,7 +11,7 @@ import { type Begin, comeAndGo, detach, joinAll, type Send, type Stage } from ".
 const CONNECTIONS_MAX = 64;
 const CONSUMER = "hour";
 
-/** A connection with one request at a time. The others wait, and that counts as latency. */
+/** Opens a connection that sends one request at a time. Time in its queue counts as latency. */
 async function openLane({ flow, http }: Stage): Promise<(request: string) => void> {
   const [answers, unanswered] = [new AnswerReader(), [] as string[]];
   const socket: Socket = await drainSocket(http, {
@@ -30,7 +30,7 @@ async function openLane({ flow, http }: Stage): Promise<(request: string) => voi
   };
 }
 
-/** A topic always uses the same connection. Over a pool, its messages could overtake each other on their way to the node. */
+/** Returns a publisher that pins each topic to one connection, because a pool could reorder its messages. */
 async function backEnd(stage: Stage): Promise<Send> {
   const { kind, flow, http, plan } = stage;
   const length = Math.min(CONNECTIONS_MAX, flow.topics);
@@ -44,7 +44,7 @@ async function backEnd(stage: Stage): Promise<Send> {
   };
 }
 
-/** Resolves with the way to close it. */
+/** Opens an event stream, and resolves with a function that closes it. */
 async function openStream(
   { kind, flow, http }: Stage,
   topic: number,
@@ -68,7 +68,7 @@ async function openStream(
   };
 }
 
-/** The streams take the flow's topics in turn. */
+/** Opens event streams, assigned to the flow's topics round-robin. */
 export const streams: Begin = async (stage) => {
   await joinAll(stage.plan.sizes[stage.kind].count, async (at) => {
     const topic = at % stage.flow.topics;
@@ -93,7 +93,7 @@ export const resumers: Begin = async (stage) => {
   return backEnd(stage);
 };
 
-/** Only a consumer with topic order promises an order. */
+/** Starts a worker on a consumer with `order: "topic"`, without which the order of jobs is not guaranteed. */
 export const consumer: Begin = async (stage) => {
   const { kind, flow, http } = stage;
   const connection = new HttpConnection(http);

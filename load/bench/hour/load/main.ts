@@ -1,10 +1,10 @@
 /**
- * The load of the hour, in a process of its own so that sampling the node does not delay it.
+ * The load generator of the one-hour benchmark. It has its own process, so that sampling the node does not delay it.
  *
- *   start StartArgs -> null, once all clients are in and the schedule runs
- *   measure -> null; the warm-up is over
+ *   start StartArgs -> null, once all clients are connected and the schedule runs
+ *   measure -> null; ends the warm-up
  *   sample -> Notes
- *   finish -> Finish, once all that is due has arrived
+ *   finish -> Finish, once all expected messages have arrived
  */
 import { serveCommands } from "../../../lib/loader.js";
 import type { Address } from "../../../lib/server.js";
@@ -37,7 +37,7 @@ const BEGIN: Readonly<Record<Kind, Begin>> = {
   resumers,
 };
 const DRAIN_MS_MAX = 60_000;
-/** For a second copy of the last messages. */
+/** An extra wait at the end, to catch duplicates of the last messages. */
 const LINGER_MS = 500;
 
 const watch = new Watch();
@@ -59,7 +59,7 @@ async function start({ plan, mqtt, http }: StartArgs): Promise<void> {
     const flow = flows[kind];
     senders.push([flow, await BEGIN[kind]({ kind, plan, flow, mqtt, http, started })]);
   }
-  // Shifted against each other, or all kinds would publish together at each full second.
+  // Stagger the schedules, so that the kinds of load do not all publish at the same instant.
   senders.forEach(([flow], at) => {
     flow.startMs = performance.now() + 7.3 * at;
   });

@@ -1,4 +1,4 @@
-/** The hour's MQTT clients, all at QoS 1. */
+/** The MQTT clients of the one-hour benchmark, which all use QoS 1. */
 import type { Socket } from "node:net";
 import {
   NO_PROPERTIES,
@@ -15,10 +15,10 @@ import { messageIn, readingOf, topicOf } from "../readings.js";
 import { type Begin, comeAndGo, detach, joinAll, type Send, type Stage } from "./stage.js";
 
 const DISCONNECT = packet(0xe0);
-/** A visitor stays so long after its message has come back, in which a second copy would be seen. */
+/** How long a short-lived client stays after receiving its message, so that it would notice a duplicate. */
 const VISIT_MS = 1_000;
 
-/** A publisher with a kept session for each topic. */
+/** Connects one publisher with a persistent session for each topic. */
 async function publishers({ kind, flow, mqtt, plan }: Stage): Promise<Send> {
   const sockets: Socket[] = [];
   const onPacket = (firstByte: number): void => {
@@ -36,7 +36,7 @@ async function publishers({ kind, flow, mqtt, plan }: Stage): Promise<Send> {
   };
 }
 
-/** Once it has left it neither takes nor acknowledges a message, so the node has to send that again, and no other. */
+/** Connects a subscriber. After `leave` it ignores messages, so the node must redeliver exactly those. */
 async function subscriber(
   { kind, flow, mqtt }: Stage,
   at: number,
@@ -73,7 +73,7 @@ export const pairs: Begin = async (stage) => {
   return publishers(stage);
 };
 
-/** They subscribe only once, so a session that the node has forgotten shows as a loss. */
+/** Starts clients that reconnect without resubscribing, so a lost session shows up as lost messages. */
 export const sessions: Begin = async (stage) => {
   await joinAll(stage.flow.topics, (at) => {
     const take = stage.flow.reader(at);
@@ -93,7 +93,7 @@ function sessionExpiry(seconds: number): Buffer {
   return property;
 }
 
-/** Connects, subscribes, publishes, and waits for its own message. Every second one leaves without a DISCONNECT. */
+/** Connects, subscribes, publishes, and waits for its own message. Every second client closes without DISCONNECT. */
 async function visit({ kind, flow, mqtt, plan }: Stage, message: number, topic: number): Promise<void> {
   const take = flow.reader(message, message + 1);
   let hasLeft = false;
@@ -106,7 +106,7 @@ async function visit({ kind, flow, mqtt, plan }: Stage, message: number, topic: 
     const { packetId, payloadAt } = readPublish(firstByte, body);
     socket.write(pubackPacket(packetId));
     const heard = messageIn(body.toString("latin1", payloadAt));
-    // After a long stall, two visitors of one topic may be there at once.
+    // After a long stall, two short-lived clients may be subscribed to the same topic at once.
     if (heard !== message && heard % flow.topics === topic) return;
     take(heard);
     answered();

@@ -1,4 +1,4 @@
-/** What the clients of every kind are given, and the timetable of those that leave and return. */
+/** The context that every kind of client gets, and the schedule of those that disconnect and reconnect. */
 import type { Address } from "../../../lib/server.js";
 import { delay, inParallel } from "../../../lib/support.js";
 import type { Kind, Plan } from "../run.js";
@@ -16,7 +16,7 @@ export interface Stage {
 
 export type Send = (message: number, topic: number) => void;
 
-/** Resolves when its readers are subscribed. */
+/** Starts one kind of load. Resolves with its publish function once its readers are subscribed. */
 export type Begin = (stage: Stage) => Promise<Send>;
 
 const JOINING_AT_ONCE = 200;
@@ -25,15 +25,15 @@ export function joinAll(count: number, join: (client: number) => Promise<void>):
   return inParallel(count, JOINING_AT_ONCE, join);
 }
 
-/** Lets a task go on by itself. Its error fails the flow. */
+/** Runs a task in the background. If it throws, the flow fails. */
 export function detach({ flow }: Stage, task: Promise<unknown>): void {
   task.catch((error: Error) => flow.fail(error.message));
 }
 
-/** Connects a client whose return was due at `backMs`, and resolves with its way to leave. */
+/** Connects a client whose reconnect was scheduled for `backMs`, and resolves with a function that disconnects it. */
 type Arrive = (backMs: number) => Promise<() => void>;
 
-/** Each client is there for half of every cycle, and their turns are spread evenly. All come back at the end, for what they missed. */
+/** Keeps a client connected for half of each cycle, staggered with the others. It always ends connected. */
 export async function comeAndGo(stage: Stage, client: number, arrive: Arrive): Promise<void> {
   const { flow, plan } = stage;
   const cycleMs = plan.cycleSeconds * 1000;

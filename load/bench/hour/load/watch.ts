@@ -1,4 +1,4 @@
-/** What the load notes about time: latencies, their peaks, and its own pauses. It hands them over with each sample, and so does not grow. */
+/** Records latencies, their peaks and the load generator's pauses. Each sample drains them, which bounds memory. */
 import { LatencyHistogram } from "../../../lib/statistics.js";
 import { byKind, type Kind, type Latency, type Pause, PEAK_MS, type Peak, type Span } from "../run.js";
 
@@ -22,7 +22,7 @@ export class Watch {
   readonly #whole = byKind(() => new LatencyHistogram());
   readonly #peaks: Peak[] = [];
   readonly #pauses: Pause[] = [];
-  /** It may still grow. */
+  /** The current peak, which later deliveries may still extend. */
   #open: Peak | undefined;
   #lastLateAtMs = 0;
   #tick: { readonly ms: number; readonly runningMs: number } | undefined;
@@ -46,7 +46,7 @@ export class Watch {
     this.#open = undefined;
   }
 
-  /** To be called every millisecond or so. */
+  /** Detects pauses of this process. Call it about once a millisecond. */
   tick(nowMs: number): void {
     const { user, system } = process.cpuUsage();
     const runningMs = (user + system) / 1000;
@@ -62,14 +62,14 @@ export class Watch {
     this.#pauses.push({ ...collection, runningMs: collection.ms, isCollection: true });
   }
 
-  /** What was noted since the last call. */
+  /** Returns and clears what was recorded since the last call. */
   take(): Notes {
     const latency = byKind((kind) => latencyOf(this.#recent[kind]));
     for (const histogram of Object.values(this.#recent)) histogram.clear();
     return { latency, peaks: this.#peaks.splice(0), pauses: this.#pauses.splice(0) };
   }
 
-  /** Forgets the warm-up. */
+  /** Discards the measurements of the warm-up. */
   clear(): void {
     this.closePeak();
     this.take();

@@ -1,6 +1,7 @@
 /**
- * A fleet arrives while another client publishes, and then publishes on a schedule that does not wait for answers. Latency counts
- * from the moment at which a message was due, so a server that stalls is charged for every message of the stall.
+ * Connects a fleet while another client publishes, and then publishes on a fixed schedule without waiting for
+ * acknowledgements. Latency counts from a message's scheduled time, so a stall counts against every message that it
+ * delays.
  *
  *   run FleetArgs -> FleetReport
  */
@@ -27,18 +28,18 @@ import { FleetTally } from "./tally.js";
 export interface FleetArgs extends Timing {
   readonly plan: Plan;
   readonly nodes: readonly Address[];
-  /** For streams. */
+  /** The server's HTTP API, which only the `streams` workload uses. */
   readonly dialect: DialectName;
-  /** Publishes a second during the warm-up, where the rate of the plan would take hours to warm a server. */
+  /** Publishes per second during the warm-up, for plans whose own rate is too low to warm up a server. */
   readonly warmUpRate?: number;
 }
 
 type Entry = Record<"entry" | "entryCpu", number>;
 
 export interface FleetReport extends Entry, Record<"p50" | "p99" | "p999" | "processor" | "loadCpu", number> {
-  /** The share of a core that each of the servers' processes used; `processor` is their sum. */
+  /** The fraction of a core that each server process used. `processor` is their sum. */
   readonly cores: readonly number[];
-  /** Deliveries a second while `cores` was measured. Servers that fall behind do less than the plan asks. */
+  /** Deliveries per second while `cores` was measured. It is below the planned rate if the server fell behind. */
   readonly delivered: number;
   readonly proof: string;
 }
@@ -48,7 +49,7 @@ const BYSTANDER_PERIOD_MS = 100;
 const ENTRY_MS_MAX = 60_000;
 const DRAIN_MS_MAX = 15_000;
 
-/** Resolves with the seconds until all are in, and the servers' processor seconds meanwhile. */
+/** Connects all clients, and returns the elapsed time and the servers' CPU time in seconds. */
 async function enter(clients: Clients, pids: readonly number[]): Promise<Entry> {
   const publish = await clients.joinBystander();
   publish();

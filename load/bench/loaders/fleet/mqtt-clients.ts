@@ -29,8 +29,8 @@ function stamped(template: Buffer, count: number, sequence: number): Buffer {
 }
 
 /**
- * Acknowledgements that yield to reading. A broadcast reaches thousands of subscribers at once, and a write after each read would
- * add the load's own time to the latency of all that are read later.
+ * Defers PUBACKs so that reading comes first. A broadcast reaches thousands of subscribers at once, and a write after
+ * each read would add the load generator's own time to the latency of all later reads.
  */
 class LateAcknowledgements {
   readonly #due: (readonly [Socket, number])[] = [];
@@ -121,7 +121,7 @@ export class MqttClients implements Clients {
       else if (qos === 1) answers.push(pubackPacket(packetId));
       this.#events.onDelivered(at, readSequence(body, payloadAt + SEQUENCE_AT));
     };
-    // In a cluster, on another node than the publisher of the same number.
+    // In a cluster, this connects to a different node than the matching publisher.
     const { socket, subscribe } = await this.#connect(at + 1, `subscriber-${at}`, onPacket);
     await subscribe(
       shape === "pairs" ? `fleet/${at}/#` : shape === "share" ? "$share/all/fleet/#" : "fleet/all",

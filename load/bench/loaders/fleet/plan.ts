@@ -5,7 +5,7 @@ import { WARM_UP_BASE } from "../../clients/sequence.js";
 
 /**
  * - pairs: each publisher has a subscriber of its own.
- * - share: the subscribers are one share of all topics.
+ * - share: the subscribers form one shared subscription to all topics.
  * - broadcast: every subscriber gets every message.
  * - streams: as pairs, with HTTP publishes and event streams. `publishers` counts the topics.
  */
@@ -13,10 +13,10 @@ export type Shape = "pairs" | "share" | "broadcast" | "streams";
 
 export interface Plan {
   readonly shape: Shape;
-  /** They take turns: message n comes from publisher n % publishers. */
+  /** The number of publishers. Message n comes from publisher n % publishers. */
   readonly publishers: number;
   readonly subscribers: number;
-  /** Publishes a second, all together. */
+  /** The total number of publishes per second. */
   readonly rate: number;
   /** Makes MQTT clients use QoS 0 and clean sessions. */
   readonly isQos0?: boolean;
@@ -28,15 +28,15 @@ export const MEASURING = "measuring";
 export const FLEET_PAYLOAD_BYTES = 64;
 /** The number in the payload of message 0. */
 export const FIRST_SEQUENCE = WARM_UP_BASE;
-/** The number in the payloads of the client that publishes while the fleet arrives. */
+/** The sequence number used by the bystander, a client that keeps publishing while the fleet connects. */
 export const BYSTANDER_SEQUENCE = FIRST_SEQUENCE - 1;
 
 const CLIENTS_PER_ADDRESS = 1_000;
 let dialled = 0;
 
 /**
- * The nodes take turns. The connections come from several loopback addresses, other ones in each run: Linux searches for
- * milliseconds for a free port once an address has used half of them.
+ * Picks a node round-robin. Connections come from several loopback addresses, which differ in each run, because Linux
+ * takes milliseconds to find a free port once an address has used half of them.
  */
 export function nodeAt(nodes: readonly Address[], place: number): Address {
   const node = nodes[place % nodes.length];
@@ -45,19 +45,19 @@ export function nodeAt(nodes: readonly Address[], place: number): Address {
   return { host: node.host, port: node.port, localAddress };
 }
 
-/** What the clients tell about their connections. */
+/** The callbacks through which the clients report to the load generator. */
 export interface FleetEvents {
   onAcknowledged(): void;
   onDelivered(subscriber: number, sequence: number): void;
-  /** A refusal, or a closed connection. */
+  /** Called for a refused request or a closed connection. */
   onFailure(reason: string): void;
 }
 
 /** The clients of one protocol. */
 export interface Clients {
-  /** How many `join`. */
+  /** The number of clients, each of which connects through `join`. */
   readonly count: number;
-  /** Connects the bystander, and resolves with its way to publish. */
+  /** Connects the client that publishes while the others connect, and resolves with its publish function. */
   joinBystander(): Promise<() => void>;
   /** Resolves when that client is connected and, if it reads, subscribed. */
   join(client: number): Promise<void>;

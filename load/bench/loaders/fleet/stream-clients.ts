@@ -17,13 +17,13 @@ import {
 
 /** Centrifugo's API key, and the secret of its tokens. */
 export const CENTRIFUGO_SECRET = "only-for-the-benchmark";
-/** Connections of the back end. A publish that finds none idle waits, and that counts as latency. */
+/** The publisher's connection limit. A publish waits if none is idle, and that time counts as latency. */
 export const POOL_MAX = 500;
 const MARK = '"seq":';
 
 interface Dialect {
   streamPath(topic: string): string;
-  /** What a stream gets once it is subscribed. */
+  /** The text whose arrival shows that a stream is subscribed. */
   readonly subscribed: string;
   post(topic: string, payload: string): { path: string; headers: string; body: string };
 }
@@ -55,7 +55,7 @@ export const DIALECTS = {
 
 export type DialectName = keyof typeof DIALECTS;
 
-/** Tells the number of each payload in a stream's text, and returns the end of the text in which another may begin. */
+/** Reports each sequence number in a stream's text, and returns the tail that may hold an incomplete one. */
 function findSequences(text: string, onSequence: (sequence: number) => void): string {
   const length = MARK.length + SEQUENCE_DIGITS;
   let from = 0;
@@ -66,7 +66,7 @@ function findSequences(text: string, onSequence: (sequence: number) => void): st
   return text.slice(Math.max(from, text.length - length + 1));
 }
 
-/** Connections with one request at a time. */
+/** A pool of HTTP connections, each with at most one request in flight. */
 export class Pool {
   readonly #nodes: readonly Address[];
   readonly #events: Omit<FleetEvents, "onDelivered">;
@@ -80,7 +80,7 @@ export class Pool {
   }
 
   send(request: string): void {
-    // The longest idle first, so that all nodes get their turn and no connection times out.
+    // Use the connection that has been idle longest, so that all nodes get requests and none times out.
     const socket = this.#idle.shift();
     if (socket !== undefined) socket.write(request, "latin1");
     else {
@@ -122,7 +122,7 @@ export class StreamClients implements Clients {
   readonly #dialect: Dialect;
   readonly #events: FleetEvents;
   readonly #pool: Pool;
-  /** Made beforehand, so that signing tokens is no part of the time to get in. */
+  /** The streams' paths are built in advance, so that signing tokens does not count as connection time. */
   readonly #paths: readonly string[];
 
   constructor(plan: Plan, nodes: readonly Address[], dialect: DialectName, events: FleetEvents) {

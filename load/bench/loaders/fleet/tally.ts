@@ -6,7 +6,7 @@ import type { Plan } from "./plan.js";
 export class FleetTally {
   readonly #plan: Plan;
   readonly #acknowledgementsDue: number;
-  /** Deliveries of one message. */
+  /** The number of deliveries that each message should have. */
   readonly #copies: number;
   readonly #arrived: Uint8Array;
   #missing: number;
@@ -34,7 +34,7 @@ export class FleetTally {
     else this.#failure ??= reason;
   }
 
-  /** True for a delivery that was still missing. */
+  /** Records a delivery. Returns true if it was expected and is not a duplicate. */
   deliver(subscriber: number, message: number): boolean {
     const { shape, publishers } = this.#plan;
     const isMeant = shape === "share" || shape === "broadcast" || message % publishers === subscriber;
@@ -49,7 +49,7 @@ export class FleetTally {
     return arrived === 0;
   }
 
-  /** Waiting longer would not change the verdict. */
+  /** Whether the verdict is final, because everything has arrived or a client has failed. */
   get isOver(): boolean {
     return (
       this.#failure !== undefined || (this.#missing === 0 && this.#acknowledged >= this.#acknowledgementsDue)
