@@ -202,7 +202,8 @@ export const CATALOGUE = {
   partition: partitioned("both"),
   "partition-inbound": partitioned("hearing"),
   "partition-outbound": partitioned("speaking"),
-  flapping: on(namespaces, async ({ all, follower }, testbed, site) => {
+  flapping: on(namespaces, async (roles, testbed, site) => {
+    const { follower } = roles;
     let flap: Promise<void> = Promise.resolve();
     // The link is down for 1.5 s of every 3 s, which is the longest cut of the fault campaign.
     const stop = site.every(3_000, () => {
@@ -216,7 +217,12 @@ export const CATALOGUE = {
       stop();
       return flap;
     };
-    return { groups: [{ at: all, kinds: LINK_KINDS, about: [follower.id] }], repair };
+    // During each cut the follower cannot get the others' views, so it has its own diagnosis, as in a partition.
+    const groups = [
+      { at: without(roles, follower), kinds: LINK_KINDS, about: [follower.id] },
+      { at: [follower], kinds: LINK_KINDS },
+    ];
+    return { groups, repair };
   }),
   "packet-loss": on(namespaces, async ({ all }, testbed) => {
     for (const { id } of all) await testbed.disturb(id, 0.15, 0);

@@ -52,7 +52,8 @@ export interface Roles {
 }
 
 const NAMED_WITHIN_MS = 60_000;
-const CLEARED_WITHIN_MS = 120_000;
+/** The longest that a problem of these faults is meant to outlast its cause is five minutes, for `leader_changes`. */
+const CLEARED_WITHIN_MS = 360_000;
 const ALERT_WITHIN_MS = 240_000;
 /** A diagnosis counts only if it stays for this long, because an operator would miss one that flickers. */
 const STEADY_MS = 10_000;
