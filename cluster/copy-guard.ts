@@ -28,7 +28,6 @@ import {
   type Term,
 } from "./base/types.js";
 import type { Calls } from "./calls.js";
-import { hasForgotten, isBehind, type LogEnd } from "./engine/lost-entries.js";
 import type { RaftCore } from "./engine/raft-core.js";
 import { changeOf } from "./log/change-data.js";
 import type { LogStore } from "./log/log-store.js";
@@ -55,6 +54,12 @@ interface CopyGuardOptions {
   readonly membership: RaftMembership;
   readonly peers: () => readonly PeerView[];
   readonly onFailed: (error: unknown) => void;
+}
+
+/** The term and index of a log's last entry. */
+interface LogEnd {
+  readonly term: Term;
+  readonly index: LogIndex;
 }
 
 /** A member's current term, and the end of its log. */
@@ -241,6 +246,19 @@ export class CopyGuard {
       return {};
     }
   }
+}
+
+/** Returns whether the log that ends at `a` is less up to date than the one at `b` (Raft thesis, 3.6.1). */
+function isBehind(a: LogEnd, b: LogEnd): boolean {
+  return a.term === b.term ? a.index < b.index : a.term < b.term;
+}
+
+/**
+ * Returns whether this member has forgotten an acknowledgement. The leader of `term` has it on record for the
+ * entries up to `match`. A member saves the term and the entries before it acknowledges them.
+ */
+function hasForgotten(own: { term: Term; lastIndex: LogIndex }, term: Term, match: LogIndex): boolean {
+  return match > 0 && term >= own.term && (term > own.term || match > own.lastIndex);
 }
 
 function outdatedError(id: NodeId, leaderId: NodeId, match: LogIndex, lastIndex: LogIndex): ClusterError {

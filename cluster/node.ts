@@ -7,104 +7,35 @@ import { asError } from "../common/errors.js";
 import type { IdleAwareTimer } from "../common/idle-aware-timer.js";
 import { RateLimitedLog } from "../common/rate-limited-log.js";
 import { ClusterError } from "./base/errors.js";
-import type {
-  ConfState,
-  EngineLimits,
-  GroupId,
-  LogIndex,
-  MembershipChange,
-  NodeId,
-  PeerMessage,
-  Roster,
-  Ticker,
-} from "./base/types.js";
+import type { ConfState, LogIndex, MembershipChange, NodeId, PeerMessage, Roster } from "./base/types.js";
 import { Calls, FIRST_CALL_MAX } from "./calls.js";
 import { CatchUps } from "./catch-ups.js";
 import { ClusterVersions } from "./cluster-versions.js";
 import { CommitNotices } from "./commit-notices.js";
-import { type CopyFlag, CopyGuard } from "./copy-guard.js";
+import { CopyGuard } from "./copy-guard.js";
 import { DiskHealth } from "./disk-health.js";
-import { DiskPressure, type Space } from "./disk-pressure.js";
-import { type CoreStatus, RaftCore, type Timestamper } from "./engine/raft-core.js";
+import { DiskPressure } from "./disk-pressure.js";
+import { type CoreStatus, RaftCore } from "./engine/raft-core.js";
 import { ForwardedProposals } from "./forwarded-proposals.js";
 import { Heartbeats } from "./heartbeats.js";
 import { KnownPeers, type PeerRefusal, removedError } from "./known-peers.js";
-import type { LogStore } from "./log/log-store.js";
-import type { SnapshotStore } from "./log/snapshot-store.js";
 import { MemberChanges } from "./member-changes.js";
 import { type MemberReport, MemberReports } from "./member-reports.js";
 import { mustWaitForSnapshot, RaftMembership } from "./membership.js";
+import type { RaftNodeOptions } from "./node-options.js";
 import { Reads } from "./reads.js";
-import { type CrashPoint, ReadyLoop, type ReadyLoopOptions } from "./ready-loop.js";
+import { ReadyLoop } from "./ready-loop.js";
 import { RelayedCalls } from "./relayed-calls.js";
 import { type Restart, restart, tagsInLog } from "./restart.js";
 import { neededFrom, SnapshotKeeper } from "./snapshot-keeper.js";
 import { SnapshotReceiver } from "./snapshot-receiver.js";
 import { SnapshotSender } from "./snapshot-sender.js";
-import type { StateMachine } from "./state-machine.js";
 import { startTicks } from "./tick-timer.js";
 import type { PeerIdentity } from "./transport/handshake.js";
-import type { PeerFrame, PeerView, Transport } from "./transport/transport.js";
+import type { PeerFrame, PeerView } from "./transport/transport.js";
 import { WallClocks } from "./wall-clocks.js";
 
-export interface RaftNodeLimits extends EngineLimits {
-  readonly tickMs: number;
-  /** The number of bytes by which the log may grow before a snapshot is taken and the log is compacted. */
-  readonly snapshotLogBytes: number;
-  /** The combined rate limit of all snapshot transfers to peers. */
-  readonly snapshotBytesPerSecondMax: number;
-}
-
-export interface RaftNodeOptions {
-  readonly id: NodeId;
-  /** A random value that identifies this node's data directory, generated when the directory was created. */
-  readonly tag: string;
-  readonly log: LogStore;
-  readonly snapshots: SnapshotStore;
-  readonly machine: StateMachine;
-  readonly dating?: Timestamper;
-  /**
-   * Returns when to sync an append of `entries`, by default at once. A new term, a new vote and a snapshot
-   * are always synced at once.
-   */
-  readonly syncTimingOf?: ReadyLoopOptions["syncTimingOf"];
-  /**
-   * Whether the state was restored from a backup. If so and there is no log, a new Raft group is bootstrapped
-   * from that state.
-   */
-  readonly isRestored?: boolean;
-  readonly copyFlag?: CopyFlag;
-  readonly space?: Space | undefined;
-  /**
-   * Returns the oldest log index that an edge node has yet to receive from this node, or `null` if no entries
-   * need to be kept. Edge nodes follow the log without being Raft members. Log compaction tries to keep the
-   * entries from that index on.
-   */
-  readonly readersNeedFrom?: () => LogIndex | null;
-  /** The newest cluster version that the state machine supports. */
-  readonly clusterVersion: number;
-  /** Returns the cluster version in effect, according to the entries that this node has applied. */
-  readonly activeClusterVersion: () => number;
-  readonly transport: Transport;
-  readonly group: GroupId;
-  readonly ticker: Ticker;
-  readonly random: () => number;
-  readonly limits: RaftNodeLimits;
-  readonly onWarning: (facts: object, text: string) => void;
-  /**
-   * Called at most once when the node must stop, because replication failed or the node is no longer a
-   * member.
-   */
-  readonly onFailed: (error: Error) => void;
-  /** Called when the leader changes or is re-elected. `leaderId` is "" if there is no leader. */
-  readonly onLeader?: (leaderId: NodeId | "") => void;
-  /** Called after each durable log append with the time that it took. */
-  readonly onAppended?: (seconds: number) => void;
-  readonly onSnapshot?: (index: LogIndex) => void;
-  /** Called after a snapshot from a peer has replaced this node's state. */
-  readonly onInstalled?: (index: LogIndex) => void;
-  readonly crashPoint?: (point: CrashPoint) => void;
-}
+export type { RaftNodeLimits, RaftNodeOptions } from "./node-options.js";
 
 /**
  * The configured address and initial membership with which a node starts. A membership stored in the log

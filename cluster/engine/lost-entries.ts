@@ -3,27 +3,8 @@
  * assumes that this never happens, but it does when a data directory is reverted to an earlier state.
  */
 import { ClusterError } from "../base/errors.js";
-import { type LogIndex, MSG_APPEND, MSG_HEARTBEAT, type PeerMessage, type Term } from "../base/types.js";
+import { type LogIndex, MSG_APPEND, MSG_HEARTBEAT, type PeerMessage } from "../base/types.js";
 import type { Engine } from "./patches/engine.js";
-
-/** The term and index of a log's last entry. */
-export interface LogEnd {
-  readonly term: Term;
-  readonly index: LogIndex;
-}
-
-/** Returns whether the log that ends at `a` is less up to date than the one at `b` (Raft thesis, 3.6.1). */
-export function isBehind(a: LogEnd, b: LogEnd): boolean {
-  return a.term === b.term ? a.index < b.index : a.term < b.term;
-}
-
-/**
- * Returns whether this member has forgotten an acknowledgement. The leader of `term` has it on record for the
- * entries up to `match`. A member saves the term and the entries before it acknowledges them.
- */
-export function hasForgotten(own: { term: Term; lastIndex: LogIndex }, term: Term, match: LogIndex): boolean {
-  return match > 0 && term >= own.term && (term > own.term || match > own.lastIndex);
-}
 
 /**
  * Returns what the engine may process of a peer's message, or `null` to drop it. Throws `log_diverged` if the
