@@ -43,6 +43,11 @@ export class Group {
     return this.nodes.filter(({ id }) => this.#setting.history.isMember(id));
   }
 
+  /** Whether every member has its own, undamaged disk. */
+  get isIntact(): boolean {
+    return this.members.every((it) => it.generation === 0 && it.damage === null && it.retired === null);
+  }
+
   /** Voters that there are and that have asked to become some. */
   get votersToBe(): number {
     const { history } = this.#setting;

@@ -34,7 +34,7 @@ import { simPorts } from "./sim-ports.js";
 import { Crashed } from "./world.js";
 
 /** A node that is told one of these stops, and says so. */
-const EXPELLING: ReadonlySet<string> = new Set(["member_removed", "member_wiped"]);
+const EXPELLING: ReadonlySet<string> = new Set(["member_removed", "member_wiped", "member_outdated"]);
 
 export class MemberLife implements Life {
   readonly scope: Scope;

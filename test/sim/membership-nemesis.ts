@@ -8,6 +8,7 @@ import type { RaftNode } from "../../cluster/node.js";
 import type { Chance } from "./chance.js";
 import type { Group } from "./group.js";
 import { isAlone } from "./profile.js";
+import { CopyNemesis } from "./replacement/copy-nemesis.js";
 import { ReplacementNemesis } from "./replacement/replacement-nemesis.js";
 import type { Setting } from "./setting.js";
 import { addressOf } from "./sim-network.js";
@@ -35,6 +36,7 @@ export class MembershipNemesis {
   /** Asked for until they are. */
   readonly #promoted = new Set<SimNode>();
   readonly #replacements: ReplacementNemesis;
+  readonly #copies: CopyNemesis;
   #isAsking = false;
   readonly #votersMin: number;
 
@@ -44,6 +46,9 @@ export class MembershipNemesis {
     this.#chance = setting.world.chance.stream("membership");
     this.#luck = this.#chance;
     this.#replacements = new ReplacementNemesis(setting, group);
+    this.#copies = new CopyNemesis(setting, group, (node, chance) =>
+      this.#replacements.replace(node, chance),
+    );
     this.#votersMin = Math.min(VOTERS_MIN, setting.profile.voters.length);
     if (!isAlone(setting.profile)) this.#look();
   }
@@ -53,13 +58,18 @@ export class MembershipNemesis {
     const { history } = this.#setting;
     const isIn = (node: SimNode): boolean =>
       history.voters.has(node.id) || (history.learners.has(node.id) && node.arrival === "joins as learner");
-    return !this.#replacements.isActive && this.#doomed.size === 0 && this.#group.standing.every(isIn);
+    return !this.#isReplacing && this.#doomed.size === 0 && this.#group.standing.every(isIn);
   }
 
   /** Somebody was taken out, and nobody was told yet that the others can do without it. */
   get isTakingOut(): boolean {
-    if (this.#replacements.isActive) return true;
+    if (this.#isReplacing) return true;
     return [...this.#doomed].some(({ id }) => this.#setting.history.removed.has(id));
+  }
+
+  /** Whether a member is replacing itself, or is being reverted and may have to. */
+  get #isReplacing(): boolean {
+    return this.#replacements.isActive || this.#copies.isActive;
   }
 
   /** Nothing takes it out, as far as can be told. */
@@ -69,8 +79,9 @@ export class MembershipNemesis {
   }
 
   strike(chance: Chance): void {
+    if (this.isSettled) this.#copies.strike(chance.stream("copy"));
     if (this.isSettled) this.#replacements.strike(chance.stream("replacement"));
-    if (this.#replacements.isActive) return;
+    if (this.#isReplacing) return;
     this.#luck = chance;
     const what = chance.unit();
     if (what < 0.25) this.#add("joins as voter");

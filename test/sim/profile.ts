@@ -117,6 +117,8 @@ export interface Profile {
   readonly goneAfterMs: number;
   /** Of the nemesis's strokes, how many are at the membership. */
   readonly membershipChance: number;
+  /** The fraction of the membership faults that revert a member to a copy, while the cluster can afford that. */
+  readonly revertChance: number;
   /** Whether the power of all others goes as soon as one has heard that it was taken out: what it was told has to be on their disks. */
   readonly cutsAtFarewell: boolean;
   /** Of the stores of production; `null` where nodes run on their twins. */
@@ -402,6 +404,7 @@ export function profileOf(
     listensFirst: chance.of(0.25),
     cutsAtFarewell: false,
     membershipChance: alone ? 0 : grows ? 0.3 : chance.pick([0, 0.15, 0.3]),
+    revertChance: 0.2,
     files,
     sessionBacklogBytes: PLENTY,
     memberSettings: {},

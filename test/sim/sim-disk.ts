@@ -42,7 +42,7 @@ export function emptyImages(): Images {
   };
 }
 
-function copyOf({ log, snapshots, state, messages, staged, files }: Images): Images {
+export function copyOf({ log, snapshots, state, messages, staged, files }: Images): Images {
   return {
     files,
     log: { ...log, entries: [...log.entries] },

@@ -161,6 +161,26 @@ export class SimFiles {
     this.#directory(path).sync();
   }
 
+  /** Returns a synced copy of everything, as `cp -r` would make it. */
+  duplicate(): SimFiles {
+    const copy = new SimFiles();
+    const visit = (path: string): void => {
+      for (const [name, node] of this.#directory(path).names) {
+        if (node instanceof SimFile) {
+          const bytes = Buffer.alloc(node.size);
+          node.read(bytes, 0);
+          copy.create(`${path}/${name}`).writeDurably([bytes], 0);
+        } else {
+          copy.makeDirectory(`${path}/${name}`, true);
+          visit(`${path}/${name}`);
+        }
+      }
+      copy.syncDirectory(path);
+    };
+    visit("");
+    return copy;
+  }
+
   /** Paths of all files below a directory, in order. */
   paths(path = ""): string[] {
     const node = path === "" ? this.#root : this.find(path);

@@ -13,6 +13,7 @@ import type { FaultKind } from "./fault-kind.js";
 import { type FileBase, GROUP_DIRECTORY, MESSAGE_DIRECTORY } from "./file-stores.js";
 import { inspect } from "./inspect.js";
 import { MemberLife } from "./member-life.js";
+import { DirectoryCopies } from "./replacement/directory-copies.js";
 import type { Arrival, Host, Setting } from "./setting.js";
 import { SimClock } from "./sim-clock.js";
 import { emptyImages, type Images, SimDisk, tagOf } from "./sim-disk.js";
@@ -60,6 +61,7 @@ export class SimNode {
   generation = 0;
   /** How it came to the group; a learner may be promoted. */
   arrival: Arrival;
+  readonly copies = new DirectoryCopies();
   readonly #options: SimNodeOptions;
   readonly #chance: Chance;
   readonly #builds: Chance;
@@ -165,6 +167,7 @@ export class SimNode {
     this.#isBusy = true;
     if (this.#lastDisk !== null)
       this.#images = await this.#lastDisk.afterCrash(this.#chance, this.#isPowerLost);
+    this.#images = this.copies.beforeStart(this.#images, setting.world, this.id);
     if (loss !== "nothing") this.#lose(loss);
     this.#tell(`starts${loss === "nothing" ? "" : ` without its ${loss}`}`);
     setting.world.counts.restarts += 1;
@@ -290,7 +293,8 @@ export class SimNode {
     world.after(
       this.#chance.between(0, 20),
       () => {
-        const isTrue = code === "member_removed" ? history.removed.has(this.id) : this.generation > 0;
+        const hasLostData = code === "member_outdated" ? this.copies.isCopy : this.generation > 0;
+        const isTrue = code === "member_removed" ? history.removed.has(this.id) : hasLostData;
         world.check(isTrue, () => `node ${this.id} stops by itself and says ${code}`);
         if (this.life === life) this.#end(life);
       },
@@ -351,7 +355,7 @@ export class SimNode {
       scope,
       clock,
       disk,
-      directory: this.#directory(),
+      directory: this.#directory(wait),
       arrival: this.arrival,
       random,
       incarnation: this.#lives,
@@ -404,20 +408,23 @@ export class SimNode {
     };
   }
 
-  /** Of node.json, only the tag and the ticket matter here. */
-  #directory(): Host["directory"] {
+  /** Of node.json, only the tag, the ticket and the copy flag matter here. `wait` takes as long as a write. */
+  #directory(wait: () => Promise<void>): Host["directory"] {
     return {
       root: "/",
       tag: this.tag,
       ticket: this.#ticket,
       hasLog: false,
       restoredFrom: "",
-      isCopy: false,
+      isCopy: this.copies.isCopy,
       keepTicket: async (ticket) => {
         this.#ticket = ticket;
       },
       keepHasRun: async () => undefined,
-      keepIsCopy: async () => undefined,
+      keepIsCopy: async (isCopy) => {
+        await wait();
+        this.copies.isCopy = isCopy;
+      },
       retentionNote: this.#retentionNote,
       keepRetentionNote: async (text) => {
         this.#retentionNote = text;

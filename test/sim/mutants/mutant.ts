@@ -24,7 +24,7 @@ function publishersAlone(more: Partial<Profile>): Conditions {
 }
 
 /** Most faults change the membership. */
-export const CHANGING_MEMBERS = publishersAlone({ membershipChance: 0.9, files: null });
+export const CHANGING_MEMBERS = publishersAlone({ membershipChance: 0.9, revertChance: 0, files: null });
 /** Leaders fall, and each entry travels by itself, so that a follower may have a leader's older entry without the next. */
 export const ENTRY_BY_ENTRY = publishersAlone({
   messageBytesMax: 1,

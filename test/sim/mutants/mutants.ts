@@ -2,6 +2,7 @@
 
 import { ALARMS } from "./alarm-mutants.js";
 import { BRIDGES } from "./bridge-mutants.js";
+import { COPIES } from "./copy-mutants.js";
 import { FEED } from "./feed-mutants.js";
 import { LOSSES } from "./loss-mutants.js";
 import {
@@ -582,6 +583,7 @@ export const MUTANTS: readonly Mutant[] = [
   ...BRIDGES,
   ...PRESENCE,
   ...REPLACEMENTS,
+  ...COPIES,
   ...REQUESTS,
   ...RETENTION,
   ...LOSSES,

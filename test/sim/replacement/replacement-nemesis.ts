@@ -33,13 +33,17 @@ export class ReplacementNemesis {
   /** Sometimes begins a replacement. Call this only while no other membership change is in progress. */
   strike(chance: Chance): void {
     const { history, profile } = this.#setting;
-    const { members } = this.#group;
-    const isIntact = members.every((it) => it.generation === 0 && it.damage === null && it.retired === null);
+    const { members, isIntact } = this.#group;
     if (!isIntact || history.voters.size < VOTERS_MIN || history.machine.streamTag === "") return;
     if (!chance.of(REPLACEMENT_CHANCE)) return;
     const node = chance.pick(members);
     // The only founder has no peers in its command, and bootstraps a new cluster if a partition hides them.
     if (node.life === null || profile.voters.join() === machineOf(node.id)) return;
+    this.replace(node, chance);
+  }
+
+  /** Restarts a member with an empty directory. */
+  replace(node: SimNode, chance: Chance): void {
     this.#current = new Replacement(this.#setting, this.#group, node, chance);
   }
 }
@@ -111,7 +115,8 @@ class Replacement {
     const leader = this.#group.nodes.find(({ life }) => life?.raft.isLeader);
     const isSuccessorAdded = this.#disks === 1 && learners.some((id) => id !== this.#node.id);
     const what = this.#chance.unit();
-    if (this.#empty !== null && isSuccessorAdded && this.#chance.of(0.3)) {
+    const mayReturn = isSuccessorAdded && !this.#node.copies.isCopy;
+    if (this.#empty !== null && mayReturn && this.#chance.of(0.3)) {
       world.fault("old disk returns during a replacement");
       this.#empty.kill();
       this.#empty = null;

@@ -1,9 +1,9 @@
 /** A data directory that cannot be taken: each reason is a code and one line. */
-import { cp, mkdir, mkdtemp, readFile, rename, rm, writeFile } from "node:fs/promises";
+import { cp, mkdir, mkdtemp, readdir, readFile, rename, rm, writeFile } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { afterEach, beforeEach, describe, expect, it } from "vitest";
-import { type DataDirectory, openDataDirectory } from "../../../src/replica/data-directory.js";
+import { type DataDirectory, openDataDirectory, setDataAside } from "../../../src/replica/data-directory.js";
 
 const NOW_MS = 1_000;
 let root: string;
@@ -85,6 +85,39 @@ describe("a data directory", () => {
     await rename(copy, join(root, "moved"));
     expect((await opened(join(root, "moved"))).isCopy).toBe(false);
   });
+
+  it("that has shown itself to be reverted is a copy at the next start, despite a concurrent write", async () => {
+    const first = await openDataDirectory(root, "1", 0, NOW_MS);
+    void first.keepTicket({ clusterId: "c", members: [] });
+    void first.keepIsCopy(true);
+    await first.unlock();
+    const second = await openDataDirectory(root, "1", 0, NOW_MS);
+    await second.unlock();
+    expect(second).toMatchObject({ isCopy: true, ticket: { clusterId: "c" } });
+  });
+
+  it.each([[null], [[]], [["groups"]], [["groups", "node.json"]]])(
+    "that is set aside starts empty and keeps the old data, even if a crash came after moving %j",
+    async (moved) => {
+      const old = await openDataDirectory(root, "1", 0, NOW_MS);
+      await mkdir(old.logDir);
+      await writeFile(join(old.logDir, "segment"), "entries");
+      await old.keepHasRun();
+      await old.unlock();
+      if (moved === null) await setDataAside(root, NOW_MS);
+      else await mkdir(join(root, "outdated.tmp"));
+      for (const name of moved ?? []) await rename(join(root, name), join(root, "outdated.tmp", name));
+
+      const empty = await openDataDirectory(root, "1", 0, NOW_MS);
+      await empty.unlock();
+      expect(empty.hasLog).toBe(false);
+      expect(empty.tag).not.toBe(old.tag);
+      expect(await readdir(root)).toEqual(expect.arrayContaining(["disputed", "groups"]));
+      const aside = await openDataDirectory(join(root, `outdated-${NOW_MS}`), "1", 0, NOW_MS);
+      await aside.unlock();
+      expect(aside).toMatchObject({ hasLog: true, tag: old.tag });
+    },
+  );
 
   it("keeps what the node was told when it joined", async () => {
     const first = await openDataDirectory(root, "1", 0, NOW_MS);

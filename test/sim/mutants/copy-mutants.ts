@@ -1,0 +1,41 @@
+/** The bugs that are planted in the handling of a member whose data directory is a copy. */
+import { CHANGING_MEMBERS, type Conditions, edit, type Mutant } from "./mutant.js";
+
+const COPY_GUARD = "dist/cluster/copy-guard.js";
+const RULE = "docs/cluster.md: a copy does not vote until the others show that this is safe";
+const LOST_ENTRIES = /has committed log entries|applies another entry/;
+
+/** Short ticks and few other faults, so that several reverts fit into the time of the faults. */
+export const REVERTING: Conditions = {
+  profile: {
+    ...CHANGING_MEMBERS.profile,
+    revertChance: 1,
+    tickMs: 10,
+    hostileMs: 4_000,
+    strokeMs: 300,
+    thinkMs: 80,
+  },
+};
+
+export const COPIES: readonly Mutant[] = [
+  {
+    name: "copy: the copy votes",
+    rule: RULE,
+    nodes: 3,
+    conditions: REVERTING,
+    edits: edit(
+      COPY_GUARD,
+      "const end = {",
+      "if (kind === MSG_VOTE || kind === MSG_PRE_VOTE) return true;\nconst end = {",
+    ),
+    shows: LOST_ENTRIES,
+  },
+  {
+    name: "copy: the copy waits for only one other voter",
+    rule: RULE,
+    nodes: 3,
+    conditions: REVERTING,
+    edits: edit(COPY_GUARD, "this.#missingVoters().length > 0", "this.#reports.size === 0"),
+    shows: LOST_ENTRIES,
+  },
+];

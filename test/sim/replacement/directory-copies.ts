@@ -1,0 +1,31 @@
+/** An operator's copy of a simulated node's data directory, and the flag with which the node recognizes it. */
+import { copyOf, type Images } from "../sim-disk.js";
+import type { World } from "../world.js";
+
+export class DirectoryCopies {
+  /** What the operator does with the directory before the node next starts. */
+  plan: "copy" | "revert" | null = null;
+  /** The `isCopy` flag of node.json. */
+  isCopy = false;
+  #copy: Images | null = null;
+
+  get hasCopy(): boolean {
+    return this.#copy !== null;
+  }
+
+  /** Carries out the plan, and returns the disk on which the node starts. */
+  beforeStart(images: Images, world: World, id: string): Images {
+    const { plan } = this;
+    this.plan = null;
+    if (plan === "copy") this.#copy = duplicate(images);
+    if (plan !== "revert" || this.#copy === null) return images;
+    world.fault("member reverted to a copy");
+    world.tell(`n${id}`, "is reverted to a copy");
+    this.isCopy = true;
+    return duplicate(this.#copy);
+  }
+}
+
+function duplicate(images: Images): Images {
+  return { ...copyOf(images), files: images.files.duplicate() };
+}
