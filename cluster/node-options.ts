@@ -1,3 +1,5 @@
+/** The stores, limits and callbacks with which a member of a Raft group is created. */
+
 import type { EngineLimits, GroupId, LogIndex, NodeId, Ticker } from "./base/types.js";
 import type { CopyFlag } from "./copy-guard.js";
 import type { Space } from "./disk-pressure.js";
