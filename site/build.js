@@ -17,11 +17,23 @@ const LINK = /^```[\s\S]*?^```|`[^`]+`|(\]\(|<img src=")(?!\w+:)([^)#"]+)/gm;
 
 /** Pages that released programs name, each with its successor. The site keeps a pointer at the old address. */
 const MOVED = {
+  charts: "dashboard",
   configuration: "reference/configuration",
   errors: "reference/errors",
+  "failed-jobs": "background-work",
+  fastify: "frameworks",
+  "imported-readings": "importing",
+  notifications: "alarms",
   operations: "monitoring",
+  packaging: "../CONTRIBUTING",
   packing: "retention",
+  presence: "live-pages",
   recovery: "backup",
+  summaries: "history",
+  testing: "embedding",
+  tickets: "live-pages",
+  "tls-recipes": "tls",
+  "upgrades-before-1.0": "upgrades",
 };
 const files = new Set(["README.md"]);
 

@@ -45,11 +45,10 @@ it("the app shows who is online and each user's own notifications, with and with
   await online(ana).toEqual(["ana"]);
 });
 
-it("the guides' other commands announce a presence and create a ticket", async () => {
-  const pages = GUIDE + readText("docs/presence.md") + readText("docs/tickets.md");
-  const others = commandsIn(pages).filter(({ section }) => section !== APP && section !== PRIVATE);
-  expect(others.map(({ section }) => section)).toEqual(["Announcing presence", "Creating a ticket"]);
-  const [hold, ticket = ""] = others.map(({ text }) => text);
+it("the guide's other commands announce a presence and create a ticket", async () => {
+  const others = commandsIn(GUIDE).filter(({ section }) => section !== APP && section !== PRIVATE);
+  expect(others.map(({ section }) => section)).toEqual(["Creating a ticket", "Announcing presence"]);
+  const [ticket = "", hold] = others.map(({ text }) => text);
   const shell = await Shell.open();
   const list = "npx jangada sub 'rooms/7/online/+' --retained --count 1";
   expect(await shell.type(["npx jangada serve", ticket])).toContain("/stream?ticket=");

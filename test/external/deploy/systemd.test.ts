@@ -309,7 +309,7 @@ describe("a Debian with systemd", () => {
 
   it("passes the startup check with the certificate and the group of the manual's drop-in", async () => {
     await type("ln -s /usr/share/doc/jangada/docs .");
-    const commands = section("tls-recipes", "systemd").slice(0, -1);
+    const commands = section("tls", "systemd").slice(0, -1);
     await typeAll(commands.map((command) => command.replace("npx ", "")));
     await ready();
     const folder = "/etc/systemd/system/jangada.service.d";
@@ -433,7 +433,7 @@ describe("a machine that runs the last release, installed as its manual describe
 
   it("switches to the package with the printed commands, and keeps its settings, messages, retained values and sessions", async () => {
     const commands = printedCommands(await install());
-    expect(commands).toEqual(section("upgrades-before-1.0", "From a service in /opt/jangada"));
+    expect(commands).toEqual(section("upgrades", "From a service in /opt/jangada"));
     await typeAll(commands);
     await ready();
     expect(await type(`readlink /proc/${await property("MainPID")}/exe`)).toBe(

@@ -3,7 +3,7 @@ import { expect, it } from "vitest";
 import { parse } from "yaml";
 import { type Call, receiver } from "../../support/endpoints.js";
 import { readText } from "../../tidy/source.js";
-import { commandsIn } from "./doc-commands.js";
+import { commandsIn, textUnder } from "./doc-commands.js";
 import { Shell } from "./shell.js";
 
 const PAGE = readText("docs/alarms.md");
@@ -21,7 +21,9 @@ it("the commands of docs/alarms.md work, and markup in a topic name is neutraliz
   timeout: 120_000,
 }, async () => {
   const [shell, mock] = [await Shell.open(), await receiver()];
-  const commands = commandsIn(PAGE).map(({ text }) => text.replace(/https?:\/\/[^/]+/, mock.url));
+  // notifications.pages.test.ts runs the commands for presets.
+  const withoutPresets = PAGE.replace(textUnder(PAGE, "Notifications"), "");
+  const commands = commandsIn(withoutPresets).map(({ text }) => text.replace(/https?:\/\/[^/]+/, mock.url));
   const recipesEnd = commands.findLastIndex((text) => text.includes(mock.url)) + 1;
   expect(await shell.type(commands.slice(0, recipesEnd))).toMatch(/leak +raised .* true +house\/cellar/);
   await shell.type([`npx jangada pub 'house/<!channel> {{.topic}}' '{"water_leak": true}'`]);

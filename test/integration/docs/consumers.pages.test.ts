@@ -19,9 +19,13 @@ it("the commands of docs/background-work.md work as documented", { timeout: 120_
   const printed = await shell.type(commandsIn(PAGE).map(({ text }) => text));
   for (const job of ["welcome Bia", "remind Ana"]) expect(printed).toContain(`\njobs/mail: ${job}\n`);
   expect(printed).toMatch(/"payload":"again".*\{"stale":\[\]\}/s);
-  expect(printed).toMatch(
-    /"jangada-reason","exit status 3".*\noffered 1 dead letter again\nbroken\njobs\tactive\tlag 0\t/s,
-  );
+  expect(printed).toMatch(/\tjobs\/mail\tattempts 1\tnext \S+\t.*3/);
+  expect(printed).toContain("payload: broken");
+  expect(printed).toMatch(/\tjobs\/mail\tattempts 2\tdied /);
+  expect(printed).toContain("\noffered 1 dead letter again\nbroken\n");
+  expect(printed).toContain("discarded 0 dead letters");
+  expect(printed).toContain('{"jobs":[],"next":null}');
+  expect(printed).toMatch(/"jangada-reason","exit status 3".*\njobs\tactive\tlag 0\t/s);
 });
 
 const WORK = "print(topic, payload.decode(), flush=True)";

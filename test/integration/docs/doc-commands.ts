@@ -35,6 +35,13 @@ function linesOf(markdown: string): readonly Line[] {
   return lines;
 }
 
+/** The text under a second-level heading, with its subsections. */
+export function textUnder(markdown: string, heading: string): string {
+  const text = markdown.split("\n## ").find((part) => part.startsWith(`${heading}\n`));
+  if (text === undefined) throw new Error(`the page has no heading "${heading}"`);
+  return text;
+}
+
 /** The commands of one section, as they are written. */
 export function commandsOf(markdown: string, section: string): readonly string[] {
   return commandsIn(markdown).flatMap((one) => (one.section === section ? [one.text] : []));

@@ -1,4 +1,4 @@
-/** Runs the code of docs/fastify.md in its own project, with a page that stays open while the app restarts. */
+/** Runs the Fastify app of docs/frameworks.md in its own project, with a page that stays open while the app restarts. */
 import { spawn } from "node:child_process";
 import { once } from "node:events";
 import { mkdirSync, symlinkSync, writeFileSync } from "node:fs";
@@ -8,12 +8,16 @@ import { followStream } from "../../../clients/js/src/follow-stream.js";
 import { accepts, freePort, removeDirectory, temporaryDirectory } from "../../../load/lib/support.js";
 import { StreamClient } from "../../support/stream-client.js";
 import { readText } from "../../tidy/source.js";
+import { textUnder } from "../docs/doc-commands.js";
 import { seenUpTo } from "./fastify-app.js";
 
-const blocks = [...readText("docs/fastify.md").matchAll(/^```js\n(.*?)^```/gms)].map(([, code]) => code!);
+const PAGE = readText("docs/frameworks.md");
+const blocksOf = (text: string): string[] =>
+  [...text.matchAll(/^```js\n(.*?)^```/gms)].map(([, code]) => code!);
 
 it("the app streams each user's notes, and the page misses none across a restart", async () => {
-  const [program = "", page = "", room = "", ...untested] = blocks;
+  const [page = ""] = blocksOf(PAGE);
+  const [program = "", room = "", ...untested] = blocksOf(textUnder(PAGE, "Fastify"));
   expect(untested).toEqual([]);
   const [cwd, port] = [temporaryDirectory("fastify-page"), await freePort(2)];
   onTestFinished(() => removeDirectory(cwd));
