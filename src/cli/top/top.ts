@@ -2,16 +2,16 @@
 
 import { setTimeout as sleep } from "node:timers/promises";
 import type * as Wire from "../../../clients/js/src/wire.js";
-import { type MetricsSample, quantileOf, rateOf, sumOf } from "../../../clients/metrics-sample.js";
-import { formatBytes, formatNumber, formatSpan } from "../../../common/format.js";
+import type { MetricsSample } from "../../../clients/metrics-sample.js";
 import { ConfigError } from "../../base/errors.js";
 import { count, duration, oneOf } from "../../config/kinds.js";
 import { type CliCommand, type Given, optionsHelp, readArguments } from "../base/command.js";
-import { print } from "../base/output.js";
+import { oneLine, print } from "../base/output.js";
 import { edgeTable, leaderLine, memberTable } from "../cluster.js";
 import { call } from "../remote/api.js";
 import { clusterOf, metricsOf, nullIfNotFound } from "../remote/node-facts.js";
 import { nodeOptions, selectNode } from "../remote/select-node.js";
+import { figuresText } from "./figures-text.js";
 import { clientTable, consumerTable, problemsText, topicTable } from "./overview-text.js";
 
 const options = {
@@ -37,6 +37,8 @@ export const top: CliCommand = {
   options,
   details:
     () => `On a terminal, the display is updated in place. A file or a pipe gets one report after another.
+The cluster's rates are averages over the last 5 to 10 seconds. The node's latencies cover the time since
+the last update.
 
 ${optionsHelp(options)}`,
   async run(argv) {
@@ -71,44 +73,11 @@ async function screenText(
   now: MetricsSample,
 ): Promise<string> {
   const group = await clusterOf(base, true);
-  const lines = rowsOf(before, now).map(
-    ([name, ...values]) => `${name.padEnd(NAME_WIDTH)}${values.join("   ")}\n`,
-  );
   const overview = await overviewOf(base);
   const problems = overview === null ? "" : problemsText(overview);
+  const tolerance = group.tolerance === undefined ? "" : `${oneLine(group.tolerance.summary)}\n`;
   const clients = clientTable(overview?.[LISTS[sort]].slice(0, rows) ?? []);
   const topics = topicTable(overview?.topics.slice(0, rows) ?? []);
   const consumers = consumerTable(overview?.consumers?.slice(0, rows));
-  return `${leaderLine(group)}\n\n${problems}${lines.join("")}\n${clients}${topics}${consumers}${memberTable(group, group.nodeId === group.leaderId)}${edgeTable(group)}`;
-}
-
-const NAME_WIDTH = 16;
-
-function rowsOf(before: MetricsSample, now: MetricsSample): readonly (readonly [string, ...string[]])[] {
-  const rate = (name: string): string => `${formatNumber(rateOf(before, now, name))}/s`;
-  const within = (name: string, quantile: number): string => {
-    const ms = quantileOf(before, now, name, quantile);
-    return ms === null ? "-" : formatSpan(ms);
-  };
-  const timing = (name: string): string => `median ${within(name, 0.5)}, p99 ${within(name, 0.99)}`;
-  const rows: (readonly [string, ...string[]])[] = [
-    [
-      "messages",
-      `in ${rate("jangada_messages_received_total")}`,
-      `out ${rate("jangada_messages_delivered_total")}`,
-    ],
-    ["publish", timing("jangada_publish_seconds")],
-    ["disk", timing("jangada_log_append_seconds")],
-    [
-      "clients",
-      formatNumber(sumOf(now, "jangada_connections")),
-      `behind ${formatNumber(sumOf(now, "jangada_subscriptions_behind"))}`,
-    ],
-    ["sessions", formatNumber(sumOf(now, "jangada_sessions"))],
-    ["refused", rate("jangada_refused_total")],
-    ["memory", formatBytes(sumOf(now, "process_resident_memory_bytes"))],
-    ["kept", formatBytes(sumOf(now, "jangada_store_bytes"))],
-  ];
-  const isEdge = now.sums.has("jangada_edge_has_member");
-  return isEdge ? rows.filter(([name]) => name !== "disk" && name !== "kept") : rows;
+  return `${leaderLine(group)}\n${tolerance}\n${problems}${figuresText(overview, before, now)}${clients}${topics}${consumers}${memberTable(group, group.nodeId === group.leaderId)}${edgeTable(group)}`;
 }

@@ -1,6 +1,12 @@
 /** `jangada top` at a real node: a look after the other, with what happened between them. */
+
+import { connectAsync } from "mqtt";
 import { expect, it, onTestFinished } from "vitest";
+import { Cluster } from "../../../load/lib/cluster.js";
 import { freePort } from "../../../load/lib/support.js";
+import { LoopbackTestbed } from "../../../load/lib/testbed.js";
+import { testDirectory } from "../../support/cleanup.js";
+import { urlOf } from "../../support/http-calls.js";
 import { startTestNode } from "../../support/test-node.js";
 import { outcomeOf, run, start } from "./support.js";
 
@@ -27,6 +33,28 @@ it("shows what happens, look by look, and ends when it has looked enough", async
   expect(looks.at(-1)).toMatch(/^publish +median [\d.]+ m?s, p99 [\d.]+ m?s$/m);
   expect(looks.at(-1)).toMatch(/ 1 +http {2}127\.0\.0\.1\n\n.* topic\n.* B {2}a$/m);
   expect(code).toBe(0);
+});
+
+it("shows the cluster's totals at a node that has no clients of its own", async () => {
+  const cluster = await Cluster.start({ size: 2, testbed: new LoopbackTestbed(testDirectory("top")) });
+  onTestFinished(() => cluster.close());
+  const { host, port } = cluster.node(1).mqtt;
+  const client = await connectAsync(`mqtt://${host}:${port}`);
+  onTestFinished(() => client.endAsync(true));
+  await client.subscribeAsync("a");
+  const publishing = setInterval(() => client.publish("a", "x"), 10);
+  onTestFinished(() => clearInterval(publishing));
+  const screen = async () =>
+    String((await run(["top", "--url", urlOf(cluster.node(2)), "--every", "100ms", "--count", "1"])).stdout);
+
+  await expect
+    .poll(screen)
+    .toMatch(
+      /^in the cluster:\nmessages +in [1-9][\d.,]*\/s {3}out [1-9].*\nrefused .*\nclients +1\nsessions +1$/m,
+    );
+  const text = await screen();
+  expect(text).toMatch(/^at this node:\npublish +median -/m);
+  expect(text).toMatch(/^node 2 answers: .*\nNo more members may fail: 2 of 2 voters/);
 });
 
 it("says so when there is no node", async () => {
