@@ -3,6 +3,8 @@ import type { Clock } from "../../base/runtime/clock.js";
 
 /** A query that finishes within this time is cheap enough to repeat, so its result is not cached. */
 const CHEAP_MS = 50;
+/** The longest time for which a result is cached. A run that spans a pause of the process looks very slow. */
+const REST_MS_MAX = 120_000;
 
 /** Wraps `work` so that concurrent callers share one run, whose result is then reused for `keepMs`. */
 export function cached<Result>(
@@ -40,7 +42,7 @@ export function throttled<Result>(
     const startMs = clock.monotonicMs();
     result ??= work().finally(() => {
       const overMs = clock.monotonicMs() - startMs - CHEAP_MS;
-      if (overMs > 0) clock.after(factor * overMs, forget);
+      if (overMs > 0) clock.after(Math.min(factor * overMs, REST_MS_MAX), forget);
       else forget();
     });
     return result;

@@ -1,6 +1,7 @@
 /** What a scrape of the problem gauges waits for, and how often it asks the cluster. */
 import { expect, it } from "vitest";
 import { createMetrics } from "../../../src/base/runtime/metrics.js";
+import { forScrapes } from "../../../src/services/overview/lags.js";
 import { registerProblemMetrics } from "../../../src/services/overview/problem-metrics.js";
 import { problem } from "../../../src/services/overview/problems.js";
 import type { OverviewProblem } from "../../../src/services/overview/report.js";
@@ -44,4 +45,17 @@ it("a scrape does not wait for a silent node, and the next one has the late resu
   await settle();
   clock.advance(15_000);
   expect(await scrape(giveUp)).toEqual(['jangada_problems{kind="disk_full",severity="critical"} 1']);
+});
+
+it("a count that spans a long pause of the process is repeated after two minutes", async () => {
+  const clock = new ManualClock();
+  let counts = 0;
+  const read = forScrapes(clock, 0, async () => {
+    if (counts === 0) clock.spend(60_000);
+    counts += 1;
+    return counts;
+  });
+  expect([await read(), await read()]).toEqual([1, 1]);
+  clock.advance(120_000);
+  expect(await read()).toBe(2);
 });
