@@ -28,8 +28,10 @@ groups:
           summary: "{{ $labels.job }}{{ with $labels.namespace }} in {{ . }}{{ end }} has no leader: it takes no writes"
 
       - alert: JangadaQuorumAtRisk
-        # The problem also appears while a member restarts, which takes less than a minute.
-        expr: max by (job, namespace) (jangada_problems{kind="quorum_at_risk"})
+        # The problem lasts throughout a rolling restart, so the minute starts again whenever a member has just returned.
+        expr: >
+          max by (job, namespace) (jangada_problems{kind="quorum_at_risk"})
+          unless on (job, namespace) (jangada_raft_has_leader and min_over_time(up[90s]) == 0)
         for: 1m
         labels: { severity: page }
         annotations:
@@ -59,6 +61,13 @@ groups:
         labels: { severity: page }
         annotations:
           summary: "two members of {{ $labels.job }}{{ with $labels.namespace }} in {{ . }}{{ end }} cannot reach each other: jangada doctor names them"
+
+      - alert: JangadaLinkUnstable
+        expr: max by (job, namespace) (jangada_problems{kind="link_unstable"})
+        for: 2m
+        labels: { severity: ticket }
+        annotations:
+          summary: "two members of {{ $labels.job }}{{ with $labels.namespace }} in {{ . }}{{ end }} keep losing their connection: jangada doctor names them"
 
       - alert: JangadaMemberStarting
         expr: max by (job, namespace) (jangada_problems{kind="member_starting"})

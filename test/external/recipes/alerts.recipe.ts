@@ -53,6 +53,12 @@ const withNodeProblem = (problem: string): Series[] =>
 const LEADERLESS = { jangada_raft_has_leader: 0, ...counted("problems", "critical no_leader") };
 /** Each of three members is away for one scrape, with a healthy one in between. */
 const RESTARTS = "_x14 1 stale 1 stale 1 stale";
+/** The members are away in minutes 14, 15 and 16, and the quorum is at risk from then on. */
+const SLOW_RESTARTS = withClusterProblem("critical quorum_at_risk", "_x14 1x9").map((node, at) => ({
+  ...node,
+  up: `1x${13 + at} 0 1x9`,
+  jangada_raft_has_leader: `1x${13 + at} stale 1x9`,
+}));
 
 /** The alerts that name a node, by the problem that raises them. */
 const OF_A_NODE = {
@@ -102,10 +108,13 @@ const CASES: readonly Case[] = [
       19,
     ],
   ),
+  ["", "each member takes a minute to restart, without a pause in between", SLOW_RESTARTS, 16],
+  ["QuorumAtRisk", "the quorum stays at risk after a rolling restart", SLOW_RESTARTS],
   ...Object.entries(OF_A_NODE).map(([alert, problem]): Case => [alert, problem, withNodeProblem(problem)]),
   ["DiskHung", "only the other members report it", withClusterProblem("critical disk_hung")],
   ["LinkBroken", "as a warning", withNodeProblem("warning link_broken")],
   ["LinkBroken", "as a critical problem", withNodeProblem("critical link_broken")],
+  ["LinkUnstable", "the problem is listed", withNodeProblem("warning link_unstable")],
   ["MemberStarting", "the others report it", withClusterProblem("warning member_starting")],
   ["MemberPaused", "the gauge says so", withFirst({ jangada_disk_paused: 1 })],
   ["LeaderChanges", "the problem is listed", withClusterProblem("warning leader_changes")],
