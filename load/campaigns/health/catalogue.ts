@@ -74,11 +74,12 @@ function lost(roles: Roles, victim: ClusterNode, ...kinds: string[]): Group {
   return { at: without(roles, victim), kinds, about: [victim.id], failures: 0 };
 }
 
-function killed(role: Role): Scenario {
-  return on(loopback, async (roles) => {
+function killed(role: Role, rules?: Rules): Scenario {
+  const inject: Inject<Testbed> = async (roles) => {
     await roles[role].kill();
     return { groups: [lost(roles, roles[role], "member_down")], repair: () => roles[role].start() };
-  });
+  };
+  return on(loopback, inject, rules);
 }
 
 function paused(role: Role): Scenario {
@@ -191,7 +192,7 @@ function dataLost(lose: (site: Site, victim: ClusterNode) => Promise<void>): Sce
 
 export const CATALOGUE = {
   "kill-leader": killed("leader"),
-  "kill-follower": killed("follower"),
+  "kill-follower": killed("follower", { alert: "JangadaQuorumAtRisk" }),
   "kill-majority": on(loopback, async ({ leader, follower, other }) => {
     await Promise.all([leader.kill(), follower.kill()]);
     const repair = () => Promise.all([leader.start(), follower.start()]);
@@ -220,7 +221,7 @@ export const CATALOGUE = {
     // During each cut the follower cannot get the others' views, so it has its own diagnosis, as in a partition.
     const groups = [
       { at: without(roles, follower), kinds: LINK_KINDS, about: [follower.id] },
-      { at: [follower], kinds: LINK_KINDS },
+      { at: [follower], kinds: LINK_KINDS, isChanging: true },
     ];
     return { groups, repair };
   }),

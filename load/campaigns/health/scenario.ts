@@ -22,6 +22,8 @@ import { HANDOVERS, type Site } from "./site.js";
 /** Members that reach each other, and what they have to report. */
 export interface Group extends Expected {
   readonly at: readonly ClusterNode[];
+  /** Their problems change faster than `doctor` runs, so it and the metric cannot be compared with an overview. */
+  readonly isChanging?: boolean;
 }
 
 export interface Injected {
@@ -196,7 +198,7 @@ export async function runScenario(
     outcome.diagnosis = named.summary;
     if (named.afterMs === null) outcome.report("late", `not named in time: ${named.complaints.join("; ")}`);
     else
-      for (const node of new Set(groups.flatMap(({ at }) => at)))
+      for (const node of new Set(groups.flatMap(({ at, isChanging }) => (isChanging ? [] : at))))
         outcome.doctorCodes.push(await checkTools(outcome, node, "during the fault"));
     if (unready !== undefined && (await get(unready.http, "/readyz")).status !== 503)
       outcome.report("wrong_answer", `/readyz of node ${unready.id} does not respond with 503`);
