@@ -23,7 +23,7 @@ import { NodeLiveness } from "../replica/node-liveness.js";
 import type { Replica } from "../replica/replica.js";
 import type { Submitter } from "../replica/submitter.js";
 import { Timekeeper } from "../replica/timekeeper.js";
-import { LostEdges } from "../services/overview/lost-edges.js";
+import { LostEdges } from "../services/lost-edges.js";
 import { MemberViews } from "../services/overview/members/member-views.js";
 import { SelfRepair } from "../services/repair/self-repair.js";
 import { createReplacementReport } from "../services/replacements.js";

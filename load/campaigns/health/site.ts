@@ -6,7 +6,7 @@ import type { ClusterNode } from "../../lib/cluster-node.js";
 import { askOnce } from "../../lib/http-client.js";
 import { countInLogs } from "../harness/edges.js";
 
-export const LOAD_PATH = "/topics/load/messages";
+const LOAD_PATH = "/topics/load/messages";
 export const HANDOVERS = "jangada_raft_slow_disk_handovers_total";
 
 export class Site {

@@ -1,7 +1,7 @@
 /** The problems and the fault tolerance that follow from the members' views. */
 import fc from "fast-check";
 import { describe, expect, it, test } from "vitest";
-import { catchUpProblems, diagnose } from "../../../src/services/overview/members/diagnosis.js";
+import { catchUpProblems, diagnose } from "../../../src/services/overview/diagnosis.js";
 import { toleranceOf } from "../../../src/services/overview/members/tolerance.js";
 import { disk, type Faults, idsOf, statusOf, viewsOf } from "./member-views.js";
 

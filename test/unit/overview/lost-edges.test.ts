@@ -1,6 +1,6 @@
 /** For how long an edge that has died is reported. */
 import { beforeEach, expect, it } from "vitest";
-import { LostEdges } from "../../../src/services/overview/lost-edges.js";
+import { LostEdges } from "../../../src/services/lost-edges.js";
 import { ManualClock } from "../../support/manual-clock.js";
 
 let clock: ManualClock;

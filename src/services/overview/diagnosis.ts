@@ -1,10 +1,10 @@
 /** Turns the members' views into the overview's problems about members, disks, links and the quorum. */
-import { formatBytes, formatSpan } from "../../../../common/format.js";
-import type { MembershipView, NodeStatus } from "../../../replica/broker.js";
-import { problem } from "../problems.js";
-import type { OverviewProblem } from "../report.js";
-import { areLinked, isStuckStarting, type MemberView, type ViewsByMember } from "./member-views.js";
-import { type Tolerance, toleranceOf } from "./tolerance.js";
+import { formatBytes, formatSpan } from "../../../common/format.js";
+import type { MembershipView, NodeStatus } from "../../replica/broker.js";
+import { areLinked, isStuckStarting, type MemberView, type ViewsByMember } from "./members/member-views.js";
+import { type Tolerance, toleranceOf } from "./members/tolerance.js";
+import { problem } from "./problems.js";
+import type { OverviewProblem } from "./report.js";
 
 /** A connection that was lost this often within a minute is unstable. A restart loses it only once. */
 const UNSTABLE_LOSSES = 3;
