@@ -99,9 +99,10 @@ const backups = async (): Promise<string[]> => (await type(`ls ${BACKUPS}`)).spl
 async function copyProgram(checkout: string, to: string): Promise<void> {
   for (const path of ["package.json", "dist/jangada.js", "dist/program", "node_modules/@lmdb"])
     cpSync(join(checkout, path), join(machine.root, to, path), { recursive: true });
-  await type(
-    "dpkg-deb --extract jangada_*.deb /opt/node && ln -s /opt/node/usr/lib/jangada/node/bin/node /usr/bin/",
-  );
+  await type("dpkg-deb --extract jangada_*.deb /opt/node");
+  // A Node from conda looks for OpenSSL's settings under the builder's home, and exits if it may not read that.
+  const node = 'OPENSSL_CONF=/dev/null exec /opt/node/usr/lib/jangada/node/bin/node "$@"';
+  writeFileSync(join(machine.root, "usr/bin/node"), `#!/bin/sh\n${node}\n`, { mode: 0o755 });
 }
 
 /** Checks that a device's publish reaches a stream through the machine's external address, and that anonymous clients are refused. */
