@@ -1,4 +1,4 @@
-/** The package's exports and the types that they name, from the declaration files of the build. */
+/** Generates the reference for the package's exports and the types that they use, from the build's declaration files. */
 import { dirname, join } from "node:path/posix";
 import {
   isNode,
@@ -32,7 +32,7 @@ const under = (node: SyntaxNode | undefined, ...fields: string[]): SyntaxNode[] 
 type Scope = Map<string, { readonly isExported: boolean; find(): Declared | undefined }>;
 const scopes = new Map<string, Scope>();
 
-/** The names that a file declares, imports or passes on. */
+/** Returns the names that a file declares, imports or re-exports. */
 function scopeOf(path: string): Scope {
   if (scopes.has(path)) return scopes.get(path)!;
   const scope: Scope = new Map();
@@ -68,7 +68,7 @@ const EXPORTS = [...ENTRIES.values()].flatMap(exportsOf);
 /** The exports, and every type that the page has linked to so far. */
 const titled = new Set(EXPORTS);
 
-/** Anchors must differ: those of `topic` and `Topic`, and of two types with one name. */
+/** Returns a heading with a unique anchor, also for `topic` and `Topic`, and for two types with the same name. */
 function titleOf(it: Declared): string {
   const nth = [...titled.add(it)].filter(({ name }) => name === it.name).indexOf(it);
   return joined(" ", isValue(it) && "function", it.name, nth > 0 && `${nth + 1}`);
@@ -87,7 +87,7 @@ const textOf = ({ text }: SourceFile, { start, end }: Pick<SyntaxNode, "start" |
   text.slice(start, end).replace(/^declare |\breadonly (?=\w+\??:)|;$| +(?=\n)/g, "");
 const oneLine = (text: string): string => text.replace(/\s+/g, " ").trim();
 
-/** A long one gets a line for each parameter. */
+/** Formats a signature, with one line for each parameter if it is long. */
 function signatureOf(file: SourceFile, node: SyntaxNode): string {
   const part = (start: number, end: number): string => oneLine(textOf(file, { start, end }));
   const parameters = under(under(node, "value")[0] ?? node, "params");
@@ -98,7 +98,7 @@ function signatureOf(file: SourceFile, node: SyntaxNode): string {
   );
 }
 
-/** Links to the types within some nodes. */
+/** Returns links to the types that the given syntax nodes refer to. */
 function linksOf(owner: Declared, nodes: readonly SyntaxNode[]): string | false {
   const links = new Set<string>();
   const visit = (node: SyntaxNode, parent: SyntaxNode | null): void => {
@@ -120,12 +120,12 @@ const keyOf = (file: SourceFile, member: SyntaxNode): string =>
 const isMethod = ({ type }: SyntaxNode): boolean => type.includes("Method");
 
 function membersOf({ name, file, node }: Declared): SyntaxNode[] {
-  // Only the package constructs the other classes.
+  // Hide the constructors of all classes but `Jangada`, because only the package calls them.
   const hidden = name === "Jangada" ? ["#private"] : ["#private", "constructor"];
   return under(under(node, "body")[0], "body").filter((it) => !hidden.includes(keyOf(file, it)));
 }
 
-/** With those that it inherits from types that are not exported, so that a call's options stand together. */
+/** Lists a type's fields, including those inherited from unexported types, so that a call's options appear together. */
 function fieldsOf(declared: Declared): string[] {
   const { file, node } = declared;
   const own = membersOf(declared)
@@ -151,7 +151,7 @@ function sectionOf(declared: Declared): string {
 
   const methods = membersOf(declared).filter(isMethod);
   const calls = [...new Set(methods.map((it) => keyOf(file, it)))].flatMap((key) => {
-    // The plainest overload is declared last.
+    // Reverse the overloads, because the simplest one is declared last.
     const overloads = methods.filter((it) => keyOf(file, it) === key).reverse();
     const forms = overloads.flatMap((it) => [commentOf(file, it), fenced("ts", signatureOf(file, it))]);
     return [`#### ${name}.${key}`, ...forms, see(...overloads)];
@@ -187,7 +187,7 @@ export function client(): string {
     ];
   });
   const others: string[] = [];
-  // The set grows while it is read.
+  // `sectionOf` adds to the set during this iteration.
   for (const it of titled) if (!shown.has(it)) others.push(sectionOf(it));
   return blocks(...sections, "## Types that are not exported", ...others.sort());
 }

@@ -1,4 +1,4 @@
-/** The settings, and what `--help` prints. Its columns become lists, which fit a narrow screen. */
+/** Generates the reference for the settings and the `--help` texts. Columns become lists, which fit a narrow screen. */
 import { vi } from "vitest";
 import { help } from "../../src/cli/program.js";
 import { settingSections, settingsHelp } from "../../src/config/help.js";

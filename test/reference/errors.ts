@@ -1,4 +1,4 @@
-/** The errors that have a row in src/base/errors.ts. test/tidy.isolated.test.ts finds a code that the page lacks. */
+/** Generates the reference for the errors in src/base/errors.ts. test/tidy.isolated.test.ts detects codes missing from it. */
 import { type ErrorRow, MQTT_ERRORS, REQUEST_ERRORS, TRANSPORT_ERRORS } from "../../src/base/errors.js";
 import { ALLOWED_REASONS, Reason } from "../../src/protocols/mqtt/packets/reason-codes.js";
 import { blocks, code, joined, list, sentence } from "./markdown.js";
@@ -11,7 +11,7 @@ const STATUSES = {
   "The node cannot serve now": [503, 504, 500],
 };
 
-/** Client libraries print the name, or the number in either base. */
+/** Formats an MQTT reason code in hex, in decimal and by name, because client libraries print any of these. */
 function reasonOf(name: keyof typeof Reason): string {
   const words = name.replace(/\B[A-Z]/g, " $&").toLowerCase();
   return `0x${Reason[name].toString(16).toUpperCase()} (${Reason[name]}, ${words})`;

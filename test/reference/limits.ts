@@ -1,4 +1,4 @@
-/** Fills in limits.md. `{name}` is a key of a table of limits, and `{path NAME}` is a constant that a module of src/ keeps to itself. */
+/** Fills in limits.md. `{name}` is a key in a table of limits, and `{path NAME}` is an unexported constant in src/. */
 import { MQTT_ERRORS, REQUEST_ERRORS, TRANSPORT_ERRORS } from "../../src/base/errors.js";
 import { authenticationLimits, memoryBounds, limits as nodeLimits } from "../../src/base/limits/limits.js";
 import { formatExactBytes } from "../../src/config/units.js";
@@ -26,7 +26,7 @@ function constantOf(path: string, name: string): number {
     .reduce((all, it) => all * (FACTORS[it] ?? Number(it.replaceAll("_", ""))), 1);
 }
 
-/** The name gives the unit. */
+/** Formats the value of a placeholder in the unit that its name implies. */
 function filled(_all: string, path: string | undefined, name: string): string {
   const value = path ? constantOf(path, name) : Number(TABLES[name]);
   if (!(value > 0)) throw new Error(`limits.md names ${name}, which is no number`);

@@ -1,6 +1,6 @@
-/** Markdown that GitHub and VitePress show alike. */
+/** Helpers for Markdown that GitHub and VitePress render the same way. */
 
-/** What is empty or `false` is left out. */
+/** A piece of text. Empty, `false` and undefined pieces are omitted. */
 type Part = string | false | undefined;
 
 export const joined = (separator: string, ...parts: Part[]): string => parts.filter(Boolean).join(separator);
@@ -11,11 +11,11 @@ export const fenced = (language: string, text: string): string => `\`\`\`${langu
 export const list = (items: readonly string[]): string =>
   items.map((item) => `- ${item.replaceAll("\n", "\n  ")}`).join("\n");
 
-/** Code, and what should look like it: flags, variables, routes, parameters, addresses and reserved topics. */
+/** Matches text to format as code: backticked text, flags, variables, routes, parameters, addresses and reserved topics. */
 const LITERAL =
   /(`[^`]+`|--[a-z][a-z\d-]*|JANGADA_\w*|\b[A-Z]{3,} \/[\w/:.{}-]*[\w}]|\?\w+=\w*|\w+:\/\/(?:\S*[\w/*])?|\$\w+\/[\w/#+]*)/;
 
-/** Text of the product, in which only backticks are markup. Braces would be read by Vue, or as attributes. */
+/** Escapes the product's text so that only backticks are markup. Vue would read braces as templates or attributes. */
 export function prose(text = ""): string {
   const escaped = (plain: string): string =>
     plain

@@ -1,4 +1,4 @@
-/** The metrics, as real nodes of each kind expose them. */
+/** Generates the reference for the metrics by scraping real nodes of each kind. */
 import { readdirSync } from "node:fs";
 import { text } from "node:stream/consumers";
 import { Registry } from "prom-client";
@@ -9,7 +9,7 @@ import type { TestNode } from "../support/test-node.js";
 import { readText } from "../tidy/source.js";
 import { blocks, code, joined, list, sentence } from "./markdown.js";
 
-/** A metric stands under the first title that fits. */
+/** The sections of the page. A metric goes into the first one whose pattern matches its name. */
 const SECTIONS = Object.entries({
   Problems: /^jangada_(node_)?problems/,
   "Messages and topics":
@@ -23,13 +23,13 @@ const SECTIONS = Object.entries({
   Retention: /^jangada_retention/,
   "The process": /^(jangada_stall|nodejs|process)/,
 });
-/** The page names these itself, so that it is the same on every system. */
+/** Linux-only metrics. The page lists them by hand, so that it is the same on every system. */
 const OF_LINUX = /^process_(\w+_fds|virtual_memory_bytes|heap_bytes)$/;
 
 const scrape = async ({ url }: TestNode, headers = {}): Promise<string> =>
   (await fetch(`${url}/metrics`, { headers })).text();
 
-/** A pattern for each name that the sources register. */
+/** Returns a pattern for each metric name that the source code registers. */
 function registered(): RegExp[] {
   const files = readdirSync("src", { recursive: true, encoding: "utf8" }).filter((it) => it.endsWith(".ts"));
   const sources = files.map((file) => readText(`src/${file}`)).join("");
@@ -42,7 +42,7 @@ function registered(): RegExp[] {
 }
 
 export async function metrics(): Promise<string> {
-  // A scrape shows no labels of a metric that has no series yet.
+  // Capture the label names at registration, because a scrape omits them for a metric without series.
   const register = vi.spyOn(Registry.prototype, "registerMetric");
   onTestFinished(() => register.mockRestore());
   const [plain, secure, asking] = await Promise.all([started(), startTlsNode(), started({}, () => null)]);

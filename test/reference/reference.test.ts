@@ -1,4 +1,4 @@
-/** The pages of docs/reference are up to date. With `-u`, this writes the parts between their marks anew; the rest is edited in place. */
+/** Checks that docs/reference is up to date. With `-u`, it regenerates the marked parts; the rest is edited by hand. */
 import { expect, it } from "vitest";
 import { readText } from "../tidy/source.js";
 import { client } from "./client.js";
@@ -30,7 +30,7 @@ it.each(Object.entries(PAGES))(
   },
 );
 
-it("the product's text is not taken for markup", () => {
+it("characters in the product's text that look like markup are escaped", () => {
   expect(prose("<b> *** [x] _a a_b {{ c }} `<*>` --to")).toBe(
     "\\<b> \\*\\*\\* \\[x] \\_a a_b {<!---->{ c }} `<*>` `--to`",
   );

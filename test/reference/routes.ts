@@ -1,4 +1,4 @@
-/** The routes and schemas of /openapi.json. */
+/** Generates the reference for the routes and schemas in /openapi.json. */
 import { onTestFinished } from "vitest";
 import { REQUEST_ERRORS } from "../../src/base/errors.js";
 import { REQUIREMENTS, type Requirement } from "../../src/protocols/http/access/requirement.js";
@@ -37,7 +37,7 @@ const choicesOf = (schema: Schema): Schema[] => schema.anyOf ?? schema.oneOf ?? 
 const literal = (value: unknown): string =>
   code(typeof value === "string" && value ? value : JSON.stringify(value));
 
-/** A lower bound of `usual` goes without saying. */
+/** Describes a range of values. A lone lower bound is omitted if it equals `usual`. */
 function rangeOf(least: unknown, most: unknown, unit: string, usual: number): string | false {
   const [from, to] = [least, most].map((bound) => (bound as number | undefined)?.toLocaleString("en"));
   if (to) return `${from ?? "up"} to ${to}${unit}`;
@@ -69,7 +69,7 @@ const typeOf = (schema: Schema): string =>
     "default" in schema && `default ${literal(schema["default"])}`,
   );
 
-/** With those of the unnamed objects within it. */
+/** Lists a schema's fields, including those of the unnamed objects nested in it. */
 function fieldsOf(schema: Schema): string[] {
   const own = Object.entries(schema.properties ?? {}).map(([name, field]) =>
     fieldOf(name, { schema: field }, !schema.required?.includes(name) && "optional"),
@@ -106,7 +106,7 @@ function sectionOf(route: Route, inQuery: Route | undefined): string {
       ),
     );
   const errors = responses.flatMap(([status, { $ref }]) => ($ref ? status : []));
-  // What this requirement says of topics is true of only some of its routes.
+  // Keep only the permission. The rest of the text is about topics, and applies to only some of the routes.
   const [right] = REQUIREMENTS[route["x-requires"]].split(";");
   return blocks(
     `### ${code(route.title)}`,

@@ -1,4 +1,4 @@
-/** `jangada doctor` at a running node, and GET /node, which it reads. */
+/** Tests `jangada doctor` against a running node, and the GET /node route that it reads. */
 import { afterAll, beforeAll, expect, it } from "vitest";
 import { examineNode } from "../../../src/cli/doctor/node-examination.js";
 import { startTestNode, type TestNode } from "../../support/test-node.js";
@@ -10,7 +10,7 @@ beforeAll(async () => {
 });
 afterAll(() => broker.close());
 
-it("GET /node has the MQTT port that the system chose", async () => {
+it("GET /node reports the MQTT port that the operating system assigned", async () => {
   expect(await (await fetch(`${broker.url}/node`)).json()).toMatchObject({
     nodeId: "1",
     mqttPort: broker.mqttPort,
@@ -19,7 +19,7 @@ it("GET /node has the MQTT port that the system chose", async () => {
   });
 });
 
-it("examines the node of --url alone", async () => {
+it("doctor with only --url examines that node and exits with 0", async () => {
   const { code, stdout } = await run(["doctor", "--url", broker.url]);
   expect(stdout.toString()).toMatch(
     /^ok {2}node 1 runs at .*, version \d.*\nok {2}node 1 leads\. No member may fail/,
@@ -27,7 +27,7 @@ it("examines the node of --url alone", async () => {
   expect(code).toBe(0);
 });
 
-it("finds the node of the settings, whose ports are in the way only of another node", async () => {
+it("doctor reports a running node's ports as taken only when the settings are for another node id", async () => {
   const args = [
     "doctor",
     "--data-dir",
@@ -109,7 +109,7 @@ it.each<[string, Responses, RegExp]>([
   expect((await doctorAt(responses)).replace(/^good .*\n/gm, "")).toMatch(expected);
 });
 
-it("prints how many members may fail, or for an old release the voters in reach and what it cannot report", async () => {
+it("doctor prints how many members may fail; for an old release it prints the reachable voters and a warning", async () => {
   expect(await doctorAt({})).toContain("good node 1 leads. Summary.\n");
   const atRisk = await doctorAt({ problems: [listed("critical", "quorum_at_risk")] });
   expect(atRisk).toContain("bad node 1 leads. Summary.\n");
@@ -118,7 +118,7 @@ it("prints how many members may fail, or for an old release the voters in reach 
   );
 });
 
-it("a figure is shown as ok unless this node has a problem with it", async () => {
+it("doctor shows a metric as ok unless this node reports a problem about it", async () => {
   const metrics = "process_open_fds 9\nprocess_max_fds 10";
   const withProblemAt = (node: string) =>
     doctorAt({ metrics, problems: [listed("warning", "descriptors_low", { node })] });

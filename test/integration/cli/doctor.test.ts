@@ -1,4 +1,4 @@
-/** `jangada doctor`: what it says of a machine that is well, and of ports, disks and settings that are not. */
+/** Tests what `jangada doctor` reports for a healthy machine, and for unusable ports, disks and settings. */
 import { mkdtempSync, rmSync, utimesSync, writeFileSync } from "node:fs";
 import { createServer } from "node:net";
 import { tmpdir } from "node:os";
@@ -19,7 +19,7 @@ const flags = async (dataDir = join(directory(), "not", "there", "yet")): Promis
   ...["--data-dir", dataDir],
 ];
 
-it("looks at everything that a node needs, and leaves nothing behind", async () => {
+it("doctor on a healthy machine prints one line for each requirement of a node", async () => {
   const { code, stdout, stderr } = await run(["doctor", ...(await flags())]);
   const lines = stdout.toString().trim().split("\n");
   for (const what of [
@@ -37,7 +37,7 @@ it("looks at everything that a node needs, and leaves nothing behind", async () 
       what,
     ).toHaveLength(1);
   }
-  // A slow disk may be in the way on some machine; nothing else is.
+  // The disk check may fail on a slow machine, but no other check may.
   const inTheWay = lines.filter((line) => line.startsWith("bad") && !line.includes("on disk after"));
   expect({ inTheWay, stderr }).toEqual({ inTheWay: [], stderr: "" });
   expect(code).toBe(lines.some((line) => line.startsWith("bad")) ? 1 : 0);
@@ -47,11 +47,11 @@ it.each([
   ["2029a", "good"],
   ["2028c", "warning"],
   [undefined, "warning"],
-])("rates the time zone data %s as %s in 2030", (version, verdict) => {
+])("time zone data %s is rated %s in 2030", (version, verdict) => {
   expect(zoneDataFinding(version, Date.parse("2030-06-01")).verdict).toBe(verdict);
 });
 
-it("finds a port that is taken, and ends with 1", async () => {
+it("doctor reports a port that is in use and exits with 1", async () => {
   const other = createServer();
   await new Promise<void>((resolve) => other.listen(0, "127.0.0.1", resolve));
   onTestFinished(() => void other.close());
@@ -64,7 +64,7 @@ it("finds a port that is taken, and ends with 1", async () => {
   expect(code).toBe(1);
 });
 
-it("finds a data directory that is a file", async () => {
+it("doctor reports a data directory that is a regular file and exits with 1", async () => {
   const file = join(directory(), "file");
   writeFileSync(file, "");
   const { code, stdout, stderr } = await run(["doctor", ...(await flags(file))]);
@@ -72,7 +72,7 @@ it("finds a data directory that is a file", async () => {
   expect({ code, stderr }).toEqual({ code: 1, stderr: "" });
 });
 
-it("finds a clock that is behind what was written", async () => {
+it("doctor reports a clock that is earlier than the modification time of node.json", async () => {
   const dataDir = directory();
   const identity = join(dataDir, "node.json");
   writeFileSync(identity, "{}");
@@ -82,7 +82,7 @@ it("finds a clock that is behind what was written", async () => {
   expect(stdout.toString()).toMatch(/^bad the clock says .*, but .* was written later: set it right$/m);
 });
 
-it("takes the flags of serve, and refuses what serve would refuse", async () => {
+it("doctor rejects a misspelled serve flag with a suggestion and exits with 2", async () => {
   const { code, stderr } = await run(["doctor", "--mqtt-prot", "1"]);
   expect({ code, stderr }).toEqual({ code: 2, stderr: expect.stringContaining("did you mean --mqtt-port?") });
 });

@@ -1,11 +1,11 @@
-/** The last one running of three: it can commit nothing, and is stopped like any other, with clients that wait for an answer. */
+/** Stops the last running node of three, which cannot commit, while a client waits for an acknowledgement. */
 import { connectAsync } from "mqtt";
 import { expect, it } from "vitest";
 import { Cluster } from "../../../load/lib/cluster.js";
 import { removeDirectory, temporaryDirectory } from "../../../load/lib/support.js";
 import { LoopbackTestbed } from "../../../load/lib/testbed.js";
 
-it("a node without a majority exits 0 on SIGTERM, and acknowledges nothing on the way", async () => {
+it("a node without a majority exits with 0 on SIGTERM and does not acknowledge a pending publish", async () => {
   const directory = temporaryDirectory("alone-test");
   const cluster = await Cluster.start({ size: 3, testbed: new LoopbackTestbed(directory) });
   try {

@@ -90,7 +90,7 @@ test("two wiped members wait with an error, until one of the disks returns", asy
   await one.expectVoters(1, 3, 1002);
 });
 
-test("a duplicate displaces neither a live member nor an unreachable one", async () => {
+test("a second process with a member's id replaces neither a live member nor an unreachable one", async () => {
   const [one, two] = await threeFounders();
   const duplicate = await machine(2);
   duplicate.flags["initial-cluster"] = two.flags["initial-cluster"]!;
@@ -105,7 +105,7 @@ test("a duplicate displaces neither a live member nor an unreachable one", async
   await one.expectVoters(1, 2, 3);
 });
 
-test("neither a node with another secret nor a removed member gets in", async () => {
+test("a node with the wrong cluster secret and a removed member are both refused", async () => {
   const [one, two] = await threeFounders();
   await two.wipe();
   writeFileSync(String(two.flags["cluster-secret-file"]), "fedcba9876543210".repeat(4));
@@ -138,7 +138,7 @@ async function grownCluster(): Promise<readonly [Machine, Machine, Machine]> {
   return all;
 }
 
-test("in a cluster that grew from one node, the founder and a joined member return", async () => {
+test("in a cluster that grew from one node, a wiped founder and a wiped joined member are both replaced", async () => {
   const [one, two] = await grownCluster();
   await one.stop();
   await one.start();
@@ -168,12 +168,12 @@ test("the wiped founder and a wiped joined member form no cluster while the surv
   await two.expectError("has lost its data");
 });
 
-test("a node that names no other member is refused", async () => {
+test("--auto-replace is rejected when the configuration names no other member", async () => {
   const founder = await machine(1);
   expect(() => founder.config()).toThrow("needs --join, or --initial-cluster with all members");
 });
 
-test("the peer port must be fixed, but a node without one ignores the setting", async () => {
+test("--auto-replace rejects --peer-port 0, and is ignored on a node without a peer port", async () => {
   const single = await machine(1);
   single.flags["peer-port"] = 0;
   expect(() => single.config()).toThrow("needs a fixed --peer-port");

@@ -1,6 +1,6 @@
 /**
- * Three real nodes, a few faults of one round each: clients on all nodes, and everything checked from outside on every node. Nothing here
- * depends on how long anything took. All faults, members that come and go among them: `npm run campaign faults`.
+ * Injects a few faults, one round each, into three real nodes with clients on all of them, and checks every node from
+ * outside. No check depends on timing. `npm run campaign faults` runs all faults, including membership changes.
  */
 
 import { expect, it } from "vitest";
@@ -19,12 +19,12 @@ import { sample } from "../../support/effort.js";
 
 const SEED = 3;
 const TIMEOUT_MS = 240_000;
-/** Longer than two election timeouts, so that another leads. */
+/** How long a fault lasts: over two election timeouts, so that another node becomes the leader. */
 const HOLD_MS = 2_000;
 
 const FAULTS = sample([PARTITION], [KILL_LEADER, PAUSE_LEADER, PARTITION]);
 
-it("three nodes keep each acknowledged message, once and in order: the leader lost, then all killed", {
+it("after losing the leader and then killing all three nodes, each acknowledged message is stored once and in order", {
   timeout: TIMEOUT_MS,
 }, async () => {
   const directory = temporaryDirectory("cluster-test");

@@ -1,4 +1,4 @@
-/** A cluster in this process that begins with node 1, and that others join. It ends with the test. */
+/** An in-process cluster that starts with node 1, which the other nodes join. It is closed when the test ends. */
 import { join } from "node:path";
 import { freePort } from "../../../load/lib/support.js";
 import { silentLogger } from "../../../src/base/runtime/logger.js";

@@ -1,4 +1,4 @@
-/** A node that ran alone, and a second one that joins it: what the first has, the second gives too. */
+/** Tests that a node that joins a formerly single node serves that node's existing messages. */
 import { afterEach, expect, it } from "vitest";
 import { freePort } from "../../../load/lib/support.js";
 import { postMessage } from "../../support/http-calls.js";
@@ -6,11 +6,11 @@ import { startTestNode, type TestNode } from "../../support/test-node.js";
 
 const nodes: TestNode[] = [];
 afterEach(async () => {
-  // The first may need the second to stop in good order.
+  // Close the nodes together, because the first may need the second for a clean shutdown.
   await Promise.all(nodes.splice(0).map((node) => node.close()));
 });
 
-it("keeps all that it has", async () => {
+it("a node that joins a formerly single node serves the earlier messages with the same ids", async () => {
   const alone = await startTestNode();
   const answer = await postMessage(alone.url, "a", "before");
   const { id } = (await answer.json()) as { id: string };

@@ -1,4 +1,4 @@
-/** --max-cluster-version. `campaign upgrade` tests the rollback with the real releases. */
+/** Tests --max-cluster-version. `campaign upgrade` tests the rollback with the real releases. */
 import { expect, it, vi } from "vitest";
 import { ClusterVersions } from "../../../cluster/cluster-versions.js";
 import { ClusterVersionUpgrader } from "../../../src/replica/cluster-version-upgrader.js";
@@ -8,7 +8,7 @@ import { GrownCluster } from "./grown-cluster.js";
 
 const LIMIT = "--max-cluster-version=9";
 
-it("one member's limit holds the cluster back, and cannot lower its version afterwards", async () => {
+it("one member's --max-cluster-version holds the cluster version back, but cannot lower it once it has risen", async () => {
   const cluster = new GrownCluster();
   const version = async () => (await overviewAt(cluster.node(1).url)).behaviour;
   await cluster.start(1, LIMIT);

@@ -6,7 +6,7 @@ import { GrownCluster } from "./grown-cluster.js";
 
 const DAY_MS = 86_400_000;
 
-it("a joining member takes the cluster's retention, and one with its own is reported", async () => {
+it("a joining member adopts the cluster's retention, and a member with a different setting is reported", async () => {
   const cluster = new GrownCluster();
   const first = await cluster.start(1, "--retention-age=30d");
   await publishMessage(first.url, "quiet", "21.5");

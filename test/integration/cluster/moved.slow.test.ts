@@ -1,4 +1,4 @@
-/** Whole nodes that come back at other addresses, several at once: what their logs say of each other is of no use then. */
+/** Restarts real nodes at new peer addresses, several at once, so that the addresses in their logs are outdated. */
 import { afterAll, beforeAll, expect, test } from "vitest";
 import { freePort } from "../../../load/lib/support.js";
 import { eventually } from "../../support/eventually.js";
@@ -7,11 +7,11 @@ import { startTestNode, type TestNode } from "../../support/test-node.js";
 const IDS = ["1", "2", "3"];
 const SEGMENT_BYTES = 8 * 1024 * 1024;
 
-/** By id. */
+/** Peer addresses by node id. */
 type Addresses = ReadonlyMap<string, string>;
 
 const nodes = new Map<string, TestNode>();
-/** Where they are, or were last. */
+/** The current or last peer address of each node. */
 let addresses: Addresses = new Map();
 
 async function moved(ids: readonly string[]): Promise<Addresses> {
@@ -20,7 +20,7 @@ async function moved(ids: readonly string[]): Promise<Addresses> {
   return after;
 }
 
-/** Starts nodes in the directories that they had; `told` is the list that one gets. Resolves when all of them serve. */
+/** Starts nodes on their old data directories and waits until they serve. `told` returns a node's --initial-cluster list. */
 async function start(ids: readonly string[], told: (id: string) => Addresses): Promise<void> {
   const started = ids.map(async (nodeId) => {
     const dataDir = nodes.get(nodeId)?.dataDir;
@@ -48,15 +48,15 @@ afterAll(async () => {
 });
 
 test.each<[string, readonly string[], readonly string[], "all" | "own"]>([
-  ["a majority has moved and every list says where to", IDS, ["2", "3"], "all"],
-  ["a majority has moved and each says only where it is itself", IDS, ["1", "2"], "own"],
-  ["one has moved and another is down", ["1", "2"], ["2"], "own"],
-])("a group of three finds itself again when %s", async (_what, running, moving, listed) => {
+  ["a majority has moved and every node is given the new addresses", IDS, ["2", "3"], "all"],
+  ["a majority has moved and each node knows only its own new address", IDS, ["1", "2"], "own"],
+  ["one node has moved and another is down", ["1", "2"], ["2"], "own"],
+])("a cluster of three agrees on a leader again when %s", async (_what, running, moving, listed) => {
   await stop();
   const [before, after] = [addresses, await moved(moving)];
   addresses = after;
   await start(running, (id) => (listed === "all" ? after : new Map([...before, [id, after.get(id) ?? ""]])));
-  // An election may fall between two answers.
+  // Retry, because an election may happen between two responses.
   await eventually(async () => {
     const leaders = running.map(async (id) => {
       const response = await fetch(`${nodes.get(id)?.url}/cluster`);

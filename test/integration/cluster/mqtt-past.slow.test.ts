@@ -1,4 +1,4 @@
-/** A subscription that begins in the past, on three real nodes and an edge. */
+/** Tests an MQTT subscription that starts with stored history, on three real nodes and an edge. */
 import { expect, it, onTestFinished } from "vitest";
 import { ClientStore, StrictClient } from "../../../load/campaigns/harness/strict-client.js";
 import { Cluster } from "../../../load/lib/cluster.js";
@@ -11,14 +11,14 @@ const STORED = 2_000;
 const LAST = 1_800;
 const LIVE = 100;
 
-/** Tries until the cluster has a leader again. */
+/** Connects a client, retrying until the cluster has a leader again. */
 async function connect(...asked: Parameters<typeof StrictClient.open>): Promise<StrictClient> {
   let client: StrictClient | undefined;
   await expect.poll(async () => ({ client } = await StrictClient.open(...asked))).toBeDefined();
   return client!;
 }
 
-it("a kept session gets each message once at QoS 2, although its edge and then the leader are killed midway", async () => {
+it("a persistent session replaying history gets each QoS 2 message once, although its edge and then the leader are killed", async () => {
   const directory = temporaryDirectory("mqtt-past-test");
   const cluster = await Cluster.start({ size: 3, testbed: new LoopbackTestbed(directory), edges: 1 });
   onTestFinished(() => cluster.close().then(() => removeDirectory(directory)));

@@ -1,4 +1,4 @@
-/** Workers that acknowledge by hand keep their first job open while more others pass than there are packet identifiers, on a real node that is killed meanwhile. */
+/** Workers leave their first job unacknowledged while more jobs arrive than there are packet identifiers, and the node is killed. */
 
 import { connect, type Socket } from "node:net";
 import { generate, type IPublishPacket, type Packet, parser } from "mqtt-packet";
@@ -11,7 +11,7 @@ import { packet, RawClient, text } from "../mqtt/support/raw-client.js";
 const JOBS = sample(68_001, 80_001);
 const PATIENCE = { timeout: 100_000, interval: 50 };
 
-/** First bytes of the acknowledgements, which are written by hand: `generate` costs more than the node's work on them. */
+/** The first byte of each acknowledgement. They are encoded by hand, because `generate` is slower than the node's handling. */
 const [PUBACK, PUBREC, PUBREL, PUBCOMP] = [0x40, 0x50, 0x62, 0x70];
 const acknowledgement = (first: number, id: number): number[] => [first, 2, id >> 8, id & 255];
 
@@ -32,14 +32,14 @@ async function publishJobs({ port }: Address): Promise<void> {
 }
 
 class Worker {
-  /** How often each job was begun. */
+  /** The number of times that each job was delivered as a new message. */
   readonly jobs = new Map<string, number>();
   readonly mixedUp: string[] = [];
   readonly qos: 1 | 2;
   isSubscribed = false;
   readonly #filter: string;
   readonly #level: 4 | 5;
-  /** Identifiers of QoS 2 between PUBLISH and PUBREL; they outlive the connection. */
+  /** The packet identifiers in use (at QoS 2, from PUBLISH to PUBREL) and their topics. They outlive the connection. */
   readonly #held = new Map<number, string>();
   readonly #answers: number[] = [];
   #socket!: Socket;
@@ -95,7 +95,9 @@ class Worker {
   }
 }
 
-it("every job comes, at QoS 2 once", { timeout: 400_000 }, async () => {
+it("with one job left unacknowledged and the node killed, every job is delivered, and exactly once at QoS 2", {
+  timeout: 400_000,
+}, async () => {
   const dataDir = temporaryDirectory("open-job");
   let server = await startServer({ dataDir });
   onTestFinished(async () => {
@@ -110,7 +112,7 @@ it("every job comes, at QoS 2 once", { timeout: 400_000 }, async () => {
   await expect.poll(() => early.every(({ isSubscribed }) => isSubscribed), PATIENCE).toBe(true);
 
   await publishJobs(server.mqtt);
-  // After the restart the share reads the rest of its backlog from the disk, a message at a time.
+  // After the restart, the shared subscription reads the rest of its backlog from disk, one message at a time.
   await expect.poll(() => early.every(({ jobs }) => jobs.size > 65_535), PATIENCE).toBe(true);
   late.connect(server.mqtt);
   await expect.poll(() => late.jobs.size, PATIENCE).toBeGreaterThan(65_535);

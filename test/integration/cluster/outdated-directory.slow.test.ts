@@ -120,7 +120,7 @@ test("after an unnoticed revert has lost messages, the member that has them stop
 });
 
 test.each(["copy", "snapshot"] as const)(
-  "a follower reverted to a %s stops with the steps to take, and they work",
+  "a follower reverted to a %s stops with recovery instructions, and following them works",
   async (how) => {
     const [a, b] = await revertedWhileOthersRun(how, false);
     await expect(b.start()).rejects.toMatchObject({

@@ -1,4 +1,4 @@
-/** The proxy between peers: it passes everything on, holds back exactly what a cut forbids, and gives it up afterwards. */
+/** Tests the proxy between peers: it forwards everything, holds back what a partition blocks, and delivers that on healing. */
 import { connect, createServer, type Socket } from "node:net";
 import { afterEach, beforeEach, describe, expect, it } from "vitest";
 import { ProxyNetwork } from "../../../load/lib/proxy-network.js";
@@ -8,7 +8,7 @@ import { PATIENCE_MS, until } from "../../support/until.js";
 
 const QUIET_MS = 50;
 
-/** Node 2 answers each byte with "!"; node 1 dials it. */
+/** Node 1 connects to node 2, which replies to each byte with "!". */
 describe("ProxyNetwork", () => {
   const network = new ProxyNetwork(new LoopbackTestbed("/nowhere"), "hello");
   const heard = { byOne: "", byTwo: "" };
@@ -56,7 +56,7 @@ describe("ProxyNetwork", () => {
     [3, "both", "all"],
   ];
   it.each(cuts)(
-    "node %i cut off %s: node 2 hears %s of it, and everything afterwards",
+    "with node %i cut off (%s), node 2 receives %s of node 1's data, and everything after healing",
     async (id, cut, what) => {
       await network.cut(id, cut);
       dialer.write("more");
@@ -72,7 +72,7 @@ describe("ProxyNetwork", () => {
     },
   );
 
-  it("ends", async () => {
+  it("closes its connections when it is closed", async () => {
     const closed = new Promise((resolve) => dialer.once("close", resolve));
     await network.close();
     await closed;

@@ -138,7 +138,7 @@ it("no write fails during a rotation, and the old secret is then refused", { tim
     const starting = edgeOf([{ url: urlOf(member) }], { clusterSecretFile: secretFile(OLD) });
     await expect(starting).rejects.toMatchObject({ code: "edge_refused" });
   }
-  // This member still accepts the new secret, so it is the others that refuse it.
+  // This member still accepts the new secret, so the refusal comes from the other members.
   const stale = nodes.at(-1) as ClusterNode;
   await stale.stop();
   flags.splice(0, flags.length, ...secretFlags(OLD, NEW));

@@ -1,6 +1,7 @@
 /**
- * Sessions on three real nodes, one of which goes away, the short version (the long one is `npm run campaign sessions`): what was
- * acknowledged is with every subscriber, once at QoS 2, in order; and the wills of a dead node's clients come, each once.
+ * Tests MQTT sessions on three real nodes, one of which stops. Every subscriber gets each acknowledged message in
+ * order, exactly once at QoS 2, and the wills of a dead node's clients are published once. `npm run campaign sessions`
+ * is the long version.
  */
 
 import { afterEach, beforeEach, expect, it } from "vitest";
@@ -25,7 +26,7 @@ const conditions = () => ({
   log: (line: string) => lines.push(line),
 });
 
-it("kept sessions go on elsewhere, with nothing lost, doubled or out of order", async () => {
+it("when their node stops, persistent sessions resume on another with no message lost, duplicated or reordered", async () => {
   const moves = sample<readonly [Move, ...Move[]]>(["kill-leader", "graceful"], MOVES);
   const report = await runMoves(moves, { ...conditions(), rounds: moves.length, pauseMs: 10, messages: 100 });
   expect(report.violations, lines.join("\n")).toEqual([]);
@@ -33,7 +34,7 @@ it("kept sessions go on elsewhere, with nothing lost, doubled or out of order", 
   expect(report.delivered).toBe(4 * report.acknowledged);
 });
 
-it("the wills of a dead node's clients are published once, and not those of who said goodbye", async () => {
+it("when a node dies, its clients' wills are published once, except for clients that sent DISCONNECT", async () => {
   const report = await runWills({ ...conditions(), clients: 100 });
   expect(
     report.violations.filter(({ kind }) => kind !== "late"),

@@ -1,4 +1,4 @@
-/** The faults of the proxy that only campaigns use. A campaign would pass just as well if they did not strike. */
+/** Tests the proxy faults that only campaigns use, because a campaign would still pass if they had no effect. */
 
 import { once } from "node:events";
 import { connect, createServer } from "node:net";
@@ -25,7 +25,7 @@ function greet({ host, port }: Address, localAddress = host) {
   return socket;
 }
 
-it("delays by the round trip, and a silenced connection carries neither bytes nor its end again", async () => {
+it("the proxy adds the round-trip delay, and a silenced connection never again forwards data or a close", async () => {
   const { port, sockets } = await echoServer();
   const proxy = await autoClose(TcpProxy.start({ host: "127.0.0.1", port }, 40));
   const startMs = performance.now();
@@ -43,7 +43,9 @@ it("delays by the round trip, and a silenced connection carries neither bytes no
   expect(proxy.bytes).toEqual({ client: 10, server: 10 });
 });
 
-it("a network knows a member by the address that it dials from", async ({ skip }) => {
+it("the proxy network identifies a member by its source address and drops connections from unknown addresses", async ({
+  skip,
+}) => {
   needsLinux({ skip }, "all addresses of 127.0.0.0/8");
   const network = new ProxyNetwork(new LoopbackTestbed("/nowhere"));
   onTestFinished(() => network.close());

@@ -10,7 +10,7 @@ import { publishTo } from "../retention/support.js";
 import { GrownCluster } from "./grown-cluster.js";
 
 it.each(["--peer-port", "--initial-cluster"])(
-  "a node that was founded with %s never serves beside its old cluster",
+  "a wiped node that founded its cluster with %s refuses to start a second cluster",
   async (flag) => {
     const cluster = new GrownCluster();
     const flags = flag === "--peer-port" ? [] : [`${flag}=1=127.0.0.1:${await cluster.peerPort(1)}`];
@@ -29,7 +29,7 @@ it.each(["--peer-port", "--initial-cluster"])(
   },
 );
 
-it("a single node goes on when a new cluster lists it by mistake", async () => {
+it("a single node keeps serving when a new cluster lists it by mistake", async () => {
   const cluster = new GrownCluster();
   const single = await cluster.start(1);
   const initialCluster = [

@@ -1,4 +1,4 @@
-/** What the docs, the alerts and the dashboard say of metrics, against the answers of a real node and its edge. */
+/** Checks the metrics named in the docs, the alerts and the Grafana dashboard against those of a real node and its edge. */
 
 import { readdirSync } from "node:fs";
 import { join } from "node:path";
@@ -64,11 +64,11 @@ it("no alert compares a metric with a threshold", () => {
   expect(new Set(numbers)).toEqual(new Set(["0", "1"]));
 });
 
-it("the dashboard needs no job name and no label that only our own scrape job gives", () => {
+it("the Grafana dashboard does not depend on the job and node labels of our own scrape configuration", () => {
   expect(dashboard).not.toMatch(/\b(job|node)=|\{\{node\}\}|by \([^)]*\bnode\b/);
 });
 
-it("the operations page explains each alert, and names the metric for free space", () => {
+it("the monitoring page explains each alert, and names the metric for free space", () => {
   const page = readText("docs/monitoring.md");
   const { groups } = parse(alerts) as { groups: { rules: { alert?: string }[] }[] };
   const explained = [...page.matchAll(/^\| `(Jangada\w+)` /gm)].map(([, name]) => name);

@@ -1,4 +1,4 @@
-/** The search for clients and the report on one, on three whole nodes. Clients use the second and third, and the first is asked. */
+/** Tests the client search and the client report on three real nodes. Clients connect to nodes 2 and 3; node 1 is queried. */
 import { once } from "node:events";
 import { connect } from "node:net";
 import type { IClientOptions, MqttClient } from "mqtt";
@@ -57,7 +57,7 @@ async function send(port: number, bytes: Buffer): Promise<void> {
   await once(socket, "close");
 }
 
-it("finds a device that another node refused, tells a wrong password from an unknown user, and shows no password", async () => {
+it("the search finds clients that other nodes refused, distinguishes a wrong password from an unknown user, and shows no password", async () => {
   const password = "hunter2-secret";
   for (const _ of [1, 2])
     await expect(join(second, "Porch-Lamp", { password })).rejects.toThrow("Bad username");
@@ -88,7 +88,7 @@ it("finds a device that another node refused, tells a wrong password from an unk
   expect(await search("search=porch&limit=1")).toMatchObject({ clients: [{}], more: true });
 });
 
-it("no longer lists it as refused once it has got in at yet another node", async () => {
+it("a refused client is no longer listed as refused once it has connected to another node", async () => {
   const refused = async () => (await search("search=porch&state=refused")).clients.map(({ id }) => id);
   const lamp = await join(third, "Porch-Lamp");
   expect((await search("search=porch-lamp")).clients).toMatchObject([
@@ -104,7 +104,7 @@ it("no longer lists it as refused once it has got in at yet another node", async
   expect(events).toEqual(["disconnected 3", "connected 3", "connect_refused 2"]);
 });
 
-it("reports on a connected client, with topics only where the login may read them", async () => {
+it("the report on a connected client shows only the topics that the requesting user may read", async () => {
   const will = { topic: "house/safe/online", payload: Buffer.from("no"), qos: 1, retain: true } as const;
   const client = await join(second, "hub", { protocolVersion: 5, keepalive: 45, will });
   await client.subscribeAsync(["house/hall/+", "house/safe/#"], { qos: 1 });
@@ -138,7 +138,7 @@ it("reports on a connected client, with topics only where the login may read the
   expect(JSON.stringify(limited)).not.toMatch(/safe|office/);
 });
 
-it("finds a session that is away, with its lag and the reason why it left", async () => {
+it("the search finds an offline session, with its lag and the reason for its disconnection", async () => {
   const sleeper = await join(third, "sleeper", { clean: false });
   await sleeper.subscribeAsync("house/news", { qos: 1 });
   sleeper.stream.destroy();
@@ -152,14 +152,14 @@ it("finds a session that is away, with its lag and the reason why it left", asyn
   });
 });
 
-it("explains two devices with one id on two nodes", async () => {
+it("the report diagnoses two devices that use the same client id on two nodes", async () => {
   for (const node of [second, third, second, third]) await join(node, "twin");
   await soon(async () =>
     expect((await report("twin")).diagnosis.reason).toContain("thrown each other out 3 times"),
   );
 });
 
-it("names a missing login, a bad id, an unknown version, a dropped will and a silent client", async () => {
+it("the search names the cause for missing credentials, a bad id, an unknown protocol version, a refused will and a keep-alive timeout", async () => {
   await send(second.mqttPort, connectPacket("odd-anonymous"));
   await send(second.mqttPort, connectPacket("odd-\u0007", true, device));
   await send(second.mqttPort, packet(0x10, Buffer.from("\0\x04MQTT\x02\x02\0\0\0\x07odd-old", "latin1")));
@@ -178,7 +178,7 @@ it("names a missing login, a bad id, an unknown version, a dropped will and a si
   ]);
 });
 
-it("keeps apart the streams of two nodes that have one number, and finds a refused request by its user", async () => {
+it("the search distinguishes SSE streams with the same id on two nodes, and finds a refused request by its user", async () => {
   for (const node of [second, third]) {
     const stream = await ask(`/stream?topic=house/${node.node.nodeId}`, device, node);
     onTestFinished(() => stream.body?.cancel());
@@ -193,7 +193,7 @@ it("keeps apart the streams of two nodes that have one number, and finds a refus
   ]);
 });
 
-it("finds plain MQTT at a TLS port by its address", async () => {
+it("a client that sends plain MQTT to a TLS port is found by its address", async () => {
   const secure = await autoClose(startTlsNode());
   await send(placeOf(secure.mqtts).port, connectPacket("plain"));
   expect(await (await fetch(`http://${secure.node.http}/cluster/clients?search=127.0`)).json()).toMatchObject(
@@ -203,7 +203,7 @@ it("finds plain MQTT at a TLS port by its address", async () => {
   );
 });
 
-it("says what to check for an id that was never seen, and names a node that does not answer", async () => {
+it("the report on an unknown id suggests what to check, and lists a node that did not respond", async () => {
   await third.stop();
   const [never, found] = await Promise.all([report("never"), search("search=hub")]);
   expect(never).toMatchObject({

@@ -1,4 +1,4 @@
-/** The overview, lag and deleting by prefix on two whole nodes. Clients use the second, and the first is asked. */
+/** Tests the overview, lag and deletion by prefix on two real nodes. Clients connect to node 2; node 1 is queried. */
 import { afterAll, beforeAll, expect, it, onTestFinished } from "vitest";
 import { type Account, Administrator, basic } from "../../../load/lib/accounts.js";
 import { publishPacket } from "../../../load/lib/mqtt-packets.js";
@@ -40,7 +40,7 @@ async function publish(topic: string, count: number, qos = 1): Promise<void> {
   });
 }
 
-/** A kept session that acknowledges nothing. */
+/** Connects a persistent session that never acknowledges a message. */
 async function device(clientId: string, filter: string) {
   const options = { host: "127.0.0.1", port: second.mqttPort, isClean: false, onClose: () => undefined };
   const client = await connectMqtt({ ...options, clientId });
@@ -49,7 +49,7 @@ async function device(clientId: string, filter: string) {
   return client.socket;
 }
 
-it("shows the version and the behaviour of each node, and the behaviour in force", async () => {
+it("the overview and the metrics show each node's release and supported cluster version, and the current cluster version", async () => {
   const build = { version: version(), behaviour: NEWEST_CLUSTER_VERSION };
   await soon(async () =>
     expect(await overview()).toMatchObject({
@@ -66,7 +66,7 @@ it("shows the version and the behaviour of each node, and the behaviour in force
   );
 });
 
-it("counts as lag only the messages that match and are still owed", async () => {
+it("lag counts only the matching messages that are still pending", async () => {
   await publish("quiet/a", 20);
   (await device("away", "quiet/#")).destroy();
   await device("healthy", "fast");
@@ -89,7 +89,7 @@ it("counts as lag only the messages that match and are still owed", async () => 
   });
 });
 
-it("ranks the clients of another node, over MQTT, HTTP and streams", async () => {
+it("the overview ranks another node's MQTT, HTTP and SSE clients by traffic", async () => {
   const loud = await device("loud", "flood");
   const stream = await fetch(`${second.url}/topics/fast/stream`);
   onTestFinished(() => stream.body?.cancel());
@@ -108,7 +108,7 @@ it("ranks the clients of another node, over MQTT, HTTP and streams", async () =>
   });
 });
 
-it("warns of a ceiling, which deleting by prefix relieves", async () => {
+it("nearing the topic limit raises a warning, which clears after a deletion by prefix", async () => {
   await Promise.all(Array.from({ length: 22 }, (_, at) => publish(`old/${at}`, 2)));
   await publish("older", 1);
   const ceilings = async () => (await overview()).problems.filter(({ kind }) => kind === "ceiling");
@@ -121,7 +121,7 @@ it("warns of a ceiling, which deleting by prefix relieves", async () => {
   expect(await ceilings()).toEqual([]);
 });
 
-it("names only the topics that the user may read", async () => {
+it("the overview and the topic list show only the topics that the user may read", async () => {
   const root = await Administrator.first({ host: "127.0.0.1", port: first.httpPort });
   account = root.account;
   watcher = await root.addUser("watcher");
@@ -135,7 +135,7 @@ it("names only the topics that the user may read", async () => {
   expect(page).toMatchObject({ topics: [{ name: "quiet/a" }], next: null });
 });
 
-it("tells only administrators of a user near a limit", async () => {
+it("a user who is near a limit is reported only to administrators", async () => {
   const headers = { "content-type": "application/json", ...login() };
   const body = JSON.stringify({ connections: 1, subscriptions: 10 });
   await fetch(`${second.url}/access/limits?to=watcher`, { method: "PATCH", headers, body });

@@ -9,7 +9,7 @@ import { eventually } from "../../support/eventually.js";
 import { startTestNode, type TestNode } from "../../support/test-node.js";
 import { run } from "../cli/support.js";
 
-/** The kinds that these tests cause. A busy machine may add others. */
+/** The kinds of problem that these tests cause. A busy machine may add others. */
 const KINDS = /^(?:no_leader|member_down|disk_hung|link_broken|quorum_at_risk)$/;
 
 /** Returns a map in which a test sets how long the log writes of a node take. `Infinity` hangs until it is changed. */
@@ -139,7 +139,7 @@ it.each([
   },
 );
 
-it("a leader with a slow disk is reported, and hands over once", async () => {
+it("a leader with a slow disk is reported, and transfers leadership once", async () => {
   const { nodes, delays } = await startCluster(3);
   delays.set(nodes[0], 400);
   await eventually(

@@ -1,4 +1,4 @@
-/** Rates, history, lag and ranking under a manual clock. */
+/** Tests rates, history, lag and ranking with a manual clock. */
 import fc from "fast-check";
 import { expect, it, onTestFinished } from "vitest";
 import { createMetrics } from "../../../src/base/runtime/metrics.js";
@@ -72,7 +72,7 @@ it("lag equals a count of the matching messages, with overlapping filters too", 
   return fc.assert(property, { numRuns: 50 });
 });
 
-it("lag over very many topics is a close estimate, and says so", async () => {
+it("lag over 1,500 topics is a close estimate, and is marked as inexact", async () => {
   const { broker, lagOf } = stage();
   for (let at = 0; at < 1_500; at += 1) publish(broker, `fleet/${at}`, at === 700 ? 500 : 1);
   publish(broker, "other", 500);
@@ -81,7 +81,7 @@ it("lag over very many topics is a close estimate, and says so", async () => {
   expect(Math.abs(Number(lag?.lag) - 1_999)).toBeLessThan(10);
 });
 
-it("the trend follows the rates at the first look, and then the lag itself", async () => {
+it("the lag trend is derived from the rates at the first sample, and then from the change in lag", async () => {
   const { broker, clock, lagOf } = stage();
   publish(broker, "a", 100);
   expect(await lagOf(0, "a")).toEqual({ lag: 100, lagExact: true, lagTrend: 20 });
@@ -89,7 +89,7 @@ it("the trend follows the rates at the first look, and then the lag itself", asy
   expect(await lagOf(70, "a")).toEqual({ lag: 30, lagExact: true, lagTrend: -7 });
 });
 
-it("a rate covers two steps, and an idle publisher is forgotten", () => {
+it("a rate is averaged over two sampling steps, and an idle publisher is forgotten", () => {
   const clock = new ManualClock();
   const meters = new Meters(clock);
   const rates = [100, 300, 0].map((count) => {
@@ -103,7 +103,7 @@ it("a rate covers two steps, and an idle publisher is forgotten", () => {
   expect([rates, meters.clients.size, meters.httpPublishers.size]).toEqual([[20, 40, 30], 0, 0]);
 });
 
-it("the history has an hour, each point with its own rate and latency", async () => {
+it("the history keeps one hour of points, each with its own rate and latency", async () => {
   const clock = new ManualClock();
   const history = new History({ metrics, clock, meters: new Meters(clock), clientCount: () => 3 });
   for (let step = 1; step <= 730; step += 1) {
@@ -117,7 +117,7 @@ it("the history has an hour, each point with its own rate and latency", async ()
   expect(history.since(clock.nowMs() - STEP_MS)).toMatchObject([last]);
 });
 
-it("sorted pages neither repeat nor skip a row while the figures change", async () => {
+it("sorted pages neither repeat nor skip a row while the values change", async () => {
   const ranking = new Ranking(new ManualClock());
   const values = [3, 0, 9, 3, 0, 5, 1];
   const found: string[] = [];
@@ -131,7 +131,7 @@ it("sorted pages neither repeat nor skip a row while the figures change", async 
   expect(found).toEqual([2, 5, 0, 3, 6, 1, 4].map((at) => `row\n${at}`));
 });
 
-it("deleting by prefix refuses a doubtful request, tells of a failure, and takes several steps", async () => {
+it("deleting by prefix rejects an ambiguous request, reports a failure, and can delete 600 topics", async () => {
   const { broker, url, close } = await startHttpHost();
   onTestFinished(close);
   for (let at = 0; at < 600; at += 1) publish(broker, `a/${at}`);

@@ -36,7 +36,7 @@ async function doctorAt({ url }: TestNode): Promise<string> {
   return (await examineNode(new URL(url))).map(({ verdict, text }) => `${verdict} ${text}\n`).join("");
 }
 
-it("a new node has no problem anywhere, although it has never had a backup", async () => {
+it("a new node reports no problem in the overview or the metrics, although it has never had a backup", async () => {
   const node = await started();
   const ofMachine = (problem: string): boolean => problem.includes("disk_");
   for (const problems of [
@@ -47,7 +47,7 @@ it("a new node has no problem anywhere, although it has never had a backup", asy
     expect(problems?.filter((problem) => !ofMachine(problem))).toEqual([]);
 });
 
-it("a flooding client is printed by doctor and counted at every member, and concerns only its own node", async () => {
+it("a flooding client is reported by doctor and by every member, but is a node problem only on its own node", async () => {
   const [first, second] = await threeMembers();
   const init = {
     method: "POST",
@@ -64,7 +64,7 @@ it("a flooding client is printed by doctor and counted at every member, and conc
   });
 });
 
-it("a scrape asks each member once for the cheap report, and builds no overview", async () => {
+it("a scrape requests the lightweight report from each member once, and builds no overview", async () => {
   const [first] = await threeMembers();
   await soon(async () => expect(await listedAt(first!)).not.toContain("critical quorum_at_risk"));
   const [nodeReport, report] = [
@@ -90,7 +90,7 @@ it("without a leader, the metrics count what the overview lists, and doctor exit
   expect([code, String(stdout)]).toEqual([1, expect.stringMatching(/^bad no_leader: /m)]);
 });
 
-it("--max-cluster-version is named as what holds the cluster, until the member restarts without it", async () => {
+it("--max-cluster-version is reported as holding back the cluster version, until the member restarts without it", async () => {
   const first = await started({ peerPort: await freePort(), clusterVersionMax: NEWEST_CLUSTER_VERSION - 1 });
   await soon(async () => expect(await countedAt(first)).toContain("warning cluster_version_held"));
   const { code, stdout } = await run(["doctor", "--url", first.url]);

@@ -1,4 +1,4 @@
-/** Questions to peers: an answer from who was asked, an error in its own words, or the deadline. */
+/** Tests RPCs to peers, which end with the callee's response, its error, or a timeout. */
 import { beforeEach, describe, expect, test } from "vitest";
 import { ClusterError, type ClusterErrorCode } from "../../../cluster/base/errors.js";
 import type { Calls } from "../../../cluster/calls.js";
@@ -40,8 +40,8 @@ const answerTo = (call: number, params = {}): ResponseFrame => ({
   bytes: new Uint8Array(0),
 });
 
-describe("a call", () => {
-  test("gets what the handler gives, facts and bytes, each its own", async () => {
+describe("an RPC to a peer", () => {
+  test("resolves with the handler's params and bytes, also when several are concurrent", async () => {
     two.handle("twice", async (from, { n }) => ({
       params: { from, n: Number(n) * 2 },
       bytes: Buffer.from(`${n}`),
@@ -55,14 +55,14 @@ describe("a call", () => {
     expect(ticker.pending).toBe(0);
   });
 
-  test("goes and comes back by the lane that it was asked for", async () => {
+  test("uses the requested connection, bulk or not, for both the request and the response", async () => {
     two.handle("large", async () => ({}));
     await one.call("2", "large", {}, { ...SECOND, isBulk: true });
     await one.call("2", "large", {}, SECOND);
     expect(peers.sent.map(({ frame }) => frame.isBulk)).toEqual([true, true, false, false]);
   });
 
-  test("that is answered by nobody ends with its deadline, and the answer after it counts for nothing", async () => {
+  test("times out without a response, and ignores a late one", async () => {
     peers.loses = ({ frame }) => frame.kind === "response";
     two.handle("slow", async () => ({}));
     const asked = codeOf(one.call("2", "slow", {}, SECOND));
@@ -75,7 +75,7 @@ describe("a call", () => {
     expect(ticker.pending).toBe(0);
   });
 
-  test("takes no answer from another peer than the one that was asked, nor a second one", async () => {
+  test("ignores a response from another peer, a response to another call, and a second response", async () => {
     peers.loses = () => true;
     const asked = one.call("2", "which", {}, SECOND);
     one.receive("3", answerTo(1, { is: "wrong" }));
@@ -85,7 +85,7 @@ describe("a call", () => {
     expect((await asked).params).toEqual({ is: "right" });
   });
 
-  test("of a method that the peer does not know, as of a newer release, fails at once", async () => {
+  test("fails at once if the peer does not know the method", async () => {
     await expect(one.call("2", "from-the-future", {}, SECOND)).rejects.toMatchObject({
       code: "call_failed",
       message: "this release knows no call from-the-future",
@@ -102,7 +102,7 @@ describe("a call", () => {
     ["quorum_at_risk", "quorum_at_risk"],
     ["transfer_failed", "transfer_failed"],
     ["snapshot_corrupt", "snapshot_corrupt"],
-    // What is wrong with the peer is not wrong with this node.
+    // These errors describe the peer's state, so they must not look like errors of this node.
     ["shutdown", "call_failed"],
     ["disk_failed", "call_failed"],
     ["log_corrupt", "call_failed"],
@@ -118,9 +118,9 @@ describe("a call", () => {
   });
 
   test.each([
-    ["an error of no code", new RangeError("too far"), "too far"],
+    ["an error without a code", new RangeError("too far"), "too far"],
     ["a broken invariant", invariantError("a hole"), "a hole"],
-    ["no error at all", "a text", "a text"],
+    ["a string", "a text", "a text"],
   ])("whose handler throws %s rejects with call_failed", async (_what, thrown, text) => {
     two.handle("fails", async () => {
       throw thrown;
@@ -131,14 +131,14 @@ describe("a call", () => {
     });
   });
 
-  test("with a code that only a newer release knows is told as call_failed", async () => {
+  test("rejects with call_failed if the response has an unknown error code", async () => {
     peers.loses = () => true;
     const asked = one.call("2", "which", {}, SECOND);
     one.receive("2", { ...answerTo(1), error: { code: "of_the_future", text: "words" } });
     await expect(asked).rejects.toMatchObject({ code: "call_failed", message: "words" });
   });
 
-  test("is refused when ten thousand wait, and not for good", async () => {
+  test("is refused while 10,000 calls are pending, and accepted again afterwards", async () => {
     peers.loses = () => true;
     const waiting = Array.from({ length: 10_000 }, () => codeOf(one.call("2", "x", {}, SECOND)));
     expect(await codeOf(one.call("2", "x", {}, SECOND))).toBe("call_failed");
@@ -150,8 +150,8 @@ describe("a call", () => {
   });
 });
 
-describe("stop", () => {
-  test("tells everybody who waits, asks nobody after and answers nobody", async () => {
+describe("stopping the RPC layer", () => {
+  test("rejects pending and new calls with shutdown, and sends no more responses", async () => {
     let letGo: () => void = () => undefined;
     one.handle("slow", async () => {
       await new Promise<void>((resolve) => {

@@ -1,4 +1,4 @@
-/** Which behaviour all members know: one that does not say, as the first release does not, holds all others. */
+/** Tests finding the cluster version that all members support. A member that reports none, like 1.0.0, blocks an upgrade. */
 import { beforeEach, expect, test } from "vitest";
 import { ClusterVersions } from "../../../cluster/cluster-versions.js";
 import { CallingPeers } from "../../support/calling-peers.js";
@@ -20,30 +20,30 @@ beforeEach(() => {
   leader = join("1", 5);
 });
 
-test("the oldest build decides", async () => {
+test("the common cluster version is the lowest that any member supports", async () => {
   join("2", 3);
   join("3", 4);
   expect(await outcomeOf(ticker, leader.common())).toBe(3);
 });
 
-test("no more than this node knows", async () => {
+test("the common cluster version is no higher than this node supports", async () => {
   join("2", 7);
   join("3", 6);
   expect(await outcomeOf(ticker, leader.common())).toBe(5);
 });
 
-test("a release that does not know the question says nothing", async () => {
+test("there is no common cluster version if a member's release lacks the RPC", async () => {
   join("2", 5);
   peers.join("3");
   expect(await outcomeOf(ticker, leader.common())).toBe(null);
 });
 
-test("a member that is away says nothing", async () => {
+test("there is no common cluster version while a member is unreachable", async () => {
   join("2", 5);
   expect(await outcomeOf(ticker, leader.common())).toBe(null);
 });
 
-test("a member that said so knows a behaviour; one that says nothing knows the first", async () => {
+test("a member supports the cluster version that it reported, or only version 1 if it reported none", async () => {
   join("2", 5);
   peers.join("3");
   expect([leader.isKnownTo("2", 1), leader.isKnownTo("3", 1)]).toEqual([true, true]);

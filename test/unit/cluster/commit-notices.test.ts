@@ -1,4 +1,4 @@
-/** When an append without entries leaves at once, waits or is dropped. */
+/** Tests when a commit notice (an append without entries) is sent at once, delayed or dropped. */
 import { beforeEach, expect, test } from "vitest";
 import { EntryKind, type PeerMessage } from "../../../cluster/base/types.js";
 import { CommitNotices } from "../../../cluster/commit-notices.js";
@@ -27,7 +27,7 @@ beforeEach(() => {
   sent = [];
 });
 
-/** Returns the number of notices that did not leave at once. */
+/** Simulates publishes, and returns the number of commit notices that were not sent at once. */
 function publish(count: number, gapMs: number): number {
   let waited = 0;
   sent = [];
@@ -40,13 +40,13 @@ function publish(count: number, gapMs: number): number {
   return waited;
 }
 
-test("under steady publishing only appends with entries leave", () => {
+test("under steady publishing, only appends with entries are sent", () => {
   publish(100, 0.5);
   clock.advance(10);
   expect(sent).toEqual(Array(100).fill(APPEND));
 });
 
-test("the last notice leaves after a millisecond, whatever else is sent", () => {
+test("a delayed commit notice is sent after a millisecond, despite unrelated messages", () => {
   const others = [
     { ...NOTICE, kind: 8 },
     { ...APPEND, to: "3" },
@@ -56,18 +56,18 @@ test("the last notice leaves after a millisecond, whatever else is sent", () => 
   expect(sent).toEqual([...others, NOTICE]);
 });
 
-test("a second notice does not prolong the wait", () => {
+test("a second commit notice replaces the delayed one and is sent at once", () => {
   const later = { ...NOTICE, index: 6, commit: 6 };
   for (const message of [NOTICE, later]) notices.send(message);
   expect(sent).toEqual([later]);
 });
 
-test("under sparse publishing all notices leave, and under 1% wait", () => {
+test("under sparse publishing, all commit notices are sent, and under 1% are delayed", () => {
   expect(publish(5_000, 2)).toBeLessThan(50);
   expect(sent).toHaveLength(10_000);
 });
 
-test("a member that proposed is told at once", () => {
+test("a member that made a proposal gets its commit notices without delay", () => {
   notices.proposed("2");
   expect(publish(3, 0.5)).toBe(0);
 });

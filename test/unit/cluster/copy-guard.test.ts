@@ -19,7 +19,7 @@ beforeEach(() => {
 
 afterEach(() => group.stop());
 
-/** The leader comes first. */
+/** Starts a new group and returns its members, the leader first. */
 async function found(size: number) {
   const ids = Array.from({ length: size }, (_, at) => String(at + 1));
   const members = ids.map((id) => group.member(id, ids));
@@ -70,7 +70,7 @@ function runOlderRelease({ node }: Member) {
   node.calls.handle("raft-position", () => Promise.reject(new ClusterError("call_failed", "unknown call")));
 }
 
-test("a current copy waits while another voter is down, and joins when it is back", async () => {
+test("a member on an up-to-date copy of its log abstains while another voter is down, and votes when that is back", async () => {
   const [a, b, c] = await found(3);
   await write(a, "kept");
   await stop(c);
@@ -81,14 +81,14 @@ test("a current copy waits while another voter is down, and joins when it is bac
   expect(saved[b.id]).toEqual([false]);
 });
 
-test("of five members, a copy joins through the leader while another voter is down", async () => {
+test("in a group of five, a member on a copied log rejoins through the leader while another voter is down", async () => {
   const [a, b, c] = await found(5);
   await stop(b, c);
   await write(a, "kept");
   await expectRecovered([await restart(b, copyOf(b))], "kept");
 });
 
-test("of five members, an older copy forms no quorum with the two that lag", async () => {
+test("in a group of five, a member on an older copy forms no quorum with the two that lag", async () => {
   const [a, b, c, d, e] = await found(5);
   const old = copyOf(b);
   await stop(d, e);
@@ -114,7 +114,7 @@ test.each([0, 1, 2])("when all members are copies of different ages, the newest 
   await expectRecovered(copies, "entry 2");
 });
 
-test("a copy that has heard from all votes for no lagging member after the newest has failed", async () => {
+test("a member on a copy that knows all log positions votes for no lagging member after the most current one fails", async () => {
   const [a, b, c] = await found(3);
   const old = copyOf(b);
   await stop(c);
@@ -128,7 +128,7 @@ test("a copy that has heard from all votes for no lagging member after the newes
   await expectRecovered([await restart(newest), copy, lagging], "kept");
 });
 
-test("a copy gives up its vote in the highest term that another member has reached", async () => {
+test("a member on a copy gives up its vote in the highest term that another member has reached", async () => {
   const [a, b] = await found(2);
   const old = copyOf(b);
   await stop(a, b);
@@ -140,7 +140,7 @@ test("a copy gives up its vote in the highest term that another member has reach
   expect(append.mock.calls[0]?.[0].hardState).toMatchObject({ term: 9, vote: b.id });
 });
 
-test("a copy also waits for the voters that were added after it was made", async () => {
+test("a member on a copy also waits for the voters that were added after the copy was made", async () => {
   const [a, b, c] = await found(3);
   const old = copyOf(b);
   const added = group.member("4", []);
@@ -181,7 +181,7 @@ test.each([
   await expectRecovered([a, await restart(b, old, isCopy)], "kept");
 });
 
-test("a sole voter on a copy leads at once", async () => {
+test("a sole voter on a copied log becomes the leader at once", async () => {
   const [a] = await found(1);
   const copy = await restart(a, copyOf(a));
   expect([leads(copy), copy.node.isAbstaining]).toEqual([true, false]);

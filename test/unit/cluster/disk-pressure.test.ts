@@ -1,4 +1,4 @@
-/** A member without room pauses while the others go on, and returns by itself. */
+/** Tests that a member with a full disk pauses while the others continue, and resumes by itself. */
 import { afterEach, expect, it } from "vitest";
 import {
   DiskPressure,
@@ -73,7 +73,7 @@ async function three() {
   return { group, leader, other, full, commit, pause, returns };
 }
 
-it("takes no entries while the others commit, and catches up from the log when room returns", async () => {
+it("a member with a full disk takes no entries while the others commit, and catches up from the log when space is freed", async () => {
   const { group, leader, full, commit, pause, returns } = await three();
   const last = full.log.lastIndex();
   await pause();
@@ -89,7 +89,7 @@ it("takes no entries while the others commit, and catches up from the log when r
   expect(full.space.installs).toBe(0);
 });
 
-it("sheds its data once the leader's fits in its place, and then returns only by a snapshot", async () => {
+it("a paused member discards its data once the leader's snapshot would fit, and resumes by installing that", async () => {
   const { leader, full, pause, returns } = await three();
   await pause();
   leader.space.heldBytes = OWN_BYTES / 2;
@@ -97,7 +97,7 @@ it("sheds its data once the leader's fits in its place, and then returns only by
   expect([full.space.hasShed, full.space.installs]).toEqual([true, 1]);
 });
 
-it("keeps its data while no majority is known to hold it", async () => {
+it("a paused member keeps its data while no majority is known to have it", async () => {
   const { group, leader, other, full, commit, pause } = await three();
   await pause();
   full.space.spareBytes = -OWN_BYTES / 5;
@@ -114,7 +114,7 @@ it("keeps its data while no majority is known to hold it", async () => {
   ]);
 });
 
-it("uses its last room when the quorum needs it, while every member refuses publishes", async () => {
+it("a paused member uses its reserved space when the quorum needs it, and the group is reported as full", async () => {
   const { leader, other, commit, pause, returns } = await three();
   await pause();
   other.space.spareBytes = -1;
@@ -123,7 +123,7 @@ it("uses its last room when the quorum needs it, while every member refuses publ
   expect(leader.node.diskPressure.isGroupFull).toBe(true);
 });
 
-it("says when it is paused although the quorum needs it, so that its messages age again", async () => {
+it("a paused member reports when the quorum needs it, so that its messages can expire again", async () => {
   const { group, other, full, pause } = await three();
   await pause();
   expect(full.node.diskPressure.isPausedAndNeeded).toBe(false);
@@ -133,7 +133,7 @@ it("says when it is paused although the quorum needs it, so that its messages ag
 });
 
 it.each(["room", "a snapshot", "a group that needs it"])(
-  "stops applying entries whose effects fill its disk, and goes on with %s",
+  "a member stops applying entries that fill its disk, and resumes given: %s",
   async (remedy) => {
     const { group, leader, other, full, commit, returns } = await three();
     Object.assign(full.machine, {
@@ -155,7 +155,7 @@ it.each(["room", "a snapshot", "a group that needs it"])(
   },
 );
 
-it("takes a deletion when its peers turn out to be full too, although it began to hold entries alone", async () => {
+it("a full member that was holding back entries accepts a deletion once its peers report full disks too", async () => {
   const space = Object.assign(new TestSpace(), { spareBytes: -1 });
   const handlers: ((from: string, report: object) => Promise<unknown>)[] = [];
   const alive = ["1"];
@@ -179,14 +179,14 @@ it("takes a deletion when its peers turn out to be full too, although it began t
   expect([pressure.holdsEntries, pressure.admits(deletion as never)]).toEqual([false, true]);
 });
 
-it("hands over the leadership", async () => {
+it("a leader with a full disk transfers leadership", async () => {
   const { group, leader, other, full } = await three();
   leader.space.spareBytes = -1;
   await group.until(() => other.node.isLeader || full.node.isLeader, "another leader");
   expect(leader.node.isLeader).toBe(false);
 });
 
-it("cuts its log on a tight disk without a further entry", async () => {
+it("a member that is low on disk space compacts its log without waiting for another entry", async () => {
   const { group, full, commit } = await three();
   await commit();
   await group.pass(5);
@@ -195,7 +195,7 @@ it("cuts its log on a tight disk without a further entry", async () => {
   await group.until(() => full.log.bytes() === 0, "the cut");
 });
 
-it("remembers the memory of a member that is dead, without its clients", async () => {
+it("the leader keeps a dead member's memory report, with the clients' memory set to zero", async () => {
   const { group, leader, full } = await three();
   const known = () => leader.node.diskPressure.memories.get(full.id);
   await group.until(() => known() !== undefined, "reported");

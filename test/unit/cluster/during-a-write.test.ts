@@ -1,4 +1,4 @@
-/** What three members do while one of them writes. */
+/** Tests what three members do while a log write is in progress. */
 import { expect, onTestFinished, test } from "vitest";
 import { EMPTY_CONF_STATE } from "../../../cluster/base/types.js";
 import { command, leads, type Member, MemoryGroup, turnOfLoop } from "../../support/memory-group.js";
@@ -7,7 +7,7 @@ import { MemoryNetwork } from "../../support/memory-transport.js";
 
 const IDS = ["1", "2", "3"];
 
-/** A disk whose writes wait while it is held. */
+/** A fake disk whose syncs block while `isHeld` is set. */
 class Disk {
   isHeld = false;
   readonly waiting: (() => void)[] = [];
@@ -29,7 +29,7 @@ class Disk {
 
 type HeldMember = Member & { disk: Disk };
 
-/** No time passes, so no heartbeat is due. */
+/** Lets pending work finish without advancing the clock, so that no heartbeat is sent. */
 async function settle() {
   for (let turn = 0; turn < 20; turn += 1) await turnOfLoop();
 }
@@ -63,7 +63,7 @@ async function propose({ node }: Member, text: string) {
 const stored = ({ image }: Member) =>
   image.entries.map(({ data }) => Buffer.from(data).toString()).filter(Boolean);
 
-test("the leader sends a later entry on, also one that a follower has proposed", async () => {
+test("a leader whose write is pending replicates later entries, including one that a follower proposed", async () => {
   const { members, leader, followers } = await three();
   for (const { disk } of members) disk.isHeld = true;
   await propose(leader, "a");
@@ -73,7 +73,7 @@ test("the leader sends a later entry on, also one that a follower has proposed",
   await settle();
   expect(followers.map(stored)).toEqual(followers.map(() => ["first", "a", "b", "c"]));
   expect(stored(leader)).toEqual(["first"]);
-  // The commit counts the leader, so nobody may hear of it before the leader has written.
+  // The commit quorum includes the leader, so no member may apply the entries before the leader has written them.
   expect(members.map(({ machine }) => machine.applied)).toEqual(members.map(() => ["first"]));
   await leader.disk.finishOne();
   expect(leader.machine.applied).toEqual(["first", "a"]);
@@ -81,7 +81,7 @@ test("the leader sends a later entry on, also one that a follower has proposed",
   expect(members.map(({ machine }) => machine.applied)).toEqual(members.map(() => ["first", "a", "b", "c"]));
 });
 
-test("an earlier entry is applied as soon as it is committed, by the leader and by a follower", async () => {
+test("while a later write is pending, the leader and a follower apply an earlier entry as soon as it is committed", async () => {
   const { members, leader, followers } = await three();
   const [quick, slow] = followers;
   for (const { disk } of members) disk.isHeld = true;

@@ -26,7 +26,7 @@ beforeEach(() => {
   });
 });
 
-test("what came from peers goes in together, in order, and in pieces that the core can take", () => {
+test("forwarded proposals are appended in order, in batches of at most 1,000", () => {
   for (let nth = 0; nth < 2_500; nth += 1) proposals.received("2", Buffer.from(`${nth}`));
   expect(appended).toEqual([]);
   proposals.flush();
@@ -36,7 +36,7 @@ test("what came from peers goes in together, in order, and in pieces that the co
   expect(appended).toHaveLength(3);
 });
 
-test("what comes to a node that does not lead is left to be sent again", () => {
+test("a node that is not the leader drops a forwarded proposal, which the sender must retry", () => {
   core.isLeader = false;
   proposals.received("2", Buffer.from("a"));
   core.isLeader = true;
@@ -44,7 +44,7 @@ test("what comes to a node that does not lead is left to be sent again", () => {
   expect(appended).toEqual([]);
 });
 
-test("what comes to a new leader waits until that has applied the entries of former leaders", () => {
+test("a new leader holds forwarded proposals until it has applied the entries of earlier terms", () => {
   core.canAppend = false;
   proposals.received("2", Buffer.from("a"));
   proposals.flush();
@@ -54,7 +54,7 @@ test("what comes to a new leader waits until that has applied the entries of for
   expect(appended).toEqual([["a"]]);
 });
 
-test("while nothing is flushed, as a disk stands still, no more is kept than so many bytes", () => {
+test("without a flush, as with a stalled disk, at most 64 MiB of proposals are queued", () => {
   const large = Buffer.alloc(1024 * 1024);
   for (let nth = 0; nth < 200; nth += 1) proposals.received("2", large);
   proposals.flush();
@@ -64,7 +64,7 @@ test("while nothing is flushed, as a disk stands still, no more is kept than so 
   expect(appended.flat().length).toBe(65);
 });
 
-test("what cannot be read is left out, wherever it stands, and its sender is told of", () => {
+test("an unreadable proposal is skipped, with a warning that names its sender", () => {
   for (const text of ["?", "a", "?", "b"]) proposals.received(text === "b" ? "3" : "2", Buffer.from(text));
   proposals.flush();
   expect(appended).toEqual([["a", "b"]]);

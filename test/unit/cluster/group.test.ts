@@ -1,4 +1,4 @@
-/** Groups that change while they work: they grow, every member is replaced, the leadership moves, links fail one way. */
+/** Tests Raft groups that change while running: growth, replacement of every member, leadership transfer, one-way link failures. */
 import { afterEach, beforeEach, describe, expect, test, vi } from "vitest";
 import { ClusterError } from "../../../cluster/base/errors.js";
 import { command, leads, type Member, MemoryGroup, peerOf, tagOf } from "../../support/memory-group.js";
@@ -27,7 +27,7 @@ async function three(): Promise<Member[]> {
   return members;
 }
 
-/** One more member: announced through somebody, started, and a voter when it has caught up. */
+/** Adds a member through an existing one, starts it, and waits until it has become a voter or a learner. */
 async function grow(members: readonly Member[], id: string, wantsVote = true): Promise<Member> {
   const asked = members[0]!;
   await group.settled(
@@ -75,7 +75,7 @@ describe("a group of three", () => {
     expect(applied).toEqual(["first", "a"]);
   });
 
-  test("writes down who its members are before it is founded", async () => {
+  test("records every member's address and directory tag in the roster", async () => {
     const members = await three();
     await group.until(
       () => members.every(({ node }) => Object.values(node.status().roster.members).every(({ tag }) => tag)),
@@ -92,20 +92,20 @@ describe("a group of three", () => {
       expect(node.checkPeer({ id: "2", tag: "another", clusterId: "cluster", address: "" })).toBe(
         "member_wiped",
       );
-      // One that says it belongs may have been added by an entry that is not here yet.
+      // An unknown peer with the right cluster id may have been added by an entry that this node does not have yet.
       expect(node.checkPeer({ id: "8", tag: "t", clusterId: "cluster", address: "" })).toBeNull();
       expect(node.checkPeer({ id: "8", tag: "t", clusterId: "", address: "" })).toBe("member_unknown");
     }
   });
 
-  test("elects a leader though one of it cannot take a snapshot that knows the newest voter", async () => {
+  test("elects a leader although one member cannot take a snapshot that includes the newest voter", async () => {
     const members = await three();
     const leader = await leaderOf(members);
     const [full, short] = members.filter((member) => member !== leader) as [Member, Member];
     full.snapshots.create = () => Promise.reject(new ClusterError("disk_full", "no room for a snapshot"));
     const newest = await grow(members, "4");
     await write([...members, newest], "before");
-    // Who is behind cannot lead, and both others need the votes of all that are left.
+    // The lagging member cannot lead, and each of the other two needs the votes of all remaining members.
     group.isolate(short.id, ["1", "2", "3", "4"]);
     await write([leader, full, newest], "after");
     await leader.node.stop();
@@ -115,7 +115,7 @@ describe("a group of three", () => {
     expect(failuresOf([full, short, newest])).toEqual([]);
   });
 
-  test("grows by a learner that becomes a voter, and by one that stays what it is", async () => {
+  test("adds a learner that is promoted to voter, and one that stays a learner", async () => {
     const members = await three();
     await write(members, "before");
     const voter = await grow(members, "4");
@@ -132,7 +132,7 @@ describe("a group of three", () => {
     expect(reports.get(leaderId)?.alive).toBe(true);
   });
 
-  test("has every member replaced while it works, and nobody's id comes back", async () => {
+  test("keeps its data while every member is replaced, and refuses to reuse a removed id", async () => {
     let members = await three();
     const texts: string[] = [];
     const note = async (text: string): Promise<void> => {
@@ -163,19 +163,19 @@ describe("a group of three", () => {
     );
   });
 
-  test("a member that is removed stops, says so once, and does not start again", async () => {
+  test("stops a removed member, which reports the removal once and refuses proposals", async () => {
     const members = await three();
     const leader = await leaderOf(members);
     const out = members.find((member) => member !== leader)!;
     await group.settled(leader.node.changes.remove(out.id), "it is removed");
-    // What tells it where its links are cut at once.
+    // This is how a member learns of its removal when its links are closed at once.
     out.node.expelled("member_removed", "it was removed");
     out.node.expelled("member_removed", "it was removed");
     expect(out.failures).toMatchObject([{ code: "member_removed" }]);
     expect(out.node.propose(command("more"))).toBe(false);
   });
 
-  test("hands its leadership over before the leader stops: the next one leads without an election timeout", async () => {
+  test("transfers leadership before the leader stops, without waiting for an election timeout", async () => {
     const members = await three();
     const leader = await leaderOf(members);
     const others = members.filter((member) => member !== leader);
@@ -190,7 +190,7 @@ describe("a group of three", () => {
     expect(group.ticker.monotonicMs() - beganMs).toBeLessThan(1_500);
   });
 
-  test("a leader that nobody can take over from stops all the same", async () => {
+  test("lets the leader stop even if no member can take over", async () => {
     const members = await three();
     const leader = await leaderOf(members);
     group.isolate(leader.id, IDS);
@@ -200,7 +200,7 @@ describe("a group of three", () => {
   });
 });
 
-test("a node that is told to stop while it starts leaves no timer and no loop behind", async () => {
+test("a node that is stopped during its start leaves no timer or loop running", async () => {
   const member = group.member("1", ["1"]);
   const started = member.start();
   const stopped = member.node.stop();
@@ -211,11 +211,11 @@ test("a node that is told to stop while it starts leaves no timer and no loop be
   expect([member.log.lastIndex(), member.failures]).toEqual([1, []]);
 });
 
-describe("links that fail one way", () => {
+describe("with a link that fails in one direction", () => {
   test.each<[string, (id: string, other: string) => void]>([
-    ["hears nobody", (id, other) => group.network.cut(other, id)],
-    ["is heard by nobody", (id, other) => group.network.cut(id, other)],
-  ])("a leader that %s is replaced, and nothing that it had not committed is applied", async (_what, cut) => {
+    ["receives no messages", (id, other) => group.network.cut(other, id)],
+    ["cannot send messages", (id, other) => group.network.cut(id, other)],
+  ])("a leader that %s is replaced, and all members then apply the same entries", async (_what, cut) => {
     const members = await three();
     const leader = await leaderOf(members);
     const others = members.filter((member) => member !== leader);
@@ -231,9 +231,9 @@ describe("links that fail one way", () => {
   });
 
   test.each<[string, (id: string, other: string) => void]>([
-    ["hears nobody", (id, other) => group.network.cut(other, id)],
-    ["is heard by nobody", (id, other) => group.network.cut(id, other)],
-  ])("a follower that %s disturbs nobody, and comes back", async (_what, cut) => {
+    ["receives no messages", (id, other) => group.network.cut(other, id)],
+    ["cannot send messages", (id, other) => group.network.cut(id, other)],
+  ])("a follower that %s causes no election, and catches up after healing", async (_what, cut) => {
     const members = await three();
     const leader = await leaderOf(members);
     const [away, other] = members.filter((member) => member !== leader);
@@ -250,7 +250,7 @@ describe("links that fail one way", () => {
     expect(failuresOf(members)).toEqual([]);
   });
 
-  test("between two followers alone, nobody notices", async () => {
+  test("a broken link between two followers causes no election and blocks no write", async () => {
     const members = await three();
     const leader = await leaderOf(members);
     const [one, two] = members.filter((member) => member !== leader);
@@ -263,8 +263,8 @@ describe("links that fail one way", () => {
   });
 });
 
-describe("a barrier", () => {
-  test("on every node comes after everything that was committed before it", async () => {
+describe("a read barrier", () => {
+  test("resolves on any node only after all earlier commits are applied there", async () => {
     const members = await three();
     for (let nth = 0; nth < 20; nth += 1) {
       const writer = members[nth % 3]!;
@@ -275,7 +275,7 @@ describe("a barrier", () => {
     }
   });
 
-  test("of a leader that was replaced without knowing it waits for its end, and sees what the next one did", async () => {
+  test("on an isolated former leader waits for the partition to heal, and then sees the new leader's writes", async () => {
     const members = await three();
     const old = await leaderOf(members);
     const others = members.filter((member) => member !== old);
@@ -295,7 +295,7 @@ describe("a barrier", () => {
     expect(next.failures).toEqual([]);
   });
 
-  test("without a majority ends with no_leader, on whoever led and on whoever did not", async () => {
+  test("fails with no_leader on the leader and the followers when there is no majority", async () => {
     const members = await three();
     for (const { id } of members) group.isolate(id, IDS);
     const reads = members.map(({ node }) =>

@@ -1,4 +1,4 @@
-/** Which heartbeats leave. */
+/** Tests which heartbeats are sent and which are skipped. */
 import { expect, test } from "vitest";
 import { EntryKind, type PeerMessage } from "../../../cluster/base/types.js";
 import { Heartbeats } from "../../../cluster/heartbeats.js";
@@ -25,20 +25,20 @@ function ticks(count: number, between: PeerMessage[], heartbeat = HEARTBEAT): bo
   });
 }
 
-test("a member that answers appends gets every fourth heartbeat", () => {
+test("a member that acknowledges appends gets only every fourth heartbeat", () => {
   expect(ticks(8, [APPEND, ANSWER])).toEqual([false, false, false, true, false, false, false, true]);
 });
 
 test.each([
-  ["does not answer", [APPEND]],
+  ["does not respond", [APPEND]],
   ["rejects the appends", [APPEND, { ...ANSWER, reject: true }]],
-  ["only answers old appends", [ANSWER]],
+  ["only acknowledges old appends", [ANSWER]],
   ["gets only notices of commits", [{ ...APPEND, entries: [] }, ANSWER]],
-  ["is not the one that answers", [APPEND, { ...ANSWER, from: "3" }]],
+  ["is silent while another member responds", [APPEND, { ...ANSWER, from: "3" }]],
 ])("a member that %s gets every heartbeat", (_, between) => {
   expect(ticks(3, between)).toEqual([true, true, true]);
 });
 
-test("a heartbeat that confirms a read always leaves", () => {
+test("a heartbeat that confirms a read is always sent", () => {
   expect(ticks(2, [APPEND, ANSWER], { ...HEARTBEAT, context: "7" })).toEqual([true, true]);
 });

@@ -1,4 +1,4 @@
-/** Who is let in, and why the others are not. */
+/** Tests which peers are admitted, and the reason given for each refusal. */
 import { describe, expect, test } from "vitest";
 import { EMPTY_ROSTER, type Roster } from "../../../cluster/base/types.js";
 import { KnownPeers } from "../../../cluster/known-peers.js";
@@ -23,19 +23,19 @@ describe("a member of a group", () => {
     ["a member", hello("2"), null],
     ["a member that knows no cluster yet", hello("2", "t2", ""), null],
     ["a member of another cluster", hello("2", "t2", "d"), "wrong_cluster"],
-    ["a stranger of another cluster", hello("5", "t5", "d"), "wrong_cluster"],
+    ["a non-member of another cluster", hello("5", "t5", "d"), "wrong_cluster"],
     ["a member with another disk", hello("2", "other"), "member_wiped"],
     ["a member with another disk that knows no cluster", hello("2", "other", ""), "member_wiped"],
-    ["one that was removed", hello("7"), "member_removed"],
-    ["one that was removed, with a new disk", hello("7", "new", ""), "member_removed"],
-    ["one that was added by an entry to come", hello("5"), null],
-    ["one that nobody added, and that knows no cluster", hello("5", "t5", ""), "member_unknown"],
+    ["a removed member", hello("7"), "member_removed"],
+    ["a removed member with a new disk", hello("7", "new", ""), "member_removed"],
+    ["a node added by an entry that has not arrived yet", hello("5"), null],
+    ["a node that was never added and has no cluster id", hello("5", "t5", ""), "member_unknown"],
     ["a member whose tag is not known", hello("3", "whatever"), null],
-  ])("takes %s", (_who, identity, refusal) => {
+  ])("admits or refuses with the right code: %s", (_who, identity, refusal) => {
     expect(new KnownPeers(() => ROSTER).checkPeer(identity)).toBe(refusal);
   });
 
-  test("takes the first tag that it meets for the member's, until one is written down", () => {
+  test("trusts the first directory tag that it sees for a peer, until the roster records one", () => {
     let roster = ROSTER;
     const knownPeers = new KnownPeers(() => roster);
     knownPeers.meet(hello("3", "first"));
@@ -46,7 +46,7 @@ describe("a member of a group", () => {
     expect(knownPeers.checkPeer(hello("3", "second"))).toBeNull();
   });
 
-  test("takes who it was told of before the membership says so", () => {
+  test("admits an expected peer before the membership includes it", () => {
     const knownPeers = new KnownPeers(() => ROSTER);
     knownPeers.expect(new Map([["5", "h5:1"]]));
     expect(knownPeers.checkPeer(hello("5", "t5", ""))).toBeNull();
@@ -54,12 +54,12 @@ describe("a member of a group", () => {
   });
 });
 
-test("who knows no group yet takes anybody", () => {
+test("a node with an empty roster admits any peer", () => {
   const knownPeers = new KnownPeers(() => EMPTY_ROSTER);
   expect(knownPeers.checkPeer(hello("4", "t", "some"))).toBeNull();
 });
 
-test("remembers what was said last by those that were met", () => {
+test("a node remembers the address and tag from each peer's latest handshake", () => {
   const knownPeers = new KnownPeers(() => ROSTER);
   expect(knownPeers.get("2")).toBeUndefined();
   knownPeers.meet(hello("2"));
@@ -67,13 +67,13 @@ test("remembers what was said last by those that were met", () => {
   expect(knownPeers.get("2")).toEqual({ peer: "moved:2", tag: "t2" });
 });
 
-describe("who is dialled", () => {
+describe("the addresses to dial", () => {
   const members = new Map([
     ["1", "h:1"],
     ["2", "h:2"],
   ]);
 
-  test("also those who are not in the membership yet, until they are in it or were removed", () => {
+  test("include a connected peer that is not a member yet, until it is removed", () => {
     let roster = ROSTER;
     const knownPeers = new KnownPeers(() => roster);
     knownPeers.expect(new Map([["6", "h6:1"]]));
@@ -84,7 +84,7 @@ describe("who is dialled", () => {
     expect([...knownPeers.reachable(members)]).toEqual(dialled);
   });
 
-  test("a member wherever it may be: where it said, where others say, where the roster does", () => {
+  test("for a member are, in order, the one it advertised, the one reported by others, and the roster's", () => {
     const knownPeers = new KnownPeers(() => ROSTER);
     knownPeers.expect(new Map([["2", "told:2"]]));
     expect(knownPeers.reachable(members).get("2")).toEqual(["told:2", "h:2"]);
@@ -95,14 +95,14 @@ describe("who is dialled", () => {
     expect(knownPeers.reachable(members).get("1")).toEqual(["h:1"]);
   });
 
-  test("a member that never had an address nowhere, until it says where it is", () => {
+  test("for a member without an address are empty until it advertises one", () => {
     const knownPeers = new KnownPeers(() => ROSTER);
     expect(knownPeers.reachable(new Map([["1", ""]])).get("1")).toEqual([]);
     knownPeers.meet(hello("1"));
     expect(knownPeers.reachable(new Map([["1", ""]])).get("1")).toEqual(["h1:1"]);
   });
 
-  test("those whom a newcomer was told of, and whoever comes besides", () => {
+  test("for a joining node include its initial contacts and any peer that connects", () => {
     const knownPeers = new KnownPeers(() => EMPTY_ROSTER);
     knownPeers.expect(new Map([["6", "h6:1"]]));
     knownPeers.meet(hello("5"));

@@ -1,4 +1,4 @@
-/** Changes of membership as asked for on any node, made by the leader one at a time. */
+/** Tests membership changes, which any node can request and the leader makes one at a time. */
 import { beforeEach, describe, expect, test } from "vitest";
 import type { MembershipChange } from "../../../cluster/base/types.js";
 import type { MemberChanges } from "../../../cluster/member-changes.js";
@@ -21,7 +21,7 @@ const THREE = ["1", "2", "3"];
 describe.each([
   ["on the leader", "1"],
   ["through another node", "2"],
-])("asked %s", (_where, asked) => {
+])("a membership request made %s", (_where, asked) => {
   let leader: PlayedMember;
   let changes: MemberChanges;
 
@@ -30,7 +30,7 @@ describe.each([
     changes = asked === "1" ? leader.changes : new PlayedMember(peers, "2", "1", THREE).changes;
   });
 
-  test("adding makes a learner; again is no error and no second change", async () => {
+  test("adds a node as a learner, and repeating it succeeds without a second change", async () => {
     expect(await outcome(changes.add("4", member("4")))).toBeUndefined();
     expect(leader.membership.current.learners).toEqual(["4"]);
     expect(leader.membership.roster.members["4"]).toEqual(member("4"));
@@ -39,21 +39,21 @@ describe.each([
     expect(leader.proposed).toHaveLength(1);
   });
 
-  test("who was announced without a tag may come with one; who has one keeps it", async () => {
+  test("accepts a directory tag for a member that has none, and refuses a different tag or a removed id", async () => {
     await outcome(changes.add("4", member("4", "")));
     expect(await outcome(changes.add("4", member("4", "t4")))).toBeUndefined();
     expect(await outcome(changes.add("3", member("3", "of another disk")))).toBe("member_exists");
     expect(await outcome(changes.add("9", member("9")))).toBe("member_removed");
   });
 
-  test("the same disk at another address is the same node; another node at no tag is not", async () => {
+  test("accepts a member's tag at a new address, and refuses its id there without a tag", async () => {
     const moved = { ...member("3"), peer: "elsewhere:1" };
     expect(await outcome(changes.add("3", moved))).toBeUndefined();
     expect(await outcome(changes.add("3", { ...moved, tag: "" }))).toBe("member_exists");
     expect(leader.proposed).toEqual([]);
   });
 
-  test("an address that another member has takes no number; who asks again is let in as before", async () => {
+  test("refuses another member's address without using up the id, and still accepts that member's repeated request", async () => {
     await outcome(changes.add("4", member("4")));
     const refused = changes.add("5", { ...member("5"), peer: "h4:1" });
     refused.catch(() => undefined);
@@ -64,13 +64,13 @@ describe.each([
     expect(await outcome(changes.add("5", member("5")))).toBeUndefined();
   });
 
-  test("an address that a member has left is free, the one where it is now is not", async () => {
+  test("accepts an address that a member has left, and refuses its current one", async () => {
     leader.met.set("3", { peer: "new:1", tag: "t3" });
     expect(await outcome(changes.add("4", { ...member("4"), peer: "new:1" }))).toBe("member_exists");
     expect(await outcome(changes.add("4", { ...member("4"), peer: "h3:1" }))).toBeUndefined();
   });
 
-  test("promoting says that a learner wants its vote", async () => {
+  test("to promote a learner marks it as wanting a vote, and is idempotent", async () => {
     await outcome(changes.add("4", member("4", "t4", false)));
     expect(await outcome(changes.promote("4"))).toBeUndefined();
     expect(leader.membership.roster.members["4"]?.wantsVote).toBe(true);
@@ -80,17 +80,17 @@ describe.each([
     expect(await outcome(changes.promote("8"))).toBe("member_unknown");
   });
 
-  test("removing takes out, once", async () => {
+  test("to remove a member removes it, and is idempotent", async () => {
     expect(await outcome(changes.remove("3"))).toBeUndefined();
     expect(leader.membership.current.voters).toEqual(["1", "2"]);
     expect(leader.membership.roster.removed).toEqual(["9", "3"]);
     expect(await outcome(changes.remove("3"))).toBeUndefined();
-    // Each answer is that of an entry behind it.
+    // Each removal request completes only after a further entry is committed.
     expect(leader.proposed.map(({ kind }) => kind)).toEqual(["remove", "update", "update"]);
     expect(await outcome(changes.remove("8"))).toBe("member_unknown");
   });
 
-  test("transferring gives the new leader's name", async () => {
+  test("to transfer leadership returns the new leader's id", async () => {
     const transferred = outcome(changes.transfer("3"));
     await turnOfLoop();
     expect(leader.transfers).toEqual(["3"]);
@@ -99,7 +99,7 @@ describe.each([
     expect(await transferred).toBe("3");
   });
 
-  test("to whom it is handed is a voter, alive and another", async () => {
+  test("to transfer leadership fails for a learner, an unknown or a dead member, and does nothing for the leader", async () => {
     await outcome(changes.add("4", member("4", "t4", false)));
     expect(await outcome(changes.transfer("4"))).toBe("member_unknown");
     expect(await outcome(changes.transfer("8"))).toBe("member_unknown");
@@ -109,7 +109,7 @@ describe.each([
     expect(leader.transfers).toEqual([]);
   });
 
-  test("without a name the leadership goes to the one that is furthest of those alive", async () => {
+  test("to transfer leadership without a target picks the most up-to-date live voter", async () => {
     leader.progress.set("2", { match: 90, awaitsSnapshot: false });
     leader.progress.set("3", { match: 95, awaitsSnapshot: false });
     expect(await outcome(changes.transfer(""))).toBe("transfer_failed");
@@ -121,7 +121,7 @@ describe.each([
     expect(leader.transfers).toHaveLength(2);
   });
 
-  test("a request that waits holds up writes only once for a member that is far behind, and never for a silent one", async () => {
+  test("to wait for a transfer blocks writes only once for a lagging target, and never for a dead one", async () => {
     leader.progress.set("3", { match: 1, awaitsSnapshot: false });
     leader.dead.add("2");
     expect(await outcome(changes.transfer("3", true))).toBe("transfer_failed");
@@ -129,7 +129,7 @@ describe.each([
     expect(leader.transfers).toEqual(["3"]);
   });
 
-  test("a request that waits hands over to a learner once that has its vote", async () => {
+  test("to wait for a transfer to a learner succeeds once the learner is promoted", async () => {
     await outcome(changes.add("4", member("4")));
     leader.progress.set("4", { match: 100, awaitsSnapshot: false });
     ticker.after(3_000, () => leader.changes.runMaintenance());
@@ -138,7 +138,7 @@ describe.each([
     expect(leader.transfers).toEqual(["4"]);
   });
 
-  test("a change waits while another is under way, and is told so when that lasts", async () => {
+  test("waits while another change is in progress, and then succeeds", async () => {
     leader.isBusy = true;
     const added = outcome(changes.add("4", member("4")));
     for (let turn = 0; turn < 20; turn += 1) {
@@ -151,7 +151,7 @@ describe.each([
   });
 });
 
-test("a successor that takes over after its attempt has failed does not hand the leadership on", async () => {
+test("a successor that becomes leader after the transfer attempt failed is not asked to transfer again", async () => {
   const former = new PlayedMember(peers, "1", "1", THREE);
   const next = new PlayedMember(peers, "2", "2", THREE);
   former.dead = new Set(["2", "3"]);
@@ -160,22 +160,22 @@ test("a successor that takes over after its attempt has failed does not hand the
   expect(next.transfers).toEqual([]);
 });
 
-describe("the quorum", () => {
+describe("removing a member", () => {
   test.each<[string, readonly string[], readonly string[], string, string | undefined]>([
     ["three, all alive", THREE, [], "3", undefined],
-    ["three, the one that goes is dead", THREE, ["3"], "3", undefined],
+    ["three, the removed one is dead", THREE, ["3"], "3", undefined],
     ["three, another one is dead", THREE, ["2"], "3", "quorum_at_risk"],
     ["two, the other one is dead", ["1", "2"], ["2"], "2", undefined],
     ["five, two others are dead", ["1", "2", "3", "4", "5"], ["2", "4"], "3", "quorum_at_risk"],
     ["five, one other is dead", ["1", "2", "3", "4", "5"], ["2"], "3", undefined],
     ["the last one", ["1"], [], "1", "quorum_at_risk"],
-  ])("of %s", async (_what, voters, dead, id, code) => {
+  ])("is refused only if it endangers the quorum (voters: %s)", async (_what, voters, dead, id, code) => {
     const leader = new PlayedMember(peers, "1", "1", voters);
     leader.dead = new Set(dead);
     expect(await outcome(leader.changes.remove(id))).toBe(code);
   });
 
-  test("is not touched by a learner that goes", async () => {
+  test("is allowed for a learner even while a voter is dead", async () => {
     const leader = new PlayedMember(peers, "1", "1", THREE);
     await outcome(leader.changes.add("4", member("4")));
     leader.dead = new Set(["2"]);
@@ -183,8 +183,8 @@ describe("the quorum", () => {
   });
 });
 
-describe("a leader that is taken out", () => {
-  test("hands over first, and the next leader takes it out", async () => {
+describe("a leader that is asked to remove itself", () => {
+  test("transfers leadership first, and the next leader removes it", async () => {
     const leader = new PlayedMember(peers, "1", "1", THREE);
     const next = new PlayedMember(peers, "2", "1", THREE);
     const removed = outcome(leader.changes.remove("1"));
@@ -202,15 +202,15 @@ describe("a leader that is taken out", () => {
     ]);
   });
 
-  test("says so when nobody takes over", async () => {
+  test("fails with transfer_failed when no member takes over", async () => {
     const leader = new PlayedMember(peers, "1", "1", THREE);
     expect(await outcome(leader.changes.remove("1"))).toBe("transfer_failed");
     expect(leader.proposed).toEqual([]);
   });
 });
 
-describe("a change that is lost", () => {
-  test("with the leadership is asked for again of the next leader", async () => {
+describe("a proposed membership change", () => {
+  test("is retried at the next leader when it is lost with the leadership", async () => {
     const former = new PlayedMember(peers, "1", "1", THREE);
     const next = new PlayedMember(peers, "2", "1", THREE);
     former.isQuick = false;
@@ -221,7 +221,7 @@ describe("a change that is lost", () => {
     former.leaderId = "2";
     next.isLeader = true;
     next.leaderId = "2";
-    // Another leader wrote something else there.
+    // The new leader wrote a different entry at that index.
     former.apply(null, 101);
     expect(await added).toBeUndefined();
     expect(next.proposed).toHaveLength(1);
@@ -229,8 +229,8 @@ describe("a change that is lost", () => {
 
   test.each<[string, MembershipChange]>([
     ["another change", { kind: "remove", id: "3", member: null }],
-    ["the same for another node", { kind: "add-learner", id: "5", member: member("5") }],
-  ])("to %s at its place is not taken for done", async (_what, other) => {
+    ["the same change for another node", { kind: "add-learner", id: "5", member: member("5") }],
+  ])("is proposed again when its index is taken by %s", async (_what, other) => {
     const leader = new PlayedMember(peers, "1", "1", THREE);
     leader.isQuick = false;
     const added = outcome(leader.changes.add("4", member("4")));
@@ -241,7 +241,7 @@ describe("a change that is lost", () => {
     expect(leader.proposed).toHaveLength(2);
   });
 
-  test("is done when an earlier entry is applied, not before its own", async () => {
+  test("completes when its own entry is applied, and not at an earlier entry", async () => {
     const leader = new PlayedMember(peers, "1", "1", THREE);
     leader.isQuick = false;
     let isDone = false;
@@ -258,7 +258,7 @@ describe("a change that is lost", () => {
     expect(ticker.pending).toBe(0);
   });
 
-  test("for ever, as nobody leads, is told after ten seconds", async () => {
+  test("fails with no_leader after ten seconds without a leader", async () => {
     const node = new PlayedMember(peers, "2", "", THREE);
     expect(await outcome(node.changes.add("4", member("4")))).toBe("no_leader");
     expect(ticker.monotonicMs()).toBeGreaterThanOrEqual(10_000);
@@ -266,14 +266,14 @@ describe("a change that is lost", () => {
   });
 });
 
-test("a voter that no roster names, of a group from before there were peers, is nobody's id to take", async () => {
+test("the id of a voter that is missing from the roster, as in a log from before rosters, cannot be added", async () => {
   const leader = new PlayedMember(peers, "1", "1", ["1"], { clusterId: "", members: {}, removed: [] });
   expect(await outcome(leader.changes.add("1", member("1")))).toBe("member_exists");
   expect(leader.proposed).toEqual([]);
 });
 
 test.each<unknown>([undefined, null, 3, "", "0", "__proto__", ["3"], {}, { toString: 1 }])(
-  "a leader that says %j took over names nobody: the call failed",
+  "a transfer fails with call_failed when the response has the invalid leader id %j",
   async (leaderId) => {
     peers.join("1").handle("transfer", async () => ({ params: { leaderId } }));
     const { changes } = new PlayedMember(peers, "2", "1", THREE);
@@ -282,7 +282,7 @@ test.each<unknown>([undefined, null, 3, "", "0", "__proto__", ["3"], {}, { toStr
 );
 
 test.each<object>([{ peer: {} }, { peer: { toString: 1 } }, { peer: 7 }, { tag: ["t5"] }, { tag: true }])(
-  "a node that is described by %j is not added",
+  "a request to add a node with the invalid field %j is refused",
   async (what) => {
     const leader = new PlayedMember(peers, "1", "1", THREE);
     const params = { id: "5", ...member("5"), ...what };

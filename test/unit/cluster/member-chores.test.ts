@@ -1,4 +1,4 @@
-/** What a leader does unasked: it writes down what it learns of its members, and gives votes to those that caught up. */
+/** Tests the leader's background maintenance: recording members' tags and addresses, and promoting learners that caught up. */
 import { beforeEach, describe, expect, test } from "vitest";
 import { CallingPeers } from "../../support/calling-peers.js";
 import { HandTicker, turnOfLoop } from "../../support/memory-group.js";
@@ -23,11 +23,11 @@ async function chores(node: PlayedMember, times = 5): Promise<void> {
   }
 }
 
-describe("what any member does unasked", () => {
+describe("any member's background maintenance", () => {
   test.each([
-    ["another leads", "2"],
-    ["nobody leads", ""],
-  ])("it tells the others who has moved and where to, while %s", async (_what, leaderId) => {
+    ["another member leads", "2"],
+    ["there is no leader", ""],
+  ])("sends a moved member's new address to the others while %s", async (_what, leaderId) => {
     const one = new PlayedMember(peers, "1", leaderId, THREE);
     const two = new PlayedMember(peers, "2", leaderId, THREE);
     one.met.set("2", { peer: "h2:1", tag: "t2" });
@@ -37,9 +37,9 @@ describe("what any member does unasked", () => {
   });
 
   test.each<[string, (node: PlayedMember) => void]>([
-    ["who is not there any more", (node) => node.dead.add("3")],
-    ["who has another disk", (node) => node.met.set("3", { peer: "moved:3", tag: "of another disk" })],
-  ])("it says nothing of one %s", async (_what, arrange) => {
+    ["that is dead", (node) => node.dead.add("3")],
+    ["that has a different disk", (node) => node.met.set("3", { peer: "moved:3", tag: "of another disk" })],
+  ])("does not announce the new address of a member %s", async (_what, arrange) => {
     const one = new PlayedMember(peers, "1", "1", THREE);
     const two = new PlayedMember(peers, "2", "1", THREE);
     one.met.set("3", { peer: "moved:3", tag: "t3" });
@@ -49,8 +49,8 @@ describe("what any member does unasked", () => {
   });
 });
 
-describe("what the leader does unasked", () => {
-  test("it writes down tags of those it met, one after the other, and addresses that changed", async () => {
+describe("the leader's background maintenance", () => {
+  test("records members' directory tags and changed addresses, one change at a time", async () => {
     const roster = rosterOf();
     const members = Object.fromEntries(THREE.map((id) => [id, member(id, "")]));
     const leader = new PlayedMember(peers, "1", "1", THREE, { ...roster, members });
@@ -74,7 +74,7 @@ describe("what the leader does unasked", () => {
     expect(leader.proposed).toHaveLength(4);
   });
 
-  test("it never writes another tag over one that is known", async () => {
+  test("never overwrites a recorded directory tag", async () => {
     const leader = new PlayedMember(peers, "1", "1", THREE);
     leader.met.set("2", { peer: "moved:2", tag: "of another disk" });
     await chores(leader);
@@ -89,15 +89,15 @@ describe("what the leader does unasked", () => {
       true,
     ],
     ["that is far behind", (leader) => leader.progress.set("4", { match: 30, awaitsSnapshot: false }), false],
-    ["of which nothing is known", (leader) => leader.progress.delete("4"), false],
+    ["whose progress is unknown", (leader) => leader.progress.delete("4"), false],
     [
       "that gets a snapshot",
       (leader) => leader.progress.set("4", { match: 100, awaitsSnapshot: true }),
       false,
     ],
     ["that is dead", (leader) => leader.dead.add("4"), false],
-    ["that does not know the group's behaviour", (leader) => leader.older.add("4"), false],
-  ])("it promotes a learner %s: %#", async (_what, arrange, isPromoted) => {
+    ["that does not support the cluster version", (leader) => leader.older.add("4"), false],
+  ])("promotes only a learner that is ready: one %s (%#)", async (_what, arrange, isPromoted) => {
     const leader = new PlayedMember(peers, "1", "1", THREE);
     await outcome(leader.changes.add("4", member("4")));
     leader.progress.set("4", { match: 100, awaitsSnapshot: false });
@@ -106,7 +106,7 @@ describe("what the leader does unasked", () => {
     expect(leader.membership.current.voters.includes("4")).toBe(isPromoted);
   });
 
-  test("it leaves learners learners that want to be", async () => {
+  test("does not promote a learner that asked to stay one", async () => {
     const leader = new PlayedMember(peers, "1", "1", THREE);
     await outcome(leader.changes.add("4", member("4", "t4", false)));
     leader.progress.set("4", { match: 100, awaitsSnapshot: false });
@@ -115,9 +115,9 @@ describe("what the leader does unasked", () => {
   });
 
   test.each<[string, (node: PlayedMember) => void]>([
-    ["it does not lead", (node) => (node.isLeader = false)],
-    ["it hands over", (node) => (node.isTransferring = true)],
-  ])("nothing while %s", async (_what, arrange) => {
+    ["the node is not the leader", (node) => (node.isLeader = false)],
+    ["leadership is being transferred", (node) => (node.isTransferring = true)],
+  ])("proposes nothing while %s", async (_what, arrange) => {
     const node = new PlayedMember(peers, "1", "1", THREE);
     node.met.set("2", { peer: "moved:2", tag: "t2" });
     arrange(node);
@@ -125,7 +125,7 @@ describe("what the leader does unasked", () => {
     expect(node.proposed).toEqual([]);
   });
 
-  test("the group is founded when all have all that is applied", () => {
+  test("considers the group founded only when every member has all applied entries", () => {
     const leader = new PlayedMember(peers, "1", "1", THREE);
     expect(leader.changes.isFounded).toBe(true);
     leader.progress.set("3", { match: 99, awaitsSnapshot: false });

@@ -35,7 +35,7 @@ function catchUp(id: string): void {
   leader.progress.set(id, { match: leader.lastIndex, awaitsSnapshot: false });
 }
 
-test("adds one learner, removes the old id when the learner runs, and then promotes it", async () => {
+test("for a wiped member, the leader adds a learner, removes the old id once the learner runs, and then promotes it", async () => {
   expect(await step({})).toEqual(["add-learner 1002"]);
   expect(leader.membership.roster.members["1002"]).toEqual(member("2", "new"));
   expect(await step({}, { to: "1002" })).toEqual([]);
@@ -45,7 +45,7 @@ test("adds one learner, removes the old id when the learner runs, and then promo
   expect(await step()).toEqual([]);
 });
 
-test("a learner returns as a learner", async () => {
+test("a wiped learner is replaced by a learner", async () => {
   leader.apply({ kind: "add-learner", id: "4", member: member("4", "t4", false) });
   leader.dead = new Set(["4"]);
   await step({ to: "4", address: "h4:1", peer: { ...EMPTY, id: "4", address: "h4:1" } });
@@ -62,7 +62,7 @@ test.each<[string, Partial<ProbeResult>]>([
   expect(await step(result)).toEqual([]);
 });
 
-test("a live member stays, and the handshake is forgotten by the time that it fails", async () => {
+test("a live member is not replaced, and the handshake is not reused when the member fails later", async () => {
   leader.dead.clear();
   expect(await step({})).toEqual([]);
   leader.dead.add("2");
@@ -77,7 +77,7 @@ test("nothing changes without a quorum of the others, or on a follower", async (
   expect(await step({})).toEqual([]);
 });
 
-test("the learner goes if the old disk returns first", async () => {
+test("the replacement learner is removed if the old disk returns first", async () => {
   await step({});
   leader.dead.delete("2");
   expect(await step()).toEqual([]);
@@ -85,7 +85,7 @@ test("the learner goes if the old disk returns first", async () => {
   expect(await step()).toEqual(["remove 1002"]);
 });
 
-test("while both are alive, neither is removed and the learner gets no vote", async () => {
+test("while a member and its replacement are both alive, neither is removed and the replacement is not promoted", async () => {
   await step({});
   catchUp("2");
   catchUp("1002");

@@ -1,4 +1,4 @@
-/** The membership as of an entry, across changes and compaction. */
+/** Tests looking up the membership at a log index, across changes and compaction. */
 import { describe, expect, test } from "vitest";
 import { EMPTY_CONF_STATE, type Roster, type RosterMember } from "../../../cluster/base/types.js";
 import { RaftMembership } from "../../../cluster/membership.js";
@@ -6,7 +6,7 @@ import { RaftMembership } from "../../../cluster/membership.js";
 const of = (...voters: string[]) => ({ ...EMPTY_CONF_STATE, voters });
 
 describe("Membership", () => {
-  test("remembers what held as of each entry", () => {
+  test("returns the membership that applied at each index", () => {
     const membership = new RaftMembership();
     membership.reset(1, of("1"));
     membership.changed(10, of("1", "2"));
@@ -18,7 +18,7 @@ describe("Membership", () => {
     expect(membership.current).toEqual(of("1", "2", "3"));
   });
 
-  test("takes the roster of a snapshot with its votes, and goes on from it", () => {
+  test("adopts a snapshot's roster together with its voters, and applies later changes to it", () => {
     const member = (tag: string) => ({ peer: "", tag, wantsVote: true });
     const founding = { clusterId: "c", members: { "1": member("") }, removed: [] };
     const later = { clusterId: "c", members: { "1": member("a"), "2": member("b") }, removed: ["3"] };
@@ -33,7 +33,7 @@ describe("Membership", () => {
     expect(membership.asOf(1).roster).toEqual(founding);
   });
 
-  test("keeps the base of what may still be asked for when it forgets", () => {
+  test("after forgetBefore, still knows the membership from that index on", () => {
     const membership = new RaftMembership();
     membership.reset(1, of("1"));
     membership.changed(10, of("1", "2"));
@@ -44,7 +44,7 @@ describe("Membership", () => {
     expect(() => membership.asOf(14)).toThrow("not known any more");
   });
 
-  test("refuses a change that goes backwards", () => {
+  test("refuses a change whose index does not increase", () => {
     const membership = new RaftMembership();
     membership.reset(5, of("1"));
     expect(() => membership.changed(5, of("1", "2"))).toThrow("go forward");
@@ -55,7 +55,7 @@ describe("Membership", () => {
     [of("2"), false],
     [of("1", "2"), false],
     [{ ...of("1"), votersOutgoing: ["1", "2"] }, false],
-  ])("knows whether a node is alone in %o", (confState, alone) => {
+  ])("reports whether node 1 is the only voter in %o", (confState, alone) => {
     const membership = new RaftMembership();
     membership.reset(1, confState);
     expect(membership.isOnlyVoter("1")).toBe(alone);
@@ -70,7 +70,7 @@ describe("Membership", () => {
       return membership;
     };
 
-    test("who is added has an address, and is known to have come with that entry", () => {
+    test("records an added member's address and the index at which it was added", () => {
       const membership = founded();
       const votes = { ...of("1"), learners: ["2"] };
       membership.changed(10, votes, { kind: "add-learner", id: "2", member: member("b:2", "t2") });
@@ -91,7 +91,7 @@ describe("Membership", () => {
       expect(membership.addedAt("2")).toBe(0);
     });
 
-    test("who is removed is remembered for ever, whoever else comes", () => {
+    test("remembers a removed id across later changes", () => {
       const membership = founded();
       membership.changed(10, of("1", "2"), { kind: "add-learner", id: "2", member: member("b:2") });
       membership.changed(11, of("1"), { kind: "remove", id: "2", member: null });
@@ -101,7 +101,7 @@ describe("Membership", () => {
       expect(membership.addresses().has("2")).toBe(false);
     });
 
-    test("an update changes what is said of a member and no vote", () => {
+    test("applies an update to a member's record without changing the voters", () => {
       const membership = founded();
       membership.changed(10, of("1"), { kind: "update", id: "1", member: member("a:9", "t1") });
       expect(membership.current.voters).toEqual(["1"]);
@@ -109,7 +109,7 @@ describe("Membership", () => {
       expect(membership.addedAt("1")).toBe(0);
     });
 
-    test("a change that says nothing of it, as other releases may write one, leaves it as it is", () => {
+    test("keeps the roster on a change without member data, which other releases may write", () => {
       const membership = founded();
       membership.changed(10, of("1", "2"));
       expect(membership.roster).toEqual(roster);
@@ -117,7 +117,7 @@ describe("Membership", () => {
       expect(membership.roster).toEqual(roster);
     });
 
-    test("a later snapshot brings its own: nothing between the base and it is forgotten", () => {
+    test("adopts a later snapshot's roster, including its removed ids", () => {
       const membership = founded();
       const later: Roster = {
         clusterId: "c",
@@ -130,7 +130,7 @@ describe("Membership", () => {
       expect(membership.roster.removed).toEqual(["2", "3"]);
     });
 
-    test("one without a peer port has no address, and neither has a voter that no roster names", () => {
+    test("gives an empty address for a voter that the roster does not list", () => {
       const membership = new RaftMembership();
       membership.reset(1, of("1"));
       expect(membership.addresses()).toEqual(new Map([["1", ""]]));

@@ -1,4 +1,4 @@
-/** Raft messages as bytes: what goes in comes out, and nothing else gets through. */
+/** Tests that Raft messages round-trip through their binary encoding, and that invalid input is rejected. */
 import fc from "fast-check";
 import { describe, expect, test } from "vitest";
 import { ClusterError } from "../../../cluster/base/errors.js";
@@ -47,7 +47,7 @@ const message: fc.Arbitrary<PeerMessage> = fc.record({
   context: anyText(20),
 });
 
-/** Entry data compared by content: views and copies are both fine. */
+/** Converts entry data to arrays, so that views and copies compare equal. */
 function plain(value: PeerMessage): unknown {
   return { ...value, entries: value.entries.map((each) => ({ ...each, data: [...each.data] })) };
 }
@@ -87,21 +87,21 @@ describe("Raft messages between peers", () => {
     ["nothing", "", "peer_frame"],
     ["no object", "null", "peer_frame"],
     ["no list of changes", '{"changes":5}', "peer_frame"],
-    ["of a kind that there is not", '{"changes":[{"type":4,"nodeId":"1"}]}', "peer_frame"],
+    ["an unknown change type", '{"changes":[{"type":4,"nodeId":"1"}]}', "peer_frame"],
     ["of a node without an id", '{"changes":[{"type":0,"nodeId":"constructor"}]}', "peer_frame"],
     ["with a context that is no JSON", '{"changes":[],"context":"{"}', "peer_frame"],
     [
-      "with a member that is none",
+      "with an invalid member",
       '{"changes":[],"context":"{\\"kind\\":\\"update\\",\\"id\\":\\"1\\",\\"member\\":5}"}',
       "peer_frame",
     ],
-  ])("a change of membership, %s", (_what, data, code) => {
+  ])("may carry a membership change only if it is well-formed (%s)", (_what, data, code) => {
     const error = refusal(encodeRaftMessage(withChange(data)));
     if (code === null) expect(error).toBeNull();
     else expect(error).toHaveProperty("code", code);
   });
 
-  test("decode what was encoded, whatever it was", () => {
+  test("decode to the message that was encoded", () => {
     fc.assert(
       fc.property(message, (value) => {
         expect(plain(decodeRaftMessage(encodeRaftMessage(value)))).toEqual(plain(value));
@@ -110,7 +110,7 @@ describe("Raft messages between peers", () => {
     );
   });
 
-  test("every shorter frame is refused as malformed", () => {
+  test("are refused as malformed when truncated", () => {
     fc.assert(
       fc.property(message, fc.double({ min: 0, max: 1, maxExcluded: true, noNaN: true }), (value, part) => {
         const bytes = encodeRaftMessage(value);
@@ -122,7 +122,7 @@ describe("Raft messages between peers", () => {
     );
   });
 
-  test("bytes of a stranger give a peer_frame error or a message, never another error", () => {
+  test("with corrupted bytes either decode or fail with peer_frame, never with another error", () => {
     const mutated = fc.tuple(message, fc.array(fc.tuple(fc.nat(), fc.nat({ max: 255 })), { maxLength: 4 }));
     fc.assert(
       fc.property(mutated, ([value, flips]) => {
@@ -136,21 +136,21 @@ describe("Raft messages between peers", () => {
   });
 
   test.each([
-    ["an order to stand for election", 0],
-    ["an order to send heartbeats", 1],
-    ["a proposal, which has a frame of its own and is read before it is appended", 2],
-    ["news of an unreachable peer", 10],
-    ["news of a snapshot", 11],
-    ["an order to count the members that answer", 12],
-    ["an order to hand over", 13],
-    ["a question for a read index", 15],
-    ["the answer to one", 16],
-    ["a kind that there is not", 19],
-  ])("%s is no peer's to send", (_what, kind) => {
+    ["MsgHup", 0],
+    ["MsgBeat", 1],
+    ["MsgProp (proposals have their own validated frame)", 2],
+    ["MsgUnreachable", 10],
+    ["MsgSnapStatus", 11],
+    ["MsgCheckQuorum", 12],
+    ["MsgTransferLeader", 13],
+    ["MsgReadIndex", 15],
+    ["MsgReadIndexResp", 16],
+    ["an unknown kind", 19],
+  ])("are refused if their type is %s", (_what, kind) => {
     expect(refusal(encodeRaftMessage({ ...plainest, kind }))).toHaveProperty("code", "peer_frame");
   });
 
-  test("a newer version is refused", () => {
+  test("are refused if they have a newer version", () => {
     const bytes = encodeRaftMessage(plainest);
     bytes[0] = 2;
     expect(refusal(bytes)).toHaveProperty("message", expect.stringContaining("version 2"));

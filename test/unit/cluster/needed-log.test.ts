@@ -1,4 +1,4 @@
-/** What of a leader's log others still need. */
+/** Tests from which index the other members still need the leader's log. */
 import { expect, test } from "vitest";
 import type { CoreStatus, MemberProgress } from "../../../cluster/engine/raft-core.js";
 import { neededFrom } from "../../../cluster/snapshot-keeper.js";
@@ -6,15 +6,27 @@ import { neededFrom } from "../../../cluster/snapshot-keeper.js";
 const at = (match: number, awaitsSnapshot = false): MemberProgress => ({ match, awaitsSnapshot });
 
 test.each<[string, Record<string, MemberProgress>, readonly string[], number | null, number | null]>([
-  ["nobody else", { "1": at(90) }, [], null, null],
-  ["the slowest of those alive", { "1": at(90), "2": at(70), "3": at(80) }, ["2", "3"], null, 71],
-  ["not one that is dead", { "1": at(90), "2": at(70), "3": at(80) }, ["3"], null, 81],
-  ["not one that gets a snapshot", { "1": at(90), "2": at(70, true), "3": at(80) }, ["2", "3"], null, 81],
-  ["but what it needs behind that", { "1": at(90), "2": at(70, true), "3": at(80) }, ["2", "3"], 75, 75],
-  ["not one of which nothing is known", { "1": at(90), "2": at(0), "3": at(80) }, ["2", "3"], null, 81],
-  ["a transfer alone", { "1": at(90), "2": at(0) }, [], 60, 60],
-  ["not the leader itself", { "1": at(10), "2": at(20) }, ["1", "2"], null, 21],
-])("%s", (_what, members, alive, ofTransfers, expected) => {
+  ["is null without other members", { "1": at(90) }, [], null, null],
+  ["follows the slowest live member", { "1": at(90), "2": at(70), "3": at(80) }, ["2", "3"], null, 71],
+  ["ignores a dead member", { "1": at(90), "2": at(70), "3": at(80) }, ["3"], null, 81],
+  [
+    "ignores a member that awaits a snapshot",
+    { "1": at(90), "2": at(70, true), "3": at(80) },
+    ["2", "3"],
+    null,
+    81,
+  ],
+  [
+    "covers the entries after a snapshot in transfer",
+    { "1": at(90), "2": at(70, true), "3": at(80) },
+    ["2", "3"],
+    75,
+    75,
+  ],
+  ["ignores a member with unknown progress", { "1": at(90), "2": at(0), "3": at(80) }, ["2", "3"], null, 81],
+  ["follows a snapshot transfer even without live members", { "1": at(90), "2": at(0) }, [], 60, 60],
+  ["ignores the leader's own progress", { "1": at(10), "2": at(20) }, ["1", "2"], null, 21],
+])("the first log index that the leader must keep %s", (_what, members, alive, ofTransfers, expected) => {
   const status: CoreStatus = {
     role: "leader",
     leaderId: "1",

@@ -1,4 +1,4 @@
-/** The Ready loop over memory twins: one voter, three voters, restarts, snapshots, and the order of disk and apply. */
+/** Tests the Ready loop with in-memory stores: one and three voters, restarts, snapshots, and writing before applying. */
 import { afterEach, describe, expect, test } from "vitest";
 import { EMPTY_CONF_STATE, EntryKind, MSG_APPEND, type PeerMessage } from "../../../cluster/base/types.js";
 import type { LogAppend } from "../../../cluster/log/log-store.js";
@@ -27,7 +27,7 @@ function createGroup(): MemoryGroup {
   return group;
 }
 
-/** As it was before there were peers: votes, and no roster. */
+/** Returns a founding configuration in the old form, with voters and no roster. */
 const plain = (...voters: string[]) => ({ founding: { ...EMPTY_CONF_STATE, voters } });
 
 async function until(condition: () => boolean, what: string, turns?: number): Promise<void> {
@@ -42,14 +42,14 @@ async function single(overrides: Overrides = {}): Promise<Member> {
 }
 
 describe("a group of one", () => {
-  test("leads at once and applies what is proposed, in order", async () => {
+  test("becomes the leader at once and applies proposals in order", async () => {
     const only = await single();
     for (const text of ["a", "b", "c"]) expect(only.node.propose(command(text))).toBe(true);
     await until(() => only.machine.applied.length === 3, "three commands are applied");
     expect(only.machine.applied).toEqual(["a", "b", "c"]);
   });
 
-  test("applies nothing before the append that holds it has resolved", async () => {
+  test("applies an entry only after its append has completed", async () => {
     const log = new MemoryLog();
     let letGo: () => void = () => undefined;
     const append = log.append.bind(log);
@@ -75,7 +75,7 @@ describe("a group of one", () => {
     expect(only.machine.applied).toEqual(["slow", "next"]);
   });
 
-  test("frees what only its snapshot keeps on the disk, though nothing is proposed any more", async () => {
+  test("replaces a snapshot that holds obsolete data, even without new proposals", async () => {
     const taken: number[] = [];
     const limits = { ...LIMITS, snapshotLogBytes: 200 };
     const only = await single({ limits, onSnapshot: (index) => taken.push(index) });
@@ -86,7 +86,7 @@ describe("a group of one", () => {
     await until(() => taken.length === 2, "another takes its place", 300);
   });
 
-  test("a failed append stops the loop, applies nothing of it and says so once", async () => {
+  test("stops after a failed append, applies none of it, and reports the failure once", async () => {
     const log = new MemoryLog();
     const append = log.append.bind(log);
     log.append = async (batch) => {
@@ -101,7 +101,7 @@ describe("a group of one", () => {
     expect(only.node.propose(command("later"))).toBe(false);
   });
 
-  test("restarts where it was: what the machine kept is not applied again, what it lost is", async () => {
+  test("reapplies after a restart only the entries that the state machine had not persisted", async () => {
     const first = await single();
     for (const text of ["a", "b"]) first.node.propose(command(text));
     await until(() => first.machine.applied.length === 2, "two are applied");
@@ -119,7 +119,7 @@ describe("a group of one", () => {
     expect(again.machine.applied).toEqual(["c", "d"]);
   });
 
-  test("passes its crash points in the order of the rounds", async () => {
+  test("passes the crash points of a round in the expected order", async () => {
     const points: CrashPoint[] = [];
     const only = await single({ crashPoint: (point) => points.push(point) });
     await until(
@@ -132,7 +132,7 @@ describe("a group of one", () => {
     expect(points.slice(0, 5)).toEqual(["round-begun", "sent-early", "persisted", "sent", "applied"]);
   });
 
-  test("takes a snapshot when the log has grown, compacts, and comes back from it without its state", async () => {
+  test("snapshots and compacts a grown log, and restores a lost state from the snapshot", async () => {
     const limits = { ...LIMITS, snapshotLogBytes: 2_000 };
     const only = await single({ limits });
     for (let i = 0; i < 50; i += 1) {
@@ -147,7 +147,7 @@ describe("a group of one", () => {
     expect(again.machine.applied).toEqual(only.machine.applied);
   });
 
-  test("refuses to start when the state is ahead of the log, or the log is gone", async () => {
+  test("refuses to start when it has a state but no log", async () => {
     const machine = new CountingMachine();
     machine.durableIndex = 99;
     const lost = createGroup().member("1", ["1"], { machine });
@@ -173,7 +173,7 @@ describe("a group of three over the memory transport", () => {
     for (const { machine } of members) expect(machine.applied).toEqual(members[0]?.machine.applied);
   });
 
-  test("a frame that cannot be true stops the node that gets it, and not whoever carries it", async () => {
+  test("stops the receiver of an append that conflicts with a committed entry, and not the transport", async () => {
     const { members, network } = await three();
     const follower = members.find((each) => !leads(each))!;
     const { term, leaderId } = follower.node.status();
@@ -202,13 +202,13 @@ describe("a group of three over the memory transport", () => {
     ]);
   });
 
-  test("what a follower is given is appended by the leader and applied everywhere", async () => {
+  test("forwards a follower's proposal to the leader and applies it everywhere", async () => {
     const { members } = await three();
     expect(members.find((each) => !leads(each))?.node.propose(command("x"))).toBe(true);
     await until(() => members.every(({ machine }) => machine.applied.includes("x")), "all have it");
   });
 
-  test("a leader that is cut off is replaced, and what it had not committed is not applied", async () => {
+  test("replaces a partitioned leader, and does not apply its uncommitted entry", async () => {
     const { members, network } = await three();
     const old = members.find(leads)!;
     const others = members.filter((each) => each !== old);

@@ -1,4 +1,4 @@
-/** Linearizable reads: on the leader, through a call, after silence and elections; and never an answer from before the question. */
+/** Tests linearizable reads on the leader and on followers, with timeouts and elections. A read never uses an earlier confirmation. */
 import { beforeEach, describe, expect, test } from "vitest";
 import type { ClusterError } from "../../../cluster/base/errors.js";
 import type { CoreStatus } from "../../../cluster/engine/raft-core.js";
@@ -8,7 +8,7 @@ import { HandTicker, TICK_MS, turnOfLoop } from "../../support/memory-group.js";
 
 interface Reader {
   readonly reads: Reads;
-  /** Contexts that the core was asked under. */
+  /** The contexts of the ReadIndex requests made to the core. */
   readonly contexts: string[];
   status: CoreStatus;
 }
@@ -46,7 +46,7 @@ function reader(id: string, role: CoreStatus["role"], leaderId: string, election
   return made;
 }
 
-/** "open" until it settles, then "read" or the error's code. */
+/** Tracks a promise: the state is "open" until it settles, then "read" or the error's code. */
 function watch(promise: Promise<void>): { state: string } {
   const seen = { state: "open" };
   promise.then(
@@ -67,7 +67,7 @@ async function pass(ticks: number): Promise<void> {
   }
 }
 
-test("an answer between two attempts counts at once, since the node may have closed its stores by the next", async () => {
+test("a confirmation between two attempts completes the read at once, since the stores may be closed by the next attempt", async () => {
   const { reads, contexts } = reader("1", "leader", "1");
   const seen = watch(reads.barrier());
   await pass(500 / TICK_MS);
@@ -78,7 +78,7 @@ test("an answer between two attempts counts at once, since the node may have clo
 });
 
 describe("a leader", () => {
-  test("reads when the core has confirmed it and as much is applied", async () => {
+  test("completes a read once the read index is confirmed and applied", async () => {
     const leader = reader("1", "leader", "1");
     const seen = watch(leader.reads.barrier());
     expect(leader.contexts).toHaveLength(1);
@@ -93,7 +93,7 @@ describe("a leader", () => {
     expect(ticker.pending).toBe(0);
   });
 
-  test("reads at once what was applied before", async () => {
+  test("completes a read on confirmation if the read index is already applied", async () => {
     const leader = reader("1", "leader", "1");
     leader.reads.applied(9);
     const seen = watch(leader.reads.barrier());
@@ -102,7 +102,7 @@ describe("a leader", () => {
     expect(seen.state).toBe("read");
   });
 
-  test("asks again after silence, under a context that was never used, and takes a late answer only for the questions that came before it", async () => {
+  test("retries with a fresh context after a timeout, and uses a late confirmation only for reads that began before its request", async () => {
     const leader = reader("1", "leader", "1");
     const seen = watch(leader.reads.barrier());
     await pass(8);
@@ -121,7 +121,7 @@ describe("a leader", () => {
     expect(later.state).toBe("read");
   });
 
-  test("gives a question that comes while one is under way a round of its own", async () => {
+  test("starts a new ReadIndex round for reads that arrive during one", async () => {
     const leader = reader("1", "leader", "1");
     leader.reads.applied(3);
     const first = watch(leader.reads.barrier());
@@ -131,7 +131,7 @@ describe("a leader", () => {
     leader.reads.confirmed(leader.contexts[0]!, 3);
     await turnOfLoop();
     expect([first.state, second.state, third.state]).toEqual(["read", "open", "open"]);
-    // Those that waited share the next one.
+    // The waiting reads share the next round.
     expect(leader.contexts).toHaveLength(2);
     leader.reads.confirmed(leader.contexts[1]!, 3);
     await turnOfLoop();
@@ -139,7 +139,7 @@ describe("a leader", () => {
     expect(ticker.pending).toBe(0);
   });
 
-  test("that is confirmed by nobody gives up after five seconds", async () => {
+  test("fails an unconfirmed read with no_leader after five seconds", async () => {
     const leader = reader("1", "leader", "1");
     const seen = watch(leader.reads.barrier());
     await pass(49);
@@ -151,7 +151,7 @@ describe("a leader", () => {
 });
 
 describe("a follower", () => {
-  test("asks its leader, and reads when it has applied as much itself", async () => {
+  test("gets the read index from its leader, and completes the read once it has applied that index", async () => {
     const leader = reader("1", "leader", "1");
     const follower = reader("2", "follower", "1");
     const seen = watch(follower.reads.barrier());
@@ -167,7 +167,7 @@ describe("a follower", () => {
     expect(ticker.pending).toBe(0);
   });
 
-  test("asks again when the question or the answer is lost", async () => {
+  test("retries when the request or the response is lost", async () => {
     const leader = reader("1", "leader", "1");
     const follower = reader("2", "follower", "1");
     follower.reads.applied(100);
@@ -186,7 +186,7 @@ describe("a follower", () => {
   });
 
   test.each([-1, 1.5, 2 ** 53, Number.MAX_VALUE, "4", [4], null, true, undefined])(
-    "asks again when its leader answers with %j, which is no index",
+    "retries when its leader responds with the invalid index %j",
     async (index) => {
       const answers: unknown[] = [index, index, 4];
       peers.join("1").handle("read-index", async () => ({ params: { index: answers.shift() } }));
@@ -200,7 +200,7 @@ describe("a follower", () => {
     },
   );
 
-  test("waits for a leader while there is none, and asks the next one when its own does not lead any more", async () => {
+  test("waits while there is no leader, and retries at the new leader if the old one has stepped down", async () => {
     const former = reader("1", "follower", "");
     const next = reader("3", "leader", "3");
     const follower = reader("2", "follower", "");
@@ -219,7 +219,7 @@ describe("a follower", () => {
     expect(seen.state).toBe("read");
   });
 
-  test("without a leader is told no_leader after five seconds", async () => {
+  test("fails a read with no_leader after five seconds without a leader", async () => {
     const follower = reader("2", "follower", "");
     const seen = watch(follower.reads.barrier());
     await pass(49);
@@ -229,7 +229,7 @@ describe("a follower", () => {
     expect(ticker.pending).toBe(0);
   });
 
-  test("that does not apply what it has to is told no_leader, and nobody is kept waiting behind it", async () => {
+  test("fails a read with no_leader if it does not apply the read index in time, and leaves no waiter", async () => {
     const leader = reader("1", "leader", "1");
     const follower = reader("2", "follower", "1");
     const seen = watch(follower.reads.barrier());
@@ -240,7 +240,7 @@ describe("a follower", () => {
     expect([ticker.pending, follower.reads.waiting]).toEqual([0, 0]);
   });
 
-  test("is told that the node stops", async () => {
+  test("fails a read with shutdown when the node stops", async () => {
     const calls = peers.join("2");
     const reads = new Reads({
       id: "2",
@@ -257,7 +257,7 @@ describe("a follower", () => {
   });
 });
 
-test("a long election timeout lets a read wait for five of them", async () => {
+test("with a long election timeout, a read waits five election timeouts for a leader", async () => {
   const read = watch(reader("1", "follower", "", 2_000).reads.barrier());
   await pass(9_000 / TICK_MS);
   expect(read.state).toBe("open");

@@ -1,4 +1,4 @@
-/** Members that were away: across a compaction, while leaders change, over a restart, or that never had what the others began with. */
+/** Tests members that rejoin after a compaction, a leader change or a restart, or that start without the founding entry. */
 import { afterEach, beforeEach, describe, expect, test } from "vitest";
 import type { LogAppend } from "../../../cluster/log/log-store.js";
 import {
@@ -15,7 +15,7 @@ import type { MemorySnapshot } from "../../support/memory-snapshot-store.js";
 import { MemoryNetwork } from "../../support/memory-transport.js";
 
 const IDS = ["1", "2", "3"];
-/** Snapshots come soon, and members that are away hold the log back only a little. */
+/** Limits that cause frequent snapshots, so that absent members delay compaction only briefly. */
 const SMALL = { ...LIMITS, snapshotLogBytes: 2_000 };
 
 let group: MemoryGroup;
@@ -29,7 +29,7 @@ afterEach(() => group.stop());
 const knowsTags = ({ node }: Member): boolean =>
   Object.values(node.status().roster.members).every(({ tag }) => tag !== "");
 
-/** The leader of those that are given. */
+/** Waits until exactly one of the given members leads, and returns it. */
 async function leaderOf(members: readonly Member[]): Promise<Member> {
   await group.until(() => members.filter(leads).length === 1, "one leads");
   return members.find(leads)!;
@@ -43,7 +43,7 @@ async function three(overrides: Overrides = {}): Promise<Member[]> {
   return members;
 }
 
-/** The same disk and state in a new life. */
+/** Recreates a member with the same disk and state, as for a restart. */
 function again({ id, image, snapshots, machine }: Member, overrides: Overrides = {}): Member {
   return group.member(id, IDS, { image, snapshots, machine, ...overrides });
 }
@@ -59,7 +59,7 @@ async function write(members: readonly Member[], from: number, to: number, bytes
   }
 }
 
-/** A group of which one was away while the log was cut. */
+/** Returns a group in which one member was stopped while the log was compacted. */
 async function oneAway(): Promise<{
   readonly away: Member;
   readonly others: readonly Member[];
@@ -75,7 +75,7 @@ async function oneAway(): Promise<{
   return { away, others, leader };
 }
 
-/** Whoever comes first waits until it is opened. */
+/** Returns a gate that blocks the first caller of `pass` until `open` is called. */
 function createGate() {
   let open: (() => void) | null = null;
   let isOpen = false;
@@ -96,8 +96,8 @@ function createGate() {
   };
 }
 
-describe("a follower that was away", () => {
-  test("while the log was cut gets a snapshot, then entries, and holds the same", async () => {
+describe("a follower that was offline", () => {
+  test("during a compaction gets a snapshot, then entries, and reaches the leader's state", async () => {
     const { away, others, leader } = await oneAway();
     const back = again(away, { limits: SMALL });
     let installed = 0;
@@ -114,7 +114,7 @@ describe("a follower that was away", () => {
     expect(back.failures).toEqual([]);
   });
 
-  test("and installs one leader's snapshot keeps it until that is done, whatever the next leader offers", async () => {
+  test("finishes installing one leader's snapshot although the next leader offers a newer one", async () => {
     const members = await three({ limits: SMALL });
     const away = members.find((member) => !leads(member))!;
     const others = members.filter((member) => member !== away);
@@ -124,7 +124,7 @@ describe("a follower that was away", () => {
     const second = others.find((member) => member !== first)!;
     await group.until(() => first.log.firstIndex() > away.log.lastIndex() + 1, "the log was cut");
 
-    // The last byte of the first snapshot takes long, and so does the beginning of the log behind it.
+    // Delay the end of the first snapshot's transfer, and then the reset of the log to that snapshot.
     const [received, begun] = [createGate(), createGate()];
     const create = away.snapshots.create.bind(away.snapshots);
     away.snapshots.create = (meta, fill) =>
@@ -157,29 +157,32 @@ describe("a follower that was away", () => {
   });
 
   test.each<[string, (bytes: Uint8Array) => Uint8Array]>([
-    ["another", (bytes) => bytes.map((byte, at) => (at === 5 ? byte ^ 1 : byte))],
+    ["corrupted", (bytes) => bytes.map((byte, at) => (at === 5 ? byte ^ 1 : byte))],
     ["missing", (bytes) => bytes.subarray(0, 20)],
-  ])("gets one though a byte of the leader's is %s, and nothing new is written", async (_what, damage) => {
-    const { away, others, leader } = await oneAway();
-    const newest = leader.snapshots.latest() as MemorySnapshot;
-    for (const [name, bytes] of newest.contents) newest.contents.set(name, damage(Buffer.from(bytes)));
-    const back = again(away, { limits: SMALL });
-    await back.start();
-    await group.until(
-      () => back.machine.appliedIndex === leader.machine.appliedIndex,
-      "it has everything that the leader has",
-    );
-    expect(back.machine.applied).toEqual(leader.machine.applied);
-    expect(leader.warnings).toContain("this node's snapshot is damaged; the node takes a new one");
-    expect([...others, back].flatMap(({ failures }) => failures)).toEqual([]);
-  });
+  ])(
+    "gets a valid snapshot without new writes, although the leader's has %s bytes",
+    async (_what, damage) => {
+      const { away, others, leader } = await oneAway();
+      const newest = leader.snapshots.latest() as MemorySnapshot;
+      for (const [name, bytes] of newest.contents) newest.contents.set(name, damage(Buffer.from(bytes)));
+      const back = again(away, { limits: SMALL });
+      await back.start();
+      await group.until(
+        () => back.machine.appliedIndex === leader.machine.appliedIndex,
+        "it has everything that the leader has",
+      );
+      expect(back.machine.applied).toEqual(leader.machine.applied);
+      expect(leader.warnings).toContain("this node's snapshot is damaged; the node takes a new one");
+      expect([...others, back].flatMap(({ failures }) => failures)).toEqual([]);
+    },
+  );
 
-  test("and finds nothing new reads what it has at once", async () => {
+  test("and missed no entries completes a read without a new write", async () => {
     const members = await three();
     await write(members, 0, 3);
     const leader = await leaderOf(members);
     const follower = members.find((member) => !leads(member))!;
-    // A new member's entry is the last, and every member takes a snapshot that knows it.
+    // The last entry adds a member, so every member takes a snapshot that includes it.
     await group.settled(
       leader.node.changes.add("4", { peer: peerOf("4"), tag: "", wantsVote: false }),
       "a learner is added",
@@ -193,7 +196,7 @@ describe("a follower that was away", () => {
     expect(back.node.status().commit).toBe(end);
   });
 
-  test("keeps in mind who belongs, with the log's base behind the newest snapshot", async () => {
+  test("restores the roster when its log starts before its newest snapshot", async () => {
     const members = await three();
     const leader = await leaderOf(members);
     await group.settled(
@@ -217,7 +220,7 @@ describe("a follower that was away", () => {
 });
 
 describe("a founding member", () => {
-  test("that begins with nothing, as if it joined, is given a snapshot and harms nobody", async () => {
+  test("that starts empty, like a joining node, catches up without causing a failure", async () => {
     const [one, two] = ["1", "2"].map((id) => group.member(id, IDS));
     const founders = [one!, two!];
     for (const each of founders) await each.start();

@@ -1,4 +1,4 @@
-/** What it means that a member was taken out: the others can do without it, also when all of them have started again since. */
+/** Tests that after a removal the remaining members can form a quorum, even if they all restart. */
 import { afterEach, beforeEach, expect, test } from "vitest";
 import { EntryKind } from "../../../cluster/base/types.js";
 import { changeOf } from "../../../cluster/log/change-data.js";
@@ -19,14 +19,14 @@ afterEach(async () => {
   await again.stop();
 });
 
-/** The disk of one member. Held, it takes an entry that changes the membership and nothing after. */
+/** A member's fake disk. When held, it stores the next membership change and blocks from that sync on. */
 class HeldDisk {
   readonly image = emptyLogImage();
   readonly log = new MemoryLog(this.image, () => this.#sync());
   #holdsFrom = Number.POSITIVE_INFINITY;
   #waiting: (() => void)[] = [];
 
-  /** From now on: the next change of membership is the last thing that it takes. */
+  /** Makes the next membership change the last entry that the disk accepts. */
   hold(): void {
     this.#holdsFrom = this.#changes() + 1;
   }
@@ -36,7 +36,7 @@ class HeldDisk {
     for (const resolve of this.#waiting.splice(0)) resolve();
   }
 
-  /** What a start would find now. */
+  /** Returns the log that a restart would find now. */
   copy(): MemoryLogImage {
     return { ...this.image, entries: [...this.image.entries] };
   }
@@ -70,7 +70,7 @@ async function begun(ids: readonly string[]): Promise<Begun> {
   return { leader, others: members.filter((member) => member !== leader), disks };
 }
 
-test("nobody hears of it before the leader has it on disk: of two, the one that stays would count with the other", async () => {
+test("in a group of two, a removal takes effect only once the leader has synced it, so that the leader can restart alone", async () => {
   const { leader, others, disks } = await begun(["1", "2"]);
   const [out] = others as [Member];
   const disk = disks.get(leader.id)!;
@@ -88,7 +88,7 @@ test("nobody hears of it before the leader has it on disk: of two, the one that 
   await again.until(() => leads(alone), "it leads");
 });
 
-test("whoever asked is answered when a majority of the others has it on disk: they may lose the leader then", async () => {
+test("a removal completes only when a majority of the remaining members has synced it, so that they can lose the leader", async () => {
   const { leader, others, disks } = await begun(["1", "2", "3", "4"]);
   const [out, ...left] = others as [Member, Member, Member];
   const [first, second] = left.map(({ id }) => disks.get(id)!) as [HeldDisk, HeldDisk];
@@ -110,9 +110,9 @@ test("whoever asked is answered when a majority of the others has it on disk: th
   await again.until(() => back.some(leads), "one of two leads");
 });
 
-test("who is taken out does not hear it from the log: it would stop, and be missed where nobody else knew yet", async () => {
+test("the removed member is not sent the commit of its removal, so that it does not stop before the others know", async () => {
   const ids = ["1", "2", "3", "4"];
-  /** The highest commit that each member was told of. */
+  /** The highest commit index that was sent to each member. */
   const told = new Map<string, number>();
   const members = ids.map((id) => {
     const transport = group.network.join(id);

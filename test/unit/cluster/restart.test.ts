@@ -1,4 +1,4 @@
-/** What a node makes of what it finds when it starts: every state of log, snapshot and machine that a crash or a loss can leave. */
+/** Tests startup with every combination of log, snapshot and state that a crash or data loss can leave. */
 import { describe, expect, test, vi } from "vitest";
 import {
   type ConfState,
@@ -28,16 +28,16 @@ const FOUNDERS = conf("1", "2", "3");
 const LATER = conf("1", "2", "4");
 
 interface Found {
-  /** The log's base, `null` where there is no log; its entries up to `last`, of `term`; what it says is committed. */
+  /** The log's base index, last index, commit index and term, or `null` if there is no log. */
   readonly log: {
     readonly base: number;
     readonly last: number;
     readonly commit: number;
     readonly term?: number;
   } | null;
-  /** The newest snapshot's entry. */
+  /** The index and term of the newest snapshot. */
   readonly snapshot?: { readonly index: number; readonly term?: number };
-  /** What the state holds. */
+  /** The last index that the state machine has persisted. */
   readonly durable?: number;
   readonly founding?: ConfState | null;
 }
@@ -67,8 +67,8 @@ async function start({ log, snapshot, durable = 0, founding = FOUNDERS }: Found)
   return { begin, log: stores.log, image, kept, machine, membership };
 }
 
-describe("a node that finds", () => {
-  test("nothing founds a group: it begins at entry 1, the same for all members", async () => {
+describe("a starting node that finds", () => {
+  test("no data founds a group at entry 1, which is the same for all members", async () => {
     const { begin, image, membership } = await start({ log: null });
     expect(await begin()).toEqual({
       hardState: { term: 1, vote: "", commit: 1 },
@@ -83,14 +83,14 @@ describe("a node that finds", () => {
     expect(membership.current).toEqual(FOUNDERS);
   });
 
-  test("nothing and joins waits: it belongs to nothing and promises nothing", async () => {
+  test("no data and is joining stays empty, with no membership and no vote", async () => {
     const { begin, image, membership } = await start({ log: null, founding: null });
     expect(await begin()).toEqual({ hardState: EMPTY_HARD_STATE, from: 0, offer: null });
     expect(image.snapshot).toBeNull();
     expect(membership.current).toEqual(EMPTY_CONF_STATE);
   });
 
-  test("a snapshot that was received before it had a log waits for its leader", async () => {
+  test("a received snapshot but no log waits for its leader", async () => {
     const { begin, membership } = await start({ log: null, founding: null, snapshot: { index: 50 } });
     const { from, offer } = await begin();
     expect([from, offer?.index, membership.current]).toEqual([0, 50, EMPTY_CONF_STATE]);
@@ -125,7 +125,7 @@ describe("a node that finds", () => {
         { commit: 80, from: 50, members: FOUNDERS },
       ],
     ],
-  )("%s goes on from there", async (_what, found, { commit, from, members }) => {
+  )("%s resumes with the right commit index and members", async (_what, found, { commit, from, members }) => {
     const { begin, membership, machine } = await start(found);
     const again = await begin();
     expect([again.hardState, again.from]).toEqual([{ term: 2, vote: "2", commit }, from]);
@@ -133,7 +133,7 @@ describe("a node that finds", () => {
     expect(machine.durableIndex).toBe(found.durable ?? 0);
   });
 
-  test("no state where the log begins later takes it from the snapshot", async () => {
+  test("a compacted log but no state restores the state from the snapshot", async () => {
     const { begin, machine } = await start({
       log: { base: 50, last: 90, commit: 80 },
       snapshot: { index: 60 },
@@ -142,7 +142,7 @@ describe("a node that finds", () => {
     expect(machine.applied).toEqual(["up to 60"]);
   });
 
-  test("a log that was begun behind a snapshot, and a crash before that was installed, installs it", async () => {
+  test("a log that was reset to a snapshot, which a crash left uninstalled, installs the snapshot", async () => {
     const { begin, machine } = await start({
       log: { base: 50, last: 50, commit: 50 },
       snapshot: { index: 50 },
@@ -159,13 +159,13 @@ describe("a node that finds", () => {
       120,
     ],
     [
-      "a snapshot whose entry the log never had, but another one",
+      "a snapshot that conflicts with the log's entry at its index",
       { log: { base: 50, last: 90, commit: 55, term: 2 }, snapshot: { index: 70, term: 5 } },
       70,
     ],
   ];
 
-  test.each(beyond)("%s begins its log anew behind it", async (_what, found, index) => {
+  test.each(beyond)("%s resets its log to that snapshot", async (_what, found, index) => {
     const { begin, image, membership } = await start(found);
     const { hardState, from } = await begin();
     expect(hardState).toEqual({ term: 5, vote: "", commit: index });
@@ -180,7 +180,7 @@ describe("a node that finds", () => {
       (["the log", "the state"] as const).map((part) => [what, part, found, index] as const),
     ),
   )(
-    "%s, and crashes before it has changed %s, does so at its next start",
+    "%s, and crashes before it has changed %s, completes the reset at its next start",
     async (_what, part, found, index) => {
       const { begin, log, machine, image } = await start(found);
       const crash = new Error("power is gone");
@@ -193,7 +193,7 @@ describe("a node that finds", () => {
   );
 });
 
-describe("a node does not start that finds", () => {
+describe("a node refuses to start when it finds", () => {
   test.each<[string, Found, string]>([
     ["a state and no log", { log: null, durable: 9 }, "there is no log"],
     ["a snapshot and no log, as a founder", { log: null, snapshot: { index: 50 } }, "there is no log"],
@@ -219,7 +219,7 @@ describe("a node does not start that finds", () => {
     await expect(failure).rejects.toThrow(text);
   });
 
-  test("a snapshot that it needs and that is damaged", async () => {
+  test("that the snapshot it needs is damaged", async () => {
     const { begin, kept } = await start({ log: { base: 50, last: 90, commit: 80 }, snapshot: { index: 60 } });
     kept.latest!.contents.get("applied.json")![2]! ^= 1;
     await expect(begin()).rejects.toMatchObject({ code: "snapshot_corrupt" });

@@ -1,4 +1,4 @@
-/** A state machine may rest between two entries, however few bytes they have. */
+/** Tests a state machine that pauses (`rest`) between two entries, however small they are. */
 import { expect, it, onTestFinished } from "vitest";
 import { CountingMachine } from "../../support/counting-machine.js";
 import { command, leads, MemoryGroup } from "../../support/memory-group.js";
@@ -17,7 +17,7 @@ class RestingMachine extends CountingMachine {
   }
 }
 
-it("applies nothing while the machine rests, goes on replicating, and then applies each entry once", async () => {
+it("while the state machine pauses, members keep replicating but apply nothing, and then apply each entry once", async () => {
   const group = new MemoryGroup(new MemoryNetwork());
   const machines = IDS.map(() => new RestingMachine());
   const members = IDS.map((id, at) => group.member(id, IDS, { machine: machines[at]! }));
@@ -43,7 +43,7 @@ it("applies nothing while the machine rests, goes on replicating, and then appli
     expect([failures, machine.applied]).toEqual([[], ["a", "large", "b", "c"]]);
 });
 
-it("does not tell a member of its removal before the resting leader has applied that", async () => {
+it("a member does not learn of its removal before the paused leader has applied it", async () => {
   const group = new MemoryGroup(new MemoryNetwork());
   const members = IDS.map((id) => group.member(id, IDS, { machine: new RestingMachine() }));
   onTestFinished(() => group.stop());
@@ -60,7 +60,7 @@ it("does not tell a member of its removal before the resting leader has applied 
   for (const { machine } of members) (machine as RestingMachine).wake?.();
 });
 
-it("replays its log at a start in steps", async () => {
+it("the replay of the log at startup also honours the state machine's pauses", async () => {
   const group = new MemoryGroup(new MemoryNetwork());
   const first = group.member("1", ["1"]);
   await first.start();

@@ -1,4 +1,4 @@
-/** Members that return: a leader with a slow disk serves on, reports their progress, and never commits its own removal. */
+/** Tests members that catch up: a leader with a slow disk keeps serving, reports progress, and never commits its own removal. */
 import { afterEach, beforeEach, expect, test, vi } from "vitest";
 import type { RaftEntry } from "../../../cluster/base/types.js";
 import { pause } from "../../../cluster/calls.js";
@@ -39,7 +39,7 @@ class SlowLog extends MemoryLog {
   }
 }
 
-/** The leader comes first. */
+/** Starts a new group and returns its members, the leader first. */
 async function founded(ids: readonly string[], limits = LIMITS): Promise<[Member, Member, ...Member[]]> {
   const members = ids.map((id) => group.member(id, ids, { limits, log: new SlowLog() }));
   for (const member of members) await member.start();
@@ -65,26 +65,29 @@ async function withOneBehind(limits: object = {}): Promise<[Member, Member]> {
 test.each([
   ["log", {}],
   ["snapshot", { snapshotLogBytes: ENTRY_BYTES, snapshotBytesPerSecondMax: 5 * ENTRY_BYTES }],
-])("by %s: the leader commits meanwhile, and tells the bytes and the time left", async (by, limits) => {
-  const [leader, away] = await withOneBehind(limits);
-  const { term } = leader.node.status();
-  await group.pass(12);
-  await write(leader, "meanwhile");
-  const told = (await away.node.matches()).get(away.id)?.catchUp as MemberCatchUp;
-  const toldAtMs = group.ticker.monotonicMs();
-  expect(told.by).toBe(by);
-  expect(told.bytesTotal / ENTRY_BYTES).toBeGreaterThan(MISSED - 3);
-  expect(told.bytesTotal / ENTRY_BYTES).toBeLessThan(MISSED + 1);
-  expect(told.bytesLeft).toBeLessThan(told.bytesTotal);
-  await group.until(() => away.machine.applied.length === MISSED + 1, "it has caught up");
-  const seconds = (group.ticker.monotonicMs() - toldAtMs) / 1_000;
-  expect(Math.abs((told.secondsLeft ?? Number.NaN) - seconds)).toBeLessThan(1.5);
-  await group.pass(8);
-  expect(leader.node.catchUps.of(away.id)).toBeUndefined();
-  expect(away.machine.applied.join() === leader.machine.applied.join()).toBe(true);
-  expect(leader).toMatchObject({ log: { blockingReads: 0 }, failures: [] });
-  expect(leader.node.status()).toMatchObject({ role: "leader", term });
-});
+])(
+  "while a member catches up by %s, the leader keeps committing and reports the bytes and time left",
+  async (by, limits) => {
+    const [leader, away] = await withOneBehind(limits);
+    const { term } = leader.node.status();
+    await group.pass(12);
+    await write(leader, "meanwhile");
+    const told = (await away.node.matches()).get(away.id)?.catchUp as MemberCatchUp;
+    const toldAtMs = group.ticker.monotonicMs();
+    expect(told.by).toBe(by);
+    expect(told.bytesTotal / ENTRY_BYTES).toBeGreaterThan(MISSED - 3);
+    expect(told.bytesTotal / ENTRY_BYTES).toBeLessThan(MISSED + 1);
+    expect(told.bytesLeft).toBeLessThan(told.bytesTotal);
+    await group.until(() => away.machine.applied.length === MISSED + 1, "it has caught up");
+    const seconds = (group.ticker.monotonicMs() - toldAtMs) / 1_000;
+    expect(Math.abs((told.secondsLeft ?? Number.NaN) - seconds)).toBeLessThan(1.5);
+    await group.pass(8);
+    expect(leader.node.catchUps.of(away.id)).toBeUndefined();
+    expect(away.machine.applied.join() === leader.machine.applied.join()).toBe(true);
+    expect(leader).toMatchObject({ log: { blockingReads: 0 }, failures: [] });
+    expect(leader.node.status()).toMatchObject({ role: "leader", term });
+  },
+);
 
 test("large entries are not read faster than the member acknowledges them", async () => {
   const [leader, away] = await withOneBehind();

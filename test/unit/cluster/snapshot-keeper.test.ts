@@ -1,4 +1,4 @@
-/** When snapshots are taken, and how far the log is cut behind them. */
+/** Tests when snapshots are taken, and how far the log is then compacted. */
 import { beforeEach, describe, expect, test } from "vitest";
 import { ClusterError } from "../../../cluster/base/errors.js";
 import { EMPTY_CONF_STATE, EntryKind, type SnapshotMeta } from "../../../cluster/base/types.js";
@@ -10,9 +10,9 @@ import { MemoryLog } from "../../support/memory-log.js";
 import { MemorySnapshotStore } from "../../support/memory-snapshot-store.js";
 
 const CONF = { ...EMPTY_CONF_STATE, voters: ["1", "2", "3"] };
-/** Payload of an entry; with its framing it takes a hundred bytes of the log. */
+/** The payload size that makes an entry take 100 bytes of the log, including its framing. */
 const PAYLOAD_BYTES = 84;
-/** A snapshot for every hundred entries. */
+/** The log size that triggers a snapshot: 100 entries. */
 const LOG_BYTES = 10_000;
 
 let log: MemoryLog;
@@ -66,7 +66,7 @@ function createKeeper(overrides: Partial<SnapshotKeeperOptions> = {}): SnapshotK
   });
 }
 
-/** So many entries are appended and, unless told otherwise, applied; a round for each ten. */
+/** Appends `count` entries and, by default, applies them and runs a keeper round after every ten. */
 async function write(count: number, { isApplied = true, rounds = true } = {}): Promise<void> {
   for (let done = 0; done < count; done += 10) {
     const from = log.lastIndex() + 1;
@@ -92,19 +92,19 @@ async function round(): Promise<void> {
 const indexes = (): number[] => taken.map(({ index }) => index);
 
 describe("a snapshot", () => {
-  test("is due when the log has grown by so many bytes, and again as much later", async () => {
+  test("is taken each time the log has grown by snapshotLogBytes", async () => {
     await write(90);
     expect(indexes()).toEqual([]);
     await write(10);
     expect(indexes()).toEqual([101]);
     await write(90);
     expect(taken).toHaveLength(1);
-    // The log was cut meanwhile, and grows from there.
+    // The log was compacted meanwhile, and its growth counts from there.
     await write(70);
     expect(indexes()).toEqual([101, 261]);
   });
 
-  test("is wanted after a change of membership however short the log is, and knows the members as of its entry", async () => {
+  test("is taken after a membership change even if the log is short, and has the membership at its index", async () => {
     await write(20);
     const grown = { ...CONF, learners: ["4"] };
     membership.changed(12, grown, { kind: "add-learner", id: "4", member: null });
@@ -117,14 +117,14 @@ describe("a snapshot", () => {
     expect(taken).toHaveLength(1);
   });
 
-  test("covers what is applied and no more", async () => {
+  test("covers only the applied entries", async () => {
     await write(100, { rounds: false });
     await write(50, { isApplied: false });
     expect(indexes()).toEqual([101]);
     expect(snapshots.latest()?.meta.term).toBe(1);
   });
 
-  test("is not taken while one comes from a peer, nor of what that covers", async () => {
+  test("is not taken while a peer's is being received, nor for entries that the peer's covers", async () => {
     isReceiving = true;
     await write(150);
     expect(indexes()).toEqual([]);
@@ -135,7 +135,7 @@ describe("a snapshot", () => {
     expect(snapshots.latest()?.meta.index).toBe(500);
   });
 
-  test("that cannot be taken is told and tried again, and not at every round", async () => {
+  test("that fails causes a warning and is retried, but not in every round", async () => {
     let fails = true;
     let attempts = 0;
     const create = snapshots.create.bind(snapshots);
@@ -153,7 +153,7 @@ describe("a snapshot", () => {
     expect([attempts, indexes()]).toEqual([2, [11]]);
   });
 
-  test("lets go of the state whether or not it worked", async () => {
+  test("releases the pinned state even if it fails", async () => {
     let [pinned, released] = [0, 0];
     const pin = machine.pin.bind(machine);
     machine.pin = async () => {
@@ -174,7 +174,7 @@ describe("a snapshot", () => {
     expect(released).toBe(pinned);
   });
 
-  test("that is under way when the node stops is waited for, and none is begun after", async () => {
+  test("in progress is awaited when the node stops, and no new one starts", async () => {
     let letGo: () => void = () => undefined;
     const create = snapshots.create.bind(snapshots);
     snapshots.create = async (meta, fill) => {
@@ -202,7 +202,7 @@ describe("a snapshot", () => {
 });
 
 describe("the log", () => {
-  test("keeps a tail behind the snapshot for those who are a little behind", async () => {
+  test("keeps some entries before the snapshot for slightly lagging members", async () => {
     await write(100);
     expect(log.firstIndex()).toBe(2);
     await write(40);
@@ -213,25 +213,25 @@ describe("the log", () => {
     expect(() => membership.asOf(100)).toThrow("not known any more");
   });
 
-  test("of a node that is alone is cut to the snapshot at once", async () => {
+  test("of a single node is compacted up to the snapshot at once", async () => {
     isAlone = true;
     await write(100);
     expect(log.firstIndex()).toBe(102);
   });
 
-  test("is held back by who still needs it, up to a bound", async () => {
+  test("is retained for a member that still needs it, up to a limit", async () => {
     neededFrom = 61;
     await write(200);
     expect(log.firstIndex()).toBe(61);
     neededFrom = 80;
     await write(10);
     expect(log.firstIndex()).toBe(80);
-    // Eight times what is between two snapshots: it will have to get a snapshot.
+    // This exceeds eight times the snapshot interval, so the member will need a snapshot.
     await write(900);
     expect(log.firstIndex()).toBeGreaterThan(500);
   });
 
-  test("is not cut in every round to where a member is that catches up: each cut is a write", async () => {
+  test("is not compacted in every round while a member catches up, since each compaction is a write", async () => {
     neededFrom = 61;
     await write(200);
     let cuts = 0;
@@ -248,7 +248,7 @@ describe("the log", () => {
     expect(log.firstIndex()).toBeGreaterThan(100);
   });
 
-  test("is held back for as much as a snapshot is, where that is more: what is logged while one travels is needed behind it", async () => {
+  test("is retained up to the snapshot's size if that exceeds the usual limit, to cover entries written during a transfer", async () => {
     neededFrom = 61;
     const create = snapshots.create.bind(snapshots);
     snapshots.create = async (meta) =>
@@ -259,13 +259,13 @@ describe("the log", () => {
     expect(log.firstIndex()).toBeGreaterThan(1_000);
   });
 
-  test("is not held back by who needs only what is behind the cut", async () => {
+  test("is compacted as usual if members need only entries after the snapshot", async () => {
     neededFrom = 140;
     await write(160);
     expect(log.firstIndex()).toBe(102);
   });
 
-  test("begins behind an installed snapshot, and nothing from before is a place to cut", async () => {
+  test("starts after an installed snapshot, and is not compacted to an earlier one", async () => {
     await write(100);
     await snapshots.create({ index: 500, term: 3, confState: CONF }, async () => undefined);
     const snapshot = { index: 500, term: 3, confState: CONF };
@@ -277,7 +277,7 @@ describe("the log", () => {
     expect([log.firstIndex(), taken.length]).toEqual([501, 1]);
   });
 
-  test("of a node that starts is cut to its snapshot, and not to one that is not applied yet", async () => {
+  test("is compacted to the snapshot at startup only if that snapshot is applied", async () => {
     isAlone = true;
     await write(60, { rounds: false });
     await snapshots.create({ index: 50, term: 1, confState: CONF }, async () => undefined);
@@ -307,7 +307,7 @@ describe("a snapshot that was found damaged", () => {
     expect(warnings).toBe(1);
   });
 
-  test("is told again and again while there is no room for another", async () => {
+  test("causes repeated warnings while the disk is too full for a new one, and is then replaced", async () => {
     await write(150);
     let isFull = true;
     const pin = machine.pin.bind(machine);
@@ -323,7 +323,7 @@ describe("a snapshot that was found damaged", () => {
     expect(indexes()).toHaveLength(2);
   });
 
-  test("stops the node when what it was made of is damaged as well", async () => {
+  test("stops the node when the state is damaged too", async () => {
     await write(150);
     const damage = new ClusterError("snapshot_corrupt", "a segment is damaged");
     machine.pin = () => Promise.reject(damage);
@@ -333,8 +333,8 @@ describe("a snapshot that was found damaged", () => {
   });
 });
 
-describe("a snapshot that keeps on the disk what the state has let go of", () => {
-  /** The state lets go of what the newest snapshot has. */
+describe("a snapshot that holds disk space for data that the state has dropped", () => {
+  /** Marks the newest snapshot as holding data that the state has dropped. */
   function letGo(): void {
     const outgrown = snapshots.latest();
     machine.hasOutgrown = (snapshot) => snapshot === outgrown;
@@ -347,7 +347,7 @@ describe("a snapshot that keeps on the disk what the state has let go of", () =>
     expect(indexes()).toEqual([101, 101]);
   });
 
-  test("is tried to be replaced again and again while there is no room for another", async () => {
+  test("is replaced after a few retries when the disk was full", async () => {
     await write(100);
     letGo();
     const create = snapshots.create.bind(snapshots);

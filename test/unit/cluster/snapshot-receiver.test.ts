@@ -1,4 +1,4 @@
-/** What a node says of snapshots that it does not get any more, and from whom it waits for one no longer. */
+/** Tests how a snapshot receiver reports abandoned transfers, and when it stops waiting for a sender. */
 import { beforeEach, expect, test } from "vitest";
 import { EMPTY_CONF_STATE, type PeerMessage } from "../../../cluster/base/types.js";
 import { plainMeta } from "../../../cluster/log/snapshot-meta.js";
@@ -11,9 +11,9 @@ import { MemorySnapshotStore } from "../../support/memory-snapshot-store.js";
 let ticker: HandTicker;
 let peers: CallingPeers;
 let receiver: SnapshotReceiver;
-/** What the peer was told. */
+/** The params of each close call that the peer received. */
 let told: unknown[];
-/** Peers that nobody hears of any more. */
+/** The peers that count as dead. */
 let gone: Set<string>;
 
 function offerOf(from: string): PeerMessage {
@@ -49,7 +49,7 @@ async function pass(ticks: number): Promise<void> {
   }
 }
 
-test("a peer that is met for the first time is told that nothing is under way: what the last life was getting is over", async () => {
+test("the first connection to a peer sends it one close call, which ends any transfer from before a restart", async () => {
   receiver.met("1");
   await pass(30);
   expect(told).toEqual([{ isComplete: false }]);
@@ -58,7 +58,7 @@ test("a peer that is met for the first time is told that nothing is under way: w
   expect(told).toHaveLength(1);
 });
 
-test("until it has heard it", async () => {
+test("the close call after a first connection is retried until it arrives", async () => {
   peers.loses = () => true;
   receiver.met("1");
   await pass(20);
@@ -67,9 +67,9 @@ test("until it has heard it", async () => {
   expect(told).toEqual([{ isComplete: false }]);
 });
 
-test("a transfer that came to nothing is told until that is heard: the peer would wait for it", async () => {
+test("the close call for a failed transfer is retried until it arrives, since the sender would keep waiting", async () => {
   peers.loses = ({ frame }) => frame.kind === "request" && frame.method === SNAPSHOT_METHODS.close;
-  // The peer knows no call that opens a snapshot.
+  // The peer has no handler for the open call, so the transfer fails.
   receiver.offered(offerOf("1"));
   await pass(20);
   expect([told, receiver.isReceiving]).toEqual([[], false]);
@@ -78,13 +78,13 @@ test("a transfer that came to nothing is told until that is heard: the peer woul
   expect(told).toEqual([{ isComplete: false, isDamaged: false }]);
 });
 
-test("a piece of a leader that is gone is waited for no longer, once the next one offers", async () => {
+test("a receiver stops waiting for a chunk from a dead leader once the next leader offers a snapshot", async () => {
   const { meta } = await new MemorySnapshotStore().create(offerOf("1").snapshot!, async () => undefined);
   const params = { meta: plainMeta(meta), files: [{ name: "a", bytes: 1, crc: 0 }], pieceBytes: 1 };
   peers.join("1").handle(SNAPSHOT_METHODS.open, async () => ({ params }));
   peers.loses = ({ frame }) => frame.kind === "request" && frame.method === SNAPSHOT_METHODS.read;
   receiver.offered(offerOf("1"));
-  // It gives each question twice the time of the one before.
+  // The receiver doubles its timeout with each retry.
   await pass(6_000 / TICK_MS);
   const isAsked = (): boolean => peers.sent.some(({ to }) => to === "3");
   receiver.offered(offerOf("3"));

@@ -1,4 +1,4 @@
-/** What becomes of a snapshot that was offered to a peer. */
+/** Tests how the sender tracks a snapshot that it has offered to a peer. */
 import { expect, test } from "vitest";
 import { EMPTY_CONF_STATE } from "../../../cluster/base/types.js";
 import { Calls } from "../../../cluster/calls.js";
@@ -45,14 +45,14 @@ async function sender(): Promise<{
   return { sender: made, snapshots, failed, installed, damaged, clock, ask };
 }
 
-test("an offer to a peer that cannot be reached has failed", async () => {
+test("an offer fails when the peer is unreachable", async () => {
   const { sender: made, failed } = await sender();
   made.offered("2", 5);
   made.unreachable("2");
   expect(failed).toEqual(["2"]);
 });
 
-test("a transfer under way outlives a broken link", async () => {
+test("a transfer in progress survives a broken link", async () => {
   const { sender: made, failed, ask } = await sender();
   made.offered("2", 5);
   await ask(SNAPSHOT_METHODS.open, {});
@@ -60,7 +60,7 @@ test("a transfer under way outlives a broken link", async () => {
   expect(failed).toEqual([]);
 });
 
-test("the installation is waited for long, and not when the peer is gone meanwhile: its answer may be lost", async () => {
+test("the sender waits long for the installation, but fails it if the peer becomes unreachable, as the response may be lost", async () => {
   const { sender: made, failed, clock, ask } = await sender();
   made.offered("2", 5);
   await ask(SNAPSHOT_METHODS.open, {});
@@ -72,13 +72,13 @@ test("the installation is waited for long, and not when the peer is gone meanwhi
   expect([failed, made.neededFrom()]).toEqual([["2"], null]);
 });
 
-test("a peer that has installed it is believed, also when it was not heard that it has read it to the end", async () => {
+test("a report of the installation is accepted even if the report of the completed download was lost", async () => {
   const { sender: made, snapshots, installed, ask } = await sender();
   made.offered("2", 5);
   await ask(SNAPSHOT_METHODS.open, {});
   await ask(SNAPSHOT_METHODS.close, { isComplete: true, isInstalled: true, index: 5 });
   expect([installed, made.neededFrom()]).toEqual([["2"], null]);
-  // What it says of an older one is no news of the one that it is getting.
+  // A report about an older snapshot does not complete the current transfer.
   await snapshots.create({ index: 9, term: 1, confState: EMPTY_CONF_STATE }, (sink) =>
     sink.write("state.bin", Uint8Array.of(1)),
   );
@@ -87,7 +87,7 @@ test("a peer that has installed it is believed, also when it was not heard that 
   expect([installed, made.neededFrom()]).toEqual([["2"], 10]);
 });
 
-test("a peer that says that it has installed it is sent what comes after", async () => {
+test("an installation is reported to the core once, and a later link failure does not fail it", async () => {
   const { sender: made, failed, installed, ask } = await sender();
   made.offered("2", 5);
   await ask(SNAPSHOT_METHODS.open, {});
@@ -100,7 +100,7 @@ test("a peer that says that it has installed it is sent what comes after", async
   expect(failed).toEqual([]);
 });
 
-test("a peer that got it damaged: whoever sent it looks whether it is here that it is damaged", async () => {
+test("when a peer reports a damaged snapshot, the sender verifies its own copy", async () => {
   const { snapshots, failed, damaged, ask } = await sender();
   const get = async (): Promise<void> => {
     await ask(SNAPSHOT_METHODS.open, {});

@@ -1,4 +1,4 @@
-/** A snapshot on its way from a leader to a peer: whole and the same, or given up and told. Over calls that a test may lose. */
+/** Tests snapshot transfers over lossy RPCs. The snapshot arrives intact, or the transfer is abandoned and reported. */
 import { beforeEach, describe, expect, test } from "vitest";
 import { EMPTY_CONF_STATE, type PeerMessage, type SnapshotMeta } from "../../../cluster/base/types.js";
 import { SnapshotReceiver } from "../../../cluster/snapshot-receiver.js";
@@ -78,7 +78,7 @@ function follower(idle: () => Promise<void> = async () => undefined) {
   return { receiver, snapshots, ready, warnings, calls };
 }
 
-/** Files of all sizes around a piece. */
+/** Creates a snapshot whose file sizes lie around the chunk size. */
 function fill(store: MemorySnapshotStore, index: number, seed = 1): Promise<unknown> {
   const random = seededRandom(seed);
   const piece = SNAPSHOT_CHUNK_BYTES;
@@ -104,8 +104,8 @@ async function until(condition: () => boolean, what: string): Promise<void> {
 const isRead = ({ frame }: SentFrame): boolean =>
   frame.kind === "request" && frame.method === "snapshot-read";
 
-describe("a transfer", () => {
-  test("brings every byte, the membership with its roster, and then the offer", async () => {
+describe("a snapshot transfer", () => {
+  test("copies every byte and the membership, and then passes the offer to the core", async () => {
     const [from, to] = [leader("1"), follower()];
     await fill(from.snapshots, 50);
     from.sender.offered("2", 50);
@@ -122,7 +122,7 @@ describe("a transfer", () => {
     expect(ticker.pending).toBe(0);
   });
 
-  test("of a snapshot that is here already costs nothing", async () => {
+  test("reads nothing if the receiver already has a newer snapshot", async () => {
     const [from, to] = [leader("1"), follower()];
     await fill(from.snapshots, 50);
     await fill(to.snapshots, 60);
@@ -132,7 +132,7 @@ describe("a transfer", () => {
     expect(peers.sent.filter(isRead)).toEqual([]);
   });
 
-  test("is made where the one that is here already is damaged, and that is said", async () => {
+  test("takes place, with a warning, if the receiver's own snapshot is damaged", async () => {
     const [from, to] = [leader("1"), follower()];
     await fill(from.snapshots, 50);
     await fill(to.snapshots, 60, 2);
@@ -145,7 +145,7 @@ describe("a transfer", () => {
     expect(to.warnings).toEqual(["file-4 is damaged"]);
   });
 
-  test("brings the newer one that the leader has by now", async () => {
+  test("delivers the leader's current snapshot if that is newer than the offer", async () => {
     const [from, to] = [leader("1"), follower()];
     await fill(from.snapshots, 80);
     to.receiver.offered(offerOf("1", 50));
@@ -153,7 +153,7 @@ describe("a transfer", () => {
     expect(to.ready[0]?.snapshot).toEqual(metaOf(80));
   });
 
-  test("refuses one that is older than what was offered", async () => {
+  test("refuses a snapshot that is older than the offer", async () => {
     const [from, to] = [leader("1"), follower()];
     await fill(from.snapshots, 40);
     to.receiver.offered(offerOf("1", 50));
@@ -161,7 +161,7 @@ describe("a transfer", () => {
     expect([to.ready, to.snapshots.latest()]).toEqual([[], null]);
   });
 
-  test("waits until what came before is installed", async () => {
+  test("waits until the previous snapshot is installed", async () => {
     let letGo: () => void = () => undefined;
     const from = leader("1");
     const to = follower(
@@ -178,7 +178,7 @@ describe("a transfer", () => {
     await until(() => to.ready.length > 0, "it is here");
   });
 
-  test("asks again for pieces that are lost, question or answer", async () => {
+  test("requests a chunk again when the request or the response is lost", async () => {
     const [from, to] = [leader("1"), follower()];
     await fill(from.snapshots, 50);
     let nth = 0;
@@ -192,7 +192,7 @@ describe("a transfer", () => {
     expect(await contentOf(to.snapshots.latest()!)).toEqual(await contentOf(from.snapshots.latest()!));
   });
 
-  test("comes over a link so slow that pieces asked for together are late", async () => {
+  test("completes over a link so slow that concurrent chunk requests time out", async () => {
     const [from, to] = [leader("1"), follower()];
     await fill(from.snapshots, 50);
     peers.bulkMs = 1_100;
@@ -201,7 +201,7 @@ describe("a transfer", () => {
     expect([to.warnings, from.failed]).toEqual([[], []]);
   });
 
-  test("finds a piece that is damaged on the way or at its source, keeps nothing of it and tells the leader", async () => {
+  test("detects a damaged chunk, discards the snapshot and notifies the leader", async () => {
     const [from, to] = [leader("1"), follower()];
     await fill(from.snapshots, 50);
     const source = from.snapshots.latest() as MemorySnapshot;
@@ -221,9 +221,9 @@ describe("a transfer", () => {
     ["no metadata", { files: [] }],
     ["no list", { meta: metaOf(50), files: "none" }],
     ["a file without a length", { meta: metaOf(50), files: [{ name: "a", crc: 1 }] }],
-    ["a length that is no count", { meta: metaOf(50), files: [{ name: "a", crc: 1, bytes: -1 }] }],
-    ["a name that leads elsewhere", { meta: metaOf(50), files: [{ name: "../a", crc: 0, bytes: 0 }] }],
-  ])("takes no list with %s", async (_what, params) => {
+    ["a negative length", { meta: metaOf(50), files: [{ name: "a", crc: 1, bytes: -1 }] }],
+    ["a name outside the directory", { meta: metaOf(50), files: [{ name: "../a", crc: 0, bytes: 0 }] }],
+  ])("rejects a file listing with %s", async (_what, params) => {
     const to = follower();
     const calls = peers.join("1");
     calls.handle("snapshot-open", async () => ({ params }));
@@ -233,8 +233,8 @@ describe("a transfer", () => {
   });
 });
 
-describe("a leader that dies in the middle", () => {
-  test("is waited for a while; then another one's offer is taken", async () => {
+describe("in the middle of a snapshot transfer, the receiver", () => {
+  test("takes another leader's offer some time after the sender dies", async () => {
     const [first, second, to] = [leader("1"), leader("3"), follower()];
     await fill(first.snapshots, 50);
     await fill(second.snapshots, 60, 2);
@@ -248,7 +248,7 @@ describe("a leader that dies in the middle", () => {
     await until(() => !to.receiver.isReceiving && ticker.pending === 0, "nothing is left");
   });
 
-  test("and nobody offers: the receiver gives up and is free for the next offer", async () => {
+  test("gives up when the sender dies and no other offer comes, and accepts a later offer", async () => {
     const [from, to] = [leader("1"), follower()];
     await fill(from.snapshots, 50);
     to.receiver.offered(offerOf("1", 50));
@@ -262,7 +262,7 @@ describe("a leader that dies in the middle", () => {
     await until(() => to.ready.length > 0, "the next attempt works");
   });
 
-  test("a stop in the middle ends at once and tells nobody", async () => {
+  test("stops at once and without a warning when its node stops", async () => {
     const [from, to] = [leader("1"), follower()];
     await fill(from.snapshots, 50);
     to.receiver.offered(offerOf("1", 50));
@@ -279,7 +279,7 @@ describe("a leader that dies in the middle", () => {
 describe("the sender", () => {
   const awaits = () => true;
 
-  /** Ticks pass, and the leader looks after its transfers as it does. */
+  /** Advances the clock, and checks the transfers at each tick as the leader does. */
   function pass(sender: SnapshotSender, ticks: number, isAwaited: (peer: string) => boolean = awaits): void {
     for (let tick = 0; tick < ticks; tick += 1) {
       ticker.tick();
@@ -287,7 +287,7 @@ describe("the sender", () => {
     }
   }
 
-  test("tells that an offer failed that nobody comes for within a second, once", async () => {
+  test("reports one failure when an offer is not taken up within a second", async () => {
     const { sender, failed, snapshots } = leader("1");
     await fill(snapshots, 50);
     sender.offered("2", 50);
@@ -299,14 +299,14 @@ describe("the sender", () => {
     expect(sender.neededFrom()).toBeNull();
   });
 
-  test("forgets an offer that the core does not wait for any more", () => {
+  test("forgets an offer that the core no longer waits for", () => {
     const { sender, failed } = leader("1");
     sender.offered("2", 50);
     pass(sender, 1, () => false);
     expect([failed, sender.neededFrom()]).toEqual([[], null]);
   });
 
-  test("gives up a transfer that stands still for longer than a stalled disk, and lets go of the snapshot", async () => {
+  test("abandons a transfer that stalls for over 150 ticks, and releases the snapshot", async () => {
     const [from, to] = [leader("1"), follower()];
     await fill(from.snapshots, 50);
     from.sender.offered("2", 50);
@@ -320,12 +320,12 @@ describe("the sender", () => {
     expect([from.failed, from.sender.neededFrom()]).toEqual([["2"], null]);
   });
 
-  test("has no snapshot, no such piece, or no transfer: says so", async () => {
+  test("fails a call when there is no snapshot, no open transfer or no such chunk", async () => {
     const { snapshots } = leader("1");
     const asking = peers.join("2");
     const ask = (method: string, params = {}) => {
       const answer = asking.call("1", method, params, { timeoutMs: 1_000 });
-      // The next piece may go a moment after the last.
+      // Advance the clock, because the rate limit delays each chunk slightly.
       void turnOfLoop().then(() => ticker.tick());
       return answer;
     };
@@ -350,7 +350,7 @@ describe("the sender", () => {
     await expect(ask("snapshot-close", { isComplete: true })).resolves.toBeDefined();
   });
 
-  test("goes on with the one that it began with when a newer takes its place", async () => {
+  test("continues a transfer with the original snapshot when a newer one is taken", async () => {
     const [from, to] = [leader("1"), follower()];
     await fill(from.snapshots, 50);
     const begun = await contentOf(from.snapshots.latest()!);
@@ -362,7 +362,7 @@ describe("the sender", () => {
     expect(await contentOf(to.snapshots.latest()!)).toEqual(begun);
   });
 
-  test("sends no more than so many bytes a second, all transfers together", async () => {
+  test("applies its rate limit to all transfers together", async () => {
     const from = leader("1", SNAPSHOT_CHUNK_BYTES);
     const piece = SNAPSHOT_CHUNK_BYTES;
     await from.snapshots.create(metaOf(50), (sink) => sink.write("file", Buffer.alloc(8 * piece)));
@@ -387,7 +387,7 @@ describe("the sender", () => {
     expect(at).toEqual([1, 2, 3, 4, 5, 6, 7, 8, 8]);
   });
 
-  test("tells the core at once when the peer says that it failed", async () => {
+  test("notifies the core at once when the peer reports a failure", async () => {
     const { sender, failed, snapshots } = leader("1");
     await fill(snapshots, 50);
     sender.offered("2", 50);

@@ -1,4 +1,4 @@
-/** A node that restarts knows the tags that its log tells of, also where the commit index on disk is still behind them. */
+/** Tests that a restarting node reads members' directory tags from its log, even beyond the stored commit index. */
 import { expect, test } from "vitest";
 import {
   EMPTY_CONF_STATE,
@@ -40,7 +40,7 @@ const UPDATES = [
   changing(7, { kind: "update", id: "2", member: member("later") }),
 ];
 
-test("gives the last tag of each member above the membership's entry, committed or not", async () => {
+test("tagsInLog returns each member's latest tag from the log, committed or not", async () => {
   const tags = tagsInLog(await logOf(...UPDATES), 1, rosterOf("", "", ""));
   expect([...tags].map(([id, { tag, peer }]) => [id, tag, peer])).toEqual([
     ["1", "a", "host-a:7000"],
@@ -48,11 +48,11 @@ test("gives the last tag of each member above the membership's entry, committed 
   ]);
 });
 
-test("passes over what the membership is as of", async () => {
+test("tagsInLog skips the entries up to the membership's index", async () => {
   const tags = tagsInLog(await logOf(...UPDATES), 4, rosterOf("a", "b", ""));
   expect([...tags.keys()]).toEqual(["2"]);
 });
 
-test("asks no log for what the roster knows", async () => {
+test("tagsInLog returns nothing when the roster already has every tag", async () => {
   expect(tagsInLog(await logOf(...UPDATES), 1, rosterOf("a", "b", "c")).size).toBe(0);
 });

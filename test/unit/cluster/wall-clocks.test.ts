@@ -1,4 +1,4 @@
-/** The leader asks the voters for their clocks: who is silent does not count, and does not make the others late. */
+/** Tests the leader's poll of the voters' wall clocks. A silent voter is ignored, and waiting for it does not skew the result. */
 import { beforeEach, expect, test } from "vitest";
 import { WallClocks } from "../../../cluster/wall-clocks.js";
 import { CallingPeers } from "../../support/calling-peers.js";
@@ -33,7 +33,7 @@ beforeEach(() => {
   leader = join("1");
 });
 
-test("one clock that is far ahead does not count", async () => {
+test("the agreed time ignores one clock that is far ahead", async () => {
   join("2");
   join("3");
   expect(
@@ -47,7 +47,7 @@ test("one clock that is far ahead does not count", async () => {
   });
 });
 
-test("its own clock does not count if it is put right during the poll", async () => {
+test("the agreed time ignores the leader's wrong clock when that is corrected during the poll", async () => {
   join("2");
   join("3");
   walls["1"] = 5_000_000;
@@ -56,7 +56,7 @@ test("its own clock does not count if it is put right during the poll", async ()
   expect(await outcomeOf(ticker, polling)).toMatchObject({ earliestMs: 1_000_010 + ticker.monotonicMs() });
 });
 
-test("with one silent, the two others must both have reached it; the wait is made up for", async () => {
+test("with one voter silent, the agreed range spans the other two clocks, adjusted for the wait", async () => {
   join("2");
   const agreed = await outcomeOf(
     ticker,
@@ -70,7 +70,7 @@ test("with one silent, the two others must both have reached it; the wait is mad
   });
 });
 
-test("a voter of an older release is known by its answer", async () => {
+test("a voter of an older release is recognized by its response", async () => {
   peers.join("2").handle("wall-clock", async () => ({ params: { wallMs: 1_000_000 } }));
   expect(
     await outcomeOf(
@@ -80,7 +80,7 @@ test("a voter of an older release is known by its answer", async () => {
   ).toMatchObject({ hasOlderVoter: true });
 });
 
-test("alone it knows nothing", async () => {
+test("the poll returns null when no other voter responds", async () => {
   expect(
     await outcomeOf(
       ticker,
@@ -89,7 +89,7 @@ test("alone it knows nothing", async () => {
   ).toBe(null);
 });
 
-test("a follower hears only the leader's time, and only in the term in which it asked", async () => {
+test("a follower accepts only the leader's log time, and only in the term in which it asked", async () => {
   join("3");
   const follower = join("2");
   const heard: number[] = [];

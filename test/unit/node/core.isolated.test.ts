@@ -1,4 +1,4 @@
-/** What is left of a node whose start failed: nothing. The next start, in the same process too, finds everything free. */
+/** Tests that a failed start releases everything, so that the next start succeeds, even in the same process. */
 import { mkdtemp, rm } from "node:fs/promises";
 import { createServer as createHttpServer } from "node:http";
 import { type AddressInfo, createServer } from "node:net";
@@ -40,7 +40,7 @@ const configOf = (overrides: Partial<ServeConfig>): ServeConfig => ({
 });
 
 describe("a start that fails", () => {
-  test("because the peer port is taken leaves the directory to the next one", async () => {
+  test("because the peer port is taken releases the data directory for the next start", async () => {
     const other = createServer();
     await new Promise<void>((resolve) => other.listen(0, "127.0.0.1", resolve));
     const { port } = other.address() as AddressInfo;
@@ -55,7 +55,7 @@ describe("a start that fails", () => {
     expect(listeners()).toBe(before);
   });
 
-  test("because the cluster refuses it does not go on listening for peers", async () => {
+  test("because the cluster refuses the join closes the peer port", async () => {
     const cluster = createHttpServer((_request, response) => {
       response.writeHead(409, { "content-type": "application/problem+json" });
       response.end(JSON.stringify({ code: "member_exists", detail: "no" }));
@@ -66,13 +66,13 @@ describe("a start that fails", () => {
     await expect(startNode(config, { logger: silentLogger })).rejects.toMatchObject({ code: "join_refused" });
     cluster.closeAllConnections();
     await new Promise((resolve) => cluster.close(resolve));
-    // The system's own part of closing takes a few turns of the loop.
+    // The operating system needs a few turns of the event loop to finish closing.
     for (let turn = 0; turn < 100 && listeners() > before; turn += 1) await turnOfLoop();
     expect(listeners()).toBe(before);
   });
 });
 
-/** The directory of a node that has served becomes that of a member of `voters`. */
+/** Rewrites the data directory of a single node so that it belongs to a cluster of `voters`. */
 async function becomeMemberOf(voters: readonly string[]): Promise<void> {
   const directory = await openDataDirectory(dataDir, "1", GROUP, 1);
   const log = new SegmentLog({
@@ -109,7 +109,7 @@ describe("a node without a peer port", () => {
     });
   });
 
-  test("goes on where it is the only voter", async () => {
+  test("starts and restarts when it is the only voter", async () => {
     for (let life = 0; life < 2; life += 1) {
       const node = await startNode(configOf(alone), { logger: silentLogger });
       expect(node.peer).toBeNull();
@@ -118,7 +118,7 @@ describe("a node without a peer port", () => {
   });
 });
 
-test("a start keeps the process alive, whatever it waits for, and no longer", async () => {
+test("a pending start keeps the process alive until it settles", async () => {
   const timers = (): number => process.getActiveResourcesInfo().filter((kind) => kind === "Timeout").length;
   const timersBefore = timers();
   const lifecycle = new Lifecycle(systemClock);

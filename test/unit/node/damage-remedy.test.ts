@@ -1,4 +1,4 @@
-/** What an operator is told to do about a damaged directory: the same everywhere, as docs/reference/errors.md has it. */
+/** Tests that all errors about a damaged directory give the remedy in docs/reference/errors.md. */
 import { readFile } from "node:fs/promises";
 import { expect, test } from "vitest";
 import { logCorrupt } from "../../../cluster/log/recovery.js";
@@ -21,7 +21,7 @@ test.each<[string, string]>([
   ["the header of a log's segment", messageOf(() => decodeHeader("f", (bytes) => Buffer.alloc(bytes, 1)))],
   ["a message segment", segmentCorrupt("f", "damaged").message],
   ["the state store", recordCorrupt("damaged").message],
-])("of %s: only a node that is alone restores a backup", async (_what, message) => {
+])("the error for damage to %s gives the documented remedy", async (_what, message) => {
   const page = await readFile(new URL("../../../docs/reference/errors.md", import.meta.url), "utf8");
   const documented = [...page.replaceAll("\n", " ").matchAll(/Check the disk; (in a cluster,[^.]*)/g)].map(
     ([, remedy = ""]) => remedy.replaceAll("`", ""),
@@ -30,6 +30,6 @@ test.each<[string, string]>([
   expect(message).toContain(documented[0]);
 });
 
-test("a member with another directory is told that an older copy will not do", () => {
+test("the member_wiped refusal says that an older copy of the directory will not work", () => {
   expect(refusalText("member_wiped")).toMatch(/no older copy of it, or remove the member/);
 });

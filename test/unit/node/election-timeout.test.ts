@@ -1,4 +1,4 @@
-/** What follows from `--election-timeout`. */
+/** Tests the timings that are derived from `--election-timeout`. */
 import { expect, test } from "vitest";
 import { timingsFor } from "../../../cluster/transport/timings.js";
 import { defaultConfig } from "../../../src/config/config.js";
@@ -9,9 +9,12 @@ test.each([
   [1_000, 20, 1_000],
   [1_010, 21, 1_010],
   [10_000, 200, 10_000],
-])("%i ms are %i heartbeats, and a link may be silent for %i ms", (timeoutMs, electionTicks, silenceMs) => {
-  const config = { ...defaultConfig(), electionTimeoutMs: timeoutMs };
-  expect(raftLimits(config, 0)).toMatchObject({ tickMs: 50, heartbeatTicks: 1, electionTicks });
-  expect(timingsFor(timeoutMs).silenceMs).toBeCloseTo(silenceMs);
-  expect(timingsFor(timeoutMs).acceptedSilenceMs).toBeCloseTo(3 * silenceMs);
-});
+])(
+  "an election timeout of %i ms is %i heartbeats, and lets a link be silent for %i ms",
+  (timeoutMs, electionTicks, silenceMs) => {
+    const config = { ...defaultConfig(), electionTimeoutMs: timeoutMs };
+    expect(raftLimits(config, 0)).toMatchObject({ tickMs: 50, heartbeatTicks: 1, electionTicks });
+    expect(timingsFor(timeoutMs).silenceMs).toBeCloseTo(silenceMs);
+    expect(timingsFor(timeoutMs).acceptedSilenceMs).toBeCloseTo(3 * silenceMs);
+  },
+);

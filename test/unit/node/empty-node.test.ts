@@ -26,7 +26,7 @@ function empty(id: string, state: "new" | "wiped" = "new"): ProbeResult {
   return { ...running(id, "member_unknown"), peer: { ...peerOf(id), empty: state } };
 }
 
-/** Starts node 1. The returned function repeats handshakes for a while, and tells what the node has decided. */
+/** Starts node 1. The returned function repeats handshakes for a while, and returns the node's decision. */
 function start(config: Partial<ServeConfig>, disk = { hasMarker: false }) {
   const clock = new ManualClock();
   let gate: PeerGate;
@@ -89,18 +89,18 @@ test.each<[string, Partial<ServeConfig>, Handshake[], string]>([
   ],
   ["its join is refused", JOINER, [], "join_refused"],
   ["its join is refused and a member dials it", JOINER, [dial("1", "old")], "waits"],
-])("if %s", async (_name, config, handshakes, outcome) => {
+])("an empty node makes the expected decision if %s", async (_name, config, handshakes, outcome) => {
   expect(await start(config)(handshakes)).toBe(outcome);
 });
 
-test("an old confirmation does not count", async () => {
+test("an outdated handshake with another empty founder does not count towards bootstrapping", async () => {
   const see = start(FOUNDERS);
   await see([empty("2")]);
   await see([]);
   expect(await see([empty("3")])).toBe("waits");
 });
 
-test("a member that still counts as alive after its crash is no duplicate", async () => {
+test("a member that still counts as alive just after its crash is not treated as a duplicate", async () => {
   const see = start(FOUNDERS);
   await see([running("2", "member_exists")], REDIAL_MS);
   expect(await see([running("2", "member_wiped")])).toBe("waits");

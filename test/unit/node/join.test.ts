@@ -1,4 +1,4 @@
-/** Asking to belong, over HTTP: until a member answers, or refuses. */
+/** Tests the HTTP request to join a cluster, which is retried until a member accepts or refuses it. */
 import { createServer, type IncomingMessage, type Server, type ServerResponse } from "node:http";
 import type { AddressInfo } from "node:net";
 import { afterEach, beforeEach, expect, test } from "vitest";
@@ -28,7 +28,7 @@ const problem = (status: number, code: string): Answer =>
 
 let server: Server;
 let url: string;
-/** Given one after the other; the last one again and again. */
+/** The responses to send, in order. The last one is repeated. */
 let answers: Answer[];
 let requests: { readonly method: string; readonly path: string; readonly body: unknown }[];
 
@@ -56,7 +56,7 @@ afterEach(async () => {
   await new Promise((resolve) => server.close(resolve));
 });
 
-test("announces who it is and gives what it has to know", async () => {
+test("a join posts the node's identity, and returns the cluster id and the members", async () => {
   answers = [json(201, { ...TICKET, andMore: "of a newer release" })];
   expect(await joinCluster(url, MEMBER, silentLogger)).toEqual(TICKET);
   expect(requests).toEqual([
@@ -68,14 +68,17 @@ test("announces who it is and gives what it has to know", async () => {
   ]);
 });
 
-test.each(["", "/", "/behind/a/proxy", "/behind/a/proxy/"])("asks below the path of %j", async (path) => {
-  answers = [json(201, TICKET)];
-  await joinCluster(`${url}${path}`, { ...MEMBER, wantsVote: false }, silentLogger);
-  expect(requests[0]?.path).toBe(`${path.replace(/\/$/, "")}/cluster/members`);
-  expect(requests[0]?.body).toMatchObject({ learner: true });
-});
+test.each(["", "/", "/behind/a/proxy", "/behind/a/proxy/"])(
+  "a join appends its route to the base path %j",
+  async (path) => {
+    answers = [json(201, TICKET)];
+    await joinCluster(`${url}${path}`, { ...MEMBER, wantsVote: false }, silentLogger);
+    expect(requests[0]?.path).toBe(`${path.replace(/\/$/, "")}/cluster/members`);
+    expect(requests[0]?.body).toMatchObject({ learner: true });
+  },
+);
 
-test("asks again while there is no leader, nobody answers, or another change is under way", async () => {
+test("a join is retried after no_leader, a dropped connection and change_pending", async () => {
   answers = [
     problem(503, "no_leader"),
     (response) => response.destroy(),
@@ -90,9 +93,9 @@ test.each([
   ["an id that is taken", problem(409, "member_exists"), "member_exists: because of member_exists"],
   ["an id that was used before", problem(409, "member_removed"), "member_removed"],
   ["a request that is not valid", problem(400, "invalid_request"), "invalid_request"],
-  ["something that is no node", json(404, { message: "nothing here" }), "http_404"],
-  ["an answer that is none", json(200, { welcome: true }), "http_200"],
-])("gives up at once for %s", async (_what, answer, text) => {
+  ["a server that is not a node", json(404, { message: "nothing here" }), "http_404"],
+  ["a malformed response", json(200, { welcome: true }), "http_200"],
+])("a join fails without a retry for %s", async (_what, answer, text) => {
   answers = [answer];
   const joined = joinCluster(url, MEMBER, silentLogger);
   await expect(joined).rejects.toMatchObject({ code: "join_refused" });

@@ -1,4 +1,4 @@
-/** Whether a node serves: what its parts tell each other, and how long a group may be without a leader. */
+/** Tests when a node is ready and accepts requests, and how long it tolerates having no leader. */
 import { beforeEach, expect, test } from "vitest";
 import { limits } from "../../../src/base/limits/limits.js";
 import { Lifecycle, StoppedEarly } from "../../../src/node/lifecycle.js";
@@ -12,7 +12,7 @@ beforeEach(() => {
   lifecycle = new Lifecycle(clock);
 });
 
-test("a node that starts is not ready, and takes what its own parts submit", () => {
+test("a starting node is not ready, but accepts commands from its own components", () => {
   expect(lifecycle.readiness()).toEqual({
     ready: false,
     reason: "the node is starting",
@@ -21,7 +21,7 @@ test("a node that starts is not ready, and takes what its own parts submit", () 
   expect(lifecycle.refusal()).toBeNull();
 });
 
-test("an election is waited for; a group without a majority is not", () => {
+test("a node stays ready during a short election, and refuses with no_leader once that lasts too long", () => {
   lifecycle.phase = "serving";
   lifecycle.setLeader("2");
   clock.advance(60_000);
@@ -36,13 +36,13 @@ test("an election is waited for; a group without a majority is not", () => {
   expect([lifecycle.refusal(), lifecycle.readiness()]).toEqual([null, { ready: true }]);
 });
 
-test("a node that never knew a leader is without one from its start on", () => {
+test("a node that never had a leader counts the leaderless time from its start", () => {
   lifecycle.phase = "serving";
   clock.advance(limits.leaderlessMsMax + 1);
   expect(lifecycle.refusal()).toBe("no_leader");
 });
 
-test("each time without a leader is counted from its own beginning", () => {
+test("each leaderless period is timed separately", () => {
   lifecycle.phase = "serving";
   for (let nth = 0; nth < 5; nth += 1) {
     lifecycle.setLeader("");
@@ -53,14 +53,14 @@ test("each time without a leader is counted from its own beginning", () => {
   }
 });
 
-test("a node that is leaving is not ready, and takes what its clients have begun", () => {
+test("a draining node is not ready, but still accepts its clients' commands", () => {
   lifecycle.setLeader("1");
   lifecycle.phase = "leaving";
   expect(lifecycle.readiness()).toEqual({ ready: false, reason: "the node is stopping", canRead: false });
   expect(lifecycle.refusal()).toBeNull();
 });
 
-test("a node that stops refuses, whoever leads, and a failure stops it", async () => {
+test("after a failure, a node keeps the first error and refuses with shutting_down, even with a leader", async () => {
   lifecycle.phase = "serving";
   lifecycle.setLeader("1");
   const first = new Error("the disk is gone");
@@ -75,7 +75,7 @@ test("a node that stops refuses, whoever leads, and a failure stops it", async (
   });
 });
 
-test("a node that is told to stop ends its start, and nothing once it serves", async () => {
+test("a stop request aborts a starting node, and does not change the phase of a serving one", async () => {
   lifecycle.stopAsked();
   expect(await lifecycle.failed).toBeInstanceOf(StoppedEarly);
   const other = new Lifecycle(clock);

@@ -1,4 +1,4 @@
-/** What a node says of itself when it starts: founder, newcomer, or a group of one. */
+/** Tests how a starting node determines its role: founder, joining node, or single node. */
 import { createServer, type Server } from "node:http";
 import type { AddressInfo } from "node:net";
 import { afterEach, describe, expect, test } from "vitest";
@@ -62,7 +62,7 @@ function sideOf(
 const rosterOf = ({ founding }: Origin): Roster | undefined => founding?.roster;
 
 describe("a group of one", () => {
-  test("without a peer port listens to nobody, and its members have no address", async () => {
+  test("without a peer port does not listen, and records no peer address", async () => {
     const { side } = sideOf({ nodeId: "5" });
     await side.transport.start();
     expect([side.address(), side.mustListenFirst]).toEqual([null, false]);
@@ -73,10 +73,15 @@ describe("a group of one", () => {
   });
 
   test.each<[string, readonly string[], JoinTicket | null, string | null]>([
-    ["is the only voter goes on", ["5"], null, null],
-    ["is one of several is told who they are", ["5", "6"], null, "5=h5:1,6=h6:1"],
-    ["has joined and heard nothing yet is told so by its ticket", [], TICKET, "1=h1:7001,4=127.0.0.1:7004"],
-  ])("without a peer port that %s", (_what, voters, ticket, told) => {
+    ["is the only voter, starts", ["5"], null, null],
+    ["is one of several voters, fails and lists them", ["5", "6"], null, "5=h5:1,6=h6:1"],
+    [
+      "has joined but has no log yet, fails and lists the members from the join",
+      [],
+      TICKET,
+      "1=h1:7001,4=127.0.0.1:7004",
+    ],
+  ])("without a peer port, whose node %s", (_what, voters, ticket, told) => {
     const { side } = sideOf({ nodeId: "5" }, { ticket });
     const members = Object.fromEntries(
       voters.map((id) => [id, { peer: `h${id}:1`, tag: "", wantsVote: true }]),
@@ -86,14 +91,14 @@ describe("a group of one", () => {
     else expect(check).toThrow(`--initial-cluster ${told}, or`);
   });
 
-  test("with a peer port can grow: it says where it is", async () => {
+  test("with a peer port records its address, so that it can grow", async () => {
     const { side } = sideOf({ peerHost: "127.0.0.1", peerPort: 7005, nodeId: "5" });
     const { peer, founding } = await side.origin();
     expect([peer, side.mustListenFirst]).toEqual(["127.0.0.1:7005", false]);
     expect(founding?.roster?.members["5"]?.peer).toBe("127.0.0.1:7005");
   });
 
-  test("on a port that the system chooses listens before it can say where", async () => {
+  test("with peer port 0 listens first, to learn its address", async () => {
     const { side } = sideOf({ peerHost: "127.0.0.1", peerPort: 0 });
     expect(side.mustListenFirst).toBe(true);
     await side.transport.start();
@@ -103,7 +108,7 @@ describe("a group of one", () => {
     await side.transport.stop();
   });
 
-  test("is told from every other by its directory", async () => {
+  test("gets a cluster id that differs from another node's", async () => {
     const ids = await Promise.all(
       ["1", "2"].map(async (nodeId) => rosterOf(await sideOf({ nodeId }).side.origin())?.clusterId),
     );
@@ -112,7 +117,7 @@ describe("a group of one", () => {
 });
 
 describe("founders", () => {
-  test("begin from the very same entry, in whatever order they are written", async () => {
+  test("create the same first entry, whatever the order of --initial-cluster", async () => {
     const [one, two] = await Promise.all([
       sideOf({ nodeId: "1", initialCluster: FOUNDERS }).side.origin(),
       sideOf({ nodeId: "2", initialCluster: [...FOUNDERS].reverse() }).side.origin(),
@@ -123,7 +128,7 @@ describe("founders", () => {
     expect(rosterOf(one)?.members["10"]).toEqual({ peer: "127.0.0.1:7010", tag: "", wantsVote: true });
   });
 
-  test("of another list are another cluster", async () => {
+  test("with a different --initial-cluster get a different cluster id", async () => {
     const [all, fewer] = await Promise.all([
       sideOf({ nodeId: "1", initialCluster: FOUNDERS }).side.origin(),
       sideOf({ nodeId: "1", initialCluster: FOUNDERS.slice(1) }).side.origin(),
@@ -131,7 +136,7 @@ describe("founders", () => {
     expect(rosterOf(all)?.clusterId).not.toBe(rosterOf(fewer)?.clusterId);
   });
 
-  test("are dialled where they say, wherever they listen", async () => {
+  test("use their advertised address, and not the one that they listen on", async () => {
     const { side } = sideOf({
       nodeId: "1",
       initialCluster: FOUNDERS,
@@ -142,13 +147,13 @@ describe("founders", () => {
     expect((await side.origin()).peer).toBe("node-1:7001");
   });
 
-  test("look for each other where the list says, whatever their logs know", async () => {
+  test("dial the addresses in --initial-cluster, even when they have a log", async () => {
     const { side } = sideOf({ nodeId: "1", initialCluster: FOUNDERS }, { hasLog: true });
     expect((await side.origin()).contacts).toEqual(new Map(FOUNDERS.map(({ id, peer }) => [id, peer])));
   });
 });
 
-describe("a newcomer", () => {
+describe("a joining node", () => {
   const servers: Server[] = [];
   afterEach(() => {
     for (const server of servers.splice(0)) server.close();
@@ -174,14 +179,14 @@ describe("a newcomer", () => {
     ["4", "127.0.0.1:7004"],
   ]);
 
-  test("asks, writes down what it was told before it does anything, and founds nothing", async () => {
+  test("requests to join, stores the response, and founds no cluster", async () => {
     const { url } = await cluster();
     const { side, kept } = sideOf(joining(url));
     expect(await side.origin()).toEqual({ peer: "127.0.0.1:7004", founding: null, contacts });
     expect(kept).toEqual([TICKET]);
   });
 
-  test("asks once in the life of its directory", async () => {
+  test("does not repeat the request once its directory has the response", async () => {
     const { url, asked } = await cluster();
     const { side, kept } = sideOf(joining(url), { ticket: TICKET, hasLog: true });
     expect(await side.origin()).toEqual({ peer: "127.0.0.1:7004", founding: null, contacts });
@@ -191,13 +196,13 @@ describe("a newcomer", () => {
   test.each<[string, Partial<ServeConfig>]>([
     ["no --join", { peerHost: "127.0.0.1", peerPort: 7004 }],
     ["neither --join nor a peer port", {}],
-  ])("that is started again with %s belongs where it belonged, and founds nothing", async (_what, config) => {
+  ])("that restarts with %s stays in its cluster, and founds no new one", async (_what, config) => {
     const { side } = sideOf({ nodeId: "4", ...config }, { ticket: TICKET });
     const origin = await side.origin();
     expect([origin.founding, origin.contacts]).toEqual([null, contacts]);
   });
 
-  test("that is started again with --initial-cluster founds nothing either, but finds those who have moved", async () => {
+  test("that restarts with --initial-cluster founds no cluster, but uses the new addresses", async () => {
     const moved = { id: "1", peer: "h9:7001" };
     const initialCluster = [moved, { id: "4", peer: "127.0.0.1:7004" }];
     const { side } = sideOf({ nodeId: "4", initialCluster }, { ticket: TICKET });
@@ -205,7 +210,7 @@ describe("a newcomer", () => {
     expect([origin.founding, origin.contacts]).toEqual([null, new Map([...contacts, ["1", moved.peer]])]);
   });
 
-  test("does not bring the data of another group along", async () => {
+  test("is refused if its directory already has another cluster's log", async () => {
     const { url, asked } = await cluster();
     const { side } = sideOf(joining(url), { hasLog: true });
     await expect(side.origin()).rejects.toMatchObject({ code: "join_refused" });

@@ -1,4 +1,4 @@
-/** The timers of a node at rest, counted on a manual clock. */
+/** Counts the timers of an idle node on a manual clock. */
 
 import { performance } from "node:perf_hooks";
 import { expect, onTestFinished, test, vi } from "vitest";
@@ -7,7 +7,7 @@ import { postMessage } from "../../support/http-calls.js";
 import { ManualClock } from "../../support/manual-clock.js";
 import { startTestNode } from "../../support/test-node.js";
 
-test("a lone node with a peer port runs fewer than eight timers a second, and still serves", async () => {
+test("an idle single node with a peer port fires fewer than eight timers a second, and still serves", async () => {
   const clock = new ManualClock(Date.now());
   let firings = 0;
   for (const kind of ["after", "every"] as const) {

@@ -1,4 +1,4 @@
-/** The causes that stalls get, on a manual clock, and then of real stalls. */
+/** Tests how event loop stalls are attributed to causes, with a manual clock and then with real stalls. */
 import { describe, expect, it, onTestFinished } from "vitest";
 import { asJob, notePiece } from "../../../common/job-notes.js";
 import { systemClock } from "../../../src/base/runtime/clock.js";
@@ -43,7 +43,7 @@ function script() {
 it.each([
   ["work", { runningMs: 280, collectingMs: 50, waitingMs: 20 }],
   ["collection", { runningMs: 280, collectingMs: 250 }],
-  // The thread sleeps while the collector's helpers work.
+  // The thread sleeps while the garbage collector's helper threads work.
   ["collection", { runningMs: 60, collectingMs: 290 }],
   ["processor", { runningMs: 40, collectingMs: 290, waitingMs: 260 }],
   ["suspended", { runningMs: 30, waitingMs: 10 }],
@@ -57,7 +57,7 @@ it.each([
   expect(text).toContain(`jangada_stall_seconds_total{cause="${cause}"} 0.3\n`);
 });
 
-it("names the upkeep that overlapped a stall, and none that had ended", async () => {
+it("a stall's log line names the background jobs that overlapped it, and none that had ended", async () => {
   const { clock, lines, sensor, stall } = script();
   await asJob("snapshot", Promise.resolve());
   clock.advance(100);
@@ -75,7 +75,7 @@ it("names the upkeep that overlapped a stall, and none that had ended", async ()
   expect(lines.map(({ during }) => during)).toEqual([["rewrite", "checkpoint"], ["new log file"]]);
 });
 
-it("names the job whose one piece of work was most of a stall", () => {
+it("a stall's log line names the job whose single step took most of the stall", () => {
   const { lines, stall } = script();
   notePiece("delivery", performance.now() - 20);
   notePiece("MQTT packets", performance.now() - 250);
@@ -85,7 +85,7 @@ it("names the job whose one piece of work was most of a stall", () => {
   expect(lines.map(({ job }) => job)).toEqual(["MQTT packets", undefined]);
 });
 
-it("gives each delay to one scrape, and that of an idle loop only as the maximum", async () => {
+it("each event loop delay appears in one scrape, and that of an idle loop only in the maximum", async () => {
   const { clock, metrics, load, stall } = script();
   const delays = async () => {
     const { text } = await metrics.expose();
@@ -103,7 +103,7 @@ it("gives each delay to one scrape, and that of an idle loop only as the maximum
   expect(await delays()).toEqual(["0.00", "0.00", "2.50"]);
 });
 
-it("tells for a second after a long stall how long a request may have lain unread", () => {
+it("for a second after a long stall, unreadMs reports how long a request may have waited unread", () => {
   const { clock, sensor, stall } = script();
   stall(900);
   expect(sensor.unreadMs()).toBe(0);
@@ -115,7 +115,7 @@ it("tells for a second after a long stall how long a request may have lain unrea
   expect(sensor.unreadMs()).toBe(0);
 });
 
-it("blames the disk for a slow write only if the event loop went on meanwhile", () => {
+it("a slow write is attributed to the disk only if the event loop kept running", () => {
   const { clock, lines, sensor, stall } = script();
   sensor.appended(0.099);
   stall(300);
@@ -129,7 +129,7 @@ it("blames the disk for a slow write only if the event loop went on meanwhile", 
   expect(lines.map(({ cause }) => cause)).toEqual(["suspended", "suspended", "disk"]);
 });
 
-it("logs 20 stalls a minute, and counts all", async () => {
+it("at most 20 stalls a minute are logged, but all are counted", async () => {
   const { clock, lines, metrics, stall } = script();
   for (let n = 0; n < 50; n += 1) stall(100);
   clock.advance(60_000);
@@ -137,7 +137,7 @@ it("logs 20 stalls a minute, and counts all", async () => {
   expect([lines.length, await metrics.values("stalls_total")]).toEqual([21, [0, 0, 0, 51, 0]]);
 });
 
-it("looks once a second at rest, and not at all after its stop", () => {
+it("the sensor samples once a second when idle, and not at all after it is stopped", () => {
   const { clock, load, sensor } = script();
   expect(clock.nextTimerMs).toBe(20);
   load.share = 0.01;
@@ -147,8 +147,8 @@ it("looks once a second at rest, and not at all after its stop", () => {
   expect(clock.nextTimerMs).toBeNull();
 });
 
-describe("in this thread", () => {
-  it("a sleep uses no processor, and a loop does", async () => {
+describe("with real stalls of this thread", () => {
+  it("a sleep is measured as using no CPU time, and a busy loop as using it", async () => {
     const lines: { ms: number; runningMs: number }[] = [];
     const logger = { info: (facts: object) => lines.push(facts as (typeof lines)[number]) };
     const meter = systemThreadMeter();

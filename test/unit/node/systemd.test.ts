@@ -26,20 +26,20 @@ function starting(awaited: string, lacksPeers: boolean) {
   return { lifecycle, notifier, sentWithin };
 }
 
-it("a node that reads its data or catches up has started only when it serves", async () => {
+it("a node that is loading or catching up reports readiness to systemd only when it serves", async () => {
   const { notifier, sentWithin } = starting("the leader\nREADY=1", false);
   expect(await sentWithin(600)).toEqual(["--status=waiting for the leader READY=1"]);
   notifier.ready();
   expect(await sentWithin(10)).toEqual(["--ready --status=running"]);
 });
 
-it("a node whose peers stay absent has started after five seconds", async () => {
+it("a node whose peers stay absent reports readiness to systemd after five seconds", async () => {
   const { sentWithin } = starting("node 2", true);
   expect(await sentWithin(4)).toEqual(["--status=waiting for node 2"]);
   expect(await sentWithin(1)).toEqual(["--ready --status=waiting for node 2"]);
 });
 
-it("a node that fails while it waits has not started", async () => {
+it("a node that fails while waiting for peers never reports readiness", async () => {
   const { lifecycle, sentWithin } = starting("node 2", true);
   await sentWithin(4);
   lifecycle.fail(new Error("removed from the cluster"));

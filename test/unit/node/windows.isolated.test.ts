@@ -1,4 +1,4 @@
-/** On Windows, whatever needs a data directory names WSL before it writes anything. */
+/** Tests that on Windows every operation on a data directory fails with a hint to use WSL, before writing anything. */
 import { readdirSync } from "node:fs";
 import { join } from "node:path";
 import { expect, it, onTestFinished } from "vitest";
@@ -17,7 +17,7 @@ it.each<[string, (dataDir: string) => Promise<unknown>]>([
   ["opening a directory", (dataDir) => openDataDirectory(dataDir, "1", 0, 0)],
   ["locking a directory", lockDirectory],
   ["restoring a backup", (dataDir) => restoreInto(dataDir, null as never, null as never)],
-])("%s is refused", async (_what, act) => {
+])("on Windows, %s is refused with a hint to use WSL", async (_what, act) => {
   const parent = testDirectory("windows");
   const { platform } = process;
   Object.defineProperty(process, "platform", { value: "win32" });

@@ -1,4 +1,4 @@
-/** What a node remembers of its clients, what it forgets first, and what it makes of it. */
+/** Tests which client events a node keeps, which it evicts first, and the diagnosis that it derives from them. */
 import { beforeEach, describe, expect, it } from "vitest";
 import { TRANSPORT_ERRORS } from "../../../src/base/errors.js";
 import { adviceOn, diagnose } from "../../../src/services/overview/clients/advice.js";
@@ -27,7 +27,7 @@ function note(id: string, happening: ClientEventInput, host = "10.0.0.1"): void 
 
 const eventsOf = (id: string) => events.of({ id, edge: "mqtt" })?.events ?? [];
 
-describe("the memory", () => {
+describe("the store of client events", () => {
   it("counts the repeats of a reconnect loop, and does not grow", () => {
     const loop = (): void => {
       for (const happening of [ARRIVED, left("connection_lost")]) note("loop", happening);
@@ -42,7 +42,7 @@ describe("the memory", () => {
     expect(events.bytes).toBe(bytes);
   });
 
-  it("keeps a client's departure among any number of its refused messages", () => {
+  it("keeps a client's disconnection despite many later refused publishes", () => {
     note("chatty", left("keep_alive_timeout"));
     for (let at = 0; at < 50; at += 1)
       note("chatty", { kind: "publish_refused", code: "not_authorized", topic: `t/${at}` });
@@ -55,28 +55,28 @@ describe("the memory", () => {
   it.each([
     ["refused", WRONG],
     ["admitted", ARRIVED],
-  ])("lets a crowd of %s ids from one address push out only itself", (_, happening) => {
+  ])("evicts only that address's clients when one address floods it with %s ids", (_, happening) => {
     note("neighbour", happening, "10.0.0.2");
     for (let at = 0; at < 5_000; at += 1) note(`made-up-${at}`, happening);
     expect(["neighbour", "made-up-0", "made-up-4999"].map((id) => eventsOf(id).length)).toEqual([1, 0, 1]);
     expect(events.bytes).toBeLessThanOrEqual(BYTES_MAX);
   });
 
-  it("keeps admitted clients when refused ids come from everywhere, and forgets the oldest of those", () => {
+  it("keeps admitted clients when refused ids come from many addresses, and evicts the oldest refused ones", () => {
     note("lamp", ARRIVED);
     note("lamp", WRONG);
     for (let at = 0; at < 5_000; at += 1) note(`made-up-${at}`, WRONG, `10.1.${at >> 8}.${at & 255}`);
     expect(["lamp", "made-up-0", "made-up-4999"].map((id) => eventsOf(id).length)).toEqual([2, 0, 1]);
   });
 
-  it("is bounded in bytes, whatever the texts", () => {
+  it("stays within its byte limit, however long the texts are", () => {
     const long = "x".repeat(60_000);
     for (let at = 0; at < 500; at += 1) note(`${at}\n${long}`, { ...WRONG, detail: long, topic: long });
     expect(Buffer.byteLength(JSON.stringify(events.all()))).toBeLessThan(BYTES_MAX / 4);
     expect(events.all().at(-1)?.id).toMatch(/^499\ufffdx{252}…$/);
   });
 
-  it("finds a client without an id by its address, also one of IPv6", () => {
+  it("finds a client without an id by its address, including an IPv6 address", () => {
     for (const address of ["::1", "::2", "::1"])
       events.noteNameless(
         { edge: "mqtt", user: "", address },
@@ -88,7 +88,7 @@ describe("the memory", () => {
 
 describe("the diagnosis", () => {
   const session = { user: "u", kept: true, since: 0, expirySeconds: null, endsAt: null, inFlight: 0 };
-  /** `since` is the start of a connection to node 2. */
+  /** Returns the state and the diagnosis of client "it". `since` is when it connected to node 2, if it is connected. */
   function verdict(since?: number): string {
     const lag = { lag: 0, lagExact: true, lagTrend: 0 };
     const told = eventsOf("it").map((event) => ({ ...event, node: "1", ...adviceOn(event) }));
@@ -103,7 +103,7 @@ describe("the diagnosis", () => {
     expect(verdict()).toBe("refused: It could not connect because its password is wrong.");
   });
 
-  it("forgets a refusal once the client has got in", () => {
+  it("ignores an earlier refusal once the client has connected", () => {
     note("it", WRONG);
     note("it", ARRIVED);
     expect(verdict(nowMs)).toBe("connected: It is connected to node 2.");
@@ -111,7 +111,7 @@ describe("the diagnosis", () => {
     expect(verdict()).toBe("left: It ended the connection itself.");
   });
 
-  it("names the refused message of a script that has left in good order", () => {
+  it("names the refused publish of a client that then disconnected cleanly", () => {
     for (const happening of [
       ARRIVED,
       { kind: "publish_refused", code: "not_authorized" } as const,
@@ -121,7 +121,7 @@ describe("the diagnosis", () => {
     expect(verdict()).toBe("refused: One of its messages was refused because no grant allows it.");
   });
 
-  it("tells two devices with one id from one that has reconnected, and only while it lasts", () => {
+  it("distinguishes two devices with one id from a single reconnect, and only while the takeovers continue", () => {
     const takeOver = (host: string): void => {
       note("it", left("taken_over"), host);
       note("it", ARRIVED);

@@ -52,7 +52,7 @@ function sampled() {
   return { metrics, history, pass };
 }
 
-it("lasting refusals are an overload for up to a minute, while one burst and other codes are none", async () => {
+it("sustained overload refusals are a problem for up to a minute, while one burst and other codes are not", async () => {
   const { metrics, history, pass } = sampled();
   await pass(MINUTE_MS, () => metrics.protocol("http").refused("not_found"));
   await pass(2 * STEP_MS, () => metrics.protocol("http").refused("overloaded"));
@@ -91,7 +91,7 @@ it("a seventh leader change is a problem for five minutes, unless a rolling rest
 
 it.each([
   ["most logins are never sent to it", 1, 0, "critical"],
-  ["most logins are answered", 100, 0, "warning"],
+  ["most logins get a response", 100, 0, "warning"],
   ["it has stopped failing", 1, 20_000, "warning"],
 ])("a slow login service is judged by the last minute: %s", async (_title, accepted, ageMs, severity) => {
   const { metrics, history, pass } = sampled();
@@ -142,11 +142,14 @@ it.each([
   ["it is catching up", [{}, { matchIndex: 1, catchUp: { ...catchUp, secondsLeft: 9 } }], {}, ""],
   ["it is down", [{}, { matchIndex: 1, alive: false }], {}, ""],
   ["a new leader does not know its progress", [{}, { matchIndex: 0 }], {}, ""],
-])("a member that lacks entries is judged by why: %s", (_title, members, more, expected) => {
-  expect(named(fallingBehindProblems(statusOf(members, more)))).toBe(expected);
-});
+])(
+  "a member that lacks entries is reported as falling behind depending on the cause: %s",
+  (_title, members, more, expected) => {
+    expect(named(fallingBehindProblems(statusOf(members, more)))).toBe(expected);
+  },
+);
 
-it("a clock, file descriptors, backlogs and a backup are reported only beyond their thresholds", () => {
+it("clock offset, file descriptors, backlogs and backup age are reported only beyond their thresholds", () => {
   const disk = { state: "ok", freeBytes: 500, totalBytes: 1_000 };
   const beyondBy = (excess: number) => [
     ...clockProblems("1", -5_000 - excess),
@@ -167,14 +170,14 @@ describe("a cluster below the newest cluster version", () => {
     ["an old edge holds it", { 1: 10, "edge-a": 9, "edge-b": 10 }, "cluster_version_held edge-a"],
     ["nothing holds it just before the rise", { 1: 10, 2: 10, "edge-a": 10 }, ""],
     ["nothing holds it while only an edge is newer", { 1: 9, "edge-a": 10 }, ""],
-  ])("%s", (_title, supported, expected) => {
+  ])("is reported only if a node holds it back: %s", (_title, supported, expected) => {
     const reports = Object.entries(supported).map(
       ([node, behaviour]) => [node, { build: { version: "1.1.0", behaviour } }] as const,
     );
     expect(named(clusterVersionProblems(9, new Map(reports)))).toBe(expected);
   });
 
-  it("--max-cluster-version holds it only once it has risen to that limit", () => {
+  it("is attributed to --max-cluster-version only once it has reached that limit", () => {
     const newest = NEWEST_CLUSTER_VERSION;
     expect(named(versionLimitProblems("1", newest - 2, newest - 1))).toBe("");
     expect(named(versionLimitProblems("1", newest - 1, newest - 1))).toBe("cluster_version_held 1");
@@ -224,7 +227,7 @@ describe("a consumer with work", () => {
   it.each([
     ["paused", { isPaused: true }, { isPaused: false }],
     ["without work", { size: 0 }, { size: 1 }],
-  ])("is not stalled by the time that it was %s", (_title, before, after) => {
+  ])("does not count the time that it was %s towards a stall", (_title, before, after) => {
     const { clock, apply, kinds } = watched();
     apply(before);
     clock.advance(2 * STALLED_MS);

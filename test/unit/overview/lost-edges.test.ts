@@ -1,4 +1,4 @@
-/** For how long an edge that has died is reported. */
+/** Tests how long a dead edge is reported. */
 import { beforeEach, expect, it } from "vitest";
 import { LostEdges } from "../../../src/services/lost-edges.js";
 import { ManualClock } from "../../support/manual-clock.js";

@@ -1,4 +1,4 @@
-/** What a scrape of the problem gauges waits for, and how often it asks the cluster. */
+/** Tests how long a scrape of the problem gauges waits, and how often it queries the cluster. */
 import { expect, it } from "vitest";
 import { createMetrics } from "../../../src/base/runtime/metrics.js";
 import { forScrapes } from "../../../src/services/overview/lags.js";
@@ -12,7 +12,7 @@ const settle = () => new Promise((resolve) => setImmediate(resolve));
 
 function member() {
   const [clock, metrics] = [new ManualClock(), createMetrics()];
-  /** One function for each time that the cluster was asked, which gives its response. */
+  /** One resolve function for each query to the cluster. */
   const asked: ((problems: readonly OverviewProblem[]) => void)[] = [];
   const problems = () => new Promise<readonly OverviewProblem[]>((resolve) => asked.push(resolve));
   registerProblemMetrics(metrics, { problems, ownProblems: async () => [] }, { self: () => "1" }, clock);
@@ -47,7 +47,7 @@ it("a scrape does not wait for a silent node, and the next one has the late resu
   expect(await scrape(giveUp)).toEqual(['jangada_problems{kind="disk_full",severity="critical"} 1']);
 });
 
-it("a count that spans a long pause of the process is repeated after two minutes", async () => {
+it("a result whose computation spanned a long process pause is recomputed after two minutes", async () => {
   const clock = new ManualClock();
   let counts = 0;
   const read = forScrapes(clock, 0, async () => {

@@ -1,4 +1,4 @@
-/** When a leader with a slow disk hands over, and to whom. */
+/** Tests when a leader with a slow disk transfers leadership, and to which member. */
 import { describe, expect, it, test, vi } from "vitest";
 import { SlowLeader, successorOf } from "../../../src/services/slow-leader.js";
 import { ManualClock } from "../../support/manual-clock.js";
@@ -28,16 +28,16 @@ test.each<[string, number, Faults, string | undefined]>([
   ["a member that handed over long ago may lead again", 3, { views: { 2: { handedOverMs: 4e6 } } }, "2"],
   ["a member that is starting is skipped", 3, { views: { 2: { starting: { forMs: 1, waiting: "" } } } }, "3"],
   ["nothing moves if it would cut off a member", 3, { cut: ["2-3"] }, undefined],
-])("%s", (_title, count, faults, expected) => {
+])("choosing a successor for a slow leader: %s", (_title, count, faults, expected) => {
   const views = viewsOf(count, { ...faults, views: { 1: SLOW, ...faults.views } });
   expect(successorOf("1", idsOf(count), views, () => true)).toBe(expected);
 });
 
-it("a member that is catching up is skipped", () => {
+it("a member that is catching up is not chosen as the successor", () => {
   expect(successorOf("1", idsOf(3), viewsOf(3, { views: { 1: SLOW } }), (id) => id !== "2")).toBe("3");
 });
 
-describe("the leader", () => {
+describe("a leader with a slow disk", () => {
   function leader(slowForMs: number) {
     const clock = new ManualClock();
     const transfer = vi.fn(() => Promise.reject(new Error("timeout")));
@@ -60,7 +60,7 @@ describe("the leader", () => {
     return { transfer, views, pass };
   }
 
-  it("does not ask the others while its disk has been slow for less than ten seconds", async () => {
+  it("does not query the other members while its disk has been slow for less than ten seconds", async () => {
     const { views, pass } = leader(9_000);
     await pass(60);
     expect(views).not.toHaveBeenCalled();

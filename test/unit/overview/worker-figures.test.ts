@@ -1,4 +1,4 @@
-/** How a node adds up the figures of its workers, also of those that are slow, frozen or dead. */
+/** Tests how a node sums its workers' statistics, including those of slow, frozen and dead workers. */
 import { expect, it } from "vitest";
 import { createMetrics } from "../../../src/base/runtime/metrics.js";
 import { NodeMetrics } from "../../../src/services/overview/node-metrics.js";
@@ -40,12 +40,12 @@ function stage() {
   };
 }
 
-it("a node without workers asks nothing", async () => {
+it("a node without workers sends no query", async () => {
   const { node, asked } = stage();
   expect([await node.gather(), asked]).toEqual([null, []]);
 });
 
-it("the counters of many workers that died stay, and their gauges go", async () => {
+it("the counters of dead workers are kept, and their gauges are dropped", async () => {
   const { node, worker, running } = stage();
   for (let life = 1; life <= 50; life += 1) {
     running.clear();
@@ -54,7 +54,7 @@ it("the counters of many workers that died stay, and their gauges go", async () 
   }
 });
 
-it("a frozen worker has its previous figures, and counts once when it comes back", async () => {
+it("a frozen worker contributes its previous statistics, and is counted once when it recovers", async () => {
   const { node, worker, running, frozen, clock } = stage();
   const name = "worker-1-1-tag";
   worker(name, 10);
@@ -70,7 +70,7 @@ it("a frozen worker has its previous figures, and counts once when it comes back
   expect(await node.gather()).toEqual({ counters: { sent: 12 }, gauges: { clients: 1 } });
 });
 
-it("metrics are summed, taken at their highest or left to the node, and labels stay text", async () => {
+it("each worker metric is summed, maximized or taken from the node alone, and labels are escaped", async () => {
   const { clock, linksOf, running } = stage();
   const processOf = (name: string, value: number) => {
     const metrics = createMetrics();

@@ -3,7 +3,7 @@ import { silentLogger } from "../../../src/base/runtime/logger.js";
 import { awaitedByCopy, handleCopiedDirectory } from "../../../src/replica/copied-directory.js";
 import type { Machine } from "../../../src/state-machine/machine.js";
 
-/** `failures` is the number of attempts to renew the tag that fail, as on a full disk. */
+/** Runs handleCopiedDirectory. The first `failures` attempts to renew the event id tag fail, as on a full disk. */
 async function start({ isCopy = true, isOnlyVoter = true, failures = 0 }) {
   const saved: boolean[] = [];
   const renewed: string[] = [];
@@ -31,11 +31,11 @@ test("a sole voter on a copy renews the tag of its event ids, and retries until 
   expect(await start({ failures: 2 })).toEqual({ saved: [false], renewed: ["old1", "old1", "old1"] });
 });
 
-test("any other member on a copy keeps the tag, and leaves the flag to Raft", async () => {
+test("a member on a copy that is not the sole voter keeps its event id tag and the copy flag", async () => {
   expect(await start({ isOnlyVoter: false })).toEqual({ saved: [], renewed: [] });
 });
 
-test("a waiting copy names the missing voters, the reason and the way out", () => {
+test("the status of a waiting member on a copy names the missing voters, the reason and the remedy", () => {
   const peers = [{ id: "1", addresses: ["a:7001"], isAlive: false }];
   expect(awaitedByCopy(["1", "4"], peers)).toMatch(
     /^node 1 at a:7001, node 4: .* is a copy.*jangada recover/,

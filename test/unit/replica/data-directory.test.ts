@@ -1,4 +1,4 @@
-/** A data directory that cannot be taken: each reason is a code and one line. */
+/** Tests opening a data directory. Each reason for refusing one has its own error code. */
 import { cp, mkdir, mkdtemp, readdir, readFile, rename, rm, writeFile } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
@@ -13,7 +13,7 @@ beforeEach(async () => {
 afterEach(() => rm(root, { recursive: true, force: true }));
 
 describe("a data directory", () => {
-  it("belongs to the node that made it", async () => {
+  it("records the id of the node that created it, and refuses another id", async () => {
     const first = await openDataDirectory(root, "1", 0, NOW_MS);
     await first.unlock();
     const { tag, incarnation } = first;
@@ -31,7 +31,7 @@ describe("a data directory", () => {
     await expect(openDataDirectory(root, "2", 0, NOW_MS)).rejects.toMatchObject({ code: "wrong_node_id" });
   });
 
-  it("has a tag for ever and an incarnation that only grows, whatever the clock says", async () => {
+  it("keeps its tag across starts, and its incarnation increases even if the clock goes back", async () => {
     const first = await openDataDirectory(root, "1", 0, NOW_MS);
     await first.unlock();
     const second = await openDataDirectory(root, "1", 0, NOW_MS - 500);
@@ -43,7 +43,7 @@ describe("a data directory", () => {
     expect([first.incarnation, second.incarnation, third.incarnation]).toEqual([1_000, 1_001, 1_500]);
   });
 
-  it("of the release before there were tags is taken, and gets one", async () => {
+  it("of version 1, which has no tag, opens and gets one", async () => {
     await writeFile(join(root, "node.json"), '{"version":1,"nodeId":"1"}');
     const first = await openDataDirectory(root, "1", 0, NOW_MS);
     await first.unlock();
@@ -53,7 +53,7 @@ describe("a data directory", () => {
     expect(second.tag).toBe(first.tag);
   });
 
-  it("whose log was lost is refused: the node may have voted", async () => {
+  it("whose log was lost is refused, because the node may have voted", async () => {
     const first = await openDataDirectory(root, "1", 0, NOW_MS);
     await mkdir(first.logDir, { recursive: true });
     await writeFile(join(first.logDir, "0000000001.seg"), "a segment");
@@ -67,7 +67,7 @@ describe("a data directory", () => {
     await refused.toMatchObject({ name: "FatalError", code: "log_corrupt" });
   });
 
-  it("that was copied knows it until that is settled, wherever it is started next", async () => {
+  it("that was copied is marked as a copy until the flag is cleared, and one that was moved is not", async () => {
     const original = join(root, "original");
     const copy = join(root, "copy");
     const opened = async (path: string): Promise<DataDirectory> => {
@@ -86,7 +86,7 @@ describe("a data directory", () => {
     expect((await opened(join(root, "moved"))).isCopy).toBe(false);
   });
 
-  it("that has shown itself to be reverted is a copy at the next start, despite a concurrent write", async () => {
+  it("that was flagged as reverted is a copy at the next start, despite a concurrent write", async () => {
     const first = await openDataDirectory(root, "1", 0, NOW_MS);
     void first.keepTicket({ clusterId: "c", members: [] });
     void first.keepIsCopy(true);
@@ -119,7 +119,7 @@ describe("a data directory", () => {
     },
   );
 
-  it("keeps what the node was told when it joined", async () => {
+  it("keeps the response to the node's join request", async () => {
     const first = await openDataDirectory(root, "1", 0, NOW_MS);
     expect([first.ticket, first.hasLog]).toEqual([null, false]);
     const ticket = { clusterId: "c", members: [{ id: "1", peer: "127.0.0.1:7001", role: "learner" }] };
@@ -132,9 +132,9 @@ describe("a data directory", () => {
 
   it.each([
     ["of a newer release", '{"version":3,"nodeId":"1"}', "data_version"],
-    ["whose identity is damaged", '{"version":1', "store_corrupt"],
-    ["whose identity is something else", "[]", "store_corrupt"],
-    ["whose identity is empty", "", "store_corrupt"],
+    ["whose node.json is truncated", '{"version":1', "store_corrupt"],
+    ["whose node.json is not an object", "[]", "store_corrupt"],
+    ["whose node.json is empty", "", "store_corrupt"],
     ["whose tag is lost", '{"version":2,"nodeId":"1","incarnation":7}', "store_corrupt"],
     [
       "whose incarnation cannot grow",
@@ -146,14 +146,14 @@ describe("a data directory", () => {
       '{"version":2,"nodeId":"1","tag":"t","incarnation":7,"ticket":{"clusterId":"c"}}',
       "store_corrupt",
     ],
-  ])("%s is refused and left as it is", async (_what, text, code) => {
+  ])("%s is refused and left unchanged", async (_what, text, code) => {
     await writeFile(join(root, "node.json"), text);
     await expect(openDataDirectory(root, "1", 0, NOW_MS)).rejects.toMatchObject({ code });
     expect(await readFile(join(root, "node.json"), "utf8")).toBe(text);
   });
 
-  it("that cannot be written is said to be unusable", async () => {
-    // What is written first is in the way.
+  it("that cannot be written fails with directory_unusable", async () => {
+    // A directory blocks the path of the first file to be written.
     await mkdir(join(root, "node.json.tmp"));
     const refused = expect(openDataDirectory(root, "1", 0, NOW_MS)).rejects;
     await refused.toMatchObject({ name: "FatalError", code: "directory_unusable" });

@@ -1,4 +1,4 @@
-/** node.json: what it says is what was written, or it is damaged; a flipped bit is neither a newer release nor another node. */
+/** Tests that a flipped bit in node.json is reported as damage, and never read as a newer release or another node. */
 import { expect, it } from "vitest";
 import { encodeIdentity, type NodeIdentity, parseIdentity } from "../../../src/replica/node-identity.js";
 
@@ -21,7 +21,7 @@ function reading(text: string): unknown {
   }
 }
 
-it("with one flipped bit is damaged, or says what it said", () => {
+it("node.json with any bit flipped is reported as corrupt or reads unchanged", () => {
   const original = Buffer.from(encodeIdentity(IDENTITY));
   const told = new Set<string>();
   for (let bit = 0; bit < 8 * original.length; bit += 1) {
@@ -32,12 +32,12 @@ it("with one flipped bit is damaged, or says what it said", () => {
   expect([...told].sort()).toEqual(['"store_corrupt"', JSON.stringify(IDENTITY)]);
 });
 
-it("of a release that wrote no checksum is read as it stands", () => {
+it("node.json from a release that wrote no checksum is read without one", () => {
   expect(reading(JSON.stringify(IDENTITY))).toEqual(IDENTITY);
   expect(reading(JSON.stringify({ ...IDENTITY, version: 3 }))).toBe("data_version");
 });
 
-it("of a newer format is told as that only when it is whole", () => {
+it("node.json in a newer format is reported as data_version only if its checksum is valid", () => {
   const newer = encodeIdentity({ ...IDENTITY, version: 3 });
   expect(reading(newer)).toBe("data_version");
   expect(reading(newer.replace('"nodeId":"1"', '"nodeId":"2"'))).toBe("store_corrupt");

@@ -5,7 +5,7 @@ import { pb } from "../../../../cluster/engine/patches/engine.js";
 
 import { entriesOf, Member } from "./member.js";
 
-test("a state machine that pauses after each entry gets nothing meanwhile, and the batch is read once", async () => {
+test("a paused state machine gets no entries, and the batch is read from the log only once", async () => {
   let isHeld = false;
   const member = await Member.start(entriesOf(2, 10), { isHeld: () => isHeld });
   const { core, log } = member;

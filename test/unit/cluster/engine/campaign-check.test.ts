@@ -37,7 +37,7 @@ test.each([
   ["unwritten and uncommitted", "candidate", [], { index: 1, entries: change, commit: 1 }],
   ["being overwritten", "candidate", change, { term: 2, index: 1, entries: replacement, commit: 2 }],
 ])(
-  "with a membership change that is %s, a member that times out is a %s",
+  "with a membership change that is %s, a member whose election timer expires is a %s",
   async (_, role, stored, append) => {
     const member = await Member.start(stored);
     member.hear(append);

@@ -39,7 +39,7 @@ test("an abstaining member does not campaign", async () => {
   expect(member.core.status().role).toBe("follower");
 });
 
-test("a member that has given up its vote rejects a candidate of that term, and saves that", async () => {
+test("a member that has given up its vote in a term rejects a candidate of that term, and persists that", async () => {
   const member = await Member.start([]);
   member.core.giveUpVoteIn(5);
   member.hear({ kind: MSG_VOTE, term: 5, index: 9 });

@@ -13,7 +13,7 @@ import { type CoreOptions, type CoreReady, RaftCore } from "../../../../cluster/
 import { emptyLogImage, MemoryLog } from "../../../support/memory-log.js";
 
 export const MIB = 1024 * 1024;
-/** The shortest envelope has 33 bytes. Releases without a bound on entries fill an append of 1 MiB with this many. */
+/** The smallest possible entry, of 33 bytes. Releases that do not limit the entry count put FULL_APPEND of them in a 1 MiB append. */
 export const SMALL = new Uint8Array(33);
 export const FULL_APPEND = Math.floor(MIB / SMALL.length);
 

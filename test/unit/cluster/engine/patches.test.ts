@@ -1,4 +1,4 @@
-/** Each correction of the consensus engine, over the real engine. They replace its inner parts, so they hold for one version only. */
+/** Tests each of our patches to the real consensus engine. They replace its internals, so they fit only one version of it. */
 import { readFileSync } from "node:fs";
 import { expect, test, vi } from "vitest";
 import { MSG_APPEND_RESPONSE, type RaftEntry } from "../../../../cluster/base/types.js";
@@ -6,7 +6,7 @@ import { eventually } from "../../../support/eventually.js";
 
 import { entriesOf, FULL_APPEND, Member, MIB, removalOf, SMALL } from "./member.js";
 
-test("the engine is the version that these corrections were made for", () => {
+test("the installed engine is the version that the patches were written for", () => {
   const manifest = (path: string) =>
     JSON.parse(readFileSync(new URL(`../../../../${path}`, import.meta.url), "utf8"));
   const { dependencies, devDependencies } = manifest("package.json");
@@ -14,7 +14,7 @@ test("the engine is the version that these corrections were made for", () => {
   expect(manifest("node_modules/@coaty/consensus.raft/package.json").version).toBe("1.0.0");
 });
 
-test("a follower applies six full appends of small entries that wait behind an unapplied stored one", async () => {
+test("a follower applies six full appends of small entries that are queued behind an unapplied stored entry", async () => {
   const follower = await Member.start(entriesOf(2, 1));
   const last = 2 + 6 * FULL_APPEND;
   for (let index = 2; index < last; index += FULL_APPEND)
@@ -25,7 +25,7 @@ test("a follower applies six full appends of small entries that wait behind an u
   expect(messages.at(-1)).toMatchObject({ index: last, reject: false });
 });
 
-test("the bytes of a round bound stored and unwritten entries together", async () => {
+test("applyBytesMax limits the stored and the unwritten entries of a round together", async () => {
   const follower = await Member.start(entriesOf(2, 3), { applyBytesMax: 2 * SMALL.length });
   const rounds: number[][] = [];
   for (const index of [4, 6, 8]) {
@@ -42,7 +42,7 @@ test("the bytes of a round bound stored and unwritten entries together", async (
   expect((await other.round()).committed.map(({ index }) => index)).toEqual([2, 3]);
 });
 
-test("an append has a bounded number of entries", async () => {
+test("an append carries at most 8,192 entries", async () => {
   const leader = await Member.start(entriesOf(2, 20_000));
   expect(await leader.lead()).toEqual([8_192, 8_192, 20_001 - 2 * 8_192]);
 });
@@ -65,7 +65,7 @@ test.each([
   [0, 10],
   [0.5, 15],
   [0.99, 19],
-])("the given random number %d makes an election timeout of %i ticks", async (chance, expected) => {
+])("the injected random number %d gives an election timeout of %i ticks", async (chance, expected) => {
   const { core } = await Member.start([], { random: () => chance });
   let ticks = 0;
   for (; core.status().role === "follower"; ticks += 1) core.tick();
@@ -79,7 +79,7 @@ test("a leader does not commit its own removal, however many entries come before
   expect([leader.core.mustHandOver, leader.core.status().commit]).toEqual([true, 1]);
 });
 
-test("entries that are only on the disk are read outside the engine's step", async () => {
+test("entries that are not cached are loaded asynchronously, outside the engine's step", async () => {
   const leader = await Member.start(entriesOf(2, 5));
   await leader.lead();
   vi.spyOn(leader.log, "isCached").mockReturnValue(false);

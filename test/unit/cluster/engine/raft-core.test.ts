@@ -1,4 +1,4 @@
-/** Proposals and other inputs, over the real engine. */
+/** Tests how RaftCore handles proposals and other inputs, with the real engine. */
 import { beforeEach, expect, test, vi } from "vitest";
 import { EMPTY_CONF_STATE, EntryKind, MSG_APPEND, type PeerMessage } from "../../../../cluster/base/types.js";
 import { RaftCore } from "../../../../cluster/engine/raft-core.js";
@@ -39,7 +39,7 @@ async function loadedCore(voters: readonly string[]): Promise<RaftCore> {
   return core;
 }
 
-test("a leader appends at once, and refuses when too much is uncommitted", async () => {
+test("a leader appends a proposal at once, and refuses one when too much is uncommitted", async () => {
   const core = await loadedCore(["1"]);
   core.open();
   core.campaign();
@@ -49,7 +49,7 @@ test("a leader appends at once, and refuses when too much is uncommitted", async
   expect(send).not.toHaveBeenCalled();
 });
 
-test("a follower sends to its leader, and refuses without one and after the stop", async () => {
+test("a follower forwards a proposal to its leader, and refuses it without a leader or after stop()", async () => {
   const core = await loadedCore(["1", "2", "3"]);
   core.open();
   expect(core.propose(payload)).toBe(false);
@@ -61,7 +61,7 @@ test("a follower sends to its leader, and refuses without one and after the stop
   expect(core.ready().entries).toEqual([]);
 });
 
-test("messages are ignored before the opening and after the stop", async () => {
+test("messages are ignored before open() and after stop()", async () => {
   const core = await loadedCore(["1", "2", "3"]);
   core.receive(HEARTBEAT);
   core.open();
@@ -70,7 +70,7 @@ test("messages are ignored before the opening and after the stop", async () => {
   expect(core.status()).toMatchObject({ term: 1, leaderId: "" });
 });
 
-test("a panic of the engine goes to the node, not to the caller", async () => {
+test("a panic in the engine is reported to onBroken and not thrown at the caller", async () => {
   const core = await loadedCore(["1", "2", "3"]);
   core.open();
   const entries = [{ index: 1, term: 7, kind: EntryKind.Command, data: payload }];
@@ -78,7 +78,7 @@ test("a panic of the engine goes to the node, not to the caller", async () => {
   expect(onBroken.mock.calls).toMatchObject([[{ code: "invariant" }]]);
 });
 
-test("a follower answers entries and a repeated commit notice, but not the first notice", async () => {
+test("a follower acknowledges entries and a repeated commit notice, but not the first notice", async () => {
   const core = await loadedCore(["1", "2", "3"]);
   core.open();
   const entries = [{ term: 2, index: 2, kind: EntryKind.Command, data: payload }];
@@ -111,13 +111,13 @@ test.each([
   ["its leader hung up", "3", true, 3],
   ["its leader is silent", "3", false, 10],
   ["another follower hung up", "2", true, 10],
-])("the ticks until a follower campaigns when %s", async (_, peer, hasHungUp, ticks) => {
+])("when %s, a follower campaigns after the expected number of ticks", async (_, peer, hasHungUp, ticks) => {
   const core = await follower();
   core.reportUnreachable(peer, hasHungUp);
   expect(ticksUntilCampaign(core)).toBe(ticks);
 });
 
-test("a leader that hung up and goes on keeps its follower, and later has the whole timeout again", async () => {
+test("a follower stays with a leader that disconnected but still sends heartbeats, and returns to the full election timeout", async () => {
   const core = await follower();
   core.reportUnreachable("3", true);
   for (let ticks = 0; ticks < 20; ticks += 1) {
@@ -128,14 +128,14 @@ test("a leader that hung up and goes on keeps its follower, and later has the wh
   expect(ticksUntilCampaign(core)).toBe(10);
 });
 
-test("the successor of a leader that hung up has the whole timeout", async () => {
+test("after a leader disconnects, its successor gets the full election timeout", async () => {
   const core = await follower();
   core.reportUnreachable("3", true);
   core.receive({ ...HEARTBEAT, from: "2", term: 3 });
   expect(ticksUntilCampaign(core)).toBe(10);
 });
 
-test("after a hang-up a campaign without a result is repeated as soon", async () => {
+test("after the leader disconnects, an unsuccessful campaign is also retried after the shortened timeout", async () => {
   const core = await follower();
   core.reportUnreachable("3", true);
   for (let ticks = 0; ticks < 5; ticks += 1) core.tick();
@@ -143,7 +143,7 @@ test("after a hang-up a campaign without a result is repeated as soon", async ()
   expect(preVotes).toHaveLength(2);
 });
 
-test("a request for a pre-vote tells a follower of a commit that it has missed, if it has that very entry", async () => {
+test("a pre-vote request advances a follower's commit index only if the follower has the matching entry", async () => {
   const entries = [2, 3].map((index) => ({ term: 2, index, kind: EntryKind.Command, data: payload }));
   const append = { ...HEARTBEAT, kind: 3, logTerm: 1, index: 1, entries };
   const [told, missed] = [await follower(), await follower()];

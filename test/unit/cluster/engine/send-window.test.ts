@@ -52,7 +52,7 @@ test.each([
   expect(follower.core.applied).toBe(102);
 });
 
-test("unanswered probes stay within the window, and the follower catches up if all are lost", async () => {
+test("probes without a response stay within the window, and the follower catches up if all are lost", async () => {
   const { leader, entries } = await withFullWindow(1);
   leader.core.reportUnreachable("2");
   expect((await afterHeartbeats(leader, 50)).flatMap(({ entries }) => entries).length).toBe(16);

@@ -37,7 +37,7 @@ function damaged(disk: SimulatedDisk, index: number): SimulatedDisk {
 }
 
 it.each(["fsync", "acked", "os"] as const)(
-  "opens with %s after a hole among deferred appends",
+  "a log opens with durability %s after a hole among deferred appends, and reports a possible loss",
   async (mode) => {
     const disk = new SimulatedDisk();
     await append(await opened(disk), "now", "deferred", "deferred", "deferred");
@@ -46,7 +46,7 @@ it.each(["fsync", "acked", "os"] as const)(
   },
 );
 
-it("does not revive the frames after a hole in a reused file", async () => {
+it("the frames after a hole in a reused segment file are not recovered later", async () => {
   const disk = new SimulatedDisk();
   const first = await opened(disk);
   await append(first, ...Array<SyncTiming>(20).fill("now"));
@@ -63,7 +63,7 @@ it.each<[string, (log: SegmentLog) => Promise<void>]>([
   ["an acknowledgement", (log) => append(log, "now")],
   ["a checkpoint", (log) => log.deferred.sync().then(() => append(log))],
   ["a clean shutdown", (log) => log.close()],
-])("still reports damage to what was synced for %s", async (_name, sync) => {
+])("damage to entries that were synced for %s is still reported as corruption", async (_name, sync) => {
   const disk = new SimulatedDisk();
   const log = await opened(disk);
   await append(log, "deferred", "deferred");
@@ -71,13 +71,13 @@ it.each<[string, (log: SegmentLog) => Promise<void>]>([
   for (const index of [1, 2]) await expect(opened(damaged(disk, index))).rejects.toMatchObject(CORRUPT);
 });
 
-it("accepts no hole once the node has become a member of a cluster", async () => {
+it("a hole is corruption once the node has become a member of a cluster", async () => {
   const disk = new SimulatedDisk();
   await append(await opened(disk, "os"), "deferred", "never", "never");
   await expect(opened(damaged(disk, 2), "os")).rejects.toMatchObject(CORRUPT);
 });
 
-it("reports a possible loss until it is accepted, and none after a clean shutdown", async () => {
+it("a possible loss is reported until it is accepted, and not after a clean shutdown", async () => {
   const first = new SimulatedDisk();
   await append(await opened(first), "deferred");
   const disk = first.afterPowerLoss();
@@ -91,7 +91,7 @@ it("reports a possible loss until it is accepted, and none after a clean shutdow
   expect([last.lastIndex(), last.deferred.mayHaveLostEntries()]).toEqual([log.lastIndex(), false]);
 });
 
-it("makes one disk call for a deferred append, and fails for good after a failed sync", async () => {
+it("a deferred append makes one disk call, and after a failed sync every later call fails", async () => {
   const disk = new SimulatedDisk();
   const log = await opened(disk);
   await append(log, "deferred");
@@ -103,7 +103,7 @@ it("makes one disk call for a deferred append, and fails for good after a failed
     await expect(call()).rejects.toMatchObject({ code: "disk_failed" });
 });
 
-it("does not count a frame as synced by a sync that began before it was written", async () => {
+it("a frame is not counted as synced by a sync that began before it was written", async () => {
   const syncer = new LogSyncer(new SimulatedDisk(), "/log");
   const file = { sync: async (): Promise<void> => syncer.wrote(file, 2) } as DiskFile;
   syncer.wrote(file, 1);
@@ -111,7 +111,7 @@ it("does not count a frame as synced by a sync that began before it was written"
   expect(syncer.synced).toBe(1);
 });
 
-it("recognizes the empty file unsynced.mark that release 1.1.0 leaves after a crash", async () => {
+it("the empty unsynced.mark file that release 1.1.0 leaves after a crash signals a possible loss", async () => {
   const disk = new SimulatedDisk();
   await append(await opened(disk), "now");
   expect((await opened(disk.copy())).deferred.mayHaveLostEntries()).toBe(false);

@@ -1,4 +1,4 @@
-/** One process a directory: tried with real processes, which are stopped and killed. */
+/** Tests that only one process can lock a directory, using real processes that are suspended and killed. */
 import { type ChildProcess, spawn } from "node:child_process";
 import { once } from "node:events";
 import { mkdir, mkdtemp, readdir, rm } from "node:fs/promises";
@@ -9,9 +9,9 @@ import { fileURLToPath } from "node:url";
 import { afterEach, beforeEach, describe, expect, it } from "vitest";
 import { lockDirectory } from "../../../../cluster/log/directory-lock.js";
 
-/** `npm test` builds first. */
+/** The compiled module for the child processes. `npm test` builds it first. */
 const BUILT = fileURLToPath(new URL("../../../../dist/cluster/log/directory-lock.js", import.meta.url));
-/** Says what came of it, holds until its input ends, lets go. */
+/** A program that tries to lock, prints the result, and holds the lock until its stdin ends. */
 const PROGRAM = `
   const { lockDirectory } = await import(process.argv[1]);
   try {
@@ -41,7 +41,7 @@ describe("the directory lock", () => {
     await rm(home, { recursive: true, force: true });
   });
 
-  /** Another process that tries to take the lock, and what it says. */
+  /** Spawns a process that tries to take the lock, and returns it with the result that it prints. */
   async function contend(): Promise<{ child: ChildProcess; said: string }> {
     const child = spawn(process.execPath, ["--input-type=module", "-e", PROGRAM, BUILT, directory], {
       stdio: ["pipe", "pipe", "inherit"],
@@ -58,7 +58,7 @@ describe("the directory lock", () => {
     await gone;
   }
 
-  it("is refused to a second process until the first lets go", async () => {
+  it("is refused to a second process until the first releases it", async () => {
     const { child, said } = await contend();
     expect(said).toBe("held");
     await expect(lockDirectory(directory)).rejects.toMatchObject(locked);
@@ -85,7 +85,7 @@ describe("the directory lock", () => {
     await lock.release();
   });
 
-  it("is kept by a process that is stopped", async () => {
+  it("stays with a process that is suspended by SIGSTOP", async () => {
     const { child } = await contend();
     child.kill("SIGSTOP");
     await expect(lockDirectory(directory)).rejects.toMatchObject(locked);
@@ -110,7 +110,7 @@ describe("the directory lock", () => {
     }
   });
 
-  it("is kept by a holder that drops its callers", async () => {
+  it("stays with a holder that closes incoming connections at once", async () => {
     const server = createServer((caller) => caller.destroy());
     server.listen(join(directory, "lock-0123456789abcdef.sock"));
     await once(server, "listening");
@@ -120,7 +120,7 @@ describe("the directory lock", () => {
     await (await lockDirectory(directory)).release();
   });
 
-  it("works where the path is longer than a socket's address may be", async () => {
+  it("works when the path exceeds the length limit for socket addresses", async () => {
     directory = join(directory, "d".repeat(100), "e".repeat(100));
     await mkdir(directory, { recursive: true });
     const { child, said } = await contend();
@@ -132,7 +132,7 @@ describe("the directory lock", () => {
     await lock.release();
   });
 
-  it("is refused where there is no directory", async () => {
+  it("fails with disk_failed when the directory does not exist", async () => {
     await expect(lockDirectory(join(directory, "none"))).rejects.toMatchObject({ code: "disk_failed" });
   });
 });

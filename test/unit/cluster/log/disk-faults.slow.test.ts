@@ -1,6 +1,6 @@
 /**
- * Disk calls of a log's life fail once, in every way (the thorough run tries every call); the log is then opened on what is left. Everything acknowledged must be
- * there, and nothing else but the one call that was under way.
+ * Injects each kind of fault into one disk call of a scripted run (the thorough run tries every call), then reopens the
+ * log. It must hold everything that was acknowledged, and at most the one operation that was in progress besides.
  */
 
 import { describe, expect, it, vi } from "vitest";
@@ -24,7 +24,7 @@ function logOn(disk: SimulatedDisk, cacheBytesMax = 1e6): SegmentLog {
   });
 }
 
-/** Opens a log and runs the script, as far as the disk lets it. */
+/** Opens a log and runs the script until it ends or a disk call fails. */
 async function live(disk: SimulatedDisk): Promise<Outcome> {
   const log = logOn(disk);
   try {
@@ -43,7 +43,7 @@ async function live(disk: SimulatedDisk): Promise<Outcome> {
   return outcome;
 }
 
-/** The log opens on what is left and holds one of the two; then it still works. */
+/** Asserts that the reopened log holds the state before or after the interrupted operation, and still accepts appends. */
 async function expectIntact(
   disk: SimulatedDisk,
   { acknowledged, underWay }: Outcome,
@@ -70,7 +70,7 @@ async function callsOfTheScript(): Promise<number> {
   return disk.calls;
 }
 
-it("a full disk that refuses to remove a spare segment is named as the cause", async () => {
+it("ENOSPC while removing a spare segment is reported as disk_full, and names the spare", async () => {
   const disk = new SimulatedDisk(seededRandom(1));
   const log = logOn(disk);
   await log.open();
@@ -85,7 +85,7 @@ it("a full disk that refuses to remove a spare segment is named as the cause", a
 });
 
 describe("a log whose Nth disk call fails", () => {
-  it("rolls, recycles and drops segments in the script", async () => {
+  it("is tested with a script that rolls, recycles and drops segments", async () => {
     const disk = new SimulatedDisk(seededRandom(1));
     await live(disk);
     const names = disk.paths().map((path) => path.replace("/data/log/", ""));
@@ -104,7 +104,7 @@ describe("a log whose Nth disk call fails", () => {
     ["lost", "power loss"],
     ["freeze", "power loss"],
     ["short", "power loss"],
-  ])("%s, then %s: everything acknowledged is there", async (kind, then) => {
+  ])("keeps everything acknowledged after the fault %s and a %s", async (kind, then) => {
     const calls = await callsOfTheScript();
     expect(calls).toBeGreaterThan(100);
     let failures = 0;
@@ -123,7 +123,7 @@ describe("a log whose Nth disk call fails", () => {
     if (kind !== "short") expect(failures).toBeGreaterThan(calls / step / 3);
   });
 
-  it("fails again while it recovers, and still loses nothing", async () => {
+  it("loses nothing when its recovery is interrupted too", async () => {
     for (let seed = 1; seed <= sample(10, 40); seed += 1) {
       const random = seededRandom(seed);
       const disk = new SimulatedDisk(random);
@@ -141,7 +141,7 @@ describe("a log whose Nth disk call fails", () => {
     }
   });
 
-  it("says disk_failed when an old entry cannot be read, also in the middle of a step", async () => {
+  it("throws disk_failed when the synchronous read of an old entry fails", async () => {
     const disk = new SimulatedDisk(seededRandom(1));
     let isBroken = false;
     const open = disk.open.bind(disk);

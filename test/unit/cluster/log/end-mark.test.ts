@@ -1,4 +1,4 @@
-/** The last frame is like any other once the log's end is written down: damage to it stops the node, and is not cut as a torn write. */
+/** Tests end.mark, which records the log's end, so that a damaged last frame is corruption and is not truncated as a torn write. */
 import { describe, expect, it } from "vitest";
 import { decodeEndMark, END_MARK_NAME, encodeEndMark } from "../../../../cluster/log/end-mark.js";
 import { SegmentLog } from "../../../../cluster/log/segment-log.js";
@@ -18,7 +18,7 @@ function segment(number: number): string {
   return `${DIR}/${String(number).padStart(10, "0")}.seg`;
 }
 
-/** A log of `last` entries of 500 bytes, stopped cleanly. 6 fit into a segment. */
+/** Returns a disk with a cleanly closed log of `last` entries of 500 bytes. Six fit into a segment. */
 async function written(last: number, durability: "fsync" | "os" = "fsync"): Promise<SimulatedDisk> {
   const disk = new SimulatedDisk(seededRandom(5));
   const log = logOn(disk, durability);
@@ -39,8 +39,8 @@ async function lastIndexOf(disk: SimulatedDisk): Promise<number> {
 
 const CORRUPT = { code: "log_corrupt" };
 
-describe("the mark of the log's end", () => {
-  it("makes a flipped bit anywhere in the last frame damage, and nothing is changed", async () => {
+describe("the log's end.mark file", () => {
+  it("turns a flipped bit in the last frame into log_corrupt, and the segment is left unchanged", async () => {
     const disk = await written(3);
     const last = disk.content(segment(1)).lastIndexOf("JNGF");
     for (let bit = 0; bit < 8 * 550; bit += 61) {
@@ -54,7 +54,7 @@ describe("the mark of the log's end", () => {
     }
   });
 
-  it("makes an end that is zeros, or a segment that is not there, damage", async () => {
+  it("turns a zeroed last frame or a missing segment into log_corrupt", async () => {
     const zeroed = await written(3);
     const bytes = Buffer.from(zeroed.content(segment(1)));
     bytes.fill(0, bytes.lastIndexOf("JNGF"));
@@ -68,7 +68,7 @@ describe("the mark of the log's end", () => {
     await expect(lastIndexOf(empty)).rejects.toMatchObject(CORRUPT);
   });
 
-  it("is written in the background too, when nothing is appended for a while", async () => {
+  it("is also written in the background while the log is idle", async () => {
     const disk = new SimulatedDisk(seededRandom(1));
     const log = logOn(disk);
     await log.open();
@@ -81,7 +81,7 @@ describe("the mark of the log's end", () => {
     await expect(lastIndexOf(left)).rejects.toMatchObject(CORRUPT);
   });
 
-  it("damaged itself, or torn, is no word of anything", async () => {
+  it("is ignored when it is damaged or truncated itself", async () => {
     const disk = await written(3);
     for (let bit = 0; bit < 8 * 20; bit += 7) {
       for (const slot of [0, 4096]) {
@@ -98,7 +98,7 @@ describe("the mark of the log's end", () => {
     expect(await lastIndexOf(disk)).toBe(3);
   });
 
-  it("is made where an older program left none, and with every durability", async () => {
+  it("is created if an older release left none, and also with durability os", async () => {
     const disk = await written(3);
     await disk.unlink(MARK);
     expect(await lastIndexOf(disk)).toBe(3);
@@ -111,7 +111,7 @@ describe("the mark of the log's end", () => {
     expect((await written(3, "os")).paths()).toContain(MARK);
   });
 
-  it("of a newer format is not guessed at", async () => {
+  it("is refused with log_version if it has a newer format", async () => {
     const disk = await written(3);
     const bytes = Buffer.from(disk.content(MARK));
     encodeEndMark(3, 2).copy(bytes, 0);

@@ -1,4 +1,4 @@
-/** The index and the recent entries against plain lists. */
+/** Compares the entry index and the cache of recent entries with plain arrays. */
 import fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import { EntryIndex } from "../../../../cluster/log/entry-index.js";
@@ -18,7 +18,7 @@ const steps = fc.array(
 );
 
 describe("the entry index", () => {
-  it("agrees with a list, over the edges of its chunks", () => {
+  it("matches a plain array across its chunk boundaries", () => {
     fc.assert(
       fc.property(fc.nat(2 ** 40), steps, (origin, script: readonly Step[]) => {
         const index = new EntryIndex(origin);
@@ -61,7 +61,7 @@ describe("the entry index", () => {
     );
   });
 
-  it("holds places far into a large segment", () => {
+  it("stores offsets above 1 GiB and the largest segment number", () => {
     const index = new EntryIndex(1);
     index.pushRecord([entry(1, 1, DATA)], 2 ** 32 - 1, 2 ** 30, 2 ** 30 + 53);
     expect([index.dataStart(1), index.dataEnd(1)]).toEqual([2 ** 30 + 53, 2 ** 30 + 56]);
@@ -69,8 +69,8 @@ describe("the entry index", () => {
   });
 });
 
-describe("the recent entries", () => {
-  it("are the newest ones that fit, in one run up to the last", () => {
+describe("the cache of recent entries", () => {
+  it("holds consecutive entries up to the newest, within its byte limit", () => {
     fc.assert(
       fc.property(fc.array(fc.nat(600), { maxLength: 60 }), fc.nat(5000), (sizes, bytesMax) => {
         const recent = new RecentEntries(bytesMax);
@@ -87,13 +87,13 @@ describe("the recent entries", () => {
     );
   });
 
-  it("can be limited to a few", () => {
+  it("can be limited by entry count", () => {
     const recent = new RecentEntries(1e6, 8);
     for (let index = 1; index <= 600; index += 1) recent.push(entry(index, 1, ""));
     expect([recent.first, recent.at(600)?.index]).toEqual([593, 600]);
   });
 
-  it("are cut and dropped at both ends, and begin anew", () => {
+  it("can be truncated at both ends, and refilled from a new index", () => {
     const recent = new RecentEntries(1e6);
     for (let index = 5; index <= 2200; index += 1) recent.push(entry(index, 1, ""));
     expect(recent.first).toBe(2200 - 255);

@@ -1,4 +1,4 @@
-/** Frames and what they hold: what goes in comes out, and nothing that was touched or belongs elsewhere passes. */
+/** Tests that log frames round-trip, and that modified frames and frames of another segment are rejected. */
 import fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import type { RaftEntry } from "../../../../cluster/base/types.js";
@@ -62,7 +62,7 @@ const recordArbitrary: fc.Arbitrary<LogRecord> = fc
   }));
 
 describe("a frame", () => {
-  it("gives back what it was made of", () => {
+  it("decodes to the record that was encoded", () => {
     fc.assert(
       fc.property(recordArbitrary, index, fc.nat(0xffffffff), (record, sequence, seed) => {
         const frame = encoded(record, sequence, seed);
@@ -82,7 +82,7 @@ describe("a frame", () => {
     );
   });
 
-  it("gives any of its entries", () => {
+  it("returns any range of its entries", () => {
     const entries = [3, 0, 70_000, 5].map((bytes, nth) => ({
       index: 10 + nth,
       term: 1,
@@ -94,7 +94,7 @@ describe("a frame", () => {
     expect(plain(record.entries(3, 4))).toEqual(plain(entries.slice(3)));
   });
 
-  it("does not pass with any bit flipped", () => {
+  it("is rejected with any bit flipped", () => {
     const frame = encoded({
       entries: [{ index: 5, term: 2, kind: 0, data: Buffer.from("a payload") }],
       hardState: { term: 2, vote: "1", commit: 4 },
@@ -106,7 +106,7 @@ describe("a frame", () => {
     }
   });
 
-  it("does not pass when it is cut short, or belongs to another segment", () => {
+  it("is rejected when it is truncated or belongs to another segment", () => {
     const frame = encoded({ entries: [{ index: 5, term: 2, kind: 0, data: Buffer.from("a payload") }] });
     for (let bytes = 0; bytes < frame.byteLength; bytes += 1)
       expect(decoded(frame.subarray(0, bytes))).toBeNull();
@@ -114,8 +114,8 @@ describe("a frame", () => {
   });
 });
 
-describe("a body", () => {
-  it("is not read when its parts do not fill it, whatever its checksum says", () => {
+describe("a frame's body", () => {
+  it("is rejected when its contents do not match its length, regardless of the checksum", () => {
     fc.assert(
       fc.property(fc.uint8Array({ maxLength: 200 }), (bytes) => {
         const record = readRecord(Buffer.from(bytes));
@@ -149,7 +149,7 @@ describe("a segment's header", () => {
   const read = (bytes: Buffer): ReturnType<typeof decodeHeader> =>
     decodeHeader("a.seg", (length) => bytes.subarray(0, length));
 
-  it("gives back what it was made of", () => {
+  it("decodes to the header that was encoded", () => {
     expect(read(encodeHeader(header))).toMatchObject({ ...header, salt: [...header.salt] });
     expect(read(encodeHeader({ ...header, snapshot: null, recycled: false }))).toMatchObject({
       snapshot: null,
@@ -157,7 +157,7 @@ describe("a segment's header", () => {
     });
   });
 
-  it("grows with the membership", () => {
+  it("grows to hold a membership of 500 voters", () => {
     const voters = Array.from({ length: 500 }, (_, nth) => String(nth + 1));
     const snapshot = { index: 1, term: 1, confState: { ...marker(1, 1).confState, voters } };
     const bytes = encodeHeader({ ...header, snapshot });
@@ -174,7 +174,7 @@ describe("a segment's header", () => {
     }
   });
 
-  it("seeds the checksums of its frames by its number and its salt", () => {
+  it("derives the checksum seed of its frames from its number and salt", () => {
     const others: Partial<LogSegmentHeader>[] = [
       {},
       { number: 5 },

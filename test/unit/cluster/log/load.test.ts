@@ -9,7 +9,7 @@ import type { Disk } from "../../../../common/disk.js";
 import { nodeDisk } from "../../../../common/node-disk.js";
 import { entry, marker, plain, readAll } from "../../contracts/log-store.contract.js";
 
-/** 41 entries in several segments. Each frame replaces the last entry of the one before. */
+/** Returns a log with 41 entries in several segments. Each frame overwrites the last entry of the previous one. */
 async function filled(beforeRead = async (): Promise<unknown> => undefined) {
   const dir = await mkdtemp(join(tmpdir(), "jangada-load-"));
   const blocked = vi.fn();
@@ -60,7 +60,7 @@ test("a load finishes although its segment is compacted meanwhile", async () => 
   await expect(log.load(1, 1)).rejects.toMatchObject({ code: "log_compacted" });
 });
 
-test("a load finds damage", async () => {
+test("loading a damaged entry fails with log_corrupt", async () => {
   const { log, dir } = await filled();
   const path = join(dir, segmentName(1));
   const bytes = await readFile(path);

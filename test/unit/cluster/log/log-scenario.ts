@@ -1,6 +1,6 @@
 /**
- * A script that makes a log do everything it can, with a model beside it: what was acknowledged, and what the one call that
- * was under way would have made of it.
+ * A script that exercises every operation of a log, and a model of the expected contents: the acknowledged state, and
+ * the state if the interrupted operation had completed.
  */
 
 import {
@@ -12,7 +12,7 @@ import {
 import type { LogAppend, LogStore } from "../../../../cluster/log/log-store.js";
 import { entry, marker, plain, readAll } from "../../contracts/log-store.contract.js";
 
-/** What a log should hold. */
+/** The expected contents of a log. */
 export interface Contents {
   readonly hardState: HardState;
   readonly snapshot: SnapshotMeta | null;
@@ -21,7 +21,7 @@ export interface Contents {
 
 export const NOTHING: Contents = { hardState: EMPTY_HARD_STATE, snapshot: null, entries: [] };
 
-/** One call of the script. */
+/** One operation of the script: an append or a compaction. */
 export type Step = LogAppend | { readonly compact: SnapshotMeta };
 
 function after(before: Contents, step: Step): Contents {
@@ -42,7 +42,7 @@ function after(before: Contents, step: Step): Contents {
   };
 }
 
-/** Appends of many sizes, replaced entries, compactions, segments that fill up and are used again, an installed snapshot. */
+/** Returns steps that append, overwrite, compact, fill and recycle segments, and install a snapshot. */
 export function script(): Step[] {
   const steps: Step[] = [
     { entries: [], hardState: { term: 1, vote: "1", commit: 1 }, snapshot: marker(1, 1) },
@@ -75,10 +75,10 @@ export function script(): Step[] {
   return steps;
 }
 
-/** What running the script to its end, or to its first failure, came to. */
+/** The result of running the script to its end or to its first failure. */
 export interface Outcome {
   readonly acknowledged: Contents;
-  /** What the failed call would have made of it; the same as `acknowledged` when none failed. */
+  /** The contents if the failed operation had completed. Equal to `acknowledged` when none failed. */
   readonly underWay: Contents;
   readonly error: unknown;
 }
@@ -98,7 +98,7 @@ export async function runScript(log: LogStore, steps: readonly Step[]): Promise<
   return { acknowledged, underWay: acknowledged, error: null };
 }
 
-/** What a log holds, in the model's words and ready to be compared. */
+/** Returns a log's actual contents in a form that can be compared with the model's. */
 export function contentsOf(
   log: LogStore,
   found: { hardState: HardState; snapshot: SnapshotMeta | null },

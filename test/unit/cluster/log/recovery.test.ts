@@ -1,6 +1,6 @@
 /**
- * What a log does with a directory that was hurt: an unfinished last write is cut, whatever its length; anything else is refused
- * with the file and the place, and nothing is changed.
+ * Tests opening a damaged log directory. A torn last write of any length is truncated. Any other damage is refused with
+ * the file name and offset, and no file is changed.
  */
 import { describe, expect, it } from "vitest";
 import { EMPTY_HARD_STATE } from "../../../../cluster/base/types.js";
@@ -25,7 +25,7 @@ function segment(number: number): string {
 
 const ENTRY_BYTES = 500;
 
-/** A log of single entries of 500 bytes, as one is whose process died at once. 6 fit into a segment. */
+/** Returns a log of 500-byte entries, six to a segment, without end.mark, as after a sudden crash. */
 async function written(last: number): Promise<SimulatedDisk> {
   const disk = new SimulatedDisk(seededRandom(5));
   const log = logOn(disk);
@@ -38,7 +38,7 @@ async function written(last: number): Promise<SimulatedDisk> {
   return disk;
 }
 
-/** A log whose segments were all other segments before: spares with old frames in them. */
+/** Returns a log in recycled segment files, which still contain old frames. */
 async function recycled(): Promise<{ disk: SimulatedDisk; last: number }> {
   const disk = await written(30);
   const log = logOn(disk);
@@ -65,7 +65,7 @@ async function open(disk: SimulatedDisk): Promise<{ tornBytes: number; lastIndex
   return { tornBytes, lastIndex, log };
 }
 
-/** Refused, with the place in the text, and not a byte is different after. */
+/** Asserts that opening fails with log_corrupt and a message containing `where`, and that no file changes. */
 async function expectCorrupt(disk: SimulatedDisk, where: string): Promise<void> {
   const before = disk.paths().map((path) => [path, disk.content(path).toString("base64")]);
   const error = await logOn(disk)
@@ -78,7 +78,7 @@ async function expectCorrupt(disk: SimulatedDisk, where: string): Promise<void> 
   expect(disk.paths().map((path) => [path, disk.content(path).toString("base64")])).toEqual(before);
 }
 
-/** Where the frames of a segment lie: found by their magic (the entries' data do not contain it). */
+/** Returns the offsets of a segment's frames, found by their magic bytes, which the entries' data does not contain. */
 function framesOf(content: Buffer): number[] {
   const frames: number[] = [];
   for (let at = content.indexOf("JNGF"); at >= 0; at = content.indexOf("JNGF", at + 1)) frames.push(at);
@@ -86,7 +86,7 @@ function framesOf(content: Buffer): number[] {
 }
 
 describe("a torn last write", () => {
-  it("is cut at whatever byte it ends, and the log goes on there", async () => {
+  it("is truncated at whichever byte it ends, and later appends succeed", async () => {
     const disk = await written(3);
     const content = Buffer.from(disk.content(segment(1)));
     const [, , last] = framesOf(content);
@@ -99,7 +99,7 @@ describe("a torn last write", () => {
       torn.replace(segment(1), bytes);
       const { tornBytes, lastIndex, log } = await open(torn);
       expect([cut, lastIndex]).toEqual([cut, 2]);
-      // Zeros at the end of what did get there cannot be told from what did not.
+      // Trailing zeros that were written look the same as bytes that were never written.
       expect(tornBytes).toBeLessThanOrEqual(cut - last!);
       if (cut > last!) expect(tornBytes).toBeGreaterThan(0);
       expect(
@@ -115,7 +115,7 @@ describe("a torn last write", () => {
     }
   });
 
-  it("is cut whichever of its sectors are missing", async () => {
+  it("is truncated whichever of its sectors are missing", async () => {
     const disk = await written(2);
     const content = Buffer.from(disk.content(segment(1)));
     const log = logOn(disk);
@@ -131,13 +131,13 @@ describe("a torn last write", () => {
       }
       const torn = disk.copy();
       torn.replace(segment(1), bytes);
-      // The append never came to an end.
+      // Remove end.mark, as if the append had never completed.
       await torn.unlink(`${DIR}/${END_MARK_NAME}`);
       expect((await open(torn)).lastIndex).toBe(2);
     }
   });
 
-  it("is cut in a recycled segment, whose old frames never come back", async () => {
+  it("is truncated in a recycled segment, without recovering that file's old frames", async () => {
     const { disk, last } = await recycled();
     const path = newest(disk);
     const content = Buffer.from(disk.content(path));
@@ -194,7 +194,7 @@ describe("a damaged log", () => {
     expect(refused).toBeGreaterThan(100);
   });
 
-  it("says where the frame is", async () => {
+  it("is refused with the file and offset of the damaged frame", async () => {
     const disk = await written(4);
     const content = Buffer.from(disk.content(segment(1)));
     const [, second] = framesOf(content);
@@ -240,7 +240,7 @@ describe("a damaged log", () => {
       "this is not a log segment",
     ],
     [
-      "a stranger has a segment's ending",
+      "an unrelated file has the .seg extension",
       (disk) => disk.replace(`${DIR}/7.seg`, Buffer.alloc(9)),
       "not the name",
     ],
@@ -269,7 +269,7 @@ describe("a damaged log", () => {
     await expectCorrupt(disk, where);
   });
 
-  it("is refused when less is there than was committed", async () => {
+  it("is refused when it ends before the commit index", async () => {
     const disk = await written(1);
     const header: LogSegmentHeader = {
       group: 0,
@@ -286,12 +286,12 @@ describe("a damaged log", () => {
     await expectCorrupt(disk, "entry 5 was committed and the log ends at 0");
   });
 
-  it("is refused by another group", async () => {
+  it("is refused when it belongs to another Raft group", async () => {
     const disk = await written(2);
     await expect(logOn(disk, "fsync", 1).open()).rejects.toMatchObject({ code: "log_corrupt" });
   });
 
-  it("is found by a read when the damage comes after the start", async () => {
+  it("fails the read of an entry that was damaged after opening", async () => {
     const disk = await written(4);
     const { log } = await open(disk);
     const content = disk.content(segment(1));
@@ -301,8 +301,8 @@ describe("a damaged log", () => {
   });
 });
 
-describe("what is no damage", () => {
-  it("is whatever lies in spare and unfinished files", async () => {
+describe("a log opens normally", () => {
+  it("whatever its spare and temporary files contain", async () => {
     const disk = await written(4);
     disk.replace(`${DIR}/spare-7.free`, Buffer.alloc(SEGMENT_BYTES, 7));
     disk.replace(`${DIR}/spare-8.free`, Buffer.alloc(100, 7));
@@ -324,7 +324,7 @@ describe("what is no damage", () => {
     );
   });
 
-  it("is a change of the segment size", async () => {
+  it("after the segment size has changed", async () => {
     const disk = await written(16);
     const larger = new SegmentLog({ dir: DIR, group: 0, segmentBytes: 16_384, durability: "fsync", disk });
     expect((await larger.open()).lastIndex).toBe(16);
@@ -333,7 +333,7 @@ describe("what is no damage", () => {
     expect((await open(disk)).lastIndex).toBe(17);
   });
 
-  it("is a process that left syncing to the operating system and died, once it is opened again", async () => {
+  it("after a process crash with durability os, and then survives a power loss", async () => {
     const disk = new SimulatedDisk(seededRandom(9));
     const log = logOn(disk, "os");
     await log.open();
@@ -347,7 +347,7 @@ describe("what is no damage", () => {
 });
 
 describe("a newer format", () => {
-  it("is refused by its version, and only when its checksum is right", async () => {
+  it("is refused with log_version if the header's checksum is valid, and as corrupt otherwise", async () => {
     const disk = await written(2);
     const header = Buffer.from(disk.content(segment(1)));
     header.writeUInt32LE(2, 8);

@@ -1,13 +1,13 @@
-/** Spares for segments to come. */
+/** Tests the pool of preallocated spare segment files. */
 import { expect, it } from "vitest";
 import { SegmentPool } from "../../../../cluster/log/segment-pool.js";
 import { seededRandom } from "../../../../load/lib/support.js";
 import { SimulatedDisk } from "../../../support/simulated-disk.js";
 
-/** Lets a spare be filled, or fail. */
+/** Yields to the event loop, so that the preallocation of a spare finishes or fails. */
 const turn = (): Promise<void> => new Promise((resolve) => setImmediate(resolve));
 
-it("neither removes nor fills a file while each snapshot frees two segments", async () => {
+it("when each snapshot frees two segments, the pool keeps reusing the same three files", async () => {
   const disk = new SimulatedDisk(seededRandom(1));
   await disk.makeDirectory("/log");
   const pool = new SegmentPool(disk, "/log", 4_096);
@@ -25,8 +25,8 @@ it("neither removes nor fills a file while each snapshot frees two segments", as
   expect(files.size).toBe(3);
 });
 
-// Each try fills a disk without room to the brim, so there must be few.
-it("is tried once, and again when some segments were made on the spot", async () => {
+// Each attempt uses up the remaining space of a nearly full disk, so attempts must be rare.
+it("on a full disk, preallocating a spare is tried once, and again only after several segments were created on demand", async () => {
   const disk = new SimulatedDisk(seededRandom(1));
   await disk.makeDirectory("/log");
   const open = disk.open.bind(disk);

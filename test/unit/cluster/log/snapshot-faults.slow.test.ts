@@ -1,4 +1,4 @@
-/** Every disk call of taking snapshots fails once, in every way: the newest finished one is there, whole, or the one before it. */
+/** Injects each kind of fault into each disk call of taking snapshots. The last finished or the interrupted one must be intact. */
 import { crc32 } from "node:zlib";
 import { describe, expect, it } from "vitest";
 import { FileSnapshotStore } from "../../../../cluster/log/file-snapshot-store.js";
@@ -14,7 +14,7 @@ function storeOn(disk: SimulatedDisk, group = 0): FileSnapshotStore {
   return new FileSnapshotStore({ dir: DIR, group, disk });
 }
 
-/** Takes snapshots 1 to 4, as far as the disk lets it; gives the last that was finished and the one that failed. */
+/** Takes snapshots 1 to 4 until a disk call fails. Returns the indexes of the last finished one and the failed one. */
 async function live(disk: SimulatedDisk): Promise<{ finished: number; failed: number; error: unknown }> {
   disk.replace("/messages", Buffer.alloc(5000, 5));
   const store = storeOn(disk);
@@ -37,7 +37,7 @@ async function live(disk: SimulatedDisk): Promise<{ finished: number; failed: nu
   return { finished, failed: finished, error: null };
 }
 
-/** From which byte on the next snapshot reads a file. */
+/** Takes a snapshot, and returns the offset from which it had to read the linked file. */
 async function partsKnown(store: FileSnapshotStore, index: number): Promise<number> {
   let from = -1;
   await store.create(marker(index, 1), async (sink) => {
@@ -53,7 +53,7 @@ describe("a snapshot store whose Nth disk call fails", () => {
     ["torn", "power loss"],
     ["short", "power loss"],
     ["freeze", "power loss"],
-  ])("%s, then %s", async (kind, then) => {
+  ])("has an intact latest snapshot after the fault %s and a %s", async (kind, then) => {
     const whole = new SimulatedDisk(seededRandom(1));
     expect((await live(whole)).error).toBeNull();
     for (let call = 1; call <= whole.calls; call += 1) {
@@ -73,7 +73,7 @@ describe("a snapshot store whose Nth disk call fails", () => {
         await found.verify();
         expect((await contentOf(found))["messages"]).toHaveLength(index * 1000);
         expect(left.paths().filter((path) => path.startsWith(DIR))).toHaveLength(3);
-        // What was found is relied on from here: the log may be compacted up to it.
+        // The log may now be compacted up to this snapshot, so it must survive another power loss.
         const later = storeOn(left.afterPowerLoss());
         await later.open();
         expect(later.latest()?.meta.index).toBe(index);
@@ -83,8 +83,8 @@ describe("a snapshot store whose Nth disk call fails", () => {
   });
 });
 
-describe("a start after the process died, which the power loss interrupts", () => {
-  it("has removed nothing that is still needed without what it found", async () => {
+describe("a snapshot store that loses power while opening after a crash", () => {
+  it("still has an intact latest snapshot", async () => {
     const whole = new SimulatedDisk(seededRandom(1));
     await live(whole);
     let interrupted = 0;
@@ -113,7 +113,7 @@ describe("a start after the process died, which the power loss interrupts", () =
   });
 });
 
-describe("what a snapshot store finds at the start", () => {
+describe("a reopened snapshot store", () => {
   async function withSnapshots(): Promise<SimulatedDisk> {
     const disk = new SimulatedDisk(seededRandom(2));
     await live(disk);
@@ -121,7 +121,7 @@ describe("what a snapshot store finds at the start", () => {
   }
   const manifest = `${DIR}/snapshot-0000000004/manifest.json`;
 
-  it("reads only what was added to a file that it has a checksum of", async () => {
+  it("reads only the appended part of a file whose checksum it already has", async () => {
     const disk = await withSnapshots();
     const store = storeOn(disk);
     await store.open();
@@ -135,7 +135,7 @@ describe("what a snapshot store finds at the start", () => {
     ]);
   });
 
-  it("reads all of it again where the newest snapshot is not to be trusted, once", async () => {
+  it("rereads a whole file once after distrust()", async () => {
     const disk = await withSnapshots();
     const store = storeOn(disk);
     await store.open();
@@ -146,7 +146,7 @@ describe("what a snapshot store finds at the start", () => {
     await store.latest()?.verify();
   });
 
-  it("does not trust the checksum of another file of the same name", async () => {
+  it("does not reuse the checksum of a different file with the same name", async () => {
     const disk = await withSnapshots();
     disk.replace("/other", Buffer.alloc(5000, 9));
     const store = storeOn(disk);
@@ -169,14 +169,14 @@ describe("what a snapshot store finds at the start", () => {
     await expect(storeOn(disk).open()).rejects.toMatchObject({ code: "snapshot_corrupt" });
   });
 
-  it("refuses a newer format and another group", async () => {
+  it("refuses a snapshot in a newer format or of another Raft group", async () => {
     const disk = await withSnapshots();
     await expect(storeOn(disk, 1).open()).rejects.toMatchObject({ code: "snapshot_corrupt" });
     disk.replace(manifest, encodeManifest({ group: 0, meta: marker(4, 1), files: [] }, 2));
     await expect(storeOn(disk).open()).rejects.toMatchObject({ code: "log_version" });
   });
 
-  it("removes what was left behind, and only after the newest was found good", async () => {
+  it("removes leftover files, but only after validating the newest snapshot's manifest", async () => {
     const disk = await withSnapshots();
     await disk.makeDirectory(`${DIR}/tmp-9`);
     disk.replace(`${DIR}/tmp-9/state`, Buffer.from("half"));

@@ -1,4 +1,4 @@
-/** Frames as bytes: what goes in comes out, however it is cut, and nothing else gets through. */
+/** Tests that peer frames round-trip however the stream is split, and that invalid input is rejected. */
 import { crc32 } from "node:zlib";
 import fc from "fast-check";
 import { describe, expect, test } from "vitest";
@@ -53,7 +53,7 @@ function bytesOf(frame: PeerFrame): Buffer {
   return bytes;
 }
 
-/** All frames of a stream that comes in chunks. */
+/** Decodes all frames from a stream's chunks. */
 function framesIn(chunks: readonly Uint8Array[], bodyBytesMax = BODY_BYTES_MAX): WireFrame[] {
   const decoder = new FrameDecoder(bodyBytesMax);
   const frames: WireFrame[] = [];
@@ -68,7 +68,7 @@ function decoded(chunks: readonly Uint8Array[]): (PeerFrame | null)[] {
   return framesIn(chunks).map(decodeFrame);
 }
 
-/** Compared by content: payloads are views. */
+/** Converts payloads, which are views, to arrays so that they compare by content. */
 function plain(frame: PeerFrame | null): unknown {
   if (frame === null) return null;
   if (frame.kind === "proposal") return { ...frame, payload: [...frame.payload] };
@@ -93,7 +93,7 @@ function expectMalformed(action: () => unknown): void {
   expect(error).toHaveProperty("code", "peer_frame");
 }
 
-/** A frame that is right but for its body. */
+/** Wraps an arbitrary body in a valid length and checksum. */
 function framed(body: Uint8Array): Buffer {
   const bytes = Buffer.alloc(8 + body.byteLength);
   bytes.writeUInt32LE(body.byteLength, 0);
@@ -152,7 +152,7 @@ const anyFrame: fc.Arbitrary<PeerFrame> = fc.oneof(
 );
 
 describe("frames between peers", () => {
-  test("decode what was encoded, cut anywhere", () => {
+  test("round-trip wherever the stream is split", () => {
     const cuts = fc.array(fc.integer({ min: 1, max: 400 }), { minLength: 1, maxLength: 20 });
     fc.assert(
       fc.property(fc.array(anyFrame, { minLength: 1, maxLength: 5 }), cuts, (frames, sizes) => {
@@ -169,14 +169,14 @@ describe("frames between peers", () => {
     );
   });
 
-  test("decode byte by byte", () => {
+  test("round-trip when they arrive byte by byte", () => {
     const frames = [raft(5, 0, 9_000), raft(), { kind: "proposal", group: 0, payload: EMPTY } as const];
     const stream = Buffer.concat(frames.map(bytesOf));
     const chunks = [...stream].map((byte) => Buffer.from([byte]));
     expect(decoded(chunks).map(plain)).toEqual(frames.map(plain));
   });
 
-  test("large entries leave as they are, and small ones are copied", () => {
+  test("reference large entries without copying, and copy small ones", () => {
     const frame = raft(10, 20_000, 30, 40_000);
     const { parts } = encodeFrame(frame);
     const entries = frame.kind === "raft" ? frame.message.entries : [];
@@ -188,7 +188,7 @@ describe("frames between peers", () => {
     expect(encodeFrame({ kind: "proposal", group: 0, payload }).parts).toContain(payload);
   });
 
-  test("payloads are views that later chunks do not touch", () => {
+  test("decode to payload views that later chunks do not overwrite", () => {
     const frame: PeerFrame = { kind: "proposal", group: 0, payload: new Uint8Array(100).fill(7) };
     const chunk = bytesOf(frame);
     const [whole] = decoded([chunk]);
@@ -198,7 +198,7 @@ describe("frames between peers", () => {
     expect(cut && plain(cut)).toEqual(plain(frame));
   });
 
-  test("the membership in a snapshot's offer comes through", () => {
+  test("preserve the membership in a snapshot offer", () => {
     const members = { "1": { peer: "a:1", tag: "t", wantsVote: false } };
     const confState = {
       voters: ["1"],
@@ -216,7 +216,7 @@ describe("frames between peers", () => {
     expect(decoded([bytesOf(frame)])).toEqual([frame]);
   });
 
-  test("every flipped bit is found, or leaves no frame", () => {
+  test("with any bit flipped are rejected or stay incomplete", () => {
     const whole = bytesOf(raft(3));
     const tail = bytesOf({ kind: "proposal", group: 0, payload: new Uint8Array(40) });
     for (let bit = 0; bit < whole.byteLength * 8; bit += 1) {
@@ -226,7 +226,7 @@ describe("frames between peers", () => {
       const error = refusal(() => {
         frames = framesIn([damaged]);
       });
-      // A length that grew waits for more; what comes then does not match the checksum.
+      // With an increased length, the decoder waits for more data, which will then fail the checksum.
       if (error === null) expect(frames).toEqual([]);
       else expect(error).toHaveProperty("code", "peer_frame");
     }
@@ -235,11 +235,11 @@ describe("frames between peers", () => {
   test.each([
     ["shorter than its own head", framed(Buffer.from([WireKind.Ping, 0]))],
     ["longer than anything a peer sends", Buffer.from([0xff, 0xff, 0xff, 0xff, 0, 0, 0, 0])],
-    ["of a kind that there is not", framed(Buffer.from([99, 0, 0]))],
-    ["with a wrong checksum", Buffer.from([3, 0, 0, 0, 1, 2, 3, 4, WireKind.Ping, 0, 0])],
+    ["of an unknown kind", framed(Buffer.from([99, 0, 0]))],
+    ["a frame with a wrong checksum", Buffer.from([3, 0, 0, 0, 1, 2, 3, 4, WireKind.Ping, 0, 0])],
     ["an HTTP request", Buffer.from("GET / HTTP/1.1\r\nHost: a\r\n\r\n")],
     ["the beginning of TLS", Buffer.from("16030100c8010000c40303", "hex")],
-  ])("%s: refused", (_name, stream) => {
+  ])("are refused when the input is %s", (_name, stream) => {
     expectMalformed(() => framesIn([stream], HANDSHAKE_BODY_BYTES_MAX));
   });
 
@@ -256,12 +256,15 @@ describe("frames between peers", () => {
     ["a call number that is no number", withFacts(WireKind.Request, '{"call":"1","method":"m","params":{}}')],
     ["a call number below zero", withFacts(WireKind.Request, '{"call":-1,"method":"m","params":{}}')],
     ["params that are a list", withFacts(WireKind.Request, '{"call":1,"method":"m","params":[]}')],
-    ["facts that are no JSON", withFacts(WireKind.Response, "{")],
-    ["facts that are no object", withFacts(WireKind.Response, "null")],
-    ["a response without a word on errors", withFacts(WireKind.Response, '{"call":1,"params":{}}')],
+    ["metadata that is not JSON", withFacts(WireKind.Response, "{")],
+    ["metadata that is not an object", withFacts(WireKind.Response, "null")],
+    ["a response without an error field", withFacts(WireKind.Response, '{"call":1,"params":{}}')],
     ["an error without a text", withFacts(WireKind.Response, '{"call":1,"params":{},"error":{"code":"a"}}')],
-    ["facts longer than the frame", framed(Buffer.from([WireKind.Response, 0, 0, 255, 0, 0, 0, 123, 125]))],
-    ["no facts at all", framed(Buffer.from([WireKind.Request, 0, 0, 1]))],
+    [
+      "metadata longer than the frame",
+      framed(Buffer.from([WireKind.Response, 0, 0, 255, 0, 0, 0, 123, 125])),
+    ],
+    ["no metadata", framed(Buffer.from([WireKind.Request, 0, 0, 1]))],
     [
       "a Raft message of a newer version",
       framed(Buffer.concat([Buffer.from([WireKind.Raft, 0, 0]), Buffer.from([9])])),
@@ -270,12 +273,12 @@ describe("frames between peers", () => {
       "a Raft message with bytes after it",
       framed(Buffer.concat([bytesOf(raft(1)).subarray(8), Buffer.from([0])])),
     ],
-  ])("%s: refused", (_name, stream) => {
+  ])("are refused on decoding: %s", (_name, stream) => {
     const [frame] = framesIn([stream]);
     expectMalformed(() => frame && decodeFrame(frame));
   });
 
-  test("what is proper in size after the handshake is too large before it", () => {
+  test("have a smaller size limit during the handshake than after it", () => {
     const proposal = bytesOf({
       kind: "proposal",
       group: 0,
@@ -285,7 +288,7 @@ describe("frames between peers", () => {
     expect(framesIn([proposal])).toHaveLength(1);
   });
 
-  test("frames of the link itself are not for the node", () => {
+  test("that control the link, such as pings, are not passed to the node", () => {
     const [ping] = framesIn([encodeLinkFrame(WireKind.Ping, EMPTY)]);
     expect(ping && decodeFrame(ping)).toBeNull();
   });

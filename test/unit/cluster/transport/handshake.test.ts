@@ -1,4 +1,4 @@
-/** Who gets in, who does not, and what they are told. */
+/** Tests which peers the handshake admits, and the refusals that the others receive. */
 import { createHmac } from "node:crypto";
 import { describe, expect, test } from "vitest";
 import {
@@ -22,7 +22,7 @@ interface Outcome {
   readonly decision: Decision;
 }
 
-/** A whole handshake; `changeHello` stands for somebody between them. */
+/** Runs a whole handshake. `changeHello` simulates a man in the middle. */
 function shake(
   dialer: HandshakeSelf,
   acceptor: HandshakeSelf,
@@ -45,7 +45,7 @@ function shake(
   return { told: dialing.verdict(Buffer.from(verdict)), decision };
 }
 
-/** What a dialer that knows the secret would prove, computed as the protocol says rather than by the code under test. */
+/** Computes the dialer's proof from the protocol's definition, independently of the code under test. */
 function proofFor(hello: Buffer, challengeAndMac: Buffer): Buffer {
   const challenge = challengeAndMac.subarray(0, -32);
   const lengths = Buffer.alloc(8);
@@ -55,14 +55,14 @@ function proofFor(hello: Buffer, challengeAndMac: Buffer): Buffer {
   return mac.update(Buffer.concat([Buffer.from("JGDA dialer\n"), lengths, hello, challenge])).digest();
 }
 
-/** A hello that is not what this release says. */
+/** Returns a valid hello with the given fields changed. */
 function helloWith(changes: Readonly<Record<string, unknown>>): Buffer {
   const { hello } = new DialerHandshake(node("1"), "2", "control");
   return Buffer.from(JSON.stringify({ ...JSON.parse(Buffer.from(hello).toString("utf8")), ...changes }));
 }
 
 describe("a handshake", () => {
-  test.each([SECRET, new Uint8Array(0)])("lets a member in and tells who it is (secret %#)", (secret) => {
+  test.each([SECRET, new Uint8Array(0)])("admits a member and returns its identity (secret %#)", (secret) => {
     const outcome = shake(node("1", { secret }), node("2", { secret }));
     expect(outcome?.told).toBeNull();
     expect(outcome?.decision).toEqual({
@@ -72,7 +72,7 @@ describe("a handshake", () => {
     });
   });
 
-  test("lets one in that belongs to no cluster yet, and into one that has no name yet", () => {
+  test("succeeds when either side has no cluster id yet", () => {
     expect(shake(node("1", { clusterId: "" }), node("2"))?.told).toBeNull();
     expect(shake(node("1"), node("2", { clusterId: "" }))?.told).toBeNull();
   });
@@ -87,7 +87,7 @@ describe("a handshake", () => {
       () => shake(node("1"), node("2"), ({ tag }) => (tag === "tag-1" ? "member_wiped" : null)),
     ],
     ["member_unknown", () => shake(node("1"), node("2"), () => "member_unknown")],
-  ])("refuses with %s, and says so with a text", (code, meet) => {
+  ])("refuses with the code %s and an explanation", (code, meet) => {
     const outcome = meet();
     expect(outcome?.told?.code).toBe(code);
     expect(outcome?.told?.text.length).toBeGreaterThan(20);
@@ -99,7 +99,7 @@ describe("a handshake", () => {
     expect(shake(node("1"), node("2", { secret: new Uint8Array(0) }))).toBeNull();
   });
 
-  test("tells a dialer with another secret nothing but that, whatever the membership says", () => {
+  test("refuses a wrong proof with peer_unauthorized, without consulting or revealing the membership", () => {
     const dialing = new DialerHandshake(node("1"), "2", "control");
     const accepting = new AcceptorHandshake(node("2"));
     dialing.respond(Buffer.from(accepting.challenge(Buffer.from(dialing.hello))));
@@ -111,14 +111,14 @@ describe("a handshake", () => {
     expect(Buffer.from(verdict).toString("latin1")).not.toContain("member");
   });
 
-  test.each([0, 31, 33])("a proof of %i bytes proves nothing", (length) => {
+  test.each([0, 31, 33])("refuses a proof of %i bytes", (length) => {
     const accepting = new AcceptorHandshake(node("2"));
     accepting.challenge(Buffer.from(new DialerHandshake(node("1"), "2", "bulk").hello));
     const { decision } = accepting.verify(Buffer.alloc(length), () => null);
     expect(decision.refusal).toBe("peer_unauthorized");
   });
 
-  test("an old proof proves nothing, even for the same hello", () => {
+  test("refuses a replayed proof, even for the same hello", () => {
     const dialing = new DialerHandshake(node("1"), "2", "control");
     const hello = Buffer.from(dialing.hello);
     const first = new AcceptorHandshake(node("2"));
@@ -130,14 +130,14 @@ describe("a handshake", () => {
     expect(first.verify(proof, () => null).decision.refusal).toBeNull();
   });
 
-  test("an acceptor's own MAC sent back proves nothing", () => {
+  test("refuses the acceptor's own MAC reflected as the proof", () => {
     const accepting = new AcceptorHandshake(node("2"));
     const challenge = accepting.challenge(Buffer.from(new DialerHandshake(node("1"), "2", "control").hello));
     const mac = Buffer.from(challenge).subarray(-32);
     expect(accepting.verify(mac, () => null).decision.refusal).toBe("peer_unauthorized");
   });
 
-  test("a hello that was changed on its way is found out by the dialer", () => {
+  test("is aborted by the dialer if the hello was modified in transit", () => {
     const outcome = shake(
       node("1"),
       node("2"),
@@ -148,7 +148,7 @@ describe("a handshake", () => {
     expect(outcome).toBeNull();
   });
 
-  test("a challenge that was changed on its way is found out by the dialer", () => {
+  test("is aborted by the dialer if the challenge was modified in transit", () => {
     const dialing = new DialerHandshake(node("1"), "2", "control");
     const accepting = new AcceptorHandshake(node("2"));
     const challenge = Buffer.from(accepting.challenge(Buffer.from(dialing.hello)));
@@ -156,7 +156,7 @@ describe("a handshake", () => {
     expect(dialing.respond(challenge)).toBeNull();
   });
 
-  test("a verdict that the acceptor did not sign is none", () => {
+  test("rejects a verdict that the acceptor did not sign", () => {
     const dialing = new DialerHandshake(node("1"), "2", "control");
     const accepting = new AcceptorHandshake(node("2"));
     dialing.respond(Buffer.from(accepting.challenge(Buffer.from(dialing.hello))));
@@ -169,7 +169,7 @@ describe("a handshake", () => {
   test.each([
     ["newer than this release knows", { oldest: 2, newest: 3 }, "peer_version"],
     ["older and newer ones", { oldest: 1, newest: 9 }, null],
-  ])("versions: %s", (_name, versions, refusal) => {
+  ])("requires a common protocol version (offered: %s)", (_name, versions, refusal) => {
     const hello = helloWith(versions);
     const accepting = new AcceptorHandshake(node("2"), new Uint8Array(32));
     const challenge = Buffer.from(accepting.challenge(hello));
@@ -181,22 +181,22 @@ describe("a handshake", () => {
     ["no JSON", Buffer.from("GET / HTTP/1.1")],
     ["a list", Buffer.from("[]")],
     ["another magic", helloWith({ magic: "HTTP" })],
-    ["an id that is none", helloWith({ id: "01" })],
+    ["an invalid id", helloWith({ id: "01" })],
     ["an id that is a number", helloWith({ id: 1 })],
     ["a path as id", helloWith({ id: "../1" })],
-    ["no one looked for", helloWith({ to: "" })],
-    ["a lane that there is not", helloWith({ lane: "fast" })],
+    ["an empty target id", helloWith({ to: "" })],
+    ["an unknown lane", helloWith({ lane: "fast" })],
     ["a line break in the tag", helloWith({ tag: "a\nb" })],
     ["a line break in the cluster's name", helloWith({ clusterId: "a\r\nb" })],
     ["an escape sequence in the address", helloWith({ address: "\u001b[2J127.0.0.1:1" })],
     ["NUL in the id", helloWith({ id: "1\0" })],
-    ["a lane of every object", helloWith({ lane: "constructor" })],
+    ["a lane named after an Object property", helloWith({ lane: "constructor" })],
     ["an address that is too long", helloWith({ address: "a".repeat(301) })],
     ["no cluster", helloWith({ clusterId: null })],
     ["a short nonce", helloWith({ nonce: "abcd" })],
     ["versions the wrong way round", helloWith({ oldest: 2, newest: 1 })],
     ["a version that is no number", helloWith({ newest: "1" })],
-  ])("is not begun by %s", (_name, hello) => {
+  ])("rejects a hello with %s", (_name, hello) => {
     expect(() => new AcceptorHandshake(node("2")).challenge(hello)).toThrow("malformed");
   });
 
@@ -204,11 +204,11 @@ describe("a handshake", () => {
     ["nothing", Buffer.alloc(0)],
     ["less than a MAC", Buffer.alloc(31)],
     ["a MAC and no challenge", Buffer.alloc(32)],
-  ])("is not gone on with by %s", (_name, challenge) => {
+  ])("rejects a challenge that consists of %s", (_name, challenge) => {
     expect(() => new DialerHandshake(node("1"), "2", "control").respond(challenge)).toThrow("malformed");
   });
 
-  test("never draws the same nonce", () => {
+  test("uses a fresh 32-byte nonce each time", () => {
     expect(Buffer.from(drawNonce()).equals(drawNonce())).toBe(false);
     expect(drawNonce().byteLength).toBe(32);
   });

@@ -1,4 +1,4 @@
-/** What a node may find at a peer's address that is not that peer: it must neither believe it nor wait for it for long. */
+/** Tests impostors at a peer's address. A node must neither trust them nor wait long for them. */
 
 import { createServer, type Server, type Socket } from "node:net";
 import { afterEach, beforeEach, describe, expect, test } from "vitest";
@@ -47,7 +47,7 @@ afterEach(async () => {
   if (server.listening) await vanish();
 });
 
-/** What the impostor does with each frame that it gets. */
+/** Sets the impostor's reaction to each frame that it receives. */
 function onFrames(react: (socket: Socket, frame: WireFrame) => void): void {
   server.on("inside", (socket: Socket) => {
     const decoder = new FrameDecoder(4_096);
@@ -58,7 +58,7 @@ function onFrames(react: (socket: Socket, frame: WireFrame) => void): void {
   });
 }
 
-/** A challenge as the real peer would give it, if it had this secret. */
+/** Returns the challenge that the real peer would send if it had this secret. */
 function challengeFor(socket: Socket, hello: WireFrame, secret: Uint8Array): Buffer {
   const self = {
     id: "2",
@@ -81,19 +81,22 @@ const SECRET = new TextEncoder().encode("a secret");
 describe("at a peer's address", () => {
   test.each<[string, () => void]>([
     ["a web server", () => onFrames((socket) => socket.end("HTTP/1.1 400 Bad Request\r\n\r\n"))],
-    ["one that hangs up", () => onFrames((socket) => socket.destroy())],
-    ["one that says nothing", () => onFrames(() => undefined)],
-    ["one that refuses unasked", () => onFrames((socket) => socket.write(verdict("member_removed")))],
-    ["one that welcomes unasked", () => onFrames((socket) => socket.write(verdict("")))],
+    ["a server that closes the connection", () => onFrames((socket) => socket.destroy())],
+    ["a silent server", () => onFrames(() => undefined)],
     [
-      "one that knows the secret but signs no verdict",
+      "a server that sends an unsolicited refusal",
+      () => onFrames((socket) => socket.write(verdict("member_removed"))),
+    ],
+    ["a server that sends an unsolicited acceptance", () => onFrames((socket) => socket.write(verdict("")))],
+    [
+      "a server that knows the secret but signs no verdict",
       () =>
         onFrames((socket, frame) => {
           const isHello = frame.kind === WireKind.Hello;
           socket.write(isHello ? challengeFor(socket, frame, SECRET) : verdict("member_wiped"));
         }),
     ],
-  ])("%s is not believed, and the peer is found when it is there", async (_name, impersonate) => {
+  ])("%s is not trusted, and the real peer is reached once it listens", async (_name, impersonate) => {
     impersonate();
     await one.transport.start();
     await until(() => sockets.length >= 3);
@@ -107,7 +110,7 @@ describe("at a peer's address", () => {
     await two.transport.stop();
   });
 
-  test("one with another secret is taken for a mistake in the settings, and gets no proof", async () => {
+  test("a server with another secret is reported as peer_unauthorized, and is sent no proof", async () => {
     const kinds: number[] = [];
     onFrames((socket, frame) => {
       kinds.push(frame.kind);
@@ -120,7 +123,7 @@ describe("at a peer's address", () => {
     expect(new Set(kinds)).toEqual(new Set([WireKind.Hello]));
   });
 
-  test("one that trickles is given up", async () => {
+  test("a server that trickles bytes is disconnected after the handshake timeout", async () => {
     await one.transport.stop();
     one = makePeer("1", { timings: { handshakeMs: 100, connectMs: 100 } });
     one.transport.setPeers(new Map([["2", [`127.0.0.1:${port}`]]]));
@@ -138,7 +141,7 @@ describe("at a peer's address", () => {
     await until(() => hungUp >= 3);
   });
 
-  test("nobody at all: the operator is told once", async () => {
+  test("a refused connection is logged as one warning", async () => {
     await vanish();
     await one.transport.start();
     await until(() => one.warnings.length > 0);
@@ -146,7 +149,7 @@ describe("at a peer's address", () => {
     expect(one.warnings).toEqual(["a peer cannot be reached; the node keeps trying to connect"]);
   });
 
-  test("nobody at all, and at another's neither: the operator is told of both", async () => {
+  test("refused connections to two peers are logged for each peer", async () => {
     await vanish();
     await one.transport.stop();
     const unreached = new Set<unknown>();

@@ -1,4 +1,4 @@
-/** Peers that are dialled by name, while other names are never answered. */
+/** Tests dialling peers by host name while DNS lookups of other names hang. */
 import { afterEach, expect, test } from "vitest";
 import { PeerNames } from "../../../../cluster/transport/peer-names.js";
 import type { HostAddresses, PeerNameResolver } from "../../../../cluster/transport/peer-sockets.js";
@@ -7,10 +7,10 @@ import { freePort } from "../../../../load/lib/support.js";
 import { makePeer, type TestPeer } from "../../../support/tcp-nodes.js";
 import { until } from "../../../support/until.js";
 
-/** The system looks up no more names than this at a time; the others wait. */
+/** The number of lookups that the system resolver runs concurrently. Others are queued. */
 const AT_A_TIME = 2;
 
-/** Names as the system looks them up: "here" is this machine, nobody answers for any other. */
+/** A fake system resolver: "here" resolves to loopback, and any other lookup hangs. */
 class Names {
   readonly asked: string[] = [];
   #underWay = 0;
@@ -47,7 +47,7 @@ async function untilHeard(one: TestPeer, two: TestPeer): Promise<void> {
   });
 }
 
-test("a peer that was away is reached again while nobody answers for the names of others", async () => {
+test("a restarted peer is reached again while the DNS lookups of other peers hang", async () => {
   const names = new Names();
   const one = await started(makePeer("1", { resolve: names.resolve }));
   const port = await freePort();
@@ -62,7 +62,7 @@ test("a peer that was away is reached again while nobody answers for the names o
   await untilHeard(one, await started(makePeer("2", { port })));
 });
 
-test("a name is looked up once at a time, however often it is dialled", async () => {
+test("a name has only one lookup in progress, however often it is dialled", async () => {
   const names = new Names();
   const one = makePeer("1", { resolve: names.resolve, timings: { connectMs: 20, tickMs: 10 } });
   one.transport.setPeers(new Map([["3", ["gone:7000"]]]));
@@ -71,7 +71,7 @@ test("a name is looked up once at a time, however often it is dialled", async ()
   expect(names.asked).toEqual(["gone"]);
 });
 
-test("the last answer serves while names cannot be looked up, but not for a name that is no more", async () => {
+test("the last DNS result is reused after EAI_AGAIN, but not after ENOTFOUND", async () => {
   const [first, next] = [[{ address: "10.0.0.1", family: 4 }], [{ address: "10.0.0.2", family: 4 }]];
   const answers: (HostAddresses | string)[] = [first, "EAI_AGAIN", next, "EAI_AGAIN", "ENOTFOUND"];
   const names = new PeerNames(async () => {

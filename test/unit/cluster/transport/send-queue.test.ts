@@ -1,4 +1,4 @@
-/** What waits on a lane: its order, its ceiling, and how it is joined. */
+/** Tests the send queue of a peer connection: its order, its size limit, and the merging of small buffers. */
 import { describe, expect, test } from "vitest";
 import { PeerSendQueue } from "../../../../cluster/transport/send-queue.js";
 
@@ -8,7 +8,7 @@ function frame(...sizes: number[]) {
 }
 
 describe("the send queue", () => {
-  test("joins small parts and leaves large ones alone", () => {
+  test("merges small buffers and does not copy large ones", () => {
     const queue = new PeerSendQueue(1_000_000);
     const large = frame(10, 20_000, 5);
     queue.push(frame(3));
@@ -21,7 +21,7 @@ describe("the send queue", () => {
     expect(queue.take(100)).toEqual([]);
   });
 
-  test("gives everything in order, however it is taken", () => {
+  test("returns all bytes in order, however pushes and takes interleave", () => {
     const queue = new PeerSendQueue(1_000_000);
     const sent: number[] = [];
     const taken: number[] = [];
@@ -36,7 +36,7 @@ describe("the send queue", () => {
     expect(taken).toEqual(sent);
   });
 
-  test("takes at least one part, however large", () => {
+  test("returns at least one buffer, even if that exceeds the requested size", () => {
     const queue = new PeerSendQueue(1_000_000);
     queue.push(frame(50_000));
     queue.push(frame(50_000));
@@ -44,7 +44,7 @@ describe("the send queue", () => {
     expect(queue.take(10)).toHaveLength(1);
   });
 
-  test("refuses what would take it past its ceiling, and recovers", () => {
+  test("refuses a frame that would exceed its limit, and accepts frames again once drained", () => {
     const queue = new PeerSendQueue(100);
     expect(queue.push(frame(60))).toBe(true);
     expect(queue.push(frame(41))).toBe(false);

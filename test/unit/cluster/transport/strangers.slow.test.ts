@@ -1,4 +1,4 @@
-/** What else may come to the peer port: none of it may harm the nodes that talk there. */
+/** Tests that unexpected connections to the peer port do not disturb the real peers. */
 
 import { connect, type Socket } from "node:net";
 import { afterEach, beforeEach, describe, expect, test } from "vitest";
@@ -32,7 +32,7 @@ beforeEach(async () => {
   one = makePeer("1", { timings: { pingMs: 40 } });
   two = makePeer("2", { timings: { handshakeMs: 700, acceptedSilenceMs: 700 } });
   ({ close } = await startPair(one, two));
-  // A crowd of strangers would displace a handshake of these two that is still under way.
+  // Wait for all handshakes, because a connection storm would evict one that is still in progress.
   await until(() => one.met.length === 6 && two.met.length === 6);
 });
 
@@ -70,7 +70,7 @@ function framesOf({ bytes }: Stranger): WireFrame[] {
   return frames;
 }
 
-/** Everything is as it was: frames go through on links that were never renewed. */
+/** Asserts that the two real peers still exchange frames and have never reconnected. */
 async function expectIntact(): Promise<void> {
   const before = two.received.length;
   await until(() => one.met.length >= 6);
@@ -85,7 +85,7 @@ const hello = (): Buffer => encodeLinkFrame(WireKind.Hello, new DialerHandshake(
 const proposal = (): Buffer =>
   Buffer.concat(encodeFrame({ kind: "proposal", group: 0, payload: new Uint8Array(9) }).parts);
 
-/** A stranger that knows the secret, let in. */
+/** Connects a raw client that knows the secret, and completes the handshake. */
 async function intruder(): Promise<Stranger> {
   const guest = await stranger();
   const handshake = new DialerHandshake(SELF, "2", "control");
@@ -97,7 +97,7 @@ async function intruder(): Promise<Stranger> {
   return guest;
 }
 
-describe("a stranger at the peer port", () => {
+describe("an unknown client at the peer port", () => {
   test.each<[string, () => Buffer]>([
     ["an HTTP request", () => Buffer.from("GET /cluster HTTP/1.1\r\nHost: x\r\n\r\n")],
     ["a broken TLS hello", () => Buffer.from("1603010006010000020303", "hex")],
@@ -113,18 +113,21 @@ describe("a stranger at the peer port", () => {
     ["a ping before any hello", () => encodeLinkFrame(WireKind.Ping, new Uint8Array(0))],
     ["two hellos", () => Buffer.concat([hello(), hello()])],
     ["a hello and a frame", () => Buffer.concat([hello(), proposal()])],
-    ["a hello that is no hello", () => encodeLinkFrame(WireKind.Hello, Buffer.from("{}"))],
-  ])("that sends %s is closed, and nothing else happens", async (_name, bytes) => {
-    const guest = await stranger();
-    guest.socket.write(bytes());
-    await until(guest.isClosed);
-    expect(two.warnings).toEqual([
-      "a connection to the peer port sent data that is not the peer protocol, and was closed",
-    ]);
-    await expectIntact();
-  });
+    ["a malformed hello", () => encodeLinkFrame(WireKind.Hello, Buffer.from("{}"))],
+  ])(
+    "that sends %s is disconnected with a warning, and the real peers are unaffected",
+    async (_name, bytes) => {
+      const guest = await stranger();
+      guest.socket.write(bytes());
+      await until(guest.isClosed);
+      expect(two.warnings).toEqual([
+        "a connection to the peer port sent data that is not the peer protocol, and was closed",
+      ]);
+      await expectIntact();
+    },
+  );
 
-  test("with a wrong proof hears peer_unauthorized and no word on the membership", async () => {
+  test("with a wrong proof gets peer_unauthorized and no membership details", async () => {
     const guest = await stranger();
     guest.socket.write(Buffer.concat([hello(), encodeLinkFrame(WireKind.Proof, seededBytes(32))]));
     await until(guest.isClosed);
@@ -135,7 +138,7 @@ describe("a stranger at the peer port", () => {
   });
 
   test.each(["says nothing", "sends one byte now and then", "stops after the hello", "says goodbye at once"])(
-    "that %s is closed in time",
+    "that %s is disconnected by the handshake timeout at the latest",
     async (how) => {
       const guest = await stranger();
       const timer = setInterval(() => {
@@ -151,7 +154,7 @@ describe("a stranger at the peer port", () => {
     },
   );
 
-  test("cannot lock a peer out, however many of it there are", async () => {
+  test("cannot lock a peer out by opening many connections", async () => {
     const guests = await Promise.all(Array.from({ length: HANDSHAKES_MAX * 2 }, stranger));
     await until(() => guests.filter(({ isClosed }) => isClosed()).length >= HANDSHAKES_MAX);
     await intruder();
@@ -159,8 +162,8 @@ describe("a stranger at the peer port", () => {
   });
 });
 
-describe("a peer that has proved who it is", () => {
-  test("is let in and told so; its silence is borne for a while only", async () => {
+describe("an authenticated peer", () => {
+  test("is admitted, and is disconnected when it stays silent", async () => {
     const guest = await intruder();
     expect(two.met.some(({ id }) => id === "3")).toBe(true);
     await until(guest.isClosed);
@@ -171,7 +174,7 @@ describe("a peer that has proved who it is", () => {
     const guest = await intruder();
     guest.socket.write(encodeLinkFrame(WireKind.Ping, new Uint8Array(0)));
     await until(() => framesOf(guest).length >= 3);
-    // A part of a frame: there is no ping to answer, and still it is heard.
+    // A partial frame also gets a pong, although it is not a ping.
     guest.socket.write(proposal().subarray(0, 15));
     await until(() => framesOf(guest).length >= 4);
     expect(
@@ -181,7 +184,7 @@ describe("a peer that has proved who it is", () => {
     ).toEqual([WireKind.Pong, WireKind.Pong]);
   });
 
-  test("that dials anew replaces its older connection", async () => {
+  test("that reconnects replaces its older connection", async () => {
     const first = await intruder();
     await intruder();
     await until(first.isClosed);
@@ -191,8 +194,8 @@ describe("a peer that has proved who it is", () => {
     ["damaged frames", () => Buffer.from([...proposal().subarray(0, -1), 1])],
     ["another hello", hello],
     ["a verdict", () => encodeLinkFrame(WireKind.Verdict, new Uint8Array(40))],
-    ["a length past the ceiling", () => Buffer.from([1, 0, 0, 4, 0, 0, 0, 0])],
-  ])("and then sends %s is closed", async (_name, bytes) => {
+    ["a length above the limit", () => Buffer.from([1, 0, 0, 4, 0, 0, 0, 0])],
+  ])("that sends %s is disconnected", async (_name, bytes) => {
     const guest = await intruder();
     guest.socket.write(bytes());
     await until(guest.isClosed);

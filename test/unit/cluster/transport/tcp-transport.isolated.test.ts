@@ -1,4 +1,4 @@
-/** Two nodes over real sockets: links that break, peers that are not who they should be. What all transports do is in the contract. */
+/** Tests two nodes over real sockets, with broken links and wrong peers. The contract tests cover what all transports share. */
 
 import { once } from "node:events";
 import { type AddressInfo, createServer } from "node:net";
@@ -57,7 +57,7 @@ function proposal(byteLength: number): PeerFrame {
   return { kind: "proposal", group: 0, payload: new Uint8Array(byteLength) };
 }
 
-/** Sends heartbeats until one arrives; gives how long that took. */
+/** Sends heartbeats until one arrives, and returns the elapsed time. */
 async function msUntilHeard(one: TestPeer, two: TestPeer): Promise<number> {
   const before = two.received.length;
   const startMs = peerClock.monotonicMs();
@@ -69,7 +69,7 @@ async function msUntilHeard(one: TestPeer, two: TestPeer): Promise<number> {
 }
 
 describe("two nodes over TCP", () => {
-  test("meet in both directions, and know who the other is", async () => {
+  test("connect in both directions and learn each other's identity", async () => {
     const [one, two] = [makePeer("1"), makePeer("2", { advertise: "two.example:7" })];
     await pairOf(one, two);
     await until(() => one.met.length === 6 && two.met.length === 6);
@@ -79,7 +79,7 @@ describe("two nodes over TCP", () => {
     expect([...one.refused, ...two.refused, ...one.warnings, ...two.warnings]).toEqual([]);
   });
 
-  test("notice within 1.5 s that nothing comes through, and mend within 1.5 s of its coming through", async () => {
+  test("detect a link that drops everything within 1.5 s, and reconnect within 1.5 s of its recovery", async () => {
     const [one, two] = [makePeer("1"), makePeer("2")];
     const proxy = await pairOf(one, two);
     await msUntilHeard(one, two);
@@ -87,14 +87,14 @@ describe("two nodes over TCP", () => {
     const cutMs = peerClock.monotonicMs();
     await until(() => one.unreachable.includes("2"));
     expect(peerClock.monotonicMs() - cutMs).toBeLessThan(1_500);
-    // Long enough for attempts that connect and then hear nothing.
+    // Wait long enough for dials that connect but then receive nothing.
     await pause(700);
     expect(two.received.length).toBeGreaterThan(0);
     proxy.set("open");
     expect(await msUntilHeard(one, two)).toBeLessThan(1_500);
   });
 
-  test("are told once that a lost link is lost, though many frames were queued", async () => {
+  test("report a lost link once, and not for each queued frame", async () => {
     const timings = { silenceMs: 250, pingMs: 50, tickMs: 25 };
     const [one, two] = [makePeer("1", { timings }), makePeer("2")];
     const proxy = await pairOf(one, two);
@@ -111,7 +111,7 @@ describe("two nodes over TCP", () => {
     expect(one.hungUp).toEqual([]);
   });
 
-  test("are told when the other side closes a working link, and not of the failed dials after it", async () => {
+  test("report a hang-up when the peer closes a working link, but not for the failed dials after it", async () => {
     const [one, two] = [makePeer("1", { timings: timingsFor(10_000) }), makePeer("2")];
     await pairOf(one, two);
     await until(() => one.met.length === 6);
@@ -123,7 +123,7 @@ describe("two nodes over TCP", () => {
     expect(one.hungUp).toEqual(["2", "2", "2"]);
   });
 
-  test("a slow network full of bulk holds up no heartbeat and is not taken for a dead one", async () => {
+  test("neither delay heartbeats nor report a dead link when bulk data saturates a slow network", async () => {
     const [one, two] = [makePeer("1"), makePeer("2")];
     const proxy = await pairOf(one, two);
     await msUntilHeard(one, two);
@@ -138,7 +138,7 @@ describe("two nodes over TCP", () => {
     expect(one.warnings).toEqual([]);
   });
 
-  test("a full lane drops what is too much, says so once, and goes on with the rest", async () => {
+  test("drop the frames that exceed a full send queue, report that once, and deliver the rest", async () => {
     const [one, two] = [makePeer("1"), makePeer("2")];
     await pairOf(one, two);
     await msUntilHeard(one, two);
@@ -155,7 +155,7 @@ describe("two nodes over TCP", () => {
     await until(() => here() >= 64);
   });
 
-  test("take no offence at silence in a time in which they stood still themselves", async () => {
+  test("do not count their own stall as the peer's silence", async () => {
     const timings = { tickMs: 20, pingMs: 40, silenceMs: 200, acceptedSilenceMs: 200 };
     const [one, two] = [makePeer("1", { timings }), makePeer("2", { timings })];
     await pairOf(one, two);
@@ -168,7 +168,7 @@ describe("two nodes over TCP", () => {
     expect(one.transport.peers()[0]?.isAlive).toBe(true);
   });
 
-  test("find each other whoever is first, again and again", async () => {
+  test("reconnect each time the peer starts", async () => {
     const one = makePeer("1");
     const port = await freePort();
     one.transport.setPeers(new Map([["2", [`127.0.0.1:${port}`]]]));
@@ -183,7 +183,7 @@ describe("two nodes over TCP", () => {
     }
   });
 
-  test("find each other at whichever of its addresses a peer is, also when that changes", async () => {
+  test("find a peer at any of its addresses, also when the list changes", async () => {
     const timings = { refusedMinMs: 20, refusedMaxMs: 50 };
     const [one, two, three] = [makePeer("1", { timings }), makePeer("2"), makePeer("3")];
     await pairOf(one, two);
@@ -192,7 +192,7 @@ describe("two nodes over TCP", () => {
     const port = Number(addressOf(two).split(":")[1]);
     await msUntilHeard(one, two);
     await two.transport.stop();
-    // At one of them listens another node, at the other nobody.
+    // Another node listens at the first address, and nothing listens at the second.
     one.transport.setPeers(new Map([["2", [addressOf(three), `127.0.0.1:${port}`]]]));
     const moved = makePeer("2");
     await moved.transport.start();
@@ -202,7 +202,7 @@ describe("two nodes over TCP", () => {
     expect(three.received).toEqual([]);
   });
 
-  test("a frame that cannot be encoded harms nobody", async () => {
+  test("keep working after a frame that cannot be encoded", async () => {
     const [one, two] = [makePeer("1"), makePeer("2")];
     await pairOf(one, two);
     one.transport.send("2", { ...proposal(1), group: 70_000 });
@@ -211,7 +211,7 @@ describe("two nodes over TCP", () => {
   });
 });
 
-/** The system's clock, and how many of its timers are set. */
+/** Wraps the system clock and counts its pending timers. */
 function countingTicker(): { readonly ticker: Timers; pending(): number } {
   const timers = new Set<() => void>();
   const ticker: Timers = {
@@ -233,10 +233,10 @@ function countingTicker(): { readonly ticker: Timers; pending(): number } {
   return { ticker, pending: () => timers.size };
 }
 
-describe("a stop", () => {
+describe("stopping the transport", () => {
   const sockets = (): string[] => process.getActiveResourcesInfo().filter((name) => name.startsWith("TCP"));
 
-  test("leaves nothing behind, whatever was under way", async () => {
+  test("leaves no timer or socket, even with dials and sends in progress", async () => {
     await until(() => sockets().length === 0);
     const { ticker, pending } = countingTicker();
     const [one, two] = [makePeer("1", { ticker }), makePeer("2", { ticker })];
@@ -262,7 +262,7 @@ describe("a stop", () => {
     expect(one.unreachable).toHaveLength(told);
   });
 
-  test("during the start is a stop too", async () => {
+  test("during its start leaves no socket", async () => {
     await until(() => sockets().length === 0);
     const { transport } = makePeer("1");
     const starting = transport.start();
@@ -272,8 +272,8 @@ describe("a stop", () => {
   });
 });
 
-describe("a peer that is not what it should be", () => {
-  test("with another secret is refused, and both say so", async () => {
+describe("an unexpected peer", () => {
+  test("with another secret is refused, and both sides report it", async () => {
     const [one, two] = [makePeer("1", { secret: new Uint8Array(3) }), makePeer("2")];
     await pairOf(one, two);
     await until(() => one.refused.length > 0 && two.refused.length > 0);
@@ -285,22 +285,25 @@ describe("a peer that is not what it should be", () => {
     expect(one.refused.length).toBeLessThan(6);
   });
 
-  test.each(["member_removed", "member_wiped", "member_unknown"] as const)("is told %s", async (code) => {
-    const [one, two] = [
-      makePeer("1"),
-      makePeer("2", { admit: ({ tag }) => (tag === "tag-1" ? code : null) }),
-    ];
-    await pairOf(one, two);
-    await until(() => one.refused.length > 0);
-    expect(one.refused[0]).toMatchObject({ peer: "2", code });
-    expect(two.warnings).toContain("a node was refused at the peer port");
-    expect(two.warnings).toContain(
-      "the node at a peer's address is not the expected member; check the peer addresses",
-    );
-    expect(two.refused).toEqual([]);
-  });
+  test.each(["member_removed", "member_wiped", "member_unknown"] as const)(
+    "that the membership refuses receives %s",
+    async (code) => {
+      const [one, two] = [
+        makePeer("1"),
+        makePeer("2", { admit: ({ tag }) => (tag === "tag-1" ? code : null) }),
+      ];
+      await pairOf(one, two);
+      await until(() => one.refused.length > 0);
+      expect(one.refused[0]).toMatchObject({ peer: "2", code });
+      expect(two.warnings).toContain("a node was refused at the peer port");
+      expect(two.warnings).toContain(
+        "the node at a peer's address is not the expected member; check the peer addresses",
+      );
+      expect(two.refused).toEqual([]);
+    },
+  );
 
-  test("of another cluster is told so, and let in when it belongs to this one", async () => {
+  test("of another cluster gets wrong_cluster, and is admitted once its cluster id matches", async () => {
     let clusterId = "other";
     const timings = { refusedMinMs: 50, refusedMaxMs: 200 };
     const one = makePeer("1", { timings, identity: () => ({ clusterId, tag: "tag-1" }) });
@@ -313,7 +316,7 @@ describe("a peer that is not what it should be", () => {
     expect(two.met[0]?.clusterId).toBe("c");
   });
 
-  test("at an address where another node listens is not reached", async () => {
+  test("with another node id than the dialled one causes wrong_node_id", async () => {
     const [one, two] = [makePeer("1"), makePeer("2")];
     await pairOf(one, two);
     one.transport.setPeers(new Map([["3", [addressOf(two)]]]));
@@ -322,9 +325,9 @@ describe("a peer that is not what it should be", () => {
   });
 
   test.each([
-    ["speaks for another", heartbeat(2, "3", "2")],
-    ["sends what is meant for another", heartbeat(2, "1", "9")],
-  ])("that %s is cut off, and only it", async (_name, lie) => {
+    ["forges another sender", heartbeat(2, "3", "2")],
+    ["sends a message addressed to another node", heartbeat(2, "1", "9")],
+  ])("that %s is disconnected, and its frame is dropped", async (_name, lie) => {
     const [one, two] = [makePeer("1"), makePeer("2")];
     await pairOf(one, two);
     await msUntilHeard(one, two);
@@ -338,7 +341,7 @@ describe("a peer that is not what it should be", () => {
     expect(new Set(indexes)).toEqual(new Set([1]));
   });
 
-  test("that is taken away is cut off on both ways, and let in again by those who admit it", async () => {
+  test("that is removed from the peer list is disconnected, and refused when it dials again", async () => {
     const [one, two] = [makePeer("1"), makePeer("2")];
     let isMember = true;
     const three = makePeer("3", { admit: () => (isMember ? null : "member_removed") });
@@ -354,7 +357,7 @@ describe("a peer that is not what it should be", () => {
     expect(three.transport.peers()).toEqual([]);
   });
 
-  test("that nobody told of is heard when it is admitted", async () => {
+  test("that is not in the peer list can send frames if it is admitted", async () => {
     const [one, two] = [makePeer("1"), makePeer("2")];
     await one.transport.start();
     await two.transport.start();
@@ -369,8 +372,8 @@ describe("a peer that is not what it should be", () => {
   });
 });
 
-describe("a start that fails", () => {
-  test("names the port that is taken", async () => {
+describe("starting the transport", () => {
+  test("fails with peer_port_taken when the port is in use", async () => {
     const server = createServer();
     await new Promise<void>((resolve) => server.listen(0, "127.0.0.1", resolve));
     closers.push(() => new Promise((resolve) => server.close(() => resolve())));
@@ -381,13 +384,13 @@ describe("a start that fails", () => {
     await transport.stop();
   });
 
-  test("names the address that is not of this machine", async () => {
+  test("fails with peer_listen_failed for an address of another machine", async () => {
     const { transport } = makePeer("1", { host: "203.0.113.7" });
     await expect(transport.start()).rejects.toMatchObject({ code: "peer_listen_failed" });
     expect(transport.address).toBeNull();
   });
 
-  test("an address that is none is told and harms nobody", async () => {
+  test("with an invalid peer address logs a warning and reports the peer as unreachable", async () => {
     const one = makePeer("1");
     one.transport.setPeers(new Map([["2", ["no address"]]]));
     await one.transport.start();

@@ -10,7 +10,7 @@ const PAYLOAD = "a known payload";
 type Relay = (near: Socket, far: Socket, join: (a: Socket, b: Socket) => void) => void;
 const wire: Relay = (near, far, join) => join(near, far);
 
-/** "1" sends the payload to "2" through the relay, again and again. */
+/** Makes node 1 send the payload to node 2 repeatedly through the relay. */
 async function through(relay: Relay, one = makePeer("1"), two = makePeer("2")) {
   await Promise.all([one.transport.start(), two.transport.start()]);
   let seen = "";
@@ -54,18 +54,21 @@ it("neither a payload nor the handshake is seen on the wire", async () => {
   expect(seen()).not.toMatch(new RegExp(`${PAYLOAD}|clusterId`));
 });
 
-it.each([["1"], ["2"]])("node %s, of a release without TLS, is understood in plain", async (older) => {
-  const [one, two] = ["1", "2"].map((id) => makePeer(id, { hasTls: id !== older }));
-  const pair = await through(wire, one, two);
-  await until(() => pair.two.received.length > 0);
-  expect(pair.seen()).toContain(PAYLOAD);
-  expect(pair.one.warnings.some((it) => it.includes("not encrypted"))).toBe(older === "2");
-});
+it.each([["1"], ["2"]])(
+  "when node %s runs a release without TLS, the peers fall back to plain text",
+  async (older) => {
+    const [one, two] = ["1", "2"].map((id) => makePeer(id, { hasTls: id !== older }));
+    const pair = await through(wire, one, two);
+    await until(() => pair.two.received.length > 0);
+    expect(pair.seen()).toContain(PAYLOAD);
+    expect(pair.one.warnings.some((it) => it.includes("not encrypted"))).toBe(older === "2");
+  },
+);
 
 it.each([
   ["TLS", dialTls],
   ["plain", (far: Socket) => far],
-])("a relay that ends TLS and goes on in %s is refused", async (_, onward) => {
+])("a relay that terminates TLS and forwards in %s is refused", async (_, onward) => {
   const { one, two, seen } = await through((near, far, join) =>
     acceptTls(near, (inside) => join(inside, onward(far))),
   );
@@ -75,7 +78,7 @@ it.each([
   expect(seen()).not.toContain(PAYLOAD);
 });
 
-it("a relay that hangs up on TLS does not get a plain link", async () => {
+it("a relay that drops TLS connections cannot force a plain-text link", async () => {
   const { one, two, seen } = await through((near, far, join) =>
     acceptTls(near, (chosen) => (chosen === near ? join(near, far) : chosen.destroy())),
   );
