@@ -85,14 +85,16 @@ function send(url: string, headers: Record<string, string> = {}, body?: string) 
   const request = url.startsWith("https") ? httpsRequest : httpRequest;
   const method = body === undefined ? "GET" : "POST";
   const options = { method, headers, agent: false, ca: readFileSync(certificate.certificate) };
-  return new Promise<{ status?: number; cookie?: string; body?: string }>((resolve) => {
-    request(url, options, async (response) => {
-      const cookie = response.headers["set-cookie"]?.[0]?.split(";")[0];
-      resolve({ status: response.statusCode, cookie, body: await text(response).catch(String) });
-    })
-      .on("error", () => resolve({ status: 0 }))
-      .end(body);
-  });
+  return new Promise<{ status: number | undefined; cookie?: string | undefined; body?: string }>(
+    (resolve) => {
+      request(url, options, async (response) => {
+        const cookie = response.headers["set-cookie"]?.[0]?.split(";")[0];
+        resolve({ status: response.statusCode, cookie, body: await text(response).catch(String) });
+      })
+        .on("error", () => resolve({ status: 0 }))
+        .end(body);
+    },
+  );
 }
 
 async function expectDashboardToWork(site: string): Promise<void> {

@@ -65,8 +65,8 @@ async function startBalancer(context: TestContext, file = BALANCERS.Compose) {
 }
 
 /** Resolves with the response's status and body, or with "failed" if the connection breaks. */
-function send({ address }: Front, line: string, signal?: AbortSignal): Promise<string> {
-  const [method, path] = line.split(" ");
+function send({ address }: Front, line: string, signal: AbortSignal | null = null): Promise<string> {
+  const [method = "", path] = line.split(" ");
   return fetch(`http://${address}${path}`, { method, signal })
     .then(async (response) => `${response.status} ${await response.text()}`)
     .catch(() => "failed");
