@@ -1,7 +1,8 @@
 /**
- * The users' rights as the committed log has them, in a model that shares no access code with the product. The rules: a message reaches a
- * user only if the user had the right at some point since both the message and the connection were committed. A user's publish is
- * stored only if the user has the right at its place in the log, and is refused for lack of the right only if not.
+ * Checks users' permissions against the committed log, with a model that shares no access code with the product. A
+ * message may reach a user only if the user had read permission at some point after both the message and the connection
+ * were committed. A publish is stored only if the user has write permission at its place in the log, and is refused as
+ * unauthorized only if not.
  */
 import type { AccessChange } from "../../src/base/access/model.js";
 import { filterMatches } from "../../src/base/topic-names/topic-name.js";
@@ -12,13 +13,13 @@ import { guestReads, guestWrites } from "./sim-logins.js";
 import type { World } from "./world.js";
 
 interface Rules {
-  /** "subject right filter" */
+  /** Each grant is a string of the form "subject permission filter". */
   readonly grants: Set<string>;
   readonly groups: Map<string, readonly string[]>;
   readonly blocked: Set<string>;
 }
 
-/** A user's client id is the user's name. */
+/** A user's committed MQTT connection. Its client id is the user's name. */
 interface Connection {
   readonly user: string;
   readonly willTopic: string;
@@ -45,18 +46,18 @@ function change({ grants, groups, blocked }: Rules, one: AccessChange): void {
 }
 
 export class AccessBook {
-  /** Positions that a member of the users' share has received. */
+  /** The positions that any member of the users' shared subscription has received. */
   readonly shared = new Set<number>();
   readonly #world: World;
-  /** The rules after each change; the index is their version. */
+  /** The access rules after each change. The array index is their version. */
   readonly #versions: Rules[] = [{ grants: new Set(), groups: new Map(), blocked: new Set() }];
   /** The version under which each message was committed, by position - 1. */
   readonly #committedUnder: number[] = [];
-  /** At the last known position. A will has no result that places it within its entry, so it counts from here. */
+  /** The rules version at the last known position. A will's place within its entry is unknown, so it is checked from this version on. */
   #placedVersion = 0;
-  /** By will. */
+  /** The connections, keyed by the id of their will. */
   readonly #connections = new Map<string, Connection>();
-  /** The will of each user's latest CONNECT. */
+  /** The id of the will in each user's latest CONNECT. */
   readonly #attempts = new Map<string, string>();
 
   constructor(world: World) {
@@ -91,7 +92,7 @@ export class AccessBook {
       const connection = { user, willTopic: will.topic, version: this.version };
       if (this.rules.groups.has(user)) this.#connections.set(identityOf(will), connection);
     } else if (command.kind === "open-session") {
-      // The edge has dropped a will outside the rights, so this is the user's latest attempt or an earlier one.
+      // The server dropped an unauthorized will, so this is the user's latest connection attempt or an earlier one.
       const { clientId: user } = command;
       const will = this.#attempts.get(user);
       if (will !== undefined && !this.#connections.has(will))
@@ -99,12 +100,12 @@ export class AccessBook {
     }
   }
 
-  /** The user sends CONNECT with this will. */
+  /** Records that the user sends CONNECT with this will. */
   connects(user: string, will: string): void {
     this.#attempts.set(user, will);
   }
 
-  /** A user's message is named after the user. */
+  /** Checks a publish against its user's write permission. The message id contains the user's name. */
   #published({ topic, messages }: PublishCommand, result: CommandResult): void {
     const id = identityOf(messages[0]!);
     const user = /^(\w+)-u\d+$/.exec(id)?.[1];
@@ -118,13 +119,13 @@ export class AccessBook {
     );
   }
 
-  /** The stream is this long now. */
+  /** Records the rules version of all new positions up to `head`. */
   appended(head: number): void {
     while (this.#committedUnder.length < head) this.#committedUnder.push(this.#placedVersion);
     this.#placedVersion = this.version;
   }
 
-  /** Asked when the will's time has come. */
+  /** Returns whether a will that has become due may be published. */
   permitsWill(will: string): boolean {
     const connection = this.#connections.get(will);
     if (connection === undefined) return true;
@@ -135,7 +136,7 @@ export class AccessBook {
     return false;
   }
 
-  /** The connection with this will receives a message. */
+  /** Checks that the connection with this will is allowed to receive the message. */
   received(will: string, { id, topic, position }: Fact): void {
     const { user, version } = this.#connections.get(will)!;
     const since = Math.max(version, this.#committedUnder[position - 1]!);

@@ -1,4 +1,4 @@
-/** Simulated lives with sensors and alarm rules, beside the usual faults. */
+/** Simulation runs with sensors and alarm rules, in addition to the usual faults. */
 import { expect, test } from "vitest";
 import { sample } from "../support/effort.js";
 import { withAlarms } from "./mutants/alarm-mutants.js";
@@ -24,7 +24,9 @@ const KINDS: readonly (readonly [Size, Partial<Profile>])[] = [
   [1, { hasEdges: true }],
 ];
 
-test("each alarm is raised and cleared once, and never early", { timeout: SLICE_TIMEOUT_MS }, async () => {
+test("under faults, each alarm is raised and cleared once, and never raised early", {
+  timeout: SLICE_TIMEOUT_MS,
+}, async () => {
   const results: RunResult[] = [];
   const unseen = (): string[] => WAYS.filter((way) => total(results, way) === 0);
   for (let seed = 1; seed <= SEEDS || (seed <= 8 * SEEDS && unseen().length > 0); seed += 1) {

@@ -1,4 +1,4 @@
-/** Simulated lives with callers and their responders, beside the usual faults. */
+/** Simulation runs with request/reply clients, in addition to the usual faults. */
 import { expect, test } from "vitest";
 import { sample } from "../support/effort.js";
 import { calling, withEdges } from "./mutants/mutant.js";
@@ -13,7 +13,7 @@ const KINDS = [
   [3, withEdges({ callers: 2, hostileMs: 2_000 })],
 ] as const;
 
-test("a request gets its own first reply, or ends when it has expired", {
+test("under faults, a request gets its own first reply, or ends when it has expired", {
   timeout: SLICE_TIMEOUT_MS,
 }, async () => {
   const results: RunResult[] = [];

@@ -1,4 +1,4 @@
-/** Chance of the simulated world: one seed, a stream for each part, so that a change in one part leaves the others' luck alone. */
+/** The simulator's seeded randomness. Each component has its own stream, so that changing one does not affect the others' draws. */
 import { seededRandom } from "../support/seeded-random.js";
 
 export class Chance {
@@ -10,7 +10,7 @@ export class Chance {
     this.unit = seededRandom(seed).unit;
   }
 
-  /** A stream of its own for a part of the world. */
+  /** Returns an independent random stream, derived from the seed and `name`. */
   stream(name: string): Chance {
     let mixed = this.#seed ^ 0x9e3779b9;
     for (let i = 0; i < name.length; i += 1) mixed = Math.imul(mixed ^ name.charCodeAt(i), 0x01000193);
@@ -21,17 +21,17 @@ export class Chance {
     return this.unit() < probability;
   }
 
-  /** From `low` (included) to `high` (excluded). */
+  /** Returns a random number from `low` (included) to `high` (excluded). */
   between(low: number, high: number): number {
     return low + this.unit() * (high - low);
   }
 
-  /** A whole number from `low` to `high`, both included. */
+  /** Returns a random integer from `low` to `high`, both included. */
   whole(low: number, high: number): number {
     return low + Math.floor(this.unit() * (high - low + 1));
   }
 
-  /** Around `mean`, now and then much longer. */
+  /** Returns an exponentially distributed random number with this mean. */
   around(mean: number): number {
     return -Math.log(1 - this.unit()) * mean;
   }

@@ -1,6 +1,6 @@
-/** What a run costs, however busy the machine is. */
+/** Measures a run's CPU time, which does not depend on how busy the machine is. */
 
-/** Milliseconds of processors that this process has used since. */
+/** Returns the milliseconds of CPU time that this process has used since `begun`. */
 export function cpuMsSince(begun: NodeJS.CpuUsage): number {
   const { user, system } = process.cpuUsage(begun);
   return (user + system) / 1_000;

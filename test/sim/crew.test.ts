@@ -1,11 +1,11 @@
-/** What is made of a process that does not answer. */
+/** Tests how the seed runner handles a child process that dies. */
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { expect, it, onTestFinished } from "vitest";
 import { removeDirectory, temporaryDirectory } from "../../load/lib/support.js";
 import { runCrew } from "./crew.js";
 
-/** Runs seeds as its first line says, and remembers in a file which it had. */
+/** A fake child process that exits on seed 2, is killed on seed 3 and once on seed 1, and records its seeds in a file. */
 const WORKER = `
 const { appendFileSync, existsSync, readFileSync } = require("node:fs");
 const file = __dirname + "/had";
@@ -18,7 +18,7 @@ process.on("message", ({ seed, nodes }) => {
   else process.send({ result: { seed, nodes, violation: null }, cpuMs: 1 });
 });`;
 
-it("a seed whose process was ended by a signal is run once more, and no other", async () => {
+it("a seed is rerun once if its process was killed by a signal, and not if it exited", async () => {
   const directory = temporaryDirectory("crew");
   onTestFinished(() => removeDirectory(directory));
   writeFileSync(join(directory, "worker.js"), WORKER);

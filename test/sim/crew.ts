@@ -1,7 +1,7 @@
 /**
- * Many seeds over several processes. A process that dies over a seed, or does not come back from it, is a broken rule of that seed;
- * another one takes its place. One that a signal ended (an engine that aborts, a system that wants its memory) proves nothing yet: the seed is
- * run once more, and what comes of that counts.
+ * Runs many seeds in several child processes. A process that dies or hangs on a seed counts as a violation of that
+ * seed, and is replaced. If a signal killed it (a V8 abort or the OOM killer), the seed is rerun once, and the second
+ * result counts.
  */
 import { type ChildProcess, fork, type StdioOptions } from "node:child_process";
 import { join } from "node:path";
@@ -9,20 +9,20 @@ import type { RunResult } from "./simulation.js";
 import type { Assignment, Outcome } from "./worker.js";
 import { NO_COUNTS } from "./world.js";
 
-/** A life with stores on files and a long backlog of jobs takes minutes of a slow core. */
+/** The timeout for one seed. A run with file stores and a long job backlog takes minutes on a slow core. */
 const HANG_MS = 600_000;
 
 export interface CrewOptions {
   readonly assignments: Iterator<Assignment>;
   readonly processes: number;
   readonly onOutcome: (assignment: Assignment, outcome: Outcome) => void;
-  /** Hears of a seed that is run once more, and why. */
+  /** Called when a seed is rerun, with the reason. */
   readonly onRepeat: (assignment: Assignment, why: string) => void;
-  /** Of the built simulator, unless it is this one. */
+  /** The directory of the built simulator. The default is this one. */
   readonly directory?: string;
 }
 
-/** How the process came by its end, where it did not answer. */
+/** A seed's outcome, with the signal that killed its process, if one did. */
 type Answer = Outcome & { readonly endedBy?: NodeJS.Signals };
 
 function broken({ seed, nodes }: Assignment, violation: string): RunResult {
@@ -34,14 +34,14 @@ export class Worker {
   readonly #process: ChildProcess;
   readonly #hangMs: number;
 
-  /** `directory`: of the built simulator; another than this one for a program that was changed. `hangMs`: what takes longer hangs. */
+  /** `directory` holds the built simulator, or a mutated copy. A seed that takes longer than `hangMs` counts as hung. */
   constructor(directory = import.meta.dirname, hangMs = HANG_MS) {
     this.#hangMs = hangMs;
     const stdio: StdioOptions = ["ignore", "ignore", "inherit", "ipc"];
     this.#process = fork(join(directory, "worker.js"), { stdio, execArgv: [] });
   }
 
-  /** Whether it can take another seed. */
+  /** Whether the process can take another seed. */
   get isOfUse(): boolean {
     return this.#process.connected && !this.#process.killed;
   }
@@ -73,7 +73,7 @@ export class Worker {
   }
 }
 
-/** Resolves when there is nothing left to assign and all is answered. */
+/** Runs all assignments, and resolves when each has an outcome. */
 export async function runCrew(options: CrewOptions): Promise<void> {
   const { assignments, processes, onOutcome, onRepeat, directory } = options;
   const work = async (): Promise<void> => {

@@ -1,4 +1,4 @@
-/** What the simulator damages of a log can be told from a write that never finished, whatever the disk has forgotten besides. */
+/** Tests that the log damage that the simulator injects can always be distinguished from a torn write. */
 import { expect, test } from "vitest";
 import { END_MARK_NAME, encodeEndMark } from "../../cluster/log/end-mark.js";
 import { SegmentLog } from "../../cluster/log/segment-log.js";
@@ -25,7 +25,7 @@ function logOn(files: SimFiles): SegmentLog {
   });
 }
 
-/** A log whose newest mark, for all its frames, is in the cache alone: the disk failed to write it. */
+/** Returns a log whose newest end mark, which covers all frames, is only in the page cache because its sync failed. */
 async function logWithLostMark(): Promise<SimFiles> {
   const files = new SimFiles();
   files.makeDirectory(GROUP_DIRECTORY, true);
@@ -42,7 +42,7 @@ async function logWithLostMark(): Promise<SimFiles> {
   return files;
 }
 
-test("a mark of the log's end that the disk never wrote speaks for nothing", async () => {
+test("when the newest end mark never reached the disk, injected damage is harmless or detected as log_corrupt", async () => {
   let damaged = 0;
   for (let seed = 1; seed <= SEEDS; seed += 1) {
     const files = await logWithLostMark();

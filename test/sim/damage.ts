@@ -1,7 +1,6 @@
 /**
- * Bytes of a node's files that change by themselves: a flipped bit, a file that is cut short or lost, a log whose end is zeros as if it had never been
- * written. Spared is only the end of the log that no mark speaks for yet: nothing on that disk could tell its damage from a write that
- * never finished.
+ * Injects corruption into a node's files: a flipped bit, a truncated or lost file, or a log whose end is zeroed. Only
+ * the log frames beyond the end mark are spared, because damage there cannot be distinguished from a torn write.
  */
 import { decodeEndMark, END_MARK_NAME } from "../../cluster/log/end-mark.js";
 import { FrameReader } from "../../cluster/log/frame-reader.js";
@@ -14,28 +13,28 @@ import type { SimFiles } from "./sim-files.js";
 export interface Damage {
   readonly kind: "bit flipped" | "file cut short" | "file lost with its index" | "end of the log lost";
   readonly text: string;
-  /** It is not there any more: what it was in was written again or is gone. */
+  /** Returns whether the damage is gone, because the file was rewritten or deleted. */
   isGone(): boolean;
-  /** The path of a lost file that was packed. */
+  /** The path of the lost file, if it was compressed. */
   readonly packedPath?: string;
 }
 
-/** Of what is done to a log, how much takes its end, and of what is done to messages, how much is done to those that came last. */
+/** The probability that damage to the log or the message files targets their newest part. */
 const END_CHANCE = 0.4;
-/** Of what is done to messages, how much takes a whole file. */
+/** The probability that damage to the message files loses a whole file. */
 const LOSS_CHANCE = 0.35;
-/** Of all damage. A budget counts the bytes of a repaired file. */
+/** The probability of losing a whole file in runs with retention budgets, which count the bytes of a repaired file. */
 const LOSS_CHANCE_UNDER_BUDGETS = 0.75;
-/** The end of a log begins so many frames before that of its mark. */
+/** The largest number of frames, counted back from the end mark, that are zeroed. */
 const END_FRAMES_MAX = 3;
-/** In the header of a file of messages. */
+/** The offset of the format version in a message file's header. */
 const VERSION_AT = 8;
 const PACKED_VERSION = 2;
 const NEWEST_BYTES = 512;
-/** A frame begins with bytes that are not zero. */
+/** The length of the magic bytes that begin a frame, which are not zero. */
 const MAGIC_BYTES = 4;
 
-/** Damages one file; `null` when there is nothing to damage where chance would have it. */
+/** Damages one random file. Returns `null` if the randomly chosen place has nothing that may be damaged. */
 export function damageSomewhere(files: SimFiles, chance: Chance, hasBudgets = false): Damage | null {
   if (hasBudgets && chance.of(LOSS_CHANCE_UNDER_BUDGETS))
     return loseFile(files, files.paths(MESSAGE_DIRECTORY), chance);
@@ -80,7 +79,7 @@ function cut(files: SimFiles, path: string, at: number): Damage {
   };
 }
 
-/** Nothing is left that says what the file held, or whether it was packed. */
+/** Empties a message file and its index, so that nothing shows what it held or whether it was compressed. */
 function loseFile(files: SimFiles, paths: readonly string[], chance: Chance): Damage | null {
   const indexOf = (path: string): string => path.replace(".seg", ".idx");
   const sealed = paths.filter((path) => path.endsWith(".seg") && paths.includes(indexOf(path)));
@@ -101,7 +100,7 @@ export function isPacked(files: SimFiles, path: string): boolean {
   return bytesOf(files.file(path), VERSION_AT, 1)[0] === PACKED_VERSION;
 }
 
-/** Snapshots have names of their own for files of the store. */
+/** Returns whether any path still refers to the file. Snapshots have their own hard links to the store's files. */
 function isNamed(files: SimFiles, file: SimFile): boolean {
   return files.paths().some((path) => files.find(path) === file);
 }
@@ -111,7 +110,7 @@ function bytesOf(file: SimFile, at: number, length: number): Buffer {
   return bytes.subarray(0, file.read(bytes, at));
 }
 
-/** Among what was written last no snapshot has looked yet. */
+/** Flips a bit among the newest message bytes, which no snapshot has read yet. */
 function flipNewest(files: SimFiles, paths: readonly string[], chance: Chance): Damage | null {
   const path = paths.filter((each) => each.endsWith(".seg")).at(-1);
   if (path === undefined) return null;
@@ -119,7 +118,7 @@ function flipNewest(files: SimFiles, paths: readonly string[], chance: Chance): 
   return flip(files, path, size - chance.whole(1, Math.min(size, NEWEST_BYTES)), chance.whole(0, 7));
 }
 
-/** What the mark of the log's end speaks for is not there, as if nobody had written it. */
+/** Zeroes the last frames that the log's end mark covers, as if they had never been written. */
 function loseEnd(files: SimFiles, paths: readonly string[], chance: Chance): Damage | null {
   const path = newestOf(paths);
   if (path === undefined) return null;
@@ -131,7 +130,7 @@ function loseEnd(files: SimFiles, paths: readonly string[], chance: Chance): Dam
   return {
     kind: "end of the log lost",
     text: `${path} from byte ${at} to ${end}`,
-    // A node that read its log before goes on behind what is lost: only who begins anew from there has it no more.
+    // A running node appends after the zeroed range, so the damage goes only when that range is rewritten or deleted.
     isGone: () => !isNamed(files, file) || !isZero(bytesOf(file, at, MAGIC_BYTES)),
   };
 }
@@ -144,14 +143,14 @@ function newestOf(paths: readonly string[]): string | undefined {
   return paths.filter((each) => each.endsWith(".seg")).at(-1);
 }
 
-/** Within a frame of the newest segment that is complete and not known to be. */
+/** Returns whether the offset lies in a complete frame of the newest segment that the end mark does not cover. */
 function isUnproven(files: SimFiles, paths: readonly string[], path: string, at: number): boolean {
   if (path !== newestOf(paths)) return false;
   const { provenEnd, end } = framesOf(files, path);
   return at >= provenEnd && at < end;
 }
 
-/** Where the frames of a segment begin that the mark speaks for, where those end, and where all end. */
+/** Returns the offsets of a segment's frames that the end mark covers, the end of those, and the end of all frames. */
 function framesOf(
   files: SimFiles,
   path: string,
@@ -179,7 +178,7 @@ function framesOf(
   return { proven, provenEnd, end };
 }
 
-/** What the marks that are on the disk say: one that is in the cache alone may be gone at the next start. */
+/** Returns the last frame sequence in the synced end marks. A mark that is only in the page cache may be lost in a crash. */
 function provenSequence(files: SimFiles): number {
   const path = `${LOG_DIRECTORY}/${END_MARK_NAME}`;
   if (files.find(path) === undefined) return 0;

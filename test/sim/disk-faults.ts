@@ -1,6 +1,6 @@
 /**
- * What is wrong with the disk of one life of a node: a call that fails, no room, no descriptors, long waits. And what of it the life has met:
- * only then may it end by itself with `disk_failed` or `disk_full`.
+ * Disk faults for one run of a node's process: a failed call, a full disk, no file descriptors, and long stalls. The
+ * process may stop with `disk_failed` or `disk_full` only after it has hit such a fault.
  */
 import type { Chance } from "./chance.js";
 import { systemError } from "./sim-files.js";
@@ -16,10 +16,10 @@ export type DiskCall =
   | "name"
   | "sync directory";
 
-/** How a call is to end that does not simply fail. */
+/** The result of a disk call that does not fail at once: completed, half written, or lost by a failed sync. */
 export type Outcome = "done" | "half" | "lost";
 
-/** What may go wrong with a call. */
+/** A fault that a disk call can hit. */
 export type DiskFault = keyof typeof CODES;
 type Armed = Exclude<DiskFault, "disk full (ENOSPC)" | "no descriptors (EMFILE)">;
 
@@ -31,7 +31,7 @@ const CODES = {
   "no descriptors (EMFILE)": "EMFILE",
 } as const;
 
-/** The stable code of an error of ours; "" of any other. */
+/** Returns an error's code, or "" if it has none. */
 export function codeOf(error: unknown): string {
   return error instanceof Error && "code" in error && typeof error.code === "string" ? error.code : "";
 }
@@ -40,7 +40,7 @@ const GROWING: ReadonlySet<DiskCall> = new Set(["write", "durable write", "name"
 const SYNCING: ReadonlySet<DiskCall> = new Set(["durable write", "sync"]);
 
 export class DiskFaults {
-  /** So many calls from now one fails, or is done by half. */
+  /** The armed fault, and the number of matching calls until it fires. */
   #armed: { readonly kind: Armed; calls: number } | null = null;
   #fullUntilMs = 0;
   #noDescriptorsUntilMs = 0;
@@ -56,7 +56,7 @@ export class DiskFaults {
     this.#onMet = onMet;
   }
 
-  /** A call failed: an error that says so is no news. */
+  /** Returns whether the error is a disk error that an injected fault explains. */
   explains(error: unknown): boolean {
     return this.#isMet && /^disk_(failed|full)$/.test(codeOf(error));
   }
@@ -84,12 +84,12 @@ export class DiskFaults {
     this.#slowUntilMs = 0;
   }
 
-  /** So much longer than usual a sync takes. */
+  /** The extra time that a sync currently takes. */
   get waitMs(): number {
     return Math.max(0, this.#slowUntilMs - this.#nowMs());
   }
 
-  /** How a call ends. Throws the system's error where it fails with nothing done. */
+  /** Decides the result of a disk call. Throws a system error if the call fails without any effect. */
   outcome(call: DiskCall): Outcome {
     if (call === "open" && this.#nowMs() < this.#noDescriptorsUntilMs)
       this.#fails("no descriptors (EMFILE)", call);

@@ -1,6 +1,7 @@
 /**
- * What goes wrong with disks: calls that fail, no room, no descriptors, long waits, bytes that change by themselves. A node goes on correctly or
- * stops by itself and says why; then it is started again with a disk that is well, or replaced where its disk was damaged.
+ * Injects disk faults: failed calls, a full disk, no file descriptors, long stalls and corruption. A node must continue
+ * correctly, or stop with the matching error. It is then restarted with a healthy disk, or replaced if its data is
+ * corrupt.
  */
 import type { Chance } from "./chance.js";
 import type { Group } from "./group.js";
@@ -8,7 +9,7 @@ import type { MembershipNemesis } from "./membership-nemesis.js";
 import type { Setting } from "./setting.js";
 import type { SimNode } from "./sim-node.js";
 
-/** Of damage, how much is the leader's: it is who gives snapshots. */
+/** The probability that corruption targets the leader, which is the source of snapshots. */
 const LEADER_CHANCE = 0.4;
 
 export class DiskNemesis {
@@ -30,7 +31,7 @@ export class DiskNemesis {
     if (files.corruptionMs > 0 && setting.profile.voters.length > 1) this.#nextDamage(files.corruptionMs);
   }
 
-  /** All disks are well from now on. */
+  /** Ends all disk faults, and replaces the nodes whose data is still corrupt. */
   end(): void {
     this.#isOver = true;
     for (const node of this.#group.nodes) {
@@ -41,7 +42,7 @@ export class DiskNemesis {
     }
   }
 
-  /** Whether there is no damage on a disk any more. */
+  /** Returns whether the node's disk is free of injected corruption. */
   #isUndone(node: SimNode): boolean {
     if (node.damage === null) return true;
     if (!node.damage.isGone()) return false;
@@ -74,7 +75,7 @@ export class DiskNemesis {
     const leader = members.find(({ life }) => life?.raft.status().role === "leader");
     const isLeaders = leader !== undefined && luck.of(LEADER_CHANCE);
     const node = isLeaders ? leader : luck.pick(members.length > 0 ? members : nodes);
-    // Most is found when it is read at a start.
+    // Usually restart the node, because most corruption is detected when files are read at startup.
     if (this.#membership.mayBeLost(node) && node.damageDisk(luck) && luck.of(0.7)) {
       node.crash("to come back with a damaged disk");
     }

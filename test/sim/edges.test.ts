@@ -1,4 +1,4 @@
-/** Simulated lives in which clients are also served by edges and workers. Longer runs: `npm run sim -- --edges`. */
+/** Simulation runs in which edges and workers also serve clients. For longer runs, use `npm run sim -- --edges`. */
 import { expect, test } from "vitest";
 import { sample } from "../support/effort.js";
 import { withEdges } from "./mutants/mutant.js";
@@ -24,10 +24,12 @@ const KINDS: readonly (readonly [Size, Partial<Profile>])[] = [
   [3, { clients: 2, members: 2, hasFullDisks: true, strokeMs: 400, hostileMs: 1_500 }],
 ];
 
-test("every rule holds for the clients of edges and workers", { timeout: SLICE_TIMEOUT_MS }, async () => {
+test("under faults, every invariant holds for the clients of edges and workers", {
+  timeout: SLICE_TIMEOUT_MS,
+}, async () => {
   const results: RunResult[] = [];
   const unseen = (): string[] => WAYS.filter((way) => total(results, way) === 0);
-  // A change of the program changes what happens in a seed, so the run goes on until each way has been seen.
+  // Any product change alters what a seed does, so keep running seeds until each case in WAYS has occurred.
   for (let seed = 1; seed <= SEEDS || (seed <= 8 * SEEDS && unseen().length > 0); seed += 1) {
     const [nodes, more] = KINDS[(seed - 1) % KINDS.length]!;
     results.push(await run({ length: "short", seed, nodes, ...withEdges(more) }));
@@ -36,7 +38,7 @@ test("every rule holds for the clients of edges and workers", { timeout: SLICE_T
   expect(unseen()).toEqual([]);
 });
 
-test("with edges too, the same seed gives the same run", async () => {
+test("with edges, the same seed gives the same run", async () => {
   const options = {
     length: "short",
     seed: 7,

@@ -1,6 +1,6 @@
-/** What is going to happen, soonest first; of two at the same moment the one that was planned first. */
+/** The queue of future events, ordered by time. Events at the same time run in the order in which they were scheduled. */
 
-/** Whose event it is. Those of a dead one do not happen, those of a paused one wait. */
+/** The process that owns an event. A dead process's events are dropped, and a paused one's are deferred. */
 export class Scope {
   alive = true;
   pausedUntilMs = 0;
@@ -12,7 +12,7 @@ export interface SimEvent {
   readonly task: () => void;
   readonly scope: Scope | null;
   cancelled: boolean;
-  /** It came due in a pause of its scope. */
+  /** Whether the event became due while its process was paused. */
   isParked: boolean;
 }
 
@@ -42,7 +42,7 @@ export class EventQueue {
     heap[at] = event;
   }
 
-  /** Takes out all of which this is so; in no order. */
+  /** Removes and returns all events that match the predicate, in no particular order. */
   take(isOne: (event: SimEvent) => boolean): SimEvent[] {
     const taken = this.#heap.filter(isOne);
     const left = this.#heap.filter((event) => !isOne(event));

@@ -1,4 +1,4 @@
-/** What can go wrong in a run, by the name under which it is counted. */
+/** The kinds of fault that a run can inject, by the name under which they are counted. */
 
 export const FAULT_KINDS = [
   "crash at some moment",
@@ -79,5 +79,5 @@ export const FAULT_KINDS = [
 ] as const;
 export type FaultKind = (typeof FAULT_KINDS)[number];
 
-/** How often each happened. */
+/** How often each kind of fault occurred. */
 export type FaultCounts = Readonly<Partial<Record<FaultKind, number>>>;

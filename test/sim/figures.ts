@@ -1,11 +1,11 @@
-/** What many runs come to: seeds, simulated time, work done, faults by kind, and what was broken. */
+/** Statistics over many runs: seeds, simulated time, work done, faults by kind, and violations. */
 import { FAULT_KINDS } from "./fault-kind.js";
 import type { Size } from "./profile.js";
 import type { RunResult } from "./simulation.js";
 
 const MS_PER_HOUR = 3_600_000;
 
-/** A number by its name, summed over runs. */
+/** Named counters, summed over runs. */
 class Sums {
   readonly #sums = new Map<string, number>();
 
@@ -15,7 +15,7 @@ class Sums {
     }
   }
 
-  /** Those of `names` first, in that order; then whatever else there is. */
+  /** Returns the counters in `names` first, in that order, and then the rest. */
   entries(names: readonly string[] = []): [string, number][] {
     const others = [...this.#sums.keys()].filter((name) => !names.includes(name));
     return [...names, ...others].flatMap((name) => {
@@ -25,13 +25,13 @@ class Sums {
   }
 }
 
-/** Of all runs with one number of nodes. */
+/** The statistics of all runs with one cluster size. */
 export class Figures {
   readonly nodes: Size;
   seeds = 0;
   violations = 0;
   simulatedMs = 0;
-  /** Of one core. */
+  /** The CPU time of all runs together. */
   cpuMs = 0;
   readonly #work = new Sums();
   readonly #faults = new Sums();
@@ -49,7 +49,7 @@ export class Figures {
     this.#faults.add({ ...faults });
   }
 
-  /** A few lines for who waits at a terminal. */
+  /** Formats a short summary for the terminal. */
   text(): string {
     const list = (entries: readonly [string, number][]): string =>
       entries.map(([name, count]) => `${name} ${count}`).join(", ");

@@ -1,4 +1,4 @@
-/** The stores of production as a life of a node opens them, on its simulated disk. */
+/** Opens the production stores on a node's simulated disk. */
 
 import { FileSnapshotStore } from "../../cluster/log/file-snapshot-store.js";
 import type { Durability } from "../../cluster/log/segment-file.js";
@@ -14,7 +14,7 @@ import { SegmentStore } from "../../src/store/segment-store.js";
 import type { FilesProfile } from "./profile.js";
 import { type Mount, MountedDisk } from "./sim-file-ports.js";
 
-/** As src/replica/data-directory.ts lays it out. */
+/** The directory layout, which matches src/replica/data-directory.ts. */
 export const GROUP_DIRECTORY = "/groups/0";
 export const LOG_DIRECTORY = `${GROUP_DIRECTORY}/log`;
 export const SNAPSHOT_DIRECTORY = `${GROUP_DIRECTORY}/snapshots`;
@@ -22,14 +22,14 @@ export const MESSAGE_DIRECTORY = `${GROUP_DIRECTORY}/messages`;
 
 const GROUP = 0;
 
-/** What the stores of one life stand on. */
+/** The disk, sizes and callbacks that the file stores of one process use. */
 export interface FileBase {
   readonly mount: Mount;
   readonly sizes: FilesProfile;
   readonly onPacked?: () => void;
-  /** Gets the path of a file of messages that a repair has just replaced. */
+  /** Called with the path of a message file that a repair has just replaced. */
   readonly onRepaired?: (path: string) => void;
-  /** A round of retention has ended without a result, although the store stayed open. */
+  /** Called when a retention round ends without a result, although the store stayed open. */
   readonly onRoundGivenUp?: () => void;
 }
 
@@ -50,7 +50,7 @@ export function fileSnapshots({ mount }: FileBase): FileSnapshotStore {
 
 export class FileMessages extends SegmentStore {
   readonly #base: FileBase;
-  /** Grows when the store is opened or closed; odd while that is under way. */
+  /** A counter that increases when the store is opened or closed. It is odd while the store is opening or closed. */
   #changes = 0;
 
   constructor(base: FileBase, syncLog = async (): Promise<void> => undefined) {
@@ -60,7 +60,7 @@ export class FileMessages extends SegmentStore {
       dir: GROUP_DIRECTORY,
       segmentBytes,
       syncLog,
-      // So that a packed segment has several groups, and a group several pieces.
+      // Small sizes, so that a compressed segment has several groups, and a group several pieces.
       compressionSizes: { groupBytesMax: segmentBytes / 4, pieceBytes: segmentBytes / 20 },
       scheduler: new Scheduler({ monotonicMs: () => 0, soon: (task) => mount.sleep(1).then(task) }),
       recentBytesMax: sizes.recentBytesMax,

@@ -1,11 +1,11 @@
-/** All nodes of a run, those that are, those to come and those that were; and who of them answers now. */
+/** All nodes of a run, including joining and removed ones, and which of them currently serve. */
 import type { RaftNode } from "../../cluster/node.js";
 import type { Chance } from "./chance.js";
 import type { MemberLife } from "./member-life.js";
 import type { Setting } from "./setting.js";
 import { SimNode, type SimNodeOptions } from "./sim-node.js";
 
-/** Ids that one run may use up. */
+/** The largest number of node ids that one run may use. */
 const IDS_MAX = 8;
 
 export class Group {
@@ -14,9 +14,9 @@ export class Group {
   readonly #chance: Chance;
   readonly #onLifeEnded: SimNodeOptions["onLifeEnded"];
 
-  /** A node said that its disk is damaged. */
+  /** Called when a node reports that its data is corrupt. */
   onDamaged: (node: SimNode) => void = () => undefined;
-  /** A node was told that it does not belong any more. */
+  /** Called when a node learns that it is no longer a member. */
   onRetired: () => void = () => undefined;
   onServes: (life: MemberLife) => void = () => undefined;
 
@@ -29,7 +29,7 @@ export class Group {
     this.#watch();
   }
 
-  /** Those that were not told to stop for good. */
+  /** The nodes that have not stopped permanently. */
   get standing(): readonly SimNode[] {
     return this.nodes.filter(({ retired }) => retired === null);
   }
@@ -38,7 +38,7 @@ export class Group {
     return this.nodes.length < IDS_MAX;
   }
 
-  /** Members by the newest entry that anybody applied. */
+  /** The members according to the newest entry that any node has applied. */
   get members(): readonly SimNode[] {
     return this.nodes.filter(({ id }) => this.#setting.history.isMember(id));
   }
@@ -48,7 +48,7 @@ export class Group {
     return this.members.every((it) => it.generation === 0 && it.damage === null && it.retired === null);
   }
 
-  /** Voters that there are and that have asked to become some. */
+  /** The number of current voters plus the nodes that have asked to become voters. */
   get votersToBe(): number {
     const { history } = this.#setting;
     const isCounted = ({ id, arrival }: SimNode): boolean =>
@@ -60,18 +60,18 @@ export class Group {
     return this.nodes.flatMap((node) => (node.isServing && node.life !== null ? [node.life] : []));
   }
 
-  /** Any node that serves takes commands, whoever leads. */
+  /** Returns a random serving node. Any of them accepts commands, whichever is the leader. */
   door(): MemberLife | null {
     const serving = this.serving();
     return serving.length === 0 ? null : this.#chance.pick(serving);
   }
 
-  /** Any node that serves makes changes, or has them made. */
+  /** Returns the Raft node of a random serving node. Any of them can make or forward a membership change. */
   raft(): RaftNode | null {
     return this.door()?.raft ?? null;
   }
 
-  /** Rules are broken while nodes work, and may be mended by a restart: somebody looks in now and then. */
+  /** Inspects a random node periodically, because a restart could repair a violation before it is seen. */
   #watch(): void {
     const { world, profile } = this.#setting;
     world.after(this.#chance.around(profile.inspectMs), () => {

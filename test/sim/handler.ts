@@ -1,4 +1,4 @@
-/** The part of a session client that takes the messages of one subscription identifier, or all where it uses none. */
+/** Checks the messages that a session client receives for one subscription identifier, or all of them if it uses none. */
 import { filterMatches } from "../../src/base/topic-names/topic-name.js";
 import type { Fact, Ledger } from "./ledger.js";
 import type { Setting } from "./setting.js";
@@ -7,17 +7,17 @@ import type { World } from "./world.js";
 export type Filters = readonly { readonly filter: string; readonly qos: 1 | 2 }[];
 
 export class Handler {
-  /** 0 for none. */
+  /** The subscription identifier, or 0 for none. */
   readonly subscriptionId: number;
   readonly filters: Filters;
   readonly order: InOrder;
-  /** Every match above is due; `null` before SUBACK. */
+  /** Every matching message above this position must be delivered. It is `null` before SUBACK. */
   dueAbove: number | null = null;
-  /** The first SUBSCRIBE was sent when the stream was this long: nothing at or below is to come. */
+  /** The stream's head when the first SUBSCRIBE was sent. No message at or below it may be delivered. */
   maybeAbove: number | null = null;
   readonly #name: string;
   readonly #setting: Setting;
-  /** Positions that came at least once. */
+  /** The positions that were received at least once. */
   readonly #got = new Set<number>();
   #highest = 0;
 
@@ -29,7 +29,7 @@ export class Handler {
     this.order = new InOrder(name, setting.world, setting.ledger);
   }
 
-  /** `null` when it has everything. */
+  /** Describes a delivery that is still outstanding, or is `null` if there is none. */
   get lacks(): string | null {
     if (this.dueAbove === null) return "its subscription";
     for (let at = this.dueAbove + 1; at <= this.#setting.ledger.head; at += 1) {
@@ -38,12 +38,12 @@ export class Handler {
     return this.order.owed === null ? null : `position ${this.order.owed} once more`;
   }
 
-  /** The highest that a message may come at; 0 for one that it did not ask for. */
+  /** Returns the highest QoS at which a message on this topic may be delivered, or 0 if no filter matches. */
   qosFor(topic: string): number {
     return Math.max(0, ...this.filters.map(({ filter, qos }) => (filterMatches(filter, topic) ? qos : 0)));
   }
 
-  /** A message that counts as new for it. One that may stay away may come late: one node has it still, others leave it out. */
+  /** Checks a delivery. An expiring or deleted message may be redelivered late, because one node still has it while others skip it. */
   took(fact: Fact, qos: number, dup: boolean): void {
     const { world, ledger } = this.#setting;
     const { id, position } = fact;
@@ -72,18 +72,18 @@ export class Handler {
 }
 
 /**
- * What a client with a session may rely on at each of its connections: everything comes in the order of the stream, and what it has not
- * acknowledged comes once more (MQTT 5.0, 4.4 and 4.6).
+ * Checks a persistent session's guarantees on each of its connections: messages arrive in stream order, and
+ * unacknowledged ones are redelivered (MQTT 5.0, 4.4 and 4.6).
  */
 class InOrder {
   readonly #name: string;
   readonly #world: World;
   readonly #ledger: Ledger;
-  /** The last that came at this connection; `null` where what it subscribes changes meanwhile: some comes again then. */
+  /** The last position received on this connection, or `null` if the subscriptions change during it, which repeats some messages. */
   #last: number | null = null;
-  /** Positions that came at this connection and were not acknowledged yet. */
+  /** The positions received on this connection and not acknowledged yet. */
   readonly #unacknowledged = new Set<number>();
-  /** Those of earlier ones. */
+  /** The unacknowledged positions of earlier connections, which must be redelivered. */
   readonly #owed = new Set<number>();
 
   constructor(name: string, world: World, ledger: Ledger) {
@@ -92,18 +92,18 @@ class InOrder {
     this.#ledger = ledger;
   }
 
-  /** A connection begins. */
+  /** Records the start of a connection. */
   begins(isSubscribed: boolean): void {
     this.#last = isSubscribed ? 0 : null;
   }
 
-  /** And is over. */
+  /** Records the end of a connection. */
   ends(): void {
     for (const position of this.#unacknowledged) this.#owed.add(position);
     this.#unacknowledged.clear();
   }
 
-  /** A message comes, with `qos`. */
+  /** Checks the order of a message that is delivered at `qos`. */
   took(fact: Fact, qos: number, dup: boolean): void {
     const { id, position } = fact;
     if (qos > 0) {
@@ -120,7 +120,7 @@ class InOrder {
     this.#unacknowledged.delete(position);
   }
 
-  /** The first that has to come once more; `null` for none. */
+  /** The first position that must still be redelivered, or `null` if there is none. */
   get owed(): number | null {
     for (const position of this.#owed) {
       const fact = this.#ledger.at(position);

@@ -1,6 +1,7 @@
 /**
- * The committed history, as the nodes apply it: every index holds one entry, the same on every node and in every life. A machine
- * beside them, which never crashes, applies it once; the membership follows from it too.
+ * The committed history as the nodes apply it. Each index must hold the same entry on every node and across restarts. A
+ * reference state machine, which never crashes, applies each entry once, and the membership is derived from the entries
+ * too.
  */
 
 import { EntryKind, type MembershipChange, type NodeId } from "../../cluster/base/types.js";
@@ -27,7 +28,7 @@ import { TimeBook } from "./time/time-book.js";
 import { TransactionBook } from "./transactions/transaction-book.js";
 import type { World } from "./world.js";
 
-/** Index 1 is the base that every group begins from. */
+/** The index of the first real entry. Index 1 is the base that every group starts from. */
 const FIRST_INDEX = 2;
 
 export class History {
@@ -45,9 +46,9 @@ export class History {
   readonly edges: EdgeBook;
   readonly voters: Set<NodeId>;
   readonly learners = new Set<NodeId>();
-  /** Who was removed, by which entry. */
+  /** The index of the entry that removed each former member. */
   readonly removed = new Map<NodeId, number>();
-  /** Of members' disks, as far as they are written down. */
+  /** The members' directory tags, as far as the log has recorded them. */
   readonly tags = new Map<NodeId, string>();
   readonly #world: World;
   readonly #clients: ClientBook;
@@ -55,7 +56,7 @@ export class History {
   readonly #entries: CommittedEntry[] = [];
   readonly #changes = new Map<number, string>();
   readonly #ceilings: Profile["ceilings"];
-  /** They go through the history again, as far as `stateHashAt` asks, and are sorted by their last entry. */
+  /** State machines that replay the history up to the indexes that `stateHashAt` needs, sorted by applied index. */
   readonly #pasts: Machine[] = [];
 
   constructor(world: World, profile: Profile) {
@@ -77,7 +78,7 @@ export class History {
     this.room = new RoomBook(world);
     this.#clients = new ClientBook(world, this.machine, this.book);
     this.#transactions = new TransactionBook(world);
-    // A group of one knows its own from the beginning.
+    // A single node knows its own tag from the start.
     if (voters.length === 1) for (const id of voters) this.tags.set(id, tagOf(id, 0));
   }
 
@@ -89,7 +90,7 @@ export class History {
     return this.voters.has(id) || this.learners.has(id);
   }
 
-  /** A node begins to apply a batch. One that was removed by an entry that it has applied applies no more. */
+  /** Checks that a node does not begin to apply entries after the one that removed it. */
   begins(nodeId: string, index: number): void {
     const removedAt = this.removed.get(nodeId);
     const belongs = removedAt === undefined || index <= removedAt;
@@ -99,7 +100,7 @@ export class History {
     );
   }
 
-  /** A node is about to apply this; `change` is what it says if it is a change of membership. */
+  /** Checks and records an entry that a node is about to apply. `change` is its membership change, if it has one. */
   applied(nodeId: string, entry: CommittedEntry, change: MembershipChange | null): void {
     const { index, term, data } = entry;
     const known = this.#entries[index - FIRST_INDEX];
@@ -151,7 +152,7 @@ export class History {
     this.edges.applied(envelope, applied);
   }
 
-  /** An edge is about to apply this. Its member has done so before. */
+  /** Checks that an entry that an edge is about to apply equals the one that the members applied. */
   mirrored(name: string, { index, data }: CommittedEntry): void {
     const known = this.#entries[index - FIRST_INDEX];
     this.#world.check(
@@ -194,7 +195,7 @@ export class History {
   }
 }
 
-/** For the books, a command that was refused as late was never there, so any effect of it breaks a rule. */
+/** Hides commands that were refused as late from the checkers, so that any effect of one is a violation. */
 function withoutLate(envelope: Envelope, applied: Applied): [Envelope, Applied] {
   const counts = (_: unknown, at: number): boolean => applied.results[at] !== LATE;
   return [
@@ -205,7 +206,7 @@ function withoutLate(envelope: Envelope, applied: Applied): [Envelope, Applied] 
 
 const DECODER = new TextDecoder();
 
-/** What the entry at `index` of a log says about the membership; `null` for a command. */
+/** Returns the membership change in the log's entry at `index`, or `null` if it has none. */
 export function changeAt(log: LogStore, index: number): MembershipChange | null {
   if (index < log.firstIndex() || index > log.lastIndex()) return null;
   const entry = log.entries(index, index + 1, 1)[0];

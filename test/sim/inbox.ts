@@ -1,6 +1,6 @@
 /**
- * What comes to one client of the simulation, packet by packet, held against what it asked for: a client whose sessions end, so that nothing of
- * one may come in the next.
+ * Checks each packet that a client receives against its subscriptions. The client's sessions can end, and nothing from
+ * one session may arrive in the next.
  */
 import type { IPublishPacket } from "mqtt-packet";
 import { filterMatches } from "../../src/base/topic-names/topic-name.js";
@@ -17,14 +17,14 @@ export interface InboxOptions {
   readonly level: Level;
   readonly filter: string;
   readonly qos: 1 | 2;
-  /** Of the share that it is in; `null` for none. */
+  /** The key of the client's shared subscription, or `null` for none. */
   readonly key: string | null;
 }
 
 export class Inbox {
   interest: Interest;
   readonly #options: InboxOptions;
-  /** QoS 2 packet identifiers that wait for PUBREL, with what they stand for (MQTT 5.0, 4.3.3); and all that there ever were. */
+  /** The QoS 2 packet identifiers that await PUBREL, with their message ids (MQTT 5.0, 4.3.3), and all that this session has seen. */
   readonly #incoming = new Map<number, string>();
   readonly #known = new Set<number>();
 
@@ -33,20 +33,20 @@ export class Inbox {
     this.interest = this.#newInterest();
   }
 
-  /** What waits for PUBREL; `null` when nothing does. */
+  /** The id of a message that awaits PUBREL, or `null` if there is none. */
   get unreleased(): string | null {
     const [id] = this.#incoming.values();
     return id ?? null;
   }
 
-  /** Another session: nothing of the one before is left. */
+  /** Resets all state for a new session. */
   begin(): void {
     this.interest = this.#newInterest();
     this.#incoming.clear();
     this.#known.clear();
   }
 
-  /** PUBREL. */
+  /** Checks and handles a PUBREL. */
   released(messageId: number): void {
     const { name, setting } = this.#options;
     const isKnown = this.#known.has(messageId) || this.#mayBeTakenBack(messageId);
@@ -54,17 +54,17 @@ export class Inbox {
     this.#incoming.delete(messageId);
   }
 
-  /** What expired, or is retained no longer, is taken back where the client may have it, and it need not have it. */
+  /** Returns whether an unknown PUBREL is legitimate: the server sends one for an expired or replaced message that the client may have. */
   #mayBeTakenBack(messageId: number): boolean {
     const { ledger, profile } = this.#options.setting;
-    // Spare identifiers are taken from the top, and may stand for any message.
+    // Spare identifiers are allocated from the top of the range, and may stand for any message.
     const isDerived = messageId <= ledger.head && profile.packetIds === PACKET_IDS;
     return (isDerived ? ledger.facts.slice(messageId - 1, messageId) : ledger.facts).some(
       (fact) => fact.expiresAtMs > 0 || (fact.retain && ledger.retainedUntil(fact) < ledger.head),
     );
   }
 
-  /** PUBLISH, at a connection of which the log knows. */
+  /** Checks a PUBLISH that arrives on a committed connection. */
   published(packet: IPublishPacket, stay: Stay): void {
     const { name, setting, level, filter, qos: most } = this.#options;
     const { world } = setting;
@@ -73,7 +73,7 @@ export class Inbox {
     const what = `${topic} "${String(packet.payload)}"`;
     world.counts.deliveries += 1;
     if (fact === undefined) {
-      // Without a content type a short payload may be that of many messages.
+      // Without a content type, a short payload does not identify one message.
       const isNameless = level === 4 && qos < 2 && !packet.payload.includes(".");
       world.check(isNameless, () => `${name} gets ${what}, which nobody has seen`);
       return;
@@ -97,7 +97,7 @@ export class Inbox {
     this.#known.add(messageId);
   }
 
-  /** 3.1.1 has no content type; there it is found by its payload. */
+  /** Looks up the message in the ledger. MQTT 3.1.1 has no content type, so there the payload identifies it. */
   #factOf(packet: IPublishPacket): Fact | undefined {
     const { properties, payload } = packet;
     const { ledger } = this.#options.setting;
@@ -137,7 +137,7 @@ export class Inbox {
   }
 }
 
-/** Publishers cut the identity off where the payload is short; MQTT clients, who alone use QoS 2, do not. */
+/** Returns whether the payload has the whole id. `Publisher` truncates it in short payloads; MQTT clients, the only QoS 2 users, do not. */
 function isNamedByPayload({ id, bytes, qos }: Fact): boolean {
   return bytes > id.length || qos === 2;
 }

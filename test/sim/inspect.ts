@@ -1,4 +1,4 @@
-/** What must hold of a node that has just come up, or at rest: its store, its state and its answers agree with what was seen. */
+/** Checks that a node's store and state agree with the ledger and the history, after a start or while it runs. */
 import type { StoredMessage } from "../../src/state-machine/effects.js";
 import type { MemberLife } from "./member-life.js";
 import { mayTrim, PLENTY } from "./profile.js";
@@ -17,13 +17,13 @@ async function messagesOf(life: MemberLife, through: number): Promise<StoredMess
   return messages;
 }
 
-/** Every message is where it was seen first, once; what is missing was trimmed or deleted. */
+/** Checks that each message is stored once, at its first observed position, and that each missing one was trimmed or deleted. */
 async function checkStore({ world, ledger, profile }: Setting, id: string, life: MemberLife): Promise<void> {
   const through = life.store.lastPosition;
   const there = new Set<number>();
   const { restores } = life;
   const messages = await messagesOf(life, through);
-  // Read from two states, they say nothing.
+  // A snapshot was installed during the read, so the result mixes two states.
   if (life.restores !== restores || restores % 2 === 1) return;
   life.removals.check();
   for (const message of messages) {
@@ -34,13 +34,13 @@ async function checkStore({ world, ledger, profile }: Setting, id: string, life:
   }
   for (const { position, topicId, qos, id: messageId } of ledger.facts) {
     if (position > through) break;
-    // Deleted by an entry that was applied once, it may be gone before this node has applied that entry again.
+    // A deleted topic's message may be gone before this node has reapplied the entry that deleted it.
     if (there.has(position) || ledger.isDeleted(topicId)) continue;
-    // The audit has checked the floors and the ends of topics.
+    // `LossAudit` has already checked the trim floors and the ends of topics.
     const topics = { ids: [topicId] };
     if (ledger.hasEnded(topicId) || position <= life.store.trimmedThrough(topics, 0, 0)) continue;
-    // A repair gives up the damaged messages that all other members have removed. A full backlog drops the
-    // QoS 0 messages among those that it holds. Readers must be told of both gaps.
+    // A repair gives up the damaged messages that all other members have removed. A full backlog drops its QoS 0
+    // messages. Readers must be notified of both gaps.
     const mayBeGivenUp = mayTrim(profile) && (profile.files?.corruptionMs ?? 0) > 0;
     const mayBeDropped = qos === 0 && profile.sessionBacklogBytes < PLENTY;
     const isInGap = life.store.trimmedThrough(topics, position - 1, position, qos > 0) >= position;
@@ -51,7 +51,7 @@ async function checkStore({ world, ledger, profile }: Setting, id: string, life:
   }
 }
 
-/** A node that applied as much as was ever applied has the state of one that never crashed. */
+/** Checks that a node that has applied every entry has the same state as the reference machine, which never crashes. */
 function checkState({ world, ledger, history }: Setting, id: string, life: MemberLife): void {
   const { machine } = life.replica;
   if (machine.appliedIndex !== history.lastIndex) {

@@ -1,29 +1,30 @@
 /**
- * What a session of one client has asked for with its own subscriptions, and got: parts of the stream, and what was retained as it asked. Between
- * asking and the answer nobody outside knows whether a position is due; before and after that it is certain.
+ * Checks a session's non-shared subscriptions against what it receives: ranges of the stream, and retained messages.
+ * Between a request and its acknowledgement, a client cannot know whether a position must be delivered. Before and
+ * after, it can.
  */
 import { filterMatches } from "../../src/base/topic-names/topic-name.js";
 import type { Fact, Ledger } from "./ledger.js";
 import type { World } from "./world.js";
 
-/** A part of the stream. Heads of the stream, all of them. */
+/** The range of the stream that one subscription covers. All fields are stream positions. */
 interface Span {
-  /** Nothing at or below is to come. */
+  /** No message at or below this position may be delivered. */
   readonly lowest: number;
-  /** Everything above is due; `null` before SUBACK. */
+  /** Every matching message above this position must be delivered. It is `null` before SUBACK. */
   dueAbove: number | null;
-  /** Everything up to here is due; `null` while it stands. */
+  /** The last position that must be delivered, or `null` while the subscription is active. */
   dueThrough: number | null;
-  /** Nothing above is to come. */
+  /** No message above this position may be delivered. */
   highest: number;
-  /** Of what is due, so far nothing is missing. */
+  /** Every required message up to this position has been received. */
   hasThrough: number;
 }
 
-/** A time at which retained messages were asked for. */
+/** The range of stream heads at which one request for retained messages may have been served. */
 interface Pass {
   readonly low: number;
-  /** `null` before it is known. */
+  /** The end of the range, or `null` until it is known. */
   high: number | null;
   isDue: boolean;
 }
@@ -33,7 +34,7 @@ export interface InterestOptions {
   readonly world: World;
   readonly ledger: Ledger;
   readonly filter: string;
-  /** Whether the client can tell this message from others. */
+  /** Returns whether the client can distinguish this message from others. */
   readonly isKnown: (fact: Fact) => boolean;
 }
 
@@ -43,28 +44,28 @@ export class Interest {
   readonly #passes: Pass[] = [];
   #asking: Pass | null = null;
   #isHeld = true;
-  /** Whatever came live at least once, by position. */
+  /** The positions that were received live at least once. */
   readonly #got = new Set<number>();
   #highest = 0;
-  /** How often retained messages came, by position: in all, and for the first time. */
+  /** How often each retained message was received, by position: in total, and without DUP. */
   readonly #retained = new Map<number, { all: number; first: number }>();
 
   constructor(options: InterestOptions) {
     this.#options = options;
   }
 
-  /** The session is not kept: retention may take what it has not got, and it is told of a gap at most. */
+  /** Marks the session as not persistent, so that retention may remove messages that it has not received. */
   isOnItsOwn(): void {
     this.#isHeld = false;
   }
 
-  /** As it was last told. */
+  /** Whether the client is subscribed, according to the last acknowledgement. */
   get isSubscribed(): boolean {
     const span = this.#spans.at(-1);
     return span !== undefined && span.dueAbove !== null && span.dueThrough === null;
   }
 
-  /** SUBSCRIBE is sent. `low`: the node that it is sent to has applied so much. */
+  /** Records that SUBSCRIBE is sent. The receiving node has applied at least position `low`. */
   asks(retainHandling: 0 | 1 | 2, low: number): void {
     const last = this.#spans.at(-1);
     const stands = last !== undefined && last.highest === Number.POSITIVE_INFINITY;
@@ -74,12 +75,12 @@ export class Interest {
     }
     const isOld = stands && last.dueAbove !== null;
     if (retainHandling === 2 || (retainHandling === 1 && isOld)) return;
-    // An attempt before this one may have made it.
+    // An earlier attempt may already have created the subscription.
     this.#asking = { low, high: null, isDue: retainHandling === 0 || !stands };
     this.#passes.push(this.#asking);
   }
 
-  /** SUBACK. */
+  /** Records a SUBACK. */
   granted(): void {
     const { head } = this.#options.ledger;
     const span = this.#spans.at(-1);
@@ -88,20 +89,20 @@ export class Interest {
     this.#asking = null;
   }
 
-  /** UNSUBSCRIBE is sent. What has not come by now may stay away (MQTT 5.0, 3.10.4). */
+  /** Records that UNSUBSCRIBE is sent. Messages not yet received need not be delivered (MQTT 5.0, 3.10.4). */
   leaves(): void {
     const span = this.#spans.at(-1);
     if (span !== undefined) span.dueThrough ??= this.#highest;
     for (const pass of this.#passes) pass.isDue = false;
   }
 
-  /** UNSUBACK. */
+  /** Records an UNSUBACK. */
   left(): void {
     const span = this.#spans.at(-1);
     if (span !== undefined) span.highest = this.#options.ledger.head;
   }
 
-  /** Another connection of the session: what the one before asked for without an answer was done by now, or never will be. */
+  /** Records a reconnection. An unacknowledged SUBSCRIBE of the previous connection has taken effect by now, or never will. */
   goesOn(): void {
     if (this.#asking === null) return;
     this.#asking.high = this.#options.ledger.head;
@@ -109,7 +110,7 @@ export class Interest {
     this.#asking = null;
   }
 
-  /** A live message that is no repeat by QoS 2. */
+  /** Checks a live message that is not a QoS 2 retransmission. */
   tookLive(fact: Fact, qos: number, dup: boolean): void {
     const { world, name, ledger } = this.#options;
     const { id, position } = fact;
@@ -122,7 +123,7 @@ export class Interest {
     world.check(this.#spans.some(isOf), () => `${name} gets ${id}, for which it is not subscribed`);
     world.check(!isRepeat || qos === 1, () => `${name} gets ${id} twice at QoS ${qos}`);
     world.check(!isRepeat || dup, () => `${name} gets ${id} again, without DUP`);
-    // One that may stay away: one node has it gathered still, others leave it out.
+    // An expiring or deleted message may be redelivered late, because one node still has it queued while others skip it.
     const isLate = dup && ledger.mayStayAway(fact);
     world.check(
       isRepeat || isLate || position > this.#highest,
@@ -135,7 +136,7 @@ export class Interest {
     world.check(missed === null, () => `${name} gets ${id}, and never got position ${missed}`);
   }
 
-  /** One with RETAIN. */
+  /** Checks a message that has the RETAIN flag. */
   tookRetained(fact: Fact, dup: boolean): void {
     const { world, name, ledger } = this.#options;
     const { id, position } = fact;
@@ -153,7 +154,7 @@ export class Interest {
     world.counts["retained on subscribing"] += 1;
   }
 
-  /** What is due and did not come; `null` when there is nothing. */
+  /** Describes a required message that has not been received, or is `null` if there is none. */
   get lacks(): string | null {
     const { ledger } = this.#options;
     const missed = this.#missed(ledger.head);

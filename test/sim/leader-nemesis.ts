@@ -1,6 +1,7 @@
 /**
- * Leaders that fall one after another: each is cut off or crashes as soon as it has spoken, with entries that few others have or none; the
- * one before is heard again then. What an older term left half done comes back (Raft thesis 3.6.2, figure 3.7).
+ * Brings down successive leaders. Each is isolated or crashed soon after its first message, with entries that few or no
+ * other members have, and the previous one is then reconnected. This resurfaces partly replicated entries of older
+ * terms (Raft thesis 3.6.2, figure 3.7).
  */
 import type { NodeId } from "../../cluster/base/types.js";
 import type { Chance } from "./chance.js";
@@ -8,25 +9,25 @@ import type { Setting } from "./setting.js";
 import type { SimNode } from "./sim-node.js";
 
 const FALLS_MAX = 6;
-/** Ticks until somebody else has to lead: it is over then. */
+/** The number of ticks to wait for a new leader before the series ends. */
 const PATIENCE_TICKS = 100;
-/** From leading to falling: nothing, something or all of its first entries may be with the others by then. */
+/** The longest time that a leader lasts, so that none, some or all of its first entries may have been replicated. */
 const REIGN_TICKS_MAX = 3;
 
 interface Fall {
   readonly reignMs: number;
   readonly how: "crash" | "cut";
-  /** It falls sooner if it commits an entry. */
+  /** Whether the leader is brought down earlier if it commits an entry. */
   readonly endsAtCommit?: true;
 }
 
 export class LeaderNemesis {
   readonly #setting: Setting;
-  /** Those that may be hit now. */
+  /** Returns the nodes that may currently be targeted. */
   readonly #victims: () => readonly SimNode[];
-  /** Those to come, of the present stroke; `null` when there is none. */
+  /** The remaining leader failures of the current series, or `null` if none is running. */
   #falls: Fall[] | null = null;
-  /** Leaders that were seen, of all strokes. */
+  /** The number of leaders seen in all series. */
   #reigns = 0;
 
   constructor(setting: Setting, victims: () => readonly SimNode[]) {
@@ -35,12 +36,12 @@ export class LeaderNemesis {
     setting.network.onLeader = (id) => this.#leads(id);
   }
 
-  /** Whether leaders are falling: what else went wrong at the same time would mostly decide who leads next. */
+  /** Whether a series is running. Other faults then pause, because they would mostly decide who leads next. */
   get isStriking(): boolean {
     return this.#falls !== null;
   }
 
-  /** From now on, for some terms. */
+  /** Starts a series of leader failures that spans several terms. */
   strike(luck: Chance): void {
     const { world, profile } = this.#setting;
     world.fault("leaders fall one after another");
@@ -51,7 +52,7 @@ export class LeaderNemesis {
     else this.#leads(leading.id);
   }
 
-  /** The node leads from now on. */
+  /** Handles the election of a new leader. */
   #leads(id: NodeId): void {
     if (this.#falls === null) return;
     this.#reigns += 1;
@@ -92,7 +93,7 @@ export class LeaderNemesis {
     this.#await();
   }
 
-  /** Unless somebody else leads in time it is over. */
+  /** Ends the series unless a new leader appears in time. */
   #await(): void {
     const { world, profile } = this.#setting;
     const reigns = this.#reigns;
@@ -115,8 +116,9 @@ function anyFalls(luck: Chance, reignMsMax: number): Fall[] {
 }
 
 /**
- * One that leads for long enough to have entries that nobody else has; one that nobody hears of; and the first again, as nobody else can win,
- * in the midst of handing its old entries out: it is the second's turn then, whose entry is newer than those.
+ * Returns the scenario of figure 3.7. The first leader lasts long enough to have unreplicated entries. The second is
+ * isolated at once. The first is re-elected, as no other can win, and fails while replicating its old entries. The
+ * second, whose entry is newer, can then win.
  */
 function fallsOfTheFigure(luck: Chance, reignMsMax: number): Fall[] {
   return [

@@ -1,6 +1,6 @@
 /**
- * What the outside knows of the stream: which message was seen at which position and offset, by whomever. It never changes; an
- * identity stands at one place at most; positions and offsets have no holes.
+ * The ledger of every observed message, with its position and offset. An observation never changes, a message id
+ * appears at one position at most, and positions and offsets have no holes.
  */
 
 import { BRIDGE_PUBLISHERS } from "../../src/state-machine/consumers/consumer-view.js";
@@ -20,27 +20,27 @@ export interface Fact {
   readonly retain: boolean;
   readonly bytes: number;
   readonly expiresAtMs: number;
-  /** Number of the session that published it; 0 for none. */
+  /** The number of the session that published the message, or 0 for none. */
   readonly publisher: number;
 }
 
 const ID_PREFIX = "sim/";
-/** The identity of every message of a schedule begins with this. The delay book checks how often it comes. */
+/** The prefix of the id of every scheduled message. `DelayBook` checks how often one is published. */
 export const REPEATED = "later-again-";
 export const CLIENTS = "$clients/";
 export const ALARMS = "$alarms/";
 
-/** A message carries its identity where the broker does not look. */
+/** Encodes a message id as a content type, which the broker passes on unread. */
 export function contentTypeOf(id: string): string {
   return ID_PREFIX + id;
 }
 
-/** The identity in what `contentTypeOf` gave. */
+/** Decodes the message id from a result of `contentTypeOf`. */
 export function idOf(contentType: string): string {
   return contentType.slice(ID_PREFIX.length);
 }
 
-/** Whoever speaks MQTT 3.1.1 has no content type: the payload is the identity, and nothing else. */
+/** Returns a message's id. MQTT 3.1.1 has no content type, so there the whole payload is the id. */
 export function identityOf({ contentType, payload }: Pick<StoredMessage, "contentType" | "payload">): string {
   return contentType === "" ? Buffer.from(payload).toString("latin1") : idOf(contentType);
 }
@@ -49,7 +49,7 @@ export function isDeadLetter({ topic }: StoredMessage): boolean {
   return topic.name.startsWith("$dead/");
 }
 
-/** The topics and positions that a dead letter came from, also by way of other letters. */
+/** Returns the topics and positions that a dead letter came from, including through earlier dead letters. */
 function originsOf(message: StoredMessage): (readonly [topic: string, position: number])[] {
   const said = isDeadLetter(message) ? readMessageProperties(message.properties).userProperties : [];
   return said.flatMap(([name, topic], at) =>
@@ -57,7 +57,7 @@ function originsOf(message: StoredMessage): (readonly [topic: string, position: 
   );
 }
 
-/** Whether it is a dead letter that has to be erased. `deleted` has the length of the stream at each name's last deletion. */
+/** Returns whether a dead letter must be erased. `deleted` has the stream's head at each topic name's last deletion. */
 export function isFromDeleted(message: StoredMessage, deleted: ReadonlyMap<string, number>): boolean {
   return originsOf(message).some(([topic, position]) => position <= (deleted.get(topic) ?? 0));
 }
@@ -66,17 +66,17 @@ export function isFromBridge({ publisher }: Pick<Fact, "publisher">): boolean {
   return publisher > BRIDGE_PUBLISHERS;
 }
 
-/** The machine writes the messages of presences, of alarms and of `$clients/`: JSON, or nothing. Their books check the bodies. */
+/** Returns whether the state machine wrote the message (presence, alarm or `$clients/`). Other checkers verify those bodies. */
 function isOfMachine({ contentType, payload }: StoredMessage): boolean {
   return contentType === "" ? payload.byteLength === 0 : contentType === "application/json";
 }
 
 function nameOf(message: StoredMessage): string {
   if (isOfMachine(message)) return `${message.position} ${Buffer.from(message.payload)}`;
-  // The other broker sends again what has no PUBACK.
+  // These ids can repeat: the remote broker resends unacknowledged messages, and schedules recur.
   if (isFromBridge(message) || identityOf(message).startsWith(REPEATED))
     return `${identityOf(message)} at ${message.position}`;
-  // A dead letter has the body of its original. The consumer book checks that it is not one too many.
+  // A dead letter has the body of its original. `ConsumerBook` checks that it is no duplicate.
   return isDeadLetter(message) ? `letter ${message.position}` : identityOf(message);
 }
 
@@ -88,7 +88,7 @@ function factOf(message: StoredMessage): Fact {
   return { id, position, offset, ...named, timestampMs, qos, retain, bytes, expiresAtMs, publisher };
 }
 
-/** The bytes of a message follow from its identity. */
+/** Returns the payload of a message, which is derived from its id. */
 export function payloadOf(id: string, bytes: number): Uint8Array {
   return Buffer.from(id.padEnd(bytes, "."), "latin1").subarray(0, bytes);
 }
@@ -110,31 +110,31 @@ function isSame(a: Fact, b: Fact, downtime: Downtime): boolean {
 
 export class Ledger {
   readonly #world: World;
-  /** The downtime that the members have applied, by which readers see earlier expiries. */
+  /** The downtime that the members have applied, which makes readers see earlier expiries. */
   downtime = new Downtime();
-  /** By position, from 1. */
+  /** The observed messages, indexed by position - 1. */
   readonly facts: Fact[] = [];
   readonly #byId = new Map<string, Fact>();
   readonly #nextOffset = new Map<number, number>();
-  /** By topic id, how long the stream was. */
+  /** The stream's head at each topic's deletion, by topic id. */
   readonly #deleted = new Map<number, number>();
-  /** When the newest message of each topic was first seen, by id. */
+  /** When each topic's newest message was first observed, by topic id. */
   readonly #newestMs = new Map<number, number>();
-  /** Ids of topics that ended, since retention had taken all of theirs. */
+  /** The ids of the topics that ended because retention had removed all their messages. */
   readonly #ended = new Set<number>();
-  /** By name, the offset after the last of a topic that ended. */
+  /** The next offset of each topic that ended, by name. */
   readonly #pastOffsets = new Map<string, number>();
-  /** Names of topics that were deleted at some time, with the length of the stream at the last. */
+  /** The names of all topics ever deleted, with the stream's head at the last deletion. */
   readonly deletedNames = new Map<string, number>();
-  /** Positions of retained messages by topic id, empty ones among them. */
+  /** The positions of retained messages by topic id, including empty ones. */
   readonly #retained = new Map<number, number[]>();
   readonly #refused = new Set<string>();
-  /** What is retained, as of a head and a number of deleted topics. */
+  /** A cache of the retained messages, valid for one stream head and one number of deleted topics. */
   #retainedNow: { readonly state: string; readonly last: ReadonlyMap<string, number> } = {
     state: "",
     last: new Map(),
   };
-  /** The highest position that any publisher was told of. */
+  /** The highest position that was acknowledged to any publisher. */
   acknowledgedThrough = 0;
 
   constructor(world: World) {
@@ -153,13 +153,13 @@ export class Ledger {
     return this.#byId.get(id);
   }
 
-  /** An erased letter names only its last origin, so one about another letter has to pass. */
+  /** Returns whether a dead letter is validly erased. It names only its last origin, so one that came from another dead letter passes. */
   #isErased(letter: StoredMessage): boolean {
     const isOfLetter = originsOf(letter).some(([topic]) => topic.startsWith("$dead/"));
     return letter.payload.length === 0 && (isOfLetter || isFromDeleted(letter, this.deletedNames));
   }
 
-  /** Somebody saw this message. */
+  /** Records that `who` has seen the message, and checks it against all earlier observations. */
   observe(who: string, message: StoredMessage): void {
     const fact = factOf(message);
     const letter = this.at(fact.position);
@@ -171,7 +171,7 @@ export class Ledger {
       );
       return;
     }
-    // Every time: where it is read from may be another place than before.
+    // Check the bytes on every observation, because each may read a different copy.
     const isIntact =
       isOfMachine(message) ||
       Buffer.compare(message.payload, payloadOf(identityOf(message), fact.bytes)) === 0;
@@ -202,8 +202,8 @@ export class Ledger {
   }
 
   /**
-   * Up to where the retained message at this position was its topic's: below the next one, or the topic's end; Infinity while it is. 0 for what never
-   * was any.
+   * Returns the last stream head at which this was its topic's retained message, before the next one or the topic's
+   * deletion. Returns Infinity if it still is, and 0 if it never was.
    */
   retainedUntil({ position, topicId, retain, bytes }: Fact): number {
     if (!retain || bytes === 0) return 0;
@@ -214,7 +214,7 @@ export class Ledger {
     );
   }
 
-  /** A publisher was answered. */
+  /** Checks and records an acknowledgement to a publisher. */
   acknowledged(ids: readonly string[], answer: Published): void {
     const { firstPosition, firstOffset, topic, count } = answer;
     this.#world.check(count === ids.length, () => `${count} messages acknowledged for ${ids.length}`);
@@ -230,7 +230,7 @@ export class Ledger {
     this.acknowledgedThrough = Math.max(this.acknowledgedThrough, firstPosition + count - 1);
   }
 
-  /** A publisher was told no: these must never be seen. */
+  /** Records messages that were refused, which must never appear in the stream. */
   refused(ids: readonly string[]): void {
     for (const id of ids) {
       this.#refused.add(id);
@@ -244,7 +244,7 @@ export class Ledger {
     this.deletedNames.set(topic.name, this.head);
   }
 
-  /** Not before it was empty for so long. */
+  /** Records the end of a topic, and checks that it had no publish for at least `emptyMs`. */
   ended({ id, name }: TopicRef, emptyMs: number): void {
     if (this.#ended.has(id)) return;
     const quietMs = this.#world.nowMs - (this.#newestMs.get(id) ?? 0);
@@ -261,12 +261,12 @@ export class Ledger {
     return this.#deleted.has(topicId);
   }
 
-  /** Nobody has to get it: its topic is gone, or it may expire before it comes. */
+  /** Returns whether delivery is optional, because the topic was deleted or the message may expire first. */
   mayStayAway({ topicId, expiresAtMs }: Fact): boolean {
     return expiresAtMs > 0 || this.isDeleted(topicId);
   }
 
-  /** The last retained message of each topic that there is, by topic name; an empty one takes it away. Without the machine's own. */
+  /** Returns each topic's retained position by name, except under `$clients/` and `$alarms/`. An empty message clears it. */
   retained(): Map<string, number> {
     const state = `${this.head}/${this.#deleted.size}`;
     if (this.#retainedNow.state !== state) this.#retainedNow = { state, last: this.#lastRetained() };

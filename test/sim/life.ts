@@ -1,4 +1,4 @@
-/** One life of a member, an edge or a worker, as its clients see it. Nothing that a life does after its end is observed. */
+/** A `Life` is one process of a member, edge or worker, from start to exit, as clients see it. What it does after exit is ignored. */
 import type { Duplex } from "node:stream";
 import type { Identity } from "../../src/base/access/model.js";
 import type { Serving } from "../../src/node/serving.js";
@@ -25,18 +25,18 @@ export interface Life {
   readonly consumers: ConsumerPort;
   readonly presences: PresenceService;
   readonly requests: Requests;
-  /** Its clients may use it. */
+  /** Whether clients may use the process. */
   readonly isServing: boolean;
-  /** It is the only member of its group, so it is never behind and never cut off. */
+  /** Whether it is the only member of its cluster, so that it never lags and is never partitioned. */
   readonly isAlone: boolean;
-  /** Whether a fault that was done to it explains the error. */
+  /** Returns whether an injected fault explains the error. */
   explains(error: unknown): boolean;
-  /** A client of MQTT connects. */
+  /** Accepts the connection of an MQTT client. */
   attach(stream: Duplex): void;
   submit(command: Command, done: Done, identity?: Identity): void;
 }
 
-/** Every message and every end of a topic goes into the ledger before a subscriber can get it. */
+/** Records every message and every end of a topic in the ledger, before a subscriber can receive it. */
 export function watchEffects({ ledger, profile }: Setting, { id, scope }: Life, { listener }: Serving): void {
   const who = `node ${id}`;
   intercept(listener, "onEffect", (onEffect) => (effect) => {
@@ -50,7 +50,7 @@ export function watchEffects({ ledger, profile }: Setting, { id, scope }: Life, 
 
 type Method = (...args: never[]) => unknown;
 
-/** Replaces one object's method by what `wrap` makes of it, so that the product needs no hooks for the simulator. */
+/** Replaces an object's method with the result of `wrap`, so that the product needs no hooks for the simulator. */
 export function intercept<Name extends string, Target extends Record<Name, Method>>(
   object: Target,
   name: Name,

@@ -27,7 +27,7 @@ test.each([
   ["removed by the backlog limit", 1, withBacklog(5_000)],
   ["removed by the node's age", 3, MIXED_MEMBERS],
 ] as const)(
-  "messages are %s only as documented",
+  "under faults, messages are %s only as documented",
   { timeout: SLICE_TIMEOUT_MS },
   async (count, nodes, conditions) => {
     const results: RunResult[] = [];

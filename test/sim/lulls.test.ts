@@ -1,4 +1,4 @@
-/** Simulated lives with quiet times, after which one fault strikes. Four in ten of the long lives of `npm run sim` have them. */
+/** Simulation runs with idle periods, each followed by one fault. Four in ten long runs of `npm run sim` have them. */
 import { expect, test } from "vitest";
 import { sample } from "../support/effort.js";
 import { withLulls } from "./mutants/mutant.js";
@@ -15,7 +15,7 @@ const WAYS = [
 ] as const;
 const FAULTS = ["unnoticed restart", "long cut", "wall clock jump"] as const;
 
-test("after a lull, nothing overtakes, nothing is early, and waiting clients are served", {
+test("after a fault in an idle cluster, writes stay in order, no timer ends early, and waiting clients are served", {
   timeout: SLICE_TIMEOUT_MS,
 }, async () => {
   const results: RunResult[] = [];
@@ -23,7 +23,7 @@ test("after a lull, nothing overtakes, nothing is early, and waiting clients are
     ...WAYS.filter((way) => total(results, way) === 0),
     ...FAULTS.filter((kind) => totalFaults(results, kind) === 0),
   ];
-  // A change of the program changes what happens in a seed, so the run goes on until each way has been seen.
+  // Any product change alters what a seed does, so keep running seeds until each expected case has occurred.
   for (let seed = 1; seed <= SEEDS || (seed <= 8 * SEEDS && unseen().length > 0); seed += 1)
     results.push(
       await run({

@@ -1,6 +1,6 @@
 /**
- * The simulator's command line: `npm run sim -- --seeds N [--first S] [--nodes 1|3|5]` runs many seeds on all cores, `--seed S --trace`
- * tells the story of one. Ends with 1 when a rule was broken.
+ * The simulator's command line. `npm run sim -- --seeds N [--first S] [--nodes 1|3|5]` runs many seeds on all cores,
+ * and `--seed S --trace` prints the trace of one. It exits with 1 if an invariant was violated.
  */
 import { runCommand } from "../support/command-line.js";
 import { cpuMsSince } from "./cpu.js";
@@ -12,24 +12,24 @@ import { shrink } from "./shrink.js";
 import { run } from "./simulation.js";
 import type { Assignment } from "./worker.js";
 
-/** Of ten seeds, when nobody says how many nodes. */
+/** The cluster sizes of ten consecutive seeds, used when --nodes is not given. */
 const MIX: readonly Size[] = [3, 5, 3, 1, 3, 5, 3, 1, 3, 5];
 const PROGRESS_MS = 10_000;
 
 const HELP = `npm run sim -- [--seeds N] [--first S] [--nodes 1|3|5] [--mode M] [--jobs J] [--short] [--edges]
 npm run sim -- --seed S --nodes 1|3|5 [--short] [--edges] [--mode M] [--trace] [--shrink]
-npm run sim -- --replay JSON [--trace]     what --shrink printed
+npm run sim -- --replay JSON [--trace]     replays the JSON that --shrink printed
 
-modes: both (usual), safety (nothing is ever wrong), liveness (a majority that is left alone serves),
+modes: both (default), safety (no invariant is violated), liveness (a fault-free majority keeps serving),
   power-cuts (one node with --durability acked)
---edges: every life has edges; without it, three in ten of the long ones have
+--edges: every run has edges; without it, three in ten long runs have them
 `;
 
 function write(text: string): void {
   process.stdout.write(`${text}\n`);
 }
 
-/** A seed's number of nodes, where nobody says: the same in every run. */
+/** Returns a seed's cluster size when --nodes is not given. It is the same in every run. */
 function nodesOf(seed: number): Size {
   return MIX[seed % MIX.length] ?? 3;
 }
@@ -101,7 +101,7 @@ async function main(): Promise<number> {
   return 0;
 }
 
-// Whoever reads a story through `head` has read enough.
+// Exit quietly when the trace is piped into a program such as `head` that closes the pipe.
 process.stdout.on("error", () => process.exit(0));
 
 runCommand(main, HELP);

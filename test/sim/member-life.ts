@@ -1,6 +1,6 @@
 /**
- * One life of a member, from its start to its crash or stop: the product's core and MQTT edge on simulated ports, and the
- * watch over what they do. Nothing that a life does after its end is observed.
+ * One process of a member, from its start to its crash or stop: the product's core and MQTT server on simulated ports,
+ * with hooks for the checkers. What the process does after its end is ignored.
  */
 
 import type { Duplex } from "node:stream";
@@ -33,7 +33,7 @@ import { createSimAuthenticator, createSimEdge } from "./sim-edge.js";
 import { simPorts } from "./sim-ports.js";
 import { Crashed } from "./world.js";
 
-/** A node that is told one of these stops, and says so. */
+/** The error codes with which a node stops because it may no longer be a member. */
 const EXPELLING: ReadonlySet<string> = new Set(["member_removed", "member_wiped", "member_outdated"]);
 
 export class MemberLife implements Life {
@@ -49,11 +49,11 @@ export class MemberLife implements Life {
   readonly feeds: Feeds;
   readonly removals: RemovalObserver;
   isServing = false;
-  /** It listens, which a paused member does too. */
+  /** Whether the member accepts edges, which it also does while paused by a full disk. */
   takesEdges = false;
-  /** Restores that began and restores that are over: odd while a snapshot replaces the state. */
+  /** A counter that increases at the start and the end of each restore. It is odd while a snapshot replaces the state. */
   restores = 0;
-  /** By topic id, how far it had trimmed when one of its pages last showed a gap. Kept only for edges. */
+  /** By topic id, the trim floor when one of this member's pages last showed a gap. It is kept only in runs with edges. */
   readonly shownFloors = new Map<number, number>();
   readonly #host: Host;
   readonly retention: RetentionControl;
@@ -118,7 +118,7 @@ export class MemberLife implements Life {
     return isAlone(this.#host.setting.profile);
   }
 
-  /** Resolves when it serves. Rejects as the product does, or with `Crashed` for a failure that its host already knows. */
+  /** Resolves when the member serves. Rejects as the product does, or with `Crashed` if the failure was already reported. */
   async start(): Promise<void> {
     const { clock, setting } = this.#host;
     try {
@@ -132,7 +132,7 @@ export class MemberLife implements Life {
     this.isServing = true;
   }
 
-  /** As after a SIGTERM. */
+  /** Stops the member cleanly, as SIGTERM does. */
   async stop(): Promise<void> {
     this.isServing = false;
     this.takesEdges = false;
@@ -173,7 +173,7 @@ export class MemberLife implements Life {
     intercept(store, "read", (read) => (query) => read(query).then(noted));
   }
 
-  /** Every entry goes into the history before it is applied. */
+  /** Records every entry in the history before it is applied. */
   #watchEntries(): void {
     const { id, behaviour, setting } = this.#host;
     const { world, history } = setting;

@@ -1,6 +1,6 @@
 /**
- * Membership over time: nodes are added, removed, replaced, promoted, lose their disks; the leadership is handed on. Who is doomed is
- * taken out one at a time, by whichever node answers, and only while there are voters enough.
+ * Injects membership changes: nodes are added, removed, replaced, promoted or wiped, and leadership is transferred.
+ * Nodes marked for removal are removed one at a time, through any serving node, and only while enough voters remain.
  */
 
 import type { NodeId } from "../../cluster/base/types.js";
@@ -14,26 +14,26 @@ import type { Setting } from "./setting.js";
 import { addressOf } from "./sim-network.js";
 import type { SimNode } from "./sim-node.js";
 
-/** So many are left, or as many as founded the group. */
+/** The number of voters that must remain, unless the cluster was founded with fewer. */
 const VOTERS_MIN = 3;
-/** With fewer voters the loss of one is that of a majority. */
+/** The fewest voters with which a disk may be lost. With fewer, that would lose the majority. */
 const LOSS_VOTERS_MIN = 3;
 const VOTERS_MAX = 5;
 const LOOK_MS = 40;
-/** An answer that is not there by then is not waited for: who was asked may be gone. */
+/** The timeout for a membership request, because the node that received it may have crashed. */
 const PATIENCE_MS = 2_000;
 
 export class MembershipNemesis {
   readonly #setting: Setting;
   readonly #group: Group;
   readonly #chance: Chance;
-  /** Of the present stroke. */
+  /** The random stream of the current fault. */
   #luck: Chance;
-  /** To be taken out. */
+  /** The nodes that are marked for removal. */
   readonly #doomed = new Set<SimNode>();
-  /** Those of them that a member was asked to take out: that may happen at any moment from then on. */
+  /** The marked nodes whose removal has been requested, and so may take effect at any moment. */
   readonly #going = new Set<SimNode>();
-  /** Asked for until they are. */
+  /** The learners whose promotion is retried until it succeeds. */
   readonly #promoted = new Set<SimNode>();
   readonly #replacements: ReplacementNemesis;
   readonly #copies: CopyNemesis;
@@ -53,7 +53,7 @@ export class MembershipNemesis {
     if (!isAlone(setting.profile)) this.#look();
   }
 
-  /** Nobody is to be taken out, and who joins has joined. */
+  /** Whether no removal or replacement is pending, and every joining node has joined. */
   get isSettled(): boolean {
     const { history } = this.#setting;
     const isIn = (node: SimNode): boolean =>
@@ -61,7 +61,7 @@ export class MembershipNemesis {
     return !this.#isReplacing && this.#doomed.size === 0 && this.#group.standing.every(isIn);
   }
 
-  /** Somebody was taken out, and nobody was told yet that the others can do without it. */
+  /** Whether a replacement is running, or a removal is committed but not yet confirmed as durable on the other members. */
   get isTakingOut(): boolean {
     if (this.#isReplacing) return true;
     return [...this.#doomed].some(({ id }) => this.#setting.history.removed.has(id));
@@ -72,7 +72,7 @@ export class MembershipNemesis {
     return this.#replacements.isActive || this.#copies.isActive;
   }
 
-  /** Nothing takes it out, as far as can be told. */
+  /** Returns whether the node is expected to stay a member. */
   stays(node: SimNode): boolean {
     const { retired, damage, generation } = node;
     return retired === null && damage === null && generation === 0 && !this.#doomed.has(node);
@@ -102,7 +102,7 @@ export class MembershipNemesis {
     world.fault("member added");
     world.tell("group", `node ${node.id} ${arrival}`);
     if (this.#luck.of(0.3)) {
-      // Announced before it is there.
+      // Add the member before its process has started.
       const member = { peer: addressOf(node.id), tag: "", wantsVote: arrival === "joins as voter" };
       this.#ask((raft) => raft.changes.add(node.id, member));
     }
@@ -129,7 +129,7 @@ export class MembershipNemesis {
     this.#doomed.add(node);
   }
 
-  /** Without it, and those who are to go anyway, there are voters enough. */
+  /** Returns whether enough voters remain without this node and those already marked for removal. */
   #canBeSpared(node: SimNode): boolean {
     const wantsVote = ({ arrival }: SimNode): boolean => arrival !== "joins as learner";
     const { members } = this.#group;
@@ -138,18 +138,18 @@ export class MembershipNemesis {
     return !wantsVote(node) || this.#group.votersToBe - doomed > this.#votersMin;
   }
 
-  /** One at a time: a second loss could be a majority's. */
+  /** Wipes a node's disk. Only one disk is lost at a time, because a second loss could lose the majority. */
   #wipe(node: SimNode): void {
     if (!this.mayBeLost(node)) return;
     node.wipe();
     this.#doomed.add(node);
   }
 
-  /** Whether the group can do without a node, or gets another one now. One at a time: a second loss could be a majority's. */
+  /** Returns whether the node may lose its disk, and adds a voter if needed. Only one disk may be lost at a time. */
   mayBeLost(node: SimNode): boolean {
     const { members } = this.#group;
     const { history, profile } = this.#setting;
-    // Who founded the group alone would found another one on an empty disk.
+    // A sole founder would found a new cluster on an empty disk.
     const isFounder = profile.voters.length === 1 && profile.voters.includes(node.id);
     const goingToo = [...this.#going].filter(
       (other) => other !== node && history.voters.has(other.id),
@@ -160,7 +160,7 @@ export class MembershipNemesis {
     return this.#canBeSpared(node) || this.#add("joins as voter") !== null;
   }
 
-  /** Its disk is thrown away and it is taken out: nobody starts it again. */
+  /** Wipes the node's disk and marks it for removal. It is never restarted. */
   lose(node: SimNode, why = "its disk is damaged"): void {
     node.wipe();
     node.retired = why;
@@ -183,13 +183,13 @@ export class MembershipNemesis {
     this.#promoted.add(node);
   }
 
-  /** Somebody does not know that a node was taken out. */
+  /** Restarts a removed node, as an operator might who does not know of the removal. */
   #revive(): void {
     const removed = this.#group.nodes.filter(({ isDown, retired }) => isDown && retired === "member_removed");
     if (removed.length === 0) return;
     const node = this.#luck.pick(removed);
     if (this.#luck.of(0.5)) {
-      // A new machine is given the number of the old one.
+      // A new machine gets the old node's id.
       node.wipe();
       node.arrival = "joins as voter";
       this.#setting.world.fault("removed member's id on a new disk");
@@ -205,13 +205,13 @@ export class MembershipNemesis {
       if (!history.learners.has(node.id)) this.#promoted.delete(node);
       else if (this.#chance.of(0.3)) this.#ask((raft) => raft.changes.promote(node.id));
     }
-    // Who lost its disk goes first: without it the group is one short already.
+    // Remove a wiped node first, because the cluster is already one member short.
     const [next] = [...this.#doomed].sort((a, b) => b.generation - a.generation);
     if (next !== undefined && this.#mayGo(next.id) && !this.#isAsking) this.#remove(next);
     world.after(LOOK_MS, () => this.#look());
   }
 
-  /** A removed node that knows only of removed ones: nobody tells it that it was taken out, until an operator looks after it. */
+  /** Returns whether a removed node knows only removed peers. It never learns of its removal, so an operator must stop it. */
   #isForgotten({ id, life }: SimNode): boolean {
     const { history } = this.#setting;
     const known = life?.raft.peers() ?? [];
@@ -229,7 +229,7 @@ export class MembershipNemesis {
     this.#setting.world.fault("member removed");
   }
 
-  /** Asked for until that is answered, also when it is out by then. */
+  /** Requests a removal. It is retried until a request succeeds, even if the node is already removed by then. */
   #remove(node: SimNode): void {
     this.#going.add(node);
     this.#ask(async (raft) => {

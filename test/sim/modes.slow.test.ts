@@ -1,4 +1,4 @@
-/** What a run can be about: that nothing is ever wrong, or that whoever can serve does. The usual runs are in the other files. */
+/** Tests the safety and liveness modes. The other files use the default mode. */
 
 import { expect, test } from "vitest";
 import { sample } from "../support/effort.js";
@@ -7,7 +7,7 @@ import { profileOf, type Size } from "./profile.js";
 import { type Mode, type RunResult, run } from "./simulation.js";
 import { SLICE_TIMEOUT_MS, totalFaults, violations } from "./slice.js";
 
-/** Seeds differ by a factor of three in their crashes: a few of them say little about the others. */
+/** The number of crashes varies threefold between seeds, so a few seeds would not be representative. */
 const SEEDS = 10;
 
 async function runAbout(mode: Mode, nodes: Size, seeds: number): Promise<RunResult[]> {
@@ -17,7 +17,7 @@ async function runAbout(mode: Mode, nodes: Size, seeds: number): Promise<RunResu
   return results;
 }
 
-test("a majority that is left alone serves, whatever becomes of the others", {
+test("in liveness mode, a fault-free majority keeps serving while the other nodes keep failing", {
   timeout: SLICE_TIMEOUT_MS,
 }, async () => {
   const results = await runAbout("liveness", 3, sample(3, 4));
@@ -25,7 +25,7 @@ test("a majority that is left alone serves, whatever becomes of the others", {
   expect(totalFaults(results, "minority in trouble for good")).toBeGreaterThan(1);
 });
 
-test("a run that is about safety is twice as long, and hostile to its end", {
+test("in safety mode, a run is twice as long and injects faults until its end", {
   timeout: SLICE_TIMEOUT_MS,
 }, async () => {
   const results: RunResult[] = [];
@@ -40,6 +40,6 @@ test("a run that is about safety is twice as long, and hostile to its end", {
     results.push(result);
   }
   expect(violations(results)).toEqual([]);
-  // A usual run has no crash at all by then. The last quarters of these have several times as many as are asked for.
+  // A default run has no crash that late. The last quarters of these runs have several times the asserted number.
   expect(lateCrashes).toBeGreaterThan(SEEDS / 2);
 });

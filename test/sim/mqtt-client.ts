@@ -1,6 +1,6 @@
 /**
- * One MQTT connection of the simulation, from the client's side: packets in and out by a codec that nobody here wrote, over a
- * simulated socket. Knows nothing of what should come.
+ * The client side of one simulated MQTT connection, which uses an independent codec (mqtt-packet) over a simulated
+ * socket. It does not check what it receives.
  */
 
 import { generate, type Packet, type Parser, parser } from "mqtt-packet";
@@ -15,18 +15,18 @@ export interface MqttListener {
   closed(): void;
 }
 
-/** 4 is MQTT 3.1.1. */
+/** The MQTT protocol level: 4 is MQTT 3.1.1, and 5 is MQTT 5.0. */
 export type Level = 4 | 5;
 
 export class MqttConnection {
   readonly life: Life;
   readonly level: Level;
-  /** It began under a behaviour that promises the order across connections. */
+  /** Whether the connection began under a cluster version that guarantees ordering across connections. */
   readonly isPromised: boolean;
   readonly #socket: SimSocket;
   readonly #parser: Parser;
   #isOpen = true;
-  /** The client hears nothing more, and has not said so. */
+  /** Whether the client has stopped reading without closing the connection. */
   #isAbandoned = false;
   #isClosed = false;
 
@@ -80,7 +80,7 @@ export class MqttConnection {
     return this.#isOpen;
   }
 
-  /** It was abandoned, and the edge still keeps it up. */
+  /** Whether the connection was abandoned but is still open at the server. */
   get stands(): boolean {
     return this.#isAbandoned && !this.#isClosed && this.life.scope.alive;
   }
@@ -89,20 +89,20 @@ export class MqttConnection {
     if (this.#isOpen) this.#socket.fromClient(generate(packet, { protocolVersion: this.level }));
   }
 
-  /** Hears nothing more; the edge notices, and gets what is under way only if it ends `inOrder`. */
+  /** Closes the connection. The server receives the bytes in flight only with `inOrder`. */
   end(inOrder = false): void {
     this.#isOpen = false;
     this.#isClosed = true;
     this.#socket.endOfClient(inOrder);
   }
 
-  /** Hears nothing more, and the edge does not know. */
+  /** Stops reading without notifying the server. */
   abandon(): void {
     this.#isOpen = false;
     this.#isAbandoned = true;
   }
 
-  /** The node's process is gone. */
+  /** Closes the connection because the node's process has died. */
   lost(): void {
     this.#socket.endOfLife();
   }

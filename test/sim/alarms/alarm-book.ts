@@ -1,6 +1,7 @@
 /**
- * Alarms as docs/alarms.md describes them, in a model that shares no code with the product. What a message or a command changes at
- * once is owed, and has to be published in that order. Any other message has to raise an alarm whose time is up, by true time.
+ * Checks alarms against docs/alarms.md, with a model that shares no code with the product. State changes that a message
+ * or command causes at once are queued, and must be published in that order. Any other alarm message must raise an
+ * alarm whose wait has elapsed in simulator time.
  */
 
 import { filterMatches } from "../../../src/base/topic-names/topic-name.js";
@@ -14,17 +15,17 @@ import type { World } from "../world.js";
 import { Outages } from "./outages.js";
 
 export const SENSORS = "sensors/";
-/** The waits of a run's rules differ by up to this. */
+/** The largest difference between the wait times of a run's alarm rules. */
 export const WAITS_DIFFER_MS = 2_000;
 const GRACE_MS = 300_000;
 const CHANGES_MAX = 8;
 
-/** A silence or an excess that is under way. */
+/** An ongoing period in which a topic is silent or above its threshold. */
 interface Episode {
-  /** By true time: when it began, and when its rule learnt of it. */
+  /** When the period began, and when its rule detected it, both in simulator time. */
   readonly beganMs: number;
   readonly foundMs: number;
-  /** The last that was too high. */
+  /** The latest value above the threshold, or `null` for a silence. */
   value: number | null;
   isRaised: boolean;
 }
@@ -32,12 +33,12 @@ interface Episode {
 interface Rule {
   readonly name: string;
   settings: AlarmSettings;
-  /** The machine's number for these settings; `null` until the end of their envelope. */
+  /** The state machine's revision number for these settings, or `null` until their batch has been applied. */
   revision: number | null;
   isComplete: boolean;
   /** By true time. */
   setMs: number;
-  /** By the log's time. */
+  /** When the muting ends, in log time. */
   mutedUntilMs: number;
   readonly episodes: Map<string, Episode>;
 }
@@ -46,7 +47,7 @@ interface Report {
   readonly position: number;
   /** By true time. */
   readonly sentMs: number;
-  /** `null` if there is none to read. */
+  /** The reading's value, or `null` if the payload has none. */
   readonly value: number | null;
 }
 
@@ -58,13 +59,13 @@ export class AlarmBook {
   readonly #world: World;
   readonly #time: TimeBook;
   readonly #machine: Machine;
-  /** While an alarm waits, an entry is due within a tenth of the wait. A stall or a step shows only if that comes a second late. */
+  /** How long a stall or clock step can go undetected. While an alarm waits, an entry is due every tenth of the wait, plus 1 s of slack. */
   readonly #unnoticedMs: number;
   readonly #last = new Map<string, Report>();
-  /** By topic under `$alarms/`, each as its state and its value. */
+  /** The expected but unpublished changes ("state value"), by topic under `$alarms/`. */
   readonly #owed = new Map<string, string[]>();
   #processes: readonly string[] = [];
-  /** When the present envelope was proposed, and the last that lost a node. */
+  /** When the current batch was proposed, and when the last one that lost a node was. */
   #proposedMs = 0;
   #lostMs = Number.NEGATIVE_INFINITY;
 
@@ -75,7 +76,7 @@ export class AlarmBook {
     this.#unnoticedMs = Math.max(1_000, (waitMs + WAITS_DIFFER_MS) / 10) + 1_000;
   }
 
-  /** The topics under `$alarms/`, sorted. */
+  /** The sorted `$alarms/` topics of the alarms that are currently raised. */
   get raised(): string[] {
     return [...this.rules.values()]
       .flatMap(({ name, episodes }) =>
@@ -84,12 +85,12 @@ export class AlarmBook {
       .sort();
   }
 
-  /** The log has an entry without an envelope. */
+  /** Records a leader change, which appears in the log as an entry without a batch. */
   leaderChanged(): void {
     this.troubledMs = this.#world.nowMs;
   }
 
-  /** The machine and the time book have seen the envelope. */
+  /** Checks a committed batch. The reference state machine and `TimeBook` must have applied it first. */
   applied({ commands, lacksCapacity }: Envelope, { results, effects }: Applied, { atMs }: Proposal): void {
     this.#proposedMs = atMs;
     this.outages.committed();
@@ -187,7 +188,7 @@ export class AlarmBook {
     }
   }
 
-  /** A rule that is being set finds a topic. The book judges the last message itself, unless retention has taken it. */
+  /** Handles an existing topic that a new rule finds. The model evaluates the last message itself, unless retention has removed it. */
   #found(rule: Rule, { topic, position, verdict }: LastReading): void {
     const last = this.#last.get(topic);
     const isCurrent = position === last?.position;
@@ -255,7 +256,7 @@ export class AlarmBook {
     if (beganMs < foundMs) counts["alarms older than their rule"] += 1;
     if (beganMs < troubleMs) counts["alarms put off by trouble"] += 1;
     this.#check(mutedUntilMs <= this.#machine.timeMs, () => `${alarm} is raised while it is muted`);
-    // Short outages from before a rule are not on record. Only the grace below makes up for them.
+    // Short outages from before the rule was set are not counted. Only the grace period, checked below, covers them.
     const deafMs = Math.round(this.outages.totalMs(foundMs, this.#unnoticedMs));
     const earlyMs = Math.round(beganMs + forMs + deafMs - nowMs);
     this.#check(
@@ -268,7 +269,7 @@ export class AlarmBook {
     );
   }
 
-  /** The log's time may jump at any time once a majority's clocks are wrong. */
+  /** The tolerance for early alarms. It is larger once a majority's clocks are wrong, because log time may then jump. */
   get #slackMs(): number {
     return PRECISION_MS + (this.#time.isTrue ? 0 : this.#unnoticedMs);
   }
@@ -282,7 +283,7 @@ export function alarmOf(rule: string, topic: string): string {
   return `${ALARMS}${rule}/${topic}`;
 }
 
-/** The simulated conditions are `t > NUMBER` and `t < NUMBER`. */
+/** Parses the threshold of a simulated condition, which is `t > NUMBER` or `t < NUMBER`. */
 function thresholdOf(condition: string): number {
   return Number(condition.split(" ")[2]);
 }

@@ -1,4 +1,4 @@
-/** Sets, changes, mutes and removes alarm rules at any member or edge, and takes sensors away. The book learns from the log what was done. */
+/** Sets, changes, mutes and removes alarm rules at any member or edge, and deletes sensors. `AlarmBook` reads the results from the log. */
 
 import { JangadaError } from "../../../src/base/errors.js";
 import { collectLastReadings } from "../../../src/protocols/http/alarms/last-readings.js";
@@ -10,13 +10,13 @@ import type { Setting } from "../setting.js";
 import { SimClock } from "../sim-clock.js";
 import { SENSORS, WAITS_DIFFER_MS } from "./alarm-book.js";
 
-/** "quiet" is about silence, "warm" and "hot" about a value, with and without a wait. "either" changes its kind. */
+/** "quiet" detects silence. "warm" and "hot" detect a high value, with and without a wait. "either" switches between the kinds. */
 export const RULES = ["quiet", "warm", "hot", "either"] as const;
 export const TOPICS = [1, 2, 3, 4].map((number) => SENSORS + number);
-/** It never has a message. */
+/** A topic that never gets a message. */
 export const UNUSED = "backups/done";
 const FILTERS = [`${SENSORS}+`, `${SENSORS}+`, `${SENSORS}+`, `${SENSORS}#`, `${SENSORS}1`, UNUSED];
-/** Actions in the hostile time, on average. */
+/** The average number of actions during the fault phase. */
 const ACTIONS = 60;
 
 export class AlarmOperator {
@@ -39,7 +39,7 @@ export class AlarmOperator {
     });
   }
 
-  /** One step towards a rule that is set in full and not muted. True if it is that. */
+  /** Takes one step towards making the rule complete and unmuted. Returns true if it already is. */
   completes(name: string): boolean {
     const { alarms, machine } = this.#setting.history;
     const rule = alarms.rules.get(name);
@@ -75,7 +75,7 @@ export class AlarmOperator {
     else if (what < 0.58) await this.#submit(life, { kind: "remove-alarm", name });
   }
 
-  /** The steps of `PUT /alarms/NAME`. */
+  /** Sets a rule with the same steps as `PUT /alarms/NAME`. */
   async #set(life: Life, name: string, settings = this.#settings(name)): Promise<void> {
     const { broker, scope } = life;
     if (!(await this.#submit(life, { kind: "set-alarm", name, settings }))) return;
@@ -103,7 +103,7 @@ export class AlarmOperator {
     return { ...both, when: `t > ${threshold}`, until, forMs: name === "hot" ? 0 : waitMs };
   }
 
-  /** Resolves with whether it was done; never, if the life ends first. */
+  /** Submits a command and resolves with whether it succeeded. Never settles if the process ends first. */
   #submit(life: Life, command: Command): Promise<boolean> {
     return new Promise((resolve) => {
       if (!life.scope.alive) return;

@@ -1,6 +1,6 @@
 /**
- * Sensors and their operator. In the calm at the end, each sensor gets one habit, and one mishap may strike. Then exactly the
- * planted silences and excesses have to be raised.
+ * Runs the sensors and their operator. After the fault phase, each sensor gets a fixed reporting pattern, and one more
+ * fault may be injected. Exactly the alarms that those patterns should cause must then be raised.
  */
 
 import { filterMatches } from "../../../src/base/topic-names/topic-name.js";
@@ -14,9 +14,9 @@ import { HABITS, type Habit, Sensor } from "./sensor.js";
 
 const PATIENCE_MS = 30_000;
 const RETRY_MS = 250;
-/** An alarm comes within this of its time. */
+/** The longest time by which an alarm may be late. */
 const LATE_MS = 1_000;
-/** What follows from the habit that is left out depends on how soon its second report comes. */
+/** The patterns used at the end. "high, then between" is omitted, because its outcome depends on when the second report comes. */
 const PLANTED = HABITS.filter(({ first, later }) => first === "low" || later !== "between");
 
 export class Fleet {
@@ -42,7 +42,7 @@ export class Fleet {
     for (const part of [this.#operator, ...this.#sensors]) part.start();
   }
 
-  /** New waits begin, for the next fault to run into. */
+  /** Makes the sensors report, so that alarm waits are running when the next fault is injected. */
   async stir(): Promise<void> {
     for (const sensor of this.#sensors) await this.#stores(sensor, "low");
     for (const sensor of this.#sensors.slice(2)) await this.#stores(sensor, "high");
@@ -98,7 +98,7 @@ export class Fleet {
     await this.#allServe();
   }
 
-  /** Trouble puts every alarm off. The log's time may run 5% slow, and 5% of it may not count. */
+  /** Waits until all alarms are due. A leader change or node loss restarts the wait; log time may run 5% slow, and 5% may not count. */
   async #allAreDue(): Promise<void> {
     const { world, profile, history } = this.#stage.setting;
     const waitMs = (profile.alarmWaitMs + WAITS_DIFFER_MS) / 0.9 + LATE_MS;
@@ -139,7 +139,7 @@ export class Fleet {
     );
   }
 
-  /** Asks seldom, because `isDone` may send something. */
+  /** Runs the simulation until `isDone`. It polls rarely, because `isDone` may send something. */
   async #until(what: string, isDone: () => boolean, patienceMs = PATIENCE_MS): Promise<void> {
     const { world } = this.#stage.setting;
     for (const endMs = world.nowMs + patienceMs; world.violation === null && !isDone(); ) {

@@ -1,8 +1,8 @@
-/** When the cluster could not hear its clients, in true time. It looks at the processes and their disks, and never at the log. */
+/** Records, in simulator time, when the cluster could not accept messages. It observes the processes and disks, never the log. */
 import type { Group } from "../group.js";
 import type { Setting } from "../setting.js";
 
-/** "stall": the leader is frozen, or every disk is full. */
+/** The kind of an outage. In a "stall", the leader is frozen or every disk is full. */
 type Kind = "no leader" | "stall";
 
 interface Outage {
@@ -15,7 +15,7 @@ export class Outages {
   readonly #all: Outage[] = [];
   #present: Outage | null = null;
 
-  /** An outage lasts from the first look that finds it to the last, so it is never longer than it truly was. */
+  /** Polls for outages. One lasts from the first poll that sees it to the last, so its length is never overestimated. */
   watch(setting: Setting, group: Group): void {
     const { world, profile, history } = setting;
     const leaders = group.nodes.flatMap(({ life }) => (life?.raft.isLeader ? [life] : []));
@@ -31,12 +31,12 @@ export class Outages {
     world.after(profile.tickMs, () => this.watch(setting, group));
   }
 
-  /** An entry was committed, so a leader may have come and gone between two looks. */
+  /** Ends a leaderless outage on a commit, because a leader may have come and gone between two polls. */
   committed(): void {
     if (this.#present?.kind === "no leader") this.#present = null;
   }
 
-  /** Their length since that time, without the first `unnoticedMs` of each stall. */
+  /** Returns the total outage time since `sinceMs`, without the first `unnoticedMs` of each stall. */
   totalMs(sinceMs: number, unnoticedMs: number): number {
     return this.#all.reduce((sum, { kind, fromMs, toMs }) => {
       const lengthMs = toMs - Math.max(fromMs, sinceMs);
@@ -44,7 +44,7 @@ export class Outages {
     }, 0);
   }
 
-  /** The last moment without a leader, up to that time. */
+  /** Returns the last time at or before `untilMs` at which there was no leader. */
   leaderlessMs(untilMs: number): number {
     const last = this.#all.findLast(({ kind, fromMs }) => kind === "no leader" && fromMs <= untilMs);
     return Math.min(untilMs, last?.toMs ?? Number.NEGATIVE_INFINITY);

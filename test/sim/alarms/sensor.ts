@@ -1,4 +1,4 @@
-/** A device that reports a value on a topic of its own, through any member or edge. It keeps each habit for a while. */
+/** A device that reports values on its own topic, through any member or edge. It follows each reporting pattern for a while. */
 import { TIME_PROPERTY, withUserProperty } from "../../../src/state-machine/message-properties.js";
 import type { Chance } from "../chance.js";
 import type { Life } from "../life.js";
@@ -20,13 +20,13 @@ const LEVELS = Object.keys(VALUES).filter((level) => level !== "late") as Level[
 /** The properties of a late reading, which was taken before any date that a simulated clock shows. */
 const LATE = withUserProperty(new Uint8Array(0), TIME_PROPERTY, "1974-01-01");
 
-/** It reports `first`, and from then on `later` or nothing. */
+/** A reporting pattern: the sensor reports `first` once, and then `later` repeatedly, or nothing if that is `null`. */
 export interface Habit {
   readonly first: "low" | "high";
   readonly later: Level | null;
 }
 
-/** Without a later report, a high value is that of a door which tells only its changes. */
+/** All reporting patterns. A high value without later reports models a door sensor that reports only changes. */
 export const HABITS: readonly Habit[] = (["low", "high"] as const).flatMap((first) =>
   ([first, "between", "unreadable", null] as const).map((later) => ({ first, later })),
 );
@@ -46,7 +46,7 @@ export class Sensor {
     this.#serving = serving;
   }
 
-  /** It lives through the hostile time, and then falls silent. */
+  /** Reports at random times during the fault phase, and then stops. */
   start(): void {
     const { world, profile } = this.#setting;
     const chance = this.#chance;
@@ -68,7 +68,7 @@ export class Sensor {
     if (lives.length === 0) return;
     const life = this.#chance.pick(lives);
     const values = levels.map((level) => this.#chance.pick<unknown>(VALUES[level]));
-    // The payload is also the message's identity.
+    // The payload also serves as the message's id.
     const ids = values.map((value) => `{"t":${value},"of":"${this.topic} ${++this.#number}"}`);
     const messages = ids.map((id, nth) => ({
       ...publishOf(this.topic, id).messages[0]!,
@@ -85,7 +85,7 @@ export class Sensor {
     world.after(0, submit, life.scope);
   }
 
-  /** Any values, or so many changes in one batch that not all are published. */
+  /** Returns a batch of random levels, or one with so many state changes that not all of them are published. */
   #burst(): Level[] {
     const chance = this.#chance;
     return chance.of(0.15)

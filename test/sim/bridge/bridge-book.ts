@@ -1,11 +1,12 @@
 /**
- * What has crossed the bridge. Either way a message may come twice, but the first arrivals of a topic are in order, and the last
- * one is the newest. The consumer book checks that everything goes out; this one checks that everything comes in.
+ * Checks the messages that cross the bridge. In either direction a message may arrive twice, but first arrivals on a
+ * topic are in order, and the last arrival is the newest. `ConsumerBook` checks that all outgoing messages are sent;
+ * this class checks that all incoming ones are stored.
  */
 import { type Fact, isFromBridge, type Ledger } from "../ledger.js";
 import type { World } from "../world.js";
 
-/** The messages of one topic that have arrived at one side, by their place in the order of publishing. */
+/** The messages of one topic that have arrived at one side, identified by their sequence number in publishing order. */
 interface Arrivals {
   readonly seen: Set<number>;
   newest: number;
@@ -18,12 +19,12 @@ export class BridgeBook {
   readonly #ledger: Ledger;
   readonly #out = new Map<string, Arrivals>();
   readonly #in = new Map<string, Arrivals>();
-  /** What the other broker has published for the bridge, by identity. */
+  /** The messages that the remote broker has published for the bridge, by id. */
   readonly #published = new Map<string, { readonly topic: string; readonly place: number }>();
   readonly #missing = new Set<string>();
   /** By position: how many connections ended while the message was the only one without a PUBACK. */
   readonly #ends = new Map<number, number>();
-  /** The positions that were refused for a time. Later messages that were under way may have been taken meanwhile. */
+  /** The positions that were refused temporarily. Later messages that were in flight may have been accepted meanwhile. */
   readonly #refused = new Set<number>();
   #readThrough = 0;
 
@@ -32,7 +33,7 @@ export class BridgeBook {
     this.#ledger = ledger;
   }
 
-  /** What is still to happen; `null` for nothing. */
+  /** Describes a delivery that is still outstanding, or is `null` if there is none. */
   get lacks(): string | null {
     this.#readLedger();
     const [missing] = this.#missing;
@@ -48,22 +49,22 @@ export class BridgeBook {
     return null;
   }
 
-  /** `topic` is the local one. */
+  /** Records a publish by the remote broker. `topic` is the local topic name. */
   published(id: string, topic: string): void {
     this.#published.set(id, { topic, place: this.#published.size + 1 });
     this.#missing.add(id);
   }
 
-  /** A node gives the PUBACK. */
+  /** Checks that a message is committed when a node sends its PUBACK. */
   acknowledged(id: string): void {
     this.#readLedger();
     this.#world.check(!this.#missing.has(id), () => `the bridge acknowledges ${id} before its commit`);
   }
 
-  /** The other broker takes a message. A probe may come early, and one that was about to be a dead letter late. */
+  /** Checks a message that the remote broker accepts. A probe may arrive early, and one that was about to be dead-lettered late. */
   arrived(fact: Fact, isUnfinished: boolean, isProbe: boolean): void {
     const { topic, position } = fact;
-    // The later messages of its topic may be finished too, and would then not follow it again.
+    // A finished message must not be resent: its topic's later messages may be finished too, and would not follow it again.
     this.#world.check(
       isUnfinished || this.#ledger.mayStayAway(fact) || this.isSuspect(position),
       () => `the bridge sends ${position} of ${topic}, which it has finished`,
@@ -74,7 +75,7 @@ export class BridgeBook {
     this.#world.counts["bridged out"] += 1;
   }
 
-  /** The first message of a connection may overtake one on which a connection has ended. It has to come again in its turn. */
+  /** Returns whether a connection's first message is a probe, which overtakes one that ended a connection and is resent in order later. */
   isProbe({ position }: Fact, open: Iterable<{ readonly position: number }>): boolean {
     return [...open].some((job) => job.position < position && this.#ends.has(job.position));
   }
@@ -91,7 +92,7 @@ export class BridgeBook {
     this.#ends.set(position, (this.#ends.get(position) ?? 0) + 1);
   }
 
-  /** Whether the bridge has reason to give the message up. */
+  /** Returns whether the message has ended two connections, so that the bridge may give up on it. */
   isSuspect(position: number): boolean {
     return (this.#ends.get(position) ?? 0) >= 2;
   }

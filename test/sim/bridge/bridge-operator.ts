@@ -47,7 +47,7 @@ export class BridgeOperator {
     return this.#chance.of(0.06) ? putOf(bridge, { settings: this.#settings() }) : null;
   }
 
-  /** What comes in matches the filters too, so it would echo. */
+  /** Returns random bridge settings. Incoming topics match the outgoing filters too, so an echo would be detected. */
   #settings(): ConsumerSettings {
     const chance = this.#chance;
     const keepAliveSeconds = chance.pick([30, 30, 60]);

@@ -1,7 +1,7 @@
 /**
- * The broker at the other end of the bridge. It keeps the bridge's session, sends again what has no PUBACK, and gives the session
- * to the newest connection. It refuses some messages, and while there are faults it is slow, goes down, cuts connections, and
- * for a time refuses one topic or all.
+ * The remote broker of the bridge. It stores the bridge's session, resends unacknowledged messages, and gives the
+ * session to the newest connection. It always refuses some messages. During the fault phase it is also slow, goes down,
+ * drops connections, and temporarily refuses one topic or all.
  */
 
 import type { Dialer, LinkMessage } from "../../../src/services/consumers/bridge/link.js";
@@ -14,7 +14,7 @@ import { BridgeBook } from "./bridge-book.js";
 import { BRIDGE, PREFIX } from "./bridge-operator.js";
 import { SimLink } from "./sim-link.js";
 
-/** The last one cannot be stored, because a topic's name has no control character. */
+/** The topics that it publishes to. The last cannot be stored, because topic names must not contain control characters. */
 const TOPICS = ["far/a", "far/a", "far/b", "far/b", "far/b/c", "far/\u0001"];
 
 function isRefused({ offset }: Fact): boolean {
@@ -27,17 +27,17 @@ export class OtherBroker {
   readonly book: BridgeBook;
   readonly parts: Parts;
   readonly chance: Chance;
-  /** In 3.1.1 it refuses a message by hanging up. */
+  /** The current protocol version. In MQTT 3.1.1 the broker refuses a message by closing the connection. */
   #protocol: "5.0" | "3.1.1" = "5.0";
   /** The Receive Maximum of either side. */
   readonly #window: number;
-  /** Without a PUBACK, oldest first; `null` until the first subscription. */
+  /** The unacknowledged messages for the bridge, oldest first, or `null` until the first subscription. */
   #queue: LinkMessage[] | null = null;
   #link: SimLink | null = null;
-  /** How many of the queue have gone over the present connection. */
+  /** The number of queued messages that have been sent on the current connection. */
   #sent = 0;
   #downUntilMs = -1;
-  /** `topic` is `null` for all. */
+  /** The topic that is temporarily refused (`null` for all topics), and until when. */
   #refusing: { readonly topic: string | null; readonly untilMs: number } = { topic: null, untilMs: -1 };
   #number = 0;
 
@@ -99,7 +99,7 @@ export class OtherBroker {
     if (link !== this.#link) return;
     const { world, history, ledger } = this.parts;
     const { number, open } = history.machine.consumers.byName(BRIDGE)!;
-    // The bridge cannot tell a refusal from an outage while it has no other message that is taken.
+    // With no other message being accepted, the bridge cannot distinguish a refusal from an outage, so make the refusal explicit.
     const isTold = world.isCalm && [...open].every(({ position }) => isRefused(ledger.at(position)!));
     if (this.#refusesNow(fact)) {
       world.counts["refusals by PUBACK"] += 1;

@@ -1,4 +1,4 @@
-/** One connection between a node and the other broker. Each direction keeps its order, and what is under way outlives its sender. */
+/** One connection between a node and the remote broker. Each direction is ordered, and packets in flight outlive their sender. */
 import type {
   BridgeLink,
   LinkEnd,
@@ -17,9 +17,9 @@ export class SimLink implements BridgeLink {
   readonly #listener: LinkListener;
   /** When the last packet of each direction arrives. */
   readonly #arrivalMs = { there: 0, here: 0 };
-  /** The messages without a PUBACK, with what the consumer book knows of their answers. */
+  /** The messages without a PUBACK, each with the set in which `ConsumerBook` collects its outcomes. */
   readonly #unanswered = new Map<Fact, Set<string>>();
-  /** Arrived, and not yet read. */
+  /** The packets that have arrived at the node but have not been read yet. */
   readonly #unread: (() => void)[] = [];
   #sendMax = 0;
   #hasSent = false;

@@ -1,6 +1,6 @@
 /**
- * Consumers as the committed log has them. It feeds each consumer's model (consumer-model.ts) with the log's commands and leases,
- * and compares what workers and endpoints get with it.
+ * Checks consumers against the committed log. It passes the log's commands and leases to each consumer's model
+ * (consumer-model.ts), and compares the deliveries to workers and endpoints with that model.
  */
 
 import type { JobDelivery } from "../../../src/services/consumers/consumers.js";
@@ -38,25 +38,25 @@ export class ConsumerBook implements Moment {
   setsAside = false;
   readonly deletedTopics = new Set<number>();
   readonly deletedNames = new Map<string, number>();
-  /** By number, with the deleted ones: a node that lags may still deliver for them. */
+  /** All models by consumer number, including deleted consumers, because a lagging node may still deliver for them. */
   readonly #all = new Map<number, ConsumerModel>();
   readonly #live = new Map<number, ConsumerModel>();
-  /** Gives new consumers' numbers, and the leases of pushes, which no result or effect names. */
+  /** The reference state machine. It supplies new consumers' numbers and push leases, which appear in no result or effect. */
   readonly #machine: Machine;
   readonly #access: AccessBook;
   readonly #mayTrim: boolean;
-  /** By position - 1, to the end of the present envelope. */
+  /** All messages through the end of the current batch, indexed by position - 1. */
   readonly #messages: StoredMessage[] = [];
-  /** The stream is at least this long at the present command. */
+  /** A lower bound for the stream's length at the current command. */
   #head = 0;
   /**
-   * Wills, delayed messages and letters have no result that places them within their envelope. Up to here, they may lie before or
-   * behind a change of consumers or rights.
+   * Messages up to this position may lie before or after a change of consumers or permissions. Wills, delayed messages
+   * and dead letters have no result that shows their place within a batch.
    */
   #unsureThrough = 0;
-  /** Of the present envelope, not yet matched with a command. */
+  /** The current batch's dead letters that have not been matched with a command yet. */
   #letters: StoredMessage[] = [];
-  /** What the endpoint answered under a lease. */
+  /** The outcomes that the endpoint returned under each lease. */
   readonly #heard = new WeakMap<Grant | Work, Set<string>>();
 
   constructor(world: World, time: TimeBook, machine: Machine, access: AccessBook, mayTrim: boolean) {
@@ -67,7 +67,7 @@ export class ConsumerBook implements Moment {
     this.#mayTrim = mayTrim;
   }
 
-  /** What is still to be done; `null` for nothing. */
+  /** Describes a job that is still outstanding, or is `null` if there is none. */
   get lacks(): string | null {
     for (const [number, model] of this.#live) {
       for (const work of model.unfinished.values()) {
@@ -79,12 +79,12 @@ export class ConsumerBook implements Moment {
     return null;
   }
 
-  /** The messages that consumers have yet to finish or may pass over. It only falls once nothing is published or changed. */
+  /** The number of messages that consumers have yet to finish or skip. It only falls once nothing is published or changed. */
   get unfinished(): number {
     return [...this.#live.values()].reduce((sum, { unfinished }) => sum + unfinished.size, 0);
   }
 
-  /** By the product's own account. */
+  /** Returns whether the consumer has work according to the product's own state. */
   hasWork(number: number): boolean {
     const consumer = this.#machine.consumers.byNumber(number);
     if (consumer === undefined || consumer.isUnauthorized) return false;
@@ -93,7 +93,7 @@ export class ConsumerBook implements Moment {
     );
   }
 
-  /** The access book must have seen the envelope. */
+  /** Checks a committed batch. `AccessBook` must have applied it first. */
   applied(envelope: Envelope, { results, effects }: Applied, index: number): void {
     this.index = index;
     this.timeMs = Math.max(this.timeMs, envelope.timeMs);
@@ -125,12 +125,12 @@ export class ConsumerBook implements Moment {
     this.world.check(extra === undefined, () => `the dead letter at ${extra?.position} is one too many`);
   }
 
-  /** The log has an entry without an envelope. */
+  /** Records a leader change, which appears in the log as an entry without a batch. */
   leaderChanged(): void {
     for (const model of this.#live.values()) model.leaderChanged();
   }
 
-  /** A worker gets a message. `user` is its login, or "". */
+  /** Checks a delivery to a pulling worker. `user` is the authenticated user, or "". */
   pulled(consumer: number, delivery: JobDelivery, user: string): void {
     const model = this.#all.get(consumer)!;
     const [job, lease] = delivery.receipt.split(".").slice(2).map(Number);
@@ -143,8 +143,8 @@ export class ConsumerBook implements Moment {
   }
 
   /**
-   * A node that has applied `index` and the access rules `version` begins a push. The result takes the endpoint's answer; it is the
-   * same for pushes under one lease.
+   * Checks a push by a node that has applied entry `index` and access rules `version`. Returns the set that collects
+   * the endpoint's outcomes, which all pushes under one lease share.
    */
   pushed(consumer: number, push: Omit<JobDelivery, "receipt">, index: number, version: number): Set<string> {
     const model = this.#all.get(consumer)!;
@@ -155,7 +155,7 @@ export class ConsumerBook implements Moment {
     return this.#heardUnder(grant);
   }
 
-  /** The same for a message that a bridge sends. Its link checks the bytes. An arrival behind a refused message outlasts its lease. */
+  /** Like `pushed`, for a bridge, whose link checks the bytes. Outcomes are kept per job, since one can outlast its lease. */
   bridged(consumer: number, position: number, index: number): Set<string> {
     const grant = grantAt(this.#all.get(consumer)!, position, index);
     this.world.check(grant !== undefined, () => `the bridge sends ${position} without a lease`);
@@ -179,7 +179,7 @@ export class ConsumerBook implements Moment {
       return;
     }
     const { original } = grant.work;
-    // A reader of dead letters gets an erased one, but a redrive must not bring it back as a job.
+    // A reader of dead letters may get an erased one, but a redrive must not bring it back as a job.
     const isErased = grant.work.stored === original && this.#isErased(message, grant.work);
     const isSame =
       (isErased ||
@@ -257,7 +257,7 @@ export class ConsumerBook implements Moment {
     model.configure(settings);
     if (seek !== null || revision === 0) {
       model.seek();
-      // Retention owes nothing to a consumer that was not there.
+      // These messages are optional if retention may have removed them before the consumer existed.
       for (const message of this.#messages.slice(seek ?? SEEK_LATEST, this.#head))
         this.#offer(model, message, this.#mayTrim);
     } else {
@@ -280,18 +280,18 @@ export class ConsumerBook implements Moment {
     const { name } = message.topic;
     // A run has one bridge, so such a message would be an echo.
     if (isFromBridge(message) && model.isBridge) return;
-    // An unsure message may have been taken by the filters from before a change.
+    // A message whose place in the batch is unknown may have matched the filters from before a change.
     if (isDeadLetter(message) || !(model.matches(name) || message.position <= this.#unsureThrough)) return;
     model.add(message, message, isOptional || !this.#keeps(model, name));
   }
 
-  /** What the consumer's filters or rights do not cover now is not owed any more. */
+  /** Marks as optional the jobs that the consumer's filters or permissions no longer cover. */
   #narrow(model: ConsumerModel): void {
     for (const work of model.unfinished.values())
       work.isOptional ||= !this.#keeps(model, work.original.topic.name);
   }
 
-  /** The backlog of a consumer that may read nothing waits for a grant. */
+  /** Returns whether the consumer must keep this topic's messages. One that may read nothing keeps its backlog until a grant. */
   #keeps(model: ConsumerModel, topic: string): boolean {
     const isOnlyTopic = model.settings.filters.every((filter) => filter === topic);
     return model.matches(topic) && (isOnlyTopic || this.#mayRead(model, topic));
@@ -357,14 +357,14 @@ export class ConsumerBook implements Moment {
     model.buried(work, letter);
   }
 
-  /** At the end of an envelope. */
+  /** Compares the product's consumer with its model at the end of a batch. */
   #compare(number: number, model: ConsumerModel): void {
     const consumer = this.#machine.consumers.byNumber(number)!;
     const open = model.isPushed ? [...consumer.open] : [];
     this.#leased(number, open.filter((job) => !model.isGranted(job)).map(leaseOf));
     model.noteDates();
     const isAsked = model.owner !== null || consumer.waitingPulls(this.timeMs) > 0;
-    // A job that can run is offered, unless the leader is about to read it.
+    // A runnable job must be offered, unless the leader has yet to read it from the store.
     const isRead = this.setsAside
       ? consumer.wanted + consumer.hungry.size === 0
       : consumer.backlog === null && consumer.redrive === null;

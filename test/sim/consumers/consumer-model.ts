@@ -1,6 +1,6 @@
 /**
- * The rules of one consumer, in a model that shares no code with the product. It has no cursor, window or fill: it knows which
- * messages are owed, and judges each lease, answer and dead letter in the order of the log.
+ * A model of one consumer that shares no code with the product. It has no cursor, window or fill. It tracks which
+ * messages must be delivered, and checks each lease, acknowledgement and dead letter in log order.
  */
 
 import { filterMatches } from "../../../src/base/topic-names/topic-name.js";
@@ -12,53 +12,53 @@ import { isFromDeleted } from "../ledger.js";
 import type { TimeBook } from "../time/time-book.js";
 import type { World } from "../world.js";
 
-/** A message on its way through one consumer. A seek or a redrive makes a new one of the same message. */
+/** One message as a job of one consumer. A seek or a redrive creates a new job for the same message. */
 export interface Work {
-  /** As stored: for a redrive, the dead letter. */
+  /** The stored message that the job is read from. For a redrive, this is the dead letter. */
   readonly stored: StoredMessage;
   readonly original: StoredMessage;
-  /** The consumer may pass over it, for example because its filters or rights once did not cover it. */
+  /** Whether the consumer may skip the job, for example because its filters or permissions once did not cover it. */
   isOptional: boolean;
   state: "waiting" | "leased" | "dying" | "done" | "dead" | "dropped";
   attempts: number;
-  /** When its lease ends, or before when it must not be leased. */
+  /** When the job's lease ends or, for a waiting job, the earliest time at which it may be leased. */
   dueMs: number;
-  /** The lease whose receipt still counts. */
+  /** The lease whose receipt is still valid. */
   grant: Grant | null;
-  /** What its worker or endpoint said of the last failure. */
+  /** The reason that the worker or endpoint gave for the last failure. */
   reason: string;
-  /** The consumer's count of jobs done when a push of it last failed; `null` if none has. */
+  /** The consumer's count of finished jobs when a push of this job last failed, or `null` if none has. */
   failedAt: number | null;
-  /** Its last failure was not its fault, as far as can be told. */
+  /** Whether the job is held back because its last failure looks like an outage of the endpoint. */
   isHeld: boolean;
-  /** Its last lease ran out. */
+  /** Whether the job's last lease expired, so that it must be leased alone. */
   isAlone: boolean;
-  /** Its time by each calendar under which it was leased. That of a redriven message follows from its letter's date. */
+  /** The job's timestamp under each calendar in force while it was leased. A redriven job's derives from its dead letter's date. */
   readonly timesMs: Set<number>;
-  /** Its date by each calendar under which it was dying. The leader may write the letter under any of them. */
+  /** The job's date under each calendar in force while it awaited dead-lettering. The leader may use any of them. */
   readonly datesMs: Set<number>;
 }
 
 export interface Grant extends Lease {
   readonly work: Work;
-  /** The entries that began and ended it. */
+  /** The indexes of the log entries that began and ended the lease. */
   readonly index: number;
   endIndex: number;
-  /** Of the access rules when it began. */
+  /** The version of the access rules when the lease began. */
   readonly version: number;
-  /** It was made under the present topic order. */
+  /** Whether the lease was granted under the current per-topic ordering. */
   isOrdered: boolean;
   readonly isInBatch: boolean;
 }
 
-/** Where the log stands. */
+/** The state at the log entry that is being checked. */
 export interface Moment {
   readonly world: World;
   readonly time: TimeBook;
   readonly index: number;
   readonly timeMs: number;
   readonly version: number;
-  /** The rules of behaviour 7 are in force. */
+  /** Whether the rules of cluster version 7 are in force. */
   readonly setsAside: boolean;
   readonly deletedTopics: ReadonlySet<number>;
   readonly deletedNames: ReadonlyMap<string, number>;
@@ -68,22 +68,22 @@ export class ConsumerModel {
   readonly name: string;
   settings: ConsumerSettings;
   isPaused = false;
-  /** The process that pushes it. */
+  /** The process that pushes this consumer's jobs. */
   owner: string | null = null;
   done = 0;
   readonly grants: Grant[] = [];
-  /** By the stored position. */
+  /** The unfinished jobs, by the position of their stored message. */
   readonly unfinished = new Map<number, Work>();
   readonly #now: Moment;
   readonly #finished = new Map<number, Work>();
   readonly #byJob = new Map<number, Work>();
   readonly #open = new Set<Work>();
-  /** Since the last redrive. */
+  /** The dead letters since the last redrive. */
   #letters: Pick<Work, "stored" | "original">[] = [];
-  /** By job, the letters whose last lease ran out. */
+  /** The dead letters whose last lease expired, by job number. */
   readonly #late = new Map<number, { readonly lease: number; readonly letter: StoredMessage }>();
   #hasNewLeader = false;
-  /** The first failure without blame since the endpoint last took a job. */
+  /** The time of the first outage-like failure since the endpoint last accepted a job. */
   #failingSinceMs: number | null = null;
 
   constructor(now: Moment, name: string, settings: ConsumerSettings) {
@@ -132,7 +132,7 @@ export class ConsumerModel {
     });
   }
 
-  /** At the end of an envelope, which may have moved the dates of the past. */
+  /** Records the jobs' timestamps and dates at the end of a batch, which may have changed the calendar. */
   noteDates(): void {
     const { calendar } = this.#now.time;
     for (const { state, stored, original, timesMs, datesMs } of this.unfinished.values()) {
@@ -154,7 +154,7 @@ export class ConsumerModel {
     }
   }
 
-  /** Forgets all work but the letters that were redriven. */
+  /** Forgets all jobs except redriven dead letters. */
   seek(): void {
     const isForgotten = ({ stored, original }: Work): boolean => stored === original;
     for (const work of this.#open) if (isForgotten(work)) this.#endLease(work, "dropped");
@@ -162,7 +162,7 @@ export class ConsumerModel {
       for (const [key, work] of index) if (isForgotten(work)) index.delete(key);
   }
 
-  /** At the end of the entry that deletes a topic. */
+  /** Drops a topic's jobs at the end of the entry that deletes the topic. */
   forgetTopic(id: number): void {
     for (const work of this.unfinished.values()) {
       if (work.stored.topic.id !== id) continue;
@@ -188,7 +188,7 @@ export class ConsumerModel {
     this.#hasNewLeader ||= this.#now.setsAside && !this.isPushed;
   }
 
-  /** Whether the answer is a late "done", which takes a dead letter back. */
+  /** Withdraws a dead letter if the acknowledgement is a late "done" for it, and returns whether it was. */
   withdraws({ job, lease, outcome }: JobAcknowledgement, origin: string): boolean {
     const late = this.#late.get(job);
     const at = this.#letters.findIndex(({ stored }) => stored === late?.letter);
@@ -204,7 +204,7 @@ export class ConsumerModel {
     this.#letters = [];
   }
 
-  /** Open leases end, and spend no attempt. */
+  /** Changes the pushing process. Open leases end without using up an attempt. */
   claim(owner: string | null): void {
     for (const work of this.#open) this.#release(work);
     this.owner = owner;
@@ -256,7 +256,7 @@ export class ConsumerModel {
     return this.#now.time.begins(`a lease of ${this.name}`, this.settings.ackWaitMs);
   }
 
-  /** Owed work that could be leased now, whatever else is in the table. */
+  /** Returns a mandatory job that could be leased now, regardless of the product's job table. */
   ready(): Work | undefined {
     if (this.isPaused || this.#open.size >= this.settings.maxOpen) return undefined;
     const isOrdered = this.settings.order === "topic";
@@ -270,7 +270,7 @@ export class ConsumerModel {
     );
   }
 
-  /** The message that a bridge has to try again before this one. */
+  /** Returns the failed message that a bridge must retry before this one. */
   #failedBefore({ stored }: Work): Work | undefined {
     if (!this.isBridge) return undefined;
     for (const other of this.unfinished.values()) {
@@ -280,7 +280,7 @@ export class ConsumerModel {
     return undefined;
   }
 
-  /** Without the topics that have a redriven letter, which has no place in their order. */
+  /** Returns each topic's oldest job, skipping topics with a redriven dead letter, which has no place in their order. */
   #firstOfEachTopic(): Work[] {
     const firsts = new Map<string, Work | null>();
     for (const work of this.unfinished.values()) {
@@ -293,7 +293,7 @@ export class ConsumerModel {
     return [...firsts.values()].filter((work) => work !== null);
   }
 
-  /** The work that an answer counts for; `null` for a stale receipt. A late "done" counts until the next lease. */
+  /** Returns the job that an acknowledgement applies to, or `null` for a stale receipt. A late "done" counts until the next lease. */
   workOf({ job, lease, outcome }: JobAcknowledgement, origin: string): Work | null {
     const work = this.#byJob.get(job);
     if (work?.grant?.lease !== lease || (this.isPushed && origin !== this.owner)) return null;
@@ -324,7 +324,7 @@ export class ConsumerModel {
     } else this.drop(work, outcome);
   }
 
-  /** The product decides when to give up, and the model checks that this is not early. */
+  /** Handles an outage-like failure. The product decides when to give up, and the model checks that this is not early. */
   #failWithoutBlame(work: Work, reason: string, restMs: number, isGivenUp: boolean): void {
     const { world, timeMs, time } = this.#now;
     this.#failingSinceMs ??= timeMs;
@@ -379,7 +379,7 @@ export class ConsumerModel {
     return this.settings.order === "topic" ? this.#objectionOfOrder(work) : null;
   }
 
-  /** A redriven letter has no place among the topic's messages, but is not open beside one. */
+  /** Describes how a lease would violate topic order, if it would. A redriven job is unordered, but must be its topic's only open one. */
   #objectionOfOrder(work: Work): string | null {
     const { topic, position } = work.original;
     if (this.#now.deletedTopics.has(topic.id)) return null;
@@ -421,12 +421,12 @@ export class ConsumerModel {
   }
 }
 
-/** The date of the message that a dead letter stands for. */
+/** Returns the date of a dead letter's original message. */
 export function dateIn({ properties }: StoredMessage): number {
   return Number(new Map(readMessageProperties(properties).userProperties).get("jangada-timestamp"));
 }
 
-/** Of the messages in dead letters, only requests keep their expiry. */
+/** Returns the message whose expiry applies to the job. Among dead-lettered messages, only requests keep their original expiry. */
 function expiringOf({ stored, original }: Work): StoredMessage {
   return readMessageProperties(original.properties).responseTopic === "" ? stored : original;
 }

@@ -1,4 +1,4 @@
-/** The address that consumers push to. It takes or refuses messages, is slow, goes down for a while, or says that it is gone. */
+/** The webhook endpoint that consumers push to. It accepts or refuses messages, is slow, goes down for a while, or responds with 410. */
 import type { Push, PushOutcome, PushSender } from "../../../src/services/consumers/sender.js";
 import type { StoredMessage } from "../../../src/state-machine/effects.js";
 import type { Chance } from "../chance.js";
@@ -7,7 +7,7 @@ import type { Life } from "../life.js";
 import type { Profile } from "../profile.js";
 import type { World } from "../world.js";
 
-/** No worker and no endpoint gets these done. A redriven letter has the offset of its original. */
+/** Returns whether every worker and endpoint fails on this message. A redriven dead letter has its original's offset. */
 export function alwaysFails({ offset }: StoredMessage): boolean {
   return offset % 11 === 3;
 }
@@ -17,7 +17,7 @@ export class SimEndpoint {
   readonly #profile: Profile;
   readonly #history: History;
   readonly #chance: Chance;
-  /** By the consumer's name. */
+  /** When the current outage ends, by consumer name. */
   readonly #downUntilMs = new Map<string, number>();
 
   constructor(world: World, profile: Profile, history: History) {
@@ -29,7 +29,7 @@ export class SimEndpoint {
 
   senderOf(life: Life): PushSender {
     const world = this.#world;
-    /** The leases whose push is under way, as the book stands for them. */
+    /** The leases with a push in flight, each represented by its outcome set from `ConsumerBook`. */
     const underWay = new Set<Set<string>>();
     const send: PushSender["send"] = (push, done) => {
       if (!life.scope.alive) return () => undefined;
@@ -57,7 +57,7 @@ export class SimEndpoint {
     return { send, close: () => undefined };
   }
 
-  /** A node that was cut off may push by an old state, but never against the state that it has. */
+  /** Checks a push against the node's own state. A partitioned node may act on an old state, but must never contradict it. */
   #check(life: Life, push: Push): Set<string> {
     const { appliedIndex, access, consumers } = life.replica.machine;
     const { number, isPaused, owner, settings } = consumers.byName(push.consumer)!;
@@ -69,7 +69,7 @@ export class SimEndpoint {
     return this.#history.consumers.pushed(number, push, appliedIndex, access.revision);
   }
 
-  /** With `isBlamed`, failures are answers that leave it to the rule of blame. */
+  /** Draws the outcome of a push. With `isBlamed`, failures are "refused", and the product decides whether the job is at fault. */
   #outcomeOf({ consumer, message }: Push, isBlamed: boolean): PushOutcome {
     const { nowMs, isCalm } = this.#world;
     const chance = this.#chance;

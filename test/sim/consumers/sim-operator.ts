@@ -16,9 +16,9 @@ import { ALWAYS, PASSING } from "../sim-user.js";
 
 const NAMES = ["one", "two", "three"];
 const FILTERS = [["#"], ["#"], ["keep/+"], [PASSING], [ALWAYS, PASSING], ["keep/b/#", "keep/+", "temp/a"]];
-/** Their rights come and go, but they are never blocked. */
+/** The users that consumers run as. Their permissions are granted and revoked, but they are never blocked. */
 const USERS = ["", "wide", "exact"];
-/** Shorter than the first pause of an outage, so that a run ends soon. */
+/** The give-up time. It is shorter than the first back-off in an outage, so that a run ends soon. */
 const GIVE_UP_MS = 500;
 
 export class SimOperator {
@@ -41,7 +41,7 @@ export class SimOperator {
     });
   }
 
-  /** Answers do not matter: the book learns from the log what was done. */
+  /** Submits a random command. The result is ignored, because `ConsumerBook` reads what happened from the log. */
   #act(life: Life, name: string): void {
     const { world } = this.#setting;
     const consumer = life.consumers.byName(name);
@@ -65,7 +65,7 @@ export class SimOperator {
     );
   }
 
-  /** Mostly nothing, so that work gets done in between. */
+  /** Returns a random change, but usually `null`, so that jobs get done in between. */
   #change(life: Life, consumer: Consumer): Command | null {
     const chance = this.#chance;
     const { settings, number, name } = consumer;

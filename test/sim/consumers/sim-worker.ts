@@ -1,6 +1,6 @@
 /**
- * A worker: pulls at any node, with and without waiting, and sometimes hangs up. It answers at once or late, at any node, twice or
- * never. The consumer book judges what it gets.
+ * A worker that pulls at any node, with and without waiting, and sometimes disconnects. It acknowledges at once or
+ * late, at any node, twice or never. `ConsumerBook` checks what it receives.
  */
 
 import { ANONYMOUS_IDENTITY, type Identity } from "../../../src/base/access/model.js";
@@ -18,7 +18,7 @@ import { transactionOf } from "../transactions/sim-editor.js";
 import { VALUES } from "../transactions/transaction-book.js";
 import { alwaysFails } from "./sim-endpoint.js";
 
-/** A user whose rights come and go. */
+/** A user whose permissions are granted and revoked during the run. */
 const USER = "screen1";
 const RESULTS = `${VALUES}results`;
 const REQUESTS_MAX = 4;
@@ -31,7 +31,7 @@ interface Request {
 
 export class SimWorker {
   readonly name: string;
-  /** Pulls only where there is work, and answers at once. */
+  /** When set, the worker pulls only from consumers with work, and acknowledges at once. */
   isCalm = false;
   readonly #setting: Setting;
   readonly #chance: Chance;
@@ -47,7 +47,7 @@ export class SimWorker {
     this.#think();
   }
 
-  /** No request may hang. */
+  /** Describes a request that is still without a response, or is `null` if there is none. */
   get lacks(): string | null {
     const [request] = this.#requests;
     return request === undefined ? null : `the answer to ${request.what}`;
@@ -99,7 +99,7 @@ export class SimWorker {
     );
   }
 
-  /** The HTTP edge checks the right before it pulls. */
+  /** Sometimes returns a user identity to pull with. Like the HTTP server, it checks the permission first. */
   #loginFor({ broker }: Life, { settings }: Consumer): Identity | undefined {
     const { access } = broker.state;
     if (this.isCalm || !access.isClosed || this.#chance.of(0.5)) return undefined;
@@ -126,7 +126,7 @@ export class SimWorker {
     });
   }
 
-  /** A result while the job is held, or together with its end. A result is a job too, and has no result of its own. */
+  /** Publishes a result while holding the job, or together with finishing it. A result is a job too, but gets no result itself. */
   #publish({ receipt, message }: JobDelivery): void {
     const lives = this.#nodes();
     if (lives.length === 0 || message.topic.name === RESULTS) return;
@@ -163,7 +163,7 @@ export class SimWorker {
     this.#await({ life, what }, life.consumers.ack(consumer, answers), (stale) => stale);
   }
 
-  /** `take` returns what the story tells of the result. */
+  /** Tracks a request until it settles. `take` returns what the trace shows of the result. */
   #await<Result>(request: Request, work: Promise<Result>, take: (result: Result) => readonly string[]): void {
     const { world } = this.#setting;
     const { life, what } = request;

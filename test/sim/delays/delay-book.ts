@@ -1,12 +1,14 @@
 /**
- * Delayed publishes as the committed log has them, in a model that shares no code with the product. Each is published by the first
- * entry at or after its due time, unless it was replaced or cancelled before or its user has lost the right. No other is.
- * A schedule is published by the first command that names its present occurrence after that is due.
- * From behaviour 8 on, single ones that are a second late wait for such a command while there is a schedule. It publishes both kinds by
- * their last missed time, which the late ones carry, and skips an occurrence that is later than its expiry.
- * From behaviour 9 on, a schedule of dates skips the three hours up to its last occurrence if they come again.
- * From cluster version 10, only a schedule with fixed times of day does so.
- * An entry for which the leader had no room publishes nothing.
+ * Checks delayed publishes against the committed log, with a model that shares no code with the product. Each is
+ * published by the first entry at or after its due time, unless it was replaced or cancelled, or its user has lost the
+ * permission. Nothing else is published. A schedule is published by the first `recur` command that names its current
+ * occurrence once that is due.
+ *
+ * From cluster version 8, one-off delays that are a second late wait for such a command while any schedule exists. The
+ * command publishes both kinds in the order of their last missed time, which late messages carry, and skips an
+ * occurrence that is late by more than its expiry. In version 9, a date-based schedule skips the three hours before its
+ * last occurrence if they repeat. From version 10, only a schedule with fixed times of day does. An entry appended
+ * while the leader's disk was full publishes nothing.
  */
 
 import { isDeepStrictEqual } from "node:util";
@@ -26,13 +28,13 @@ import { Downtime } from "../time/downtime.js";
 import type { TimeBook } from "../time/time-book.js";
 import type { World } from "../world.js";
 
-/** The identity of every delayed message begins with this. */
+/** The prefix of every delayed message's id. */
 export const DELAYED = "later-";
 
 /** An expression without a wildcard in its time of day that still occurs often enough for a short run. */
 export const EVERY_FIXED_SECOND = "0-59 0-59 0-23 * * *";
 
-/** The simulator's other expressions are steps of seconds. */
+/** Returns the period of a simulated cron expression. All but EVERY_FIXED_SECOND are steps of seconds. */
 function periodMsOf(cron: string): number {
   return cron === EVERY_FIXED_SECOND ? 1_000 : 1_000 * Number.parseInt(cron.slice(2), 10);
 }
@@ -67,11 +69,11 @@ export class DelayBook {
   readonly #time: TimeBook;
   readonly #access: AccessBook;
   readonly #messagesMax: number;
-  /** By topic and key, in the order of arrival. */
+  /** The pending delayed publishes, by topic and key, in the order of arrival. */
   readonly #waiting = new Map<string, Waiting>();
-  /** The due time that each Idempotency-Key was first answered with. */
+  /** The due time in the first response for each Idempotency-Key. */
   readonly #answered = new Map<string, number>();
-  /** The due times of the wills that wait for room. They stand in line with the single delays, and the session book judges them. */
+  /** The due times of the wills that wait for disk space. They queue with the one-off delays, and `SessionBook` checks them. */
   #willsDueMs: readonly number[] = [];
   #timeMs = 0;
   #offsetMs = 0;
@@ -84,9 +86,9 @@ export class DelayBook {
     this.#messagesMax = messagesMax;
   }
 
-  /** What is still to happen by itself; `null` for nothing. */
+  /** Describes a delayed publish that is still outstanding, or is `null` if there is none. */
   get lacks(): string | null {
-    // A date that a correction has put off by an hour does not come within a run.
+    // Skip a publish whose date a clock correction has moved by an hour, because a run ends before that.
     const first = [...this.#waiting].find(
       ([, { command, isDated, dueMs }]) =>
         !isDated || command.schedule !== undefined || dueMs - this.#timeMs < PUT_OFF_MS,
@@ -95,12 +97,12 @@ export class DelayBook {
     return `the delayed publish ${first[0]}, due ${first[1].dueMs - this.#timeMs} ms after the last entry`;
   }
 
-  /** `undefined` if nothing waits under the key. */
+  /** Returns how often the schedule has occurred, or `undefined` if nothing is pending under the key. */
   occurrencesOf(topic: string, key: string): number | undefined {
     return this.#waiting.get(`${topic} ${key}`)?.occurrences;
   }
 
-  /** The access book must not have seen the envelope yet: what is due comes before its commands. */
+  /** Checks a committed batch. `AccessBook` must not have applied it yet, because due publishes precede the batch's commands. */
   applied(
     { timeMs, commands, lacksCapacity }: Envelope,
     { results, effects }: Applied,
@@ -129,7 +131,7 @@ export class DelayBook {
     this.#learn([...left]);
   }
 
-  /** Waiting wills take numbers too, so those are the machine's word. */
+  /** Copies the delays' numbers from the state machine, because pending wills use up numbers too. */
   #learn(left: readonly DelayedView[]): void {
     this.#willsDueMs = left.filter(({ key }) => key.startsWith("will\t")).map(({ dueMs }) => dueMs);
     for (const { topic, key, number } of left) {
@@ -138,7 +140,7 @@ export class DelayBook {
     }
   }
 
-  /** From behaviour 7 on, no node's clock makes a delay more than about 100 ms longer. */
+  /** Returns a delay's due time. From cluster version 7, no node's clock can lengthen a delay by more than about 100 ms. */
   #dueMs(key: string, { delayMs, atMs, schedule }: DelayCommand): number {
     if (this.#behaviour >= 8 && schedule !== undefined && "cron" in schedule)
       return Math.max(UNTIMED + 1, atMs - this.#offsetMs);
@@ -149,7 +151,7 @@ export class DelayBook {
     );
   }
 
-  /** What waits for a date follows it. A schedule that is set back by a minute or more begins anew. */
+  /** Applies a clock correction. Date-based delays move with it, and a schedule restarts if the clock goes back by a minute or more. */
   #correct(offsetMs: number): void {
     const stepMs = offsetMs - this.#offsetMs;
     for (const [key, waiting] of this.#waiting) {
@@ -208,7 +210,7 @@ export class DelayBook {
     { command: { topic, messages, expirySeconds, actor }, user }: Waiting,
     dueMs: number,
   ): string[] {
-    // What was delayed while the cluster was open goes by the grants of `@anonymous`, which cover everything.
+    // A publish delayed while the cluster had no users has the grants of `@anonymous`, which cover everything.
     const hasRight =
       user === "" ||
       actor?.identity?.grants?.write.includes("#") ||
@@ -265,7 +267,7 @@ export class DelayBook {
     const [key, waiting] = found;
     const isCron = "cron" in schedule;
     const periodMs = isCron ? periodMsOf(schedule.cron) : schedule.everyMs;
-    // Before behaviour 8, a first occurrence that had passed before its commit is due at that commit, between two steps.
+    // Before cluster version 8, a first occurrence that had passed before its commit is due at that commit, between two steps.
     const originMs = isCron ? -this.#offsetMs : dueMs;
     const followingMs = originMs + periodMs * (1 + Math.floor((this.#timeMs - originMs) / periodMs));
     world.check(
@@ -278,7 +280,7 @@ export class DelayBook {
     ];
   }
 
-  /** The schedule that the command registers again. */
+  /** Returns the existing schedule if the command registers the same one again. */
   #sameSchedule(key: string, { schedule }: DelayCommand): Waiting | undefined {
     const old = this.#waiting.get(key);
     if (old?.dueMs === UNTIMED) return undefined;
@@ -304,7 +306,7 @@ export class DelayBook {
     const others = [...this.#waiting].filter(([other]) => other !== key);
     const count = others.reduce((sum, [, it]) => sum + it.command.messages.length, command.messages.length);
     const isFull = count > this.#messagesMax;
-    // The order book judges which publishes of an ended connection count.
+    // `OrderBook` checks which publishes of an ended connection take effect.
     if (said === "session_displaced" && command.publisher !== 0) return;
     if (result.kind !== "delayed") {
       const isTrue =

@@ -1,4 +1,4 @@
-/** Simulated lives in which delays, schedules, wills and the ends of presences become due while the disks are full. */
+/** Simulation runs in which delays, schedules, wills and presence timeouts become due while the disks are full. */
 import { expect, test } from "vitest";
 import { sample } from "../../support/effort.js";
 import { delaying } from "../mutants/mutant.js";
@@ -13,7 +13,7 @@ const WAYS = [
   "presences ended",
 ] as const;
 
-test("what is due waits for room, and all of it comes afterwards", {
+test("messages that become due while the disks are full are all published once space is freed", {
   timeout: SLICE_TIMEOUT_MS,
 }, async () => {
   const results: RunResult[] = [];

@@ -1,4 +1,4 @@
-/** The leader's word on room, against the disks. The other books hold the machine to that word. */
+/** Checks the leader's `lacksCapacity` flag against the simulated disks. The other checkers then rely on that flag. */
 
 import { ADMISSION_SINCE } from "../../../src/state-machine/cluster-version.js";
 import type { Envelope } from "../../../src/state-machine/command.js";
@@ -7,9 +7,9 @@ import type { World } from "../world.js";
 
 export class RoomBook {
   readonly #world: World;
-  /** By node, since when its disk is full; `null` while it has room. */
+  /** By node, a function that returns since when its disk has been full, or `null` while it has free space. */
   readonly #disks = new Map<string, () => number | null>();
-  /** When an entry was last committed under an older behaviour. */
+  /** When an entry was last committed under a cluster version without this flag. */
   #olderMs = 0;
 
   constructor(world: World) {
@@ -24,7 +24,7 @@ export class RoomBook {
     this.#disks.set(node, fullSinceMs);
   }
 
-  /** `behaviour` is that of the entry before. Whichever node appended the entry, it did so between the proposal and now. */
+  /** Checks a batch, which was appended between its proposal and now. `behaviour` is the cluster version before it. */
   applied({ lacksCapacity }: Envelope, { atMs }: Proposal, behaviour: number): void {
     const world = this.#world;
     if (behaviour < ADMISSION_SINCE) this.#olderMs = world.nowMs;

@@ -1,4 +1,4 @@
-/** Simulated lives with schedules, beside the usual faults. */
+/** Simulation runs with schedules, in addition to the usual faults. */
 import { expect, test } from "vitest";
 import { sample } from "../../support/effort.js";
 import { delaying, withLulls } from "../mutants/mutant.js";
@@ -8,7 +8,7 @@ import { SLICE_TIMEOUT_MS, total, violations } from "../slice.js";
 const WAYS = ["occurrences of periods", "occurrences of cron", "schedules registered again"] as const;
 const LATE_WAYS = ["late occurrences", "expired occurrences", "delays that waited for schedules"] as const;
 
-test("each occurrence comes once, and every schedule goes on after the faults", {
+test("under faults, each occurrence is published once, and every schedule continues afterwards", {
   timeout: SLICE_TIMEOUT_MS,
 }, async () => {
   const results: RunResult[] = [];
@@ -25,7 +25,7 @@ test("each occurrence comes once, and every schedule goes on after the faults", 
   expect(WAYS.filter((way) => total(results, way) === 0)).toEqual([]);
 });
 
-test("what an outage has made late comes in order and says so, or has expired", {
+test("after an outage, late messages are published in order with their due time, or have expired", {
   timeout: SLICE_TIMEOUT_MS,
 }, async () => {
   const outages = withLulls(

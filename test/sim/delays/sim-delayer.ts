@@ -1,4 +1,4 @@
-/** Delays publishes at any node, replaces and cancels them by their keys, and repeats requests. The delay book judges the log. */
+/** Submits delayed publishes at any node, replaces and cancels them by key, and repeats requests. `DelayBook` checks the log. */
 import { ANONYMOUS_IDENTITY, type Identity } from "../../../src/base/access/model.js";
 import { type DelayCommand, NO_PROPERTIES } from "../../../src/state-machine/command.js";
 import type { Chance } from "../chance.js";
@@ -11,7 +11,7 @@ import { SimScheduler } from "./sim-scheduler.js";
 
 const TOPICS = [ALWAYS, PASSING, "temp/a"];
 const KEYS = ["hall", "door"];
-/** A user whose rights come and go. */
+/** A user whose permissions are granted and revoked during the run. */
 const USER = "exact";
 
 export class SimDelayer {
@@ -20,7 +20,7 @@ export class SimDelayer {
   readonly #nodes: () => readonly Life[];
   readonly #scheduler: SimScheduler | null;
   #number = 0;
-  /** The last one with an Idempotency-Key. */
+  /** The last command that had an Idempotency-Key. */
   #repeatable: DelayCommand | null = null;
 
   constructor(setting: Setting, nodes: () => readonly Life[]) {
@@ -40,7 +40,7 @@ export class SimDelayer {
     });
   }
 
-  /** Delays one more publish while little else is written. The result tells whether it and all before it have come. */
+  /** Submits one more delayed publish on a quiet cluster. The returned function reports whether all delays have been published. */
   probed(life: Life): () => boolean {
     const { history, profile } = this.#setting;
     const command = { ...this.#delay(life, ALWAYS), delayMs: 5 * profile.whimMs, atMs: 0 };
@@ -67,7 +67,7 @@ export class SimDelayer {
     this.#number += 1;
     const name = `${DELAYED}${this.#number}`;
     const messages = Array.from({ length: chance.pick([1, 1, 1, 3]) }, (_, at) => ({
-      // The machine holds small and large bodies differently.
+      // Vary the size, because the state machine stores small and large bodies differently.
       payload: payloadOf(`${name}-${at}`, chance.of(0.05) ? 900 : chance.whole(15, 40)),
       contentType: contentTypeOf(`${name}-${at}`),
       qos: chance.pick([0, 1] as const),
@@ -103,7 +103,7 @@ export class SimDelayer {
     );
   }
 
-  /** An edge checks the right before it submits. */
+  /** Returns the user's identity if it may write the topic, as a server checks before it submits. */
   #loginFor({ broker }: Life, topic: string): Identity | undefined {
     const { access } = broker.state;
     const identity = {

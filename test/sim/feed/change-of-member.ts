@@ -1,6 +1,7 @@
 /**
- * The promise that an edge's clients notice a change of member only as a pause. When all is well again, a client connects to an
- * edge, and the edge loses its member once. The client must stay connected for longer than the leader waits for an edge.
+ * Checks the guarantee that an edge's clients notice a switch to another member only as a pause. After the faults, a
+ * client connects to an edge, and the edge loses its member once. The client must stay connected for longer than the
+ * leader waits for an edge.
  */
 import type { Chance } from "../chance.js";
 import type { Group } from "../group.js";
@@ -10,7 +11,7 @@ import type { EdgeLife } from "./edge-life.js";
 
 const TOPIC = "keep/a";
 const PATIENCE_MS = 10_000;
-/** An edge gives a silent member 6 beats, and the leader gives an edge 10 after the last word of it, which counts for 3. */
+/** How many heartbeats to watch. An edge waits 6 for a silent member; the leader waits 10 after an edge's last report, valid for 3. */
 const WATCHED_BEATS = 16;
 
 export async function changesMember(setting: Setting, group: Group, edge: EdgeLife): Promise<void> {
@@ -18,7 +19,7 @@ export async function changesMember(setting: Setting, group: Group, edge: EdgeLi
   const chance = world.chance.stream("change of member");
   const visitor = new Guest(world, chance, edge, { clientId: "visitor" });
   visitor.subscribe(TOPIC);
-  // The queue of commands may be full, and a cluster that is about to be closed has no grants yet.
+  // The subscription may be refused: the command queue may be full, or a cluster that is about to get users has no grants yet.
   if (await visitor.hears("suback")) {
     const { incarnation } = edge;
     const how = takeMember(setting, group, edge, chance);

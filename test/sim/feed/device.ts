@@ -1,7 +1,7 @@
 /**
- * A device with a will, which connects to an edge and stays for as long as the edge keeps it. It comes back under another client
- * id, so no takeover ends the old connection: only the edge can, or the leader when it forgets the edge. Each will must be
- * published, and the ledger sees to it that none is published twice.
+ * A device with a will, which stays connected to an edge for as long as it can. It reconnects under a new client id, so
+ * no takeover ends the old connection: only the edge can, or the leader when it forgets the edge. Each will must be
+ * published, and the ledger checks that none is published twice.
  */
 import type { Chance } from "../chance.js";
 import { contentTypeOf } from "../ledger.js";
@@ -11,7 +11,7 @@ import type { Setting } from "../setting.js";
 
 export class Device {
   readonly name: string;
-  /** Connects no more. */
+  /** When set, the device makes no more connections. */
   isCalm = false;
   readonly #setting: Setting;
   readonly #chance: Chance;
@@ -27,7 +27,7 @@ export class Device {
     this.#live();
   }
 
-  /** A connection stands in the log exactly while it stands at the edge. */
+  /** Describes a connection on which the log and the edge disagree, or a missing will. It is `null` if there is none. */
   get lacks(): string | null {
     const { history, ledger } = this.#setting;
     for (const will of this.#wills) {

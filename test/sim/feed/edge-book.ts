@@ -1,6 +1,7 @@
 /**
- * The edges that the committed log has admitted and not forgotten. No incarnation is given twice, and only the present one
- * of an edge changes the state. The books of sessions and presences check what the end of an edge does to its clients.
+ * Checks the edges that the committed log has admitted and not forgotten. No incarnation is assigned twice, and only an
+ * edge's current one may change the state. `SessionBook` and `PresenceBook` check what an edge's end does to its
+ * clients.
  */
 import type { Envelope } from "../../../src/state-machine/command.js";
 import { type Applied, isEdge } from "../../../src/state-machine/effects.js";
@@ -8,7 +9,7 @@ import type { Machine } from "../../../src/state-machine/machine.js";
 import type { World } from "../world.js";
 
 export class EdgeBook {
-  /** By name, the incarnation. */
+  /** The incarnation of each admitted edge, by name. */
   readonly admitted = new Map<string, number>();
   readonly #world: World;
   readonly #machine: Machine;

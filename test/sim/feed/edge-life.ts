@@ -1,4 +1,4 @@
-/** The life of an edge or a worker: the product's `EdgeCore` and MQTT edge on simulated ports, and the watch over its state. */
+/** One process of an edge or a worker: the product's `EdgeCore` and MQTT server on simulated ports, with checks of its state. */
 import type { Duplex } from "node:stream";
 import type { Identity } from "../../../src/base/access/model.js";
 import { JangadaError, PAUSED } from "../../../src/base/errors.js";
@@ -28,11 +28,11 @@ import { SimFeedLink } from "./sim-feed-link.js";
 export interface EdgeLifeOptions {
   readonly name: string;
   readonly setting: Setting;
-  /** The node of a worker; `null` for an edge. */
+  /** The node that a worker belongs to, or `null` for a standalone edge. */
   readonly node: MemberLife | null;
   /** The addresses of `--edge-of`. */
   readonly members: readonly string[];
-  /** The member that listens at an address now. */
+  /** Returns the member that currently listens at an address. */
   readonly memberAt: (address: string) => MemberLife | null;
 }
 
@@ -49,13 +49,13 @@ export class EdgeLife implements Life {
   readonly isAlone = false;
   isServing = false;
   wallOffsetMs = 0;
-  /** The newest one, which may be closed. */
+  /** The newest link to a member, which may be closed. */
   link: SimFeedLink | null = null;
   readonly #options: EdgeLifeOptions;
   readonly #chance: Chance;
   readonly #clock: SimClock;
   readonly #mqtt: MqttServer;
-  /** Those that it has been linked to. */
+  /** The members that this edge has been linked to. */
   readonly #members = new Set<MemberLife>();
   #failedReads = 0;
 
@@ -107,7 +107,7 @@ export class EdgeLife implements Life {
     ports.lifecycle.onPause = () => this.#mqtt.sendAway(PAUSED);
   }
 
-  /** A page shows what its member has trimmed, which the edge learns only after the member's round of retention. */
+  /** The edge's store. Its trim floors include those that members' pages showed, which the edge learns only after a retention round. */
   get store(): Life["store"] {
     const { store } = this.cluster;
     const shown = (id: number): number[] => [...this.#members].map((it) => it.shownFloors.get(id) ?? 0);
@@ -118,7 +118,7 @@ export class EdgeLife implements Life {
     };
   }
 
-  /** As the edge itself knows it; 0 while it is not admitted. */
+  /** The incarnation according to the edge's own state, or 0 while it is not admitted. */
   get incarnation(): number {
     return this.replica.machine.origins.lastOf(this.id).incarnation;
   }
@@ -141,14 +141,14 @@ export class EdgeLife implements Life {
     world.tell(this.id, `its wall clock is wrong by ${offsetMs} ms`);
   }
 
-  /** As after a SIGTERM. */
+  /** Stops the edge cleanly, as SIGTERM does. */
   async stop(): Promise<void> {
     this.isServing = false;
     const errors = await stopCore(this.cluster, [this.#mqtt]);
     if (errors.length > 0) throw errors[0];
   }
 
-  /** A read may fail only after no member has answered it in time. */
+  /** Returns whether an error is expected, which it is only after a read from a member has failed. */
   readonly explains = (error: unknown): boolean =>
     this.#failedReads > 0 && error instanceof JangadaError && /^(not_ready|shutting_down)$/.test(error.code);
 
@@ -160,7 +160,7 @@ export class EdgeLife implements Life {
     this.broker.submit(command, (result) => this.scope.alive && done(result), identity);
   }
 
-  /** Its state is the one that the members have after the same entry. */
+  /** Checks that the edge's state equals the members' state at the same log index. */
   inspect(): void {
     const { world, history } = this.#options.setting;
     const { machine } = this.replica;
@@ -175,7 +175,7 @@ export class EdgeLife implements Life {
     world.check(lastPosition === head, () => `${this.id} ends at ${lastPosition}, its state at ${head}`);
   }
 
-  /** Whether one of its addresses leads to another member than these. */
+  /** Returns whether one of the edge's addresses leads to a member that is not in `ids`. */
   knowsOtherThan(ids: readonly string[]): boolean {
     const { members, memberAt } = this.#options;
     return members.some((address) => !ids.includes(memberAt(address)?.id ?? ""));

@@ -1,4 +1,4 @@
-/** What goes wrong with edges, workers and their links. Their members suffer from the other nemeses. */
+/** Injects faults into edges, workers and their links. The other fault injectors (nemeses) target the members. */
 
 import type { Chance } from "../chance.js";
 import type { Group } from "../group.js";
@@ -7,7 +7,7 @@ import { wrongClock } from "../sim-clock.js";
 import type { EdgeLife } from "./edge-life.js";
 import type { Edges } from "./edges.js";
 
-/** A member vouches for a silent edge for 10 beats, its word counts for 3, and the leader then waits 10 more. */
+/** Heartbeats until a silent edge is forgotten: its member reports it for 10, a report is valid for 3, and the leader waits 10 more. */
 const FORGOTTEN_BEATS = 26;
 
 export class EdgeNemesis {

@@ -1,4 +1,4 @@
-/** The edges and workers of a run. One that ends is replaced under another name, and a worker lives no longer than its node. */
+/** The edges and workers of a run. One that ends is replaced under a new name, and a worker ends with its node. */
 import { EDGES_SINCE } from "../../../src/state-machine/cluster-version.js";
 import type { Chance } from "../chance.js";
 import type { Group } from "../group.js";
@@ -8,7 +8,7 @@ import type { Setting } from "../setting.js";
 import { EdgeLife } from "./edge-life.js";
 
 export class Edges {
-  /** Those whose process runs. */
+  /** The edges and workers whose process is running. */
   all: readonly EdgeLife[] = [];
   readonly #setting: Setting;
   readonly #group: Group;
@@ -35,7 +35,7 @@ export class Edges {
     return this.all.filter(({ isServing }) => isServing);
   }
 
-  /** How the state differs from the edges that run; `null` when it does not. A group with an old build has no edges. */
+  /** Describes how the state differs from the running edges, or is `null`. A cluster with an old build has no edges. */
   get difference(): string | null {
     const { world, history } = this.#setting;
     const { machine, edges } = history;
@@ -51,7 +51,7 @@ export class Edges {
     return null;
   }
 
-  /** With `isSilent` its machine is gone, so its member is not told. */
+  /** Kills an edge. With `isSilent` its machine is gone too, so its member sees no close. */
   end(edge: EdgeLife, isSilent: boolean): void {
     if (!edge.scope.alive) return;
     this.#setting.world.tell(edge.id, `is gone${isSilent ? " with its machine" : ""}`);
@@ -62,7 +62,7 @@ export class Edges {
     this.all = this.all.filter((other) => other !== edge);
     this.#onLifeEnded(edge);
     this.#startLater(edge.node);
-    // A node sees its worker's process end, and does not wait for the leader to miss it.
+    // A node sees its worker's process exit, and reports that without waiting for the leader's timeout.
     const { id, node } = edge;
     const incarnation = node?.replica.machine.origins.lastOf(id).incarnation ?? 0;
     if (node?.scope.alive === true && incarnation !== 0)
@@ -81,7 +81,7 @@ export class Edges {
     );
   }
 
-  /** After a loss of power the edges of a member hear nothing. */
+  /** Ends a dead member's workers and links. After a power loss, its edges see no close. */
   memberEnded(member: MemberLife, isPowerLoss: boolean): void {
     for (const edge of this.all) {
       const end = edge.link?.atMember;
@@ -107,7 +107,7 @@ export class Edges {
       setting,
       node,
       members: node === null ? setting.profile.voters.map((_, at) => String(at)) : ["its node"],
-      // As with names in the DNS, the operator lets each address follow the replacement of its member.
+      // As with DNS names, the operator points each address at its member's replacement.
       memberAt: (address) => {
         const { standing } = this.#group;
         return standing[Number(address) % standing.length]?.life ?? null;

@@ -1,6 +1,6 @@
 /**
- * The connection between an edge and its member, as TCP has it: bytes arrive in order, in pieces of any size, and wait
- * while the way is cut or the reader stands still.
+ * The connection between an edge and its member, with TCP semantics: bytes arrive in order, in chunks of any size, and
+ * wait while the network is partitioned or the reader is paused.
  */
 import type { FeedSocket } from "../../../src/replica/feed/link.js";
 import type { Chance } from "../chance.js";
@@ -15,9 +15,9 @@ export class SimFeedLink {
   readonly chance: Chance;
   readonly atEdge: End;
   readonly atMember: End;
-  /** No network lies between a worker and its node. */
+  /** Whether the link connects a worker to its own node, so that network faults do not affect it. */
   readonly isLocal: boolean;
-  /** Until then, only a few bytes at a time reach the edge. */
+  /** Until this time, only a few bytes at a time reach the edge. */
   slowUntilMs = 0;
 
   constructor(setting: Setting, chance: Chance, edge: Process, member: Process, isLocal: boolean) {
@@ -28,7 +28,7 @@ export class SimFeedLink {
     this.atMember = new End(this, member, () => this.atEdge);
   }
 
-  /** Both ends hear at once that it is gone, and what is under way is lost. */
+  /** Resets the connection: both ends see it close, and the bytes in flight are lost. */
   reset(): void {
     for (const end of [this.atEdge, this.atMember]) end.broken();
   }
@@ -36,13 +36,13 @@ export class SimFeedLink {
 
 class End implements FeedSocket {
   readonly process: Process;
-  /** Nothing that this end writes arrives any more, as behind a firewall that has forgotten the connection. */
+  /** When set, everything that this end writes is dropped, as by a firewall that has forgotten the connection. */
   isMute = false;
   queuedBytes = 0;
   readonly #link: SimFeedLink;
   readonly #other: () => End;
   #events: Events | null = null;
-  /** Not copied until they arrive, so that a writer that changes them is found out. */
+  /** The buffers in flight. They are copied only on arrival, so that a writer that modifies them is detected. */
   #parts: Uint8Array[] = [];
   #isClosed = false;
   #isSending = false;
@@ -72,12 +72,12 @@ class End implements FeedSocket {
       world.counts["links full"] += 1;
     }
     const { scope } = this.process;
-    // Simulated clients call even a process that stands still, and that must not keep its link alive.
+    // Simulated clients call into a paused process too, and that must not keep its link alive.
     if (scope.pausedUntilMs > world.nowMs) world.after(0, () => this.#send(), scope);
     else this.#send();
   }
 
-  /** Also what the system does for a process that has died. */
+  /** Closes this end, as the operating system also does for a dead process. */
   close(): void {
     if (this.#isClosed) return;
     this.#isClosed = true;

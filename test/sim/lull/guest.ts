@@ -1,4 +1,4 @@
-/** An MQTT client of one connection, which a scene steers packet by packet. It remembers what it has heard. */
+/** An MQTT client for one connection, which a scenario drives packet by packet. It records what it receives. */
 import type { IConnectPacket, IPublishPacket, Packet } from "mqtt-packet";
 import type { Chance } from "../chance.js";
 import { contentTypeOf, idOf } from "../ledger.js";
@@ -11,7 +11,7 @@ const PATIENCE_MS = 10_000;
 export class Guest {
   readonly connection: MqttConnection;
   readonly #world: World;
-  /** The kinds of packets, and the identities of messages. */
+  /** The packet types and message ids that were received. */
   readonly #heard = new Set<string>();
   #isSentAway = false;
 
@@ -29,12 +29,12 @@ export class Guest {
     this.connection.send({ cmd: "connect", clean: true, keepalive: 0, protocolVersion: 5, ...connect });
   }
 
-  /** It was refused something, or has lost its connection. */
+  /** Whether the client was refused something or has lost its connection. */
   get isSentAway(): boolean {
     return this.#isSentAway || !this.connection.life.scope.alive;
   }
 
-  /** Lets the world run until it has heard that, is sent away, or has waited long enough. */
+  /** Runs the simulation until the client receives `what`, is refused or disconnected, or times out. Returns whether it received it. */
   async hears(what: string, patienceMs = PATIENCE_MS): Promise<boolean> {
     await this.#world.runUntil(
       this.#world.nowMs + patienceMs,

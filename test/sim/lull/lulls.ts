@@ -1,7 +1,8 @@
 /**
- * Lulls, which follow the hostile time. Some faults show only in a cluster that is otherwise at rest, because every entry sets the
- * nodes' clocks right, and every election has lost batches proposed again. In a lull, clients settle at one process, nothing is
- * written for seconds or minutes, and then one mishap strikes. Some clients go on elsewhere, and others wait for the healing.
+ * Idle periods ("lulls") after the fault phase. Some bugs show only in an idle cluster, because every entry corrects
+ * the nodes' clocks, and every election makes nodes propose lost batches again. In a lull, clients connect to one
+ * process, nothing is written for seconds or minutes, and then one fault is injected. Some clients move to another
+ * process, and others wait for the recovery.
  */
 
 import { NEWEST_CLUSTER_VERSION } from "../../../src/state-machine/cluster-version.js";
@@ -21,9 +22,9 @@ import { ADD_CONSUMER, CONSUMER, JOBS, Waiters } from "./waiters.js";
 
 /** After a fault, every process serves again within this time. */
 const RECOVERY_MS = 15_000;
-/** A process that answers reads serves its other clients within this time. */
+/** A process that serves reads must serve its other clients within this time. */
 const SOON_MS = 3_000;
-/** A process that is cut off sends its clients away after 30 beats of five ticks. */
+/** A partitioned process disconnects its clients after 30 heartbeats of five ticks. */
 const SENT_AWAY_TICKS = 5 * 36;
 const RETRY_MS = 100;
 
@@ -90,7 +91,7 @@ export class Lulls {
     if (scheduler !== null) await this.#until("schedules are registered", scheduler.beforeOutage(place));
     const faultMs = strike(mishap, this.#stage, place, luck);
     sleepers.leave(this.#serving);
-    // The writes of these clients would tell a node that starts the time.
+    // Skip this after a restart, because these clients' writes would give the starting node the time.
     if (place.scope.alive) world.after(luck.around(2 * profile.tickMs), () => this.#stir(place, luck));
     await world.runUntil(world.nowMs + faultMs);
     const isCutOff = mishap.endsWith("cut") && setting.history.voters.size > 1;
@@ -116,7 +117,7 @@ export class Lulls {
     else edges.all.find((it) => it.id === id)?.setClock(wrongClock(luck));
   }
 
-  /** Publishers and new connections run into the fault. */
+  /** Sends publishes and new connections into the fault. */
   #stir(place: Life, luck: Chance): void {
     for (const writer of this.#cast.writers) writer.write(place);
     for (const mover of this.#cast.movers) {
@@ -125,7 +126,7 @@ export class Lulls {
     }
   }
 
-  /** A client publishes and hangs up at once. Its message counts, even if it is back elsewhere before that is committed. */
+  /** A client publishes and disconnects at once. Its message must be stored, even if it reconnects elsewhere before the commit. */
   async #endedConnectionsCount(clientId: string, place: Life, luck: Chance): Promise<void> {
     const { world, ledger } = this.#setting;
     const connect = {
@@ -135,7 +136,7 @@ export class Lulls {
     };
     const guest = new Guest(world, luck, place, connect);
     if (!(await guest.hears("connack"))) return;
-    // A node may refuse a message while it is overloaded, and the client would not hear of it.
+    // An overloaded node may refuse the message without the client noticing, so wait first.
     await this.#until("the other clients come to rest", () => !place.broker.saturated);
     guest.publish("keep/b", clientId, { qos: luck.pick([0, 1] as const), messageId: 1 });
     guest.connection.end(true);
@@ -152,7 +153,7 @@ export class Lulls {
     const answered = (): void => {
       reads = true;
     };
-    // A read that was sent into the fault may wait for long, so each attempt stands by itself.
+    // A read that was sent during the fault may hang for long, so each attempt is independent.
     for (let left = RECOVERY_MS / RETRY_MS; left > 0 && !isServed(); left -= 1) {
       place.cluster.readBarrier().then(answered, () => undefined);
       await world.runUntil(world.nowMs + RETRY_MS, isServed);
@@ -161,7 +162,7 @@ export class Lulls {
     await this.#commits(place, { kind: "tick" }, SOON_MS);
   }
 
-  /** Durations begin at a process as soon as it serves in place of the one that ended. */
+  /** Starts clients with timers (`Sleepers`) at the replacement of an ended process, as soon as that serves. */
   async #firstClientsReturn(name: string, ended: Life, luck: Chance): Promise<void> {
     const { group, edges } = this.#stage;
     const successor = (): Life | null | undefined =>
@@ -199,7 +200,7 @@ export class Lulls {
     );
   }
 
-  /** Repeats a command that is refused. One whose outcome is not known is left to the checks that follow. */
+  /** Submits a command, and retries if it is refused. An unknown outcome is left to the later checks. */
   async #commits(life: Life, command: Command, patienceMs: number): Promise<void> {
     const { world } = this.#setting;
     let isDone = false;

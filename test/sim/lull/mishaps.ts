@@ -1,4 +1,4 @@
-/** The one fault that ends a lull. Unlike those of the hostile time, it may last longer than any patience, or pass unnoticed. */
+/** The single fault that ends an idle period. Unlike those of the fault phase, it may outlast every timeout, or go unnoticed. */
 import type { Chance } from "../chance.js";
 import type { Edges } from "../feed/edges.js";
 import type { Group } from "../group.js";
@@ -14,7 +14,7 @@ export interface Stage {
   readonly edges: Edges;
 }
 
-/** Strikes the process `place`, and returns in how many milliseconds the fault is over. */
+/** Injects the fault at the process `place`, and returns its duration in milliseconds. */
 export function strike(mishap: Mishap, stage: Stage, place: Life, luck: Chance): number {
   const { world, network, profile } = stage.setting;
   const edge = stage.edges.all.find((it) => it === place);
@@ -48,7 +48,7 @@ export function strike(mishap: Mishap, stage: Stage, place: Life, luck: Chance):
   }
 }
 
-/** The members lose their power, and return together or one by one. A `survivor` stands still meanwhile, and keeps its time. */
+/** Cuts the members' power; they return together or one by one. A `survivor` is only paused, and keeps its time. */
 function outage({ setting: { world }, group }: Stage, survivor: Life | null, luck: Chance): number {
   const leastMs = luck.pick([0, 500, 5_000, 30_000]);
   let mostMs = 0;

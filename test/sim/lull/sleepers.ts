@@ -1,4 +1,4 @@
-/** Clients of one process that begin every kind of duration there. The time book judges when those end. */
+/** Clients that start every kind of timer (expiry, delay, grace period) at one process. `TimeBook` checks when the timers end. */
 import { ANONYMOUS_IDENTITY } from "../../../src/base/access/model.js";
 import type { Hold } from "../../../src/services/presences.js";
 import type { Chance } from "../chance.js";
@@ -40,7 +40,7 @@ export class Sleepers {
     await this.#guest.hears("connack");
   }
 
-  /** Delays one message, retains one that expires, and leaves. `nodes` must keep the second for as long as it lives. */
+  /** Publishes a delayed message and an expiring retained one, and disconnects. Checks that no node expires the second early. */
   leave(nodes: () => readonly Life[]): void {
     const { world, history, ledger } = this.#setting;
     const [id, topic] = [`${this.#name}-brief`, `lull/${this.#name}`];

@@ -1,6 +1,6 @@
 /**
- * Clients that wait at one process through a fault: a pull, an MQTT subscriber and a stream. Soon after the healing each is served,
- * or has been told to go elsewhere. None is left waiting at a process that looks well.
+ * Clients that wait at one process through a fault: a pull, an MQTT subscriber and a stream. Soon after the recovery,
+ * each must be served or disconnected. None may be left waiting at a process that looks healthy.
  */
 import type { Command } from "../../../src/state-machine/command.js";
 import { FilterSet } from "../../../src/topics/filter-set.js";
@@ -12,7 +12,7 @@ import type { Setting } from "../setting.js";
 import { Guest } from "./guest.js";
 
 export const JOBS = "lull/jobs";
-/** The other workers leave this consumer alone. */
+/** The name of the consumer for these pulls. The other workers ignore it. */
 export const CONSUMER = "lull";
 export const ADD_CONSUMER: Command = putOf(
   {
@@ -31,7 +31,7 @@ export const ADD_CONSUMER: Command = putOf(
   },
   {},
 );
-/** Longer than any lull with its fault. */
+/** The wait time of the pull, which is longer than any idle period and its fault. */
 const PULL_WAIT_MS = 600_000;
 
 export class Waiters {
@@ -39,11 +39,11 @@ export class Waiters {
   readonly #place: Life;
   readonly #job: string;
   readonly #subscriber: Guest;
-  /** The pull and the stream, while they wait. */
+  /** The names of the pull and the stream, while they are still waiting. */
   readonly #waiting = new Set<string>();
   readonly #closeStream: () => void;
 
-  /** `job`: the identity of the message that they wait for. */
+  /** `job` is the id of the message that the clients wait for. */
   constructor(job: string, setting: Setting, place: Life, luck: Chance) {
     this.#setting = setting;
     this.#place = place;
@@ -58,7 +58,7 @@ export class Waiters {
     await this.#subscriber.hears("suback");
   }
 
-  /** Their process has been cut off for longer than the stated time. */
+  /** Checks that the subscriber was disconnected. Call this once its process has been partitioned beyond the documented time. */
   haveLeft(): void {
     this.#setting.world.check(
       this.#subscriber.isSentAway,
@@ -66,7 +66,7 @@ export class Waiters {
     );
   }
 
-  /** The job has been published. */
+  /** Checks that every client is served or disconnected within `ms`. Call this after the job has been published. */
   async areServedWithin(ms: number): Promise<void> {
     const { world } = this.#setting;
     const { id, scope } = this.#place;
