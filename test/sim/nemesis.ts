@@ -1,4 +1,4 @@
-/** What goes wrong, and when: crashes at any moment and at the named points, clean stops, wrong clocks, losses, bad networks, pauses. */
+/** The main fault injector: crashes at random and named points, clean stops, wrong clocks, data loss, network faults and pauses. */
 
 import type { Chance } from "./chance.js";
 import { DiskNemesis } from "./disk-nemesis.js";
@@ -14,10 +14,10 @@ import type { Strokes } from "./strokes.js";
 import { breakClock } from "./time/bad-clock.js";
 import type { World } from "./world.js";
 
-/** Within twice the election ticks some follower has lost patience. */
+/** The longest election timeout, which is twice the configured election ticks. */
 const ELECTION_TICKS_MAX = 20;
 
-/** Looks, a tenth of a second apart, at whether everybody serves again. */
+/** How often a rolling restart polls, 100 ms apart, for all nodes to serve again. */
 const ROLL_PATIENCE = 50;
 const CUTS = { "one way": "one-way cut", "both ways": "two-way cut", off: "isolated node" } as const;
 
@@ -32,13 +32,13 @@ export class Nemesis {
   readonly #network: SimNetwork;
   readonly #history: History;
   readonly #strokes: Strokes;
-  /** When strokes come, and when nodes come back. */
+  /** The random stream that decides when faults occur and when nodes restart. */
   readonly #chance: Chance;
-  /** Of the present stroke. */
+  /** The random stream of the current fault. */
   #luck: Chance;
-  /** Strokes to come that follow closely. */
+  /** The number of faults left in the current burst. */
   #flurry = 0;
-  /** Left alone. */
+  /** The nodes that get no more faults. */
   #spared: readonly SimNode[] = [];
 
   constructor(setting: Setting, group: Group) {
@@ -60,14 +60,14 @@ export class Nemesis {
     this.#next();
   }
 
-  /** Those that a stroke may hit. */
+  /** The nodes that a fault may target. */
   get #nodes(): readonly SimNode[] {
     return this.#group.standing.filter((node) => !this.#spared.includes(node));
   }
 
   /**
-   * From here on a bare majority of the voters is left alone, with disks and a network between them that work; the others are hit on and on.
-   * Gives who that is; `null` where there is no such majority, or nobody beside it.
+   * Stops injecting faults into a bare majority of the voters, their disks and the network between them, while the
+   * other nodes keep failing. Returns that majority, or `null` if there is none or no node outside it.
    */
   spareMajority(): readonly SimNode[] | null {
     this.#disks.end();
@@ -90,15 +90,16 @@ export class Nemesis {
   }
 
   /**
-   * One way between two voters is gone, for good: the others have to go on. Gives its ends; `null` where that would be asked too much:
-   * founding a group takes all of its members, and without either end there has to be a majority of voters that stay.
+   * Permanently blocks one direction between two voters; the others must keep working. Returns the two ends. Returns
+   * `null` if the cluster could not survive that: founding needs all members, and a majority of lasting voters must
+   * remain without either end.
    */
   cutForGood(): readonly [SimNode, SimNode] | null {
     const { voters, machine } = this.#history;
     const staying = this.#nodes.filter((node) => voters.has(node.id) && this.membership.stays(node));
     const isEnough = staying.length > 2 && staying.length - 1 > voters.size / 2;
     if (!isEnough || machine.streamTag === "" || this.membership.isTakingOut) return null;
-    // Either may lead.
+    // Either end may be the leader.
     const from = this.#chance.pick(staying);
     const to = this.#chance.pick(staying.filter((node) => node !== from));
     this.#network.cut(from.id, to.id);
@@ -107,12 +108,12 @@ export class Nemesis {
     return [from, to];
   }
 
-  /** The way is there again. */
+  /** Heals all partitions. */
   mendAll(): void {
     this.#network.heal();
   }
 
-  /** No stroke comes after; everything that is down comes back. */
+  /** Ends the fault phase, and restarts every node that is down. */
   end(): void {
     this.isOver = true;
     this.#spared = [];
@@ -126,7 +127,7 @@ export class Nemesis {
     }
   }
 
-  /** Brings a node that is down back, some time after its end. */
+  /** Schedules the restart of a node that has ended. */
   ended(node: SimNode): void {
     const isSpared = this.isOver || this.#spared.includes(node);
     const delayMs = this.#chance.of(0.7) ? this.#chance.between(5, 100) : this.#chance.between(100, 600);
@@ -199,7 +200,7 @@ export class Nemesis {
     else if (what < 0.8) this.#flap(node);
     else if (what < 0.82) this.#roll();
     else if (what < 0.84 && this.#spared.length === 0) this.#leaders.strike(chance);
-    // The weather is everybody's.
+    // Packet loss and delay affect all links, so skip them while a majority is spared.
     else if (what < 0.9 && this.#spared.length === 0) this.#weather();
     else this.#network.heal();
   }
@@ -208,7 +209,7 @@ export class Nemesis {
     for (const node of this.#nodes) node.crash("in a power cut", "power cut of all nodes", true);
   }
 
-  /** Some stand still when the power goes, and some again when they have just come back: they find their timers out of date. */
+  /** Cuts the power while some nodes are paused, and pauses some again just after the restart, so that their timers are stale. */
   #powerCutAmongPauses(): void {
     this.#world.fault("power cut among pauses");
     const luck = this.#luck;
@@ -227,7 +228,7 @@ export class Nemesis {
     });
   }
 
-  /** It comes up, and goes down again before it is of use. */
+  /** Crashes a node several times in a row, each time soon after its restart. */
   #crashLoop(node: SimNode): void {
     this.#world.fault("crash loop");
     const luck = this.#luck;
@@ -242,7 +243,7 @@ export class Nemesis {
   #standStill(node: SimNode, ms: number): void {
     const { life } = node;
     if (life === null) return;
-    // What waits for the end of another pause must not be overtaken.
+    // Never shorten an earlier pause, or its deferred events would be overtaken.
     life.scope.pausedUntilMs = Math.max(life.scope.pausedUntilMs, this.#world.nowMs + ms);
     this.#world.tell(`n${node.id}`, `stands still for ${Math.round(ms)} ms`);
   }
@@ -270,7 +271,7 @@ export class Nemesis {
     });
   }
 
-  /** Down and up again, faster than anybody can get used to either. */
+  /** Cuts and heals a link repeatedly, faster than the nodes can adapt. */
   #flap(node: SimNode): void {
     const other = this.#luck.pick(this.#group.standing.filter((each) => each !== node));
     this.#world.tell("net", `flaps: ${node.id} ${other.id}`);
@@ -289,7 +290,7 @@ export class Nemesis {
     turn(turns);
   }
 
-  /** As an operator upgrades a group: the next one stops when the last one serves again. */
+  /** Performs a rolling restart: each node stops once the previous one serves again. */
   #roll(): void {
     this.#world.fault("restart of every node in turn");
     const next = (waiting: readonly SimNode[], wait: number): void => {

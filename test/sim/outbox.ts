@@ -1,6 +1,6 @@
 /**
- * What a client of the simulation publishes, and what the standard asks of it for that: under which packet identifier, and what is sent
- * again. What it sends at one connection stands in the stream in that order; the order book checks that across connections.
+ * A simulated client's outgoing publishes, with the packet identifiers and resends that MQTT requires. Messages sent on
+ * one connection must be stored in that order. `OrderBook` checks the order across connections.
  */
 import type { Chance } from "./chance.js";
 import { contentTypeOf, payloadOf } from "./ledger.js";
@@ -8,20 +8,20 @@ import type { MqttConnection } from "./mqtt-client.js";
 import type { Setting } from "./setting.js";
 
 const TOPICS = ["keep/a", "keep/b", "keep/b/c"];
-/** Soon used again: what an identifier stood for before must be forgotten in time. */
+/** The number of packet identifiers. It is small, so that reuse shows whether the server forgets old ones in time. */
 const IDENTIFIERS = 7;
 const UNDER_WAY_MAX = 5;
 
-/** A publish of QoS 1 or 2 that is under way. */
+/** A QoS 1 or 2 publish that is in flight. */
 interface Outgoing {
   readonly name: string;
   readonly topic: string;
   readonly qos: 1 | 2;
   readonly retain: boolean;
   readonly expirySeconds: number | null;
-  /** Of QoS 1 each attempt may be taken: each has an identity of its own. */
+  /** The number of transmissions. At QoS 1 each may be stored, so each has its own id. */
   attempts: number;
-  /** PUBREC came. */
+  /** Whether PUBREC has arrived. */
   isReceived: boolean;
 }
 
@@ -30,7 +30,7 @@ export class Outbox {
   readonly #setting: Setting;
   readonly #chance: Chance;
   readonly #outgoing = new Map<number, Outgoing>();
-  /** Identities that were sent for the first time at `#connection`, in that order. */
+  /** The message ids that were first sent on `#connection`, in order. */
   #sentHere: string[] = [];
   #connection: MqttConnection | null = null;
   #number = 0;
@@ -46,7 +46,7 @@ export class Outbox {
     return this.#outgoing.size === 0;
   }
 
-  /** One whose end is not known; `null` when there is none. */
+  /** The name of a publish that is still in flight, or `null` if there is none. */
   get open(): string | null {
     for (const { name } of this.#outgoing.values()) return name;
     return null;
@@ -76,14 +76,14 @@ export class Outbox {
     this.#send(connection, messageId, kept);
   }
 
-  /** One that is free. */
+  /** Returns an unused packet identifier. */
   nextPacketId(): number {
     do this.#packetId = (this.#packetId % IDENTIFIERS) + 1;
     while (this.#outgoing.has(this.#packetId));
     return this.#packetId;
   }
 
-  /** Another connection of the same session (MQTT-4.4.0-1). */
+  /** Resends everything in flight on a new connection of the same session (MQTT-4.4.0-1). */
   sendAgain(connection: MqttConnection): void {
     for (const [messageId, outgoing] of this.#outgoing) {
       if (outgoing.isReceived) connection.send({ cmd: "pubrel", messageId, reasonCode: 0 });
@@ -91,12 +91,12 @@ export class Outbox {
     }
   }
 
-  /** The session is another one: what was under way is forgotten at both ends. */
+  /** Discards the publishes in flight, as both sides do when a new session starts. */
   forget(): void {
     this.#outgoing.clear();
   }
 
-  /** PUBACK and PUBREC. */
+  /** Checks and handles a PUBACK or PUBREC. */
   received(connection: MqttConnection, cmd: "puback" | "pubrec", messageId: number, reason: number): void {
     const { world, ledger } = this.#setting;
     const outgoing = this.#outgoing.get(messageId);
@@ -108,7 +108,7 @@ export class Outbox {
     const id = idOf(outgoing);
     if (cmd === "puback" || reason >= 0x80) this.#outgoing.delete(messageId);
     if (reason >= 0x80) {
-      // Whether an earlier attempt was taken is not known, where that is the same message.
+      // A refused QoS 2 resend proves nothing, because an earlier attempt with the same id may have been stored.
       if (outgoing.qos === 1 || outgoing.attempts === 1) ledger.refused([id]);
       return;
     }
@@ -119,13 +119,13 @@ export class Outbox {
     connection.send({ cmd: "pubrel", messageId, reasonCode: 0 });
   }
 
-  /** PUBCOMP. */
+  /** Handles a PUBCOMP. */
   completed(messageId: number, reason: number): void {
     this.#setting.world.tell(this.#name, `gets PUBCOMP ${reason} for ${messageId}`);
     this.#outgoing.delete(messageId);
   }
 
-  /** What was sent before it at this connection, and was taken, comes before it; and so on. */
+  /** Checks that the message is stored in sending order relative to the other messages of this connection. */
   #checkOrder(id: string): void {
     const { world, ledger } = this.#setting;
     const at = this.#sentHere.indexOf(id);

@@ -1,4 +1,4 @@
-/** Bugs planted in the simulator's stores. Each breaks one rule that the production stores keep; `npm run campaign mutants` hunts them. */
+/** Bugs planted in the simulator's stores. Each breaks a guarantee of the real stores, and `npm run campaign mutants` must detect it. */
 import type { SnapshotMeta } from "../../cluster/base/types.js";
 import type { LogAppend } from "../../cluster/log/log-store.js";
 import type { StoreMark } from "../../src/store/message-store.js";
@@ -13,7 +13,7 @@ export interface Plant {
   readonly name: string;
   readonly nodes: Size;
   readonly seams: Seams;
-  /** What the outside sees of it. */
+  /** A pattern for the violation message that the bug causes. */
   readonly shows: RegExp;
 }
 
@@ -21,10 +21,10 @@ function planted(name: string, nodes: Size, seams: Partial<Seams>, shows: RegExp
   return { name, nodes, seams: { ...SOUND, stores: "twins", ...seams }, shows };
 }
 
-/** Says that an append is durable at once; it is so only after the sync. */
+/** A log that reports an append as durable before its sync has finished. */
 class LyingLog extends MemoryLog {
   readonly #disk: SimDisk;
-  /** What a power loss would leave, while a sync is under way. */
+  /** The log that a power loss would leave while a sync is in progress. */
   #before: Pick<SimDisk["log"], "hardState" | "snapshot" | "entries"> | null = null;
   #syncs = 0;
 
@@ -41,7 +41,7 @@ class LyingLog extends MemoryLog {
 
   override async append(batch: LogAppend): Promise<void> {
     const { log } = this.#disk;
-    // A log that is being made is let be: without a base there is nothing to lose.
+    // Skip a log that is being created, because without a base there is nothing to lose.
     if (log.snapshot !== null) this.#before ??= { ...log, entries: [...log.entries] };
     this.#syncs += 1;
     await super.append(batch);
@@ -51,14 +51,14 @@ class LyingLog extends MemoryLog {
     });
   }
 
-  /** Durable with everything before it. */
+  /** Compacts the log, which makes all earlier appends durable. */
   override async compact(marker: SnapshotMeta): Promise<void> {
     await super.compact(marker);
     this.#before = null;
   }
 }
 
-/** Takes the mark when the sync is over: it covers messages that the changes do not. */
+/** A store that takes its mark after the sync, so that the mark covers messages that the checkpoint's changes do not. */
 class LateMark extends SimMessageStore {
   readonly #disk: SimDisk;
 
@@ -87,7 +87,7 @@ class PartialCheckpoints extends SimStateStore {
   }
 }
 
-/** Leaves records of one kind out of what a snapshot takes. */
+/** Leaves records of one kind out of snapshots. */
 class PartialView extends SimStateStore {
   readonly #without: string;
 

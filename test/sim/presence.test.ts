@@ -1,4 +1,4 @@
-/** Simulated lives with tabs that hold presences, and with `$clients/`, beside the usual faults. */
+/** Simulation runs with browser tabs that hold presences, and with `$clients/`, in addition to the usual faults. */
 import { expect, test } from "vitest";
 import { sample } from "../support/effort.js";
 import { withTabs } from "./mutants/mutant.js";
@@ -17,7 +17,7 @@ const WAYS = [
   "clients announced",
 ] as const;
 
-/** With few faults, a tab lives until its right is revoked, or through the partition in which its node is taken for dead. */
+/** With few faults, a tab lasts until its permission is revoked, or through a partition in which its node is declared dead. */
 const KINDS: readonly (readonly [Size, Partial<Profile>])[] = [
   [1, { announcesClients: true, roamers: 2, hostileMs: 1_500 }],
   [1, { announcesClients: true, hasUsers: true, strokeMs: 2_000, hostileMs: 2_000 }],
@@ -25,12 +25,12 @@ const KINDS: readonly (readonly [Size, Partial<Profile>])[] = [
   [3, { announcesClients: true, roamers: 1, hostileMs: 1_000 }],
 ];
 
-test("no presence outlives its connections, and $clients/ agrees with the sessions", {
+test("under faults, no presence outlives its connections, and $clients/ agrees with the sessions", {
   timeout: SLICE_TIMEOUT_MS,
 }, async () => {
   const results: RunResult[] = [];
   const unseen = (): string[] => WAYS.filter((way) => total(results, way) === 0);
-  // A change of the program changes what happens in a seed, so the run goes on until each way has been seen.
+  // Any product change alters what a seed does, so keep running seeds until each case in WAYS has occurred.
   for (let seed = 1; seed <= SEEDS || (seed <= 8 * SEEDS && unseen().length > 0); seed += 1) {
     const [nodes, more] = KINDS[seed % KINDS.length]!;
     const conditions = withTabs(more);

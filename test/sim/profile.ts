@@ -1,4 +1,4 @@
-/** What a seed decides before the first event: how large, how fast, how hostile. */
+/** The parameters of a run, drawn from its seed: cluster size, pace, workload and fault rates. */
 
 import type { FanoutLimits } from "../../src/topics/registry.js";
 import type { Chance } from "./chance.js";
@@ -6,95 +6,95 @@ import { MISHAPS, type Mishap } from "./lull/mishaps.js";
 
 export interface Profile {
   readonly voters: readonly string[];
-  /** Hostile for this long; then everything has to come right. */
+  /** The length of the fault phase. After it, the cluster must recover. */
   readonly hostileMs: number;
-  /** Between two strokes of the nemesis, in the mean. */
+  /** The mean time between two injected faults ("strokes"). */
   readonly strokeMs: number;
-  /** Of the strokes, how many begin a flurry: several, close together. */
+  /** The probability that a fault starts a burst of several. */
   readonly flurryChance: number;
   readonly diskMs: number;
   readonly diskSlowChance: number;
   readonly publishers: number;
   readonly subscribers: number;
-  /** Clients of MQTT with a session that never ends. */
+  /** The number of MQTT clients whose session never expires. */
   readonly clients: number;
-  /** Clients of MQTT whose sessions end, with subscriptions of their own. */
+  /** The number of MQTT clients whose sessions end, each with its own subscriptions. */
   readonly roamers: number;
-  /** And those that are in one share. */
+  /** The number of such clients that are members of one shared subscription. */
   readonly members: number;
-  /** Publishers that give up and go on elsewhere: over MQTT, and without a session. */
+  /** The numbers of publishers that time out and retry at another node: over MQTT (`movers`), and without a session (`writers`). */
   readonly movers: number;
   readonly writers: number;
-  /** How many lulls follow the hostile time. Each is quiet for up to one of these times, and ends in one of these mishaps. */
+  /** The idle periods after the fault phase: their number, their possible maximum lengths, and the faults that may end them. */
   readonly lulls: {
     readonly count: number;
     readonly quietMs: readonly number[];
     readonly mishaps: readonly Mishap[];
   };
-  /** Of the voters. Durations are true only while the clocks of a majority are right. */
+  /** Which voters may have wrong clocks. Durations are guaranteed only while a majority's clocks are right. */
   readonly wrongClocks: "minority" | "any";
-  /** Whether founders may begin with a build of the first behaviour or of the one before the newest. */
+  /** Whether founders may start with an old build, which supports only cluster version 1 or that of an earlier release. */
   readonly hasOldBuilds?: boolean;
-  /** Whether every stroke makes leaders fall one after another. */
+  /** Whether every fault is a series of leader failures. */
   readonly fellsLeadersOnly: boolean;
-  /** Workers that pull. With any, an operator manages consumers, of which some are pushed. */
+  /** The number of pulling workers. If there are any, an operator manages consumers, some of which push. */
   readonly workers: number;
   /** Whether there is a bridge to another broker, in both directions. */
   readonly hasBridge: boolean;
   /** Whether publishes are delayed. */
   readonly hasDelays: boolean;
-  /** Callers that wait for replies, each with a responder. */
+  /** The number of request/reply clients, each with its own responder. */
   readonly callers: number;
-  /** With `hasDelays`: whether some of them repeat. */
+  /** With `hasDelays`, whether some delayed publishes are recurring schedules. */
   readonly hasSchedules: boolean;
   /** About how many tabs hold presences at a time. */
   readonly tabs: number;
   /** Whether `$clients/` is turned on, and now and then off again. Only with tabs. */
   readonly announcesClients: boolean;
-  /** With a small `jobsMax`, consumers switch all the time between taking publishes at once and being filled by the leader. */
+  /** State machine limits. With a small `jobsMax`, consumers keep switching between taking live publishes and being filled from the store. */
   readonly ceilings: { readonly jobsMax: number; readonly delayedMessagesMax: number };
-  /** Whether values are edited, and workers publish, in transactions. Short runs have them only where a test or a hunt asks. */
+  /** Whether editors and workers use transactions. Short runs have them only if a test or a mutant asks. */
   readonly hasTransactions: boolean;
-  /** The shortest wait of the alarm rules; 0 for a run without alarms. Short runs have them only where a test or a hunt asks. */
+  /** The shortest wait of the alarm rules, or 0 for no alarms. Short runs have them only if a test or a mutant asks. */
   readonly alarmWaitMs: number;
-  /** Whether the cluster is closed, with users whose rights come and go. The other clients then work by grants to `@anonymous`. */
+  /** Whether the cluster has users whose permissions change. The other clients then rely on grants to `@anonymous`. */
   readonly hasUsers: boolean;
   /** Whether clients are also served by edges and workers. */
   readonly hasEdges: boolean;
   readonly edges: EdgesProfile;
-  /** Whether disks run out of room, so that members pause. */
+  /** Whether disks fill up, so that members pause. */
   readonly hasFullDisks: boolean;
-  /** Packet identifiers that deliveries have: few of them collide all the time. */
+  /** The number of packet identifiers for deliveries. A small number causes frequent collisions. */
   readonly packetIds: number;
-  /** Between two commands of one publisher. */
+  /** The mean time between two commands of one publisher. */
   readonly thinkMs: number;
-  /** Between two reads. */
+  /** The mean time between two linearizable reads. */
   readonly readMs: number;
-  /** Both take so many times as long when the last fault is over: until all is well again there is little to be seen in them. */
+  /** The factor by which `thinkMs` and `readMs` grow after the fault phase, when more traffic would reveal little. */
   readonly calmFactor: number;
-  /** Between two looks at a node's store and state while it works. */
+  /** The mean time between two inspections of a running node's store and state. */
   readonly inspectMs: number;
-  /** Between two whims of a client or a subscriber. */
+  /** The mean time between two random actions of a client or a subscriber. */
   readonly whimMs: number;
   readonly tickMs: number;
   readonly checkpointPeriodMs: number;
   readonly retentionPeriodMs: number;
-  /** From a deletion to its erasure. */
+  /** The time from a topic's deletion to the erasure of its data. */
   readonly erasureMs: number;
   readonly retentionBytes: number;
-  /** A day, or so short that topics are emptied while they are used: then some are used that nothing but a publish makes. */
+  /** A day, or so short that topics in use are emptied. In that case publishers also use topics that only a publish creates. */
   readonly retentionAgeMs: number;
-  /** Only offline sessions expect to lose messages, so a run with a small limit has no other persistent ones. */
+  /** The backlog limit. Only offline sessions expect to lose messages, so a run with a small limit has no other persistent ones. */
   readonly sessionBacklogBytes: number;
   /** By node id, the settings that differ from the three above. */
   readonly memberSettings: Readonly<Record<string, Partial<RetentionSettings>>>;
   /** The largest payload of the camera; 0 for a run without one. */
   readonly pictureBytes: number;
-  /** Persistent sessions that never reconnect. Only without users. */
+  /** The number of persistent sessions that never reconnect. It is 0 in runs with users. */
   readonly offlineSessions: number;
   /** Whether topics are given a retention of their own while they are used. */
   readonly topicRetention: boolean;
-  /** Whether retention rules are set and removed. Short runs have them only where a test or a hunt asks. */
+  /** Whether retention rules are set and removed. Short runs have them only if a test or a mutant asks. */
   readonly hasRules: boolean;
   /** How long a topic has to be empty before it ends. */
   readonly topicEmptyMs: number;
@@ -109,37 +109,37 @@ export interface Profile {
     readonly submitTimeoutMs: number;
   };
   readonly fanout: FanoutLimits;
-  /** Whether peers' messages go through their codec. */
+  /** Whether messages between peers are encoded and decoded. */
   readonly encodeFrames: boolean;
-  /** Whether nodes listen to peers before they have looked at their logs. */
+  /** Whether nodes listen for peers before they have opened their logs. */
   readonly listensFirst: boolean;
-  /** When a silent node counts as gone. */
+  /** How long a node must be silent to be declared dead. */
   readonly goneAfterMs: number;
-  /** Of the nemesis's strokes, how many are at the membership. */
+  /** The probability that an injected fault is a membership change. */
   readonly membershipChance: number;
   /** The fraction of the membership faults that revert a member to a copy, while the cluster can afford that. */
   readonly revertChance: number;
-  /** Whether the power of all others goes as soon as one has heard that it was taken out: what it was told has to be on their disks. */
+  /** Whether all other nodes lose power as soon as one learns of its removal, which must be on their disks by then. */
   readonly cutsAtFarewell: boolean;
-  /** Of the stores of production; `null` where nodes run on their twins. */
+  /** The settings of the production file stores, or `null` if the nodes use in-memory stores. */
   readonly files: FilesProfile | null;
 }
 
 export type RetentionSettings = Pick<Profile, "retentionAgeMs" | "retentionBytes" | "sessionBacklogBytes">;
 
 export interface EdgesProfile {
-  /** Edges on machines of their own. */
+  /** The number of edges on their own machines. */
   readonly apart: number;
   /** The nodes with an id up to this one have a worker each. */
   readonly workers: number;
-  /** Between two strokes at the edges, in the mean. */
+  /** The mean time between two faults at the edges. */
   readonly strokeMs: number;
   readonly queueBytesMax: number;
   readonly recentBytesMax: number;
 }
 
 export const DAY_MS = 86_400_000;
-/** More than a run comes to. */
+/** A size that no run reaches, used for "unlimited". */
 export const PLENTY = 1 << 30;
 
 function fanoutOf(chance: Chance): FanoutLimits {
@@ -158,15 +158,15 @@ function fanoutOf(chance: Chance): FanoutLimits {
   };
 }
 
-/** Voters that a group begins with. */
+/** The number of voters that a cluster starts with. */
 export type Size = 1 | 3 | 5;
 /**
- * `short`: a few seconds in which everything follows closely on everything else, ticks of 10 ms among it. `long`: half a minute with the
- * ticks and elections of production, where what takes its time has it; strokes come one by one or in flurries.
+ * A `short` run lasts a few seconds, with dense events and ticks as short as 10 ms. A `long` run lasts half a minute,
+ * with production ticks and election timeouts, so that slow processes can finish. Its faults come singly or in bursts.
  */
 export type Length = "short" | "long";
 
-/** How closely things follow each other. */
+/** The parts of a profile that set the frequency of events. */
 type Pace = Pick<
   Profile,
   | "hostileMs"
@@ -185,10 +185,10 @@ type Pace = Pick<
   | "goneAfterMs"
 >;
 
-/** Of the groups that begin with one node, how many get others. */
+/** The probability that a cluster that starts with one node grows. */
 const GROWING = 0.25;
 
-/** As in production: an election takes 500 to 1000 ms. */
+/** The production tick, with which an election timeout is 500 to 1000 ms. */
 const TICK_MS = 50;
 
 function shortPace(chance: Chance, isAlone: boolean, onFiles: boolean): Pace {
@@ -206,7 +206,7 @@ function shortPace(chance: Chance, isAlone: boolean, onFiles: boolean): Pace {
     checkpointPeriodMs: chance.pick([5, 25, 100, 500]),
     retentionPeriodMs: chance.pick([50, 300]),
     erasureMs: DAY_MS,
-    // Where a snapshot is many files it takes a newcomer longer: the log has to reach back as far.
+    // A snapshot of many files takes a joining node longer to fetch, so the log must reach back further.
     snapshotLogBytes: chance.pick(onFiles ? [6_000, 12_000, 20_000, PLENTY] : [300, 1_500, 6_000, PLENTY]),
     goneAfterMs: chance.pick([20, 200, 1_000]),
   };
@@ -235,7 +235,7 @@ function retentionAgeOf(chance: Chance): number {
   return chance.of(0.15) ? chance.pick([50, 500]) : DAY_MS;
 }
 
-/** A wait of up to five minutes begins anew after an outage. Only a longer one shows whether the outage itself was counted. */
+/** Draws the alarm wait. One of up to five minutes restarts after an outage; only a longer one shows whether the outage was counted. */
 function alarmWaitOf(chance: Chance, length: Length): number {
   if (length === "short" || chance.of(0.6)) return 0;
   return chance.of(0.1) ? 360_000 : chance.pick([1_000, 1_000, 3_000]);
@@ -254,13 +254,13 @@ function workOf(chance: Chance, length: Length): Pick<Profile, "workers" | "hasD
   };
 }
 
-/** Short runs have tabs only where a test or a hunt asks for them. */
+/** Draws the presence settings. Short runs have tabs only if a test or a mutant asks. */
 function presenceOf(chance: Chance, length: Length): Pick<Profile, "tabs" | "announcesClients"> {
   const hasTabs = length === "long" && chance.of(0.4);
   return { tabs: hasTabs ? chance.whole(2, 6) : 0, announcesClients: hasTabs && chance.of(0.6) };
 }
 
-/** Short runs have these only where a test or a hunt asks for them. A leader logs the time once a minute, and the longest lulls outlast that. */
+/** Draws the idle periods, which short runs have only on request. The longest outlast the minute after which a leader logs the time. */
 function lullsOf(chance: Chance, length: Length): Pick<Profile, "movers" | "writers" | "lulls"> {
   const count = length === "long" && chance.of(0.4) ? chance.whole(1, 3) : 0;
   return {
@@ -270,7 +270,7 @@ function lullsOf(chance: Chance, length: Length): Pick<Profile, "movers" | "writ
   };
 }
 
-/** Short runs have edges only where a test or a hunt asks for them. */
+/** Draws the edge settings. Short runs have edges only if a test or a mutant asks. */
 function edgesOf(chance: Chance, length: Length, strokeMs: number): Pick<Profile, "hasEdges" | "edges"> {
   return {
     hasEdges: chance.of(0.3) && length === "long",
@@ -285,19 +285,19 @@ function edgesOf(chance: Chance, length: Length, strokeMs: number): Pick<Profile
 }
 
 /**
- * An MQTT client knows a message by its identity. The messages of presences have none, and those of a bridge or a schedule may be stored twice,
- * so it does not ask for them.
+ * Narrows the filter "#" when needed, because an MQTT client recognizes messages by their unique id. Presence messages
+ * have none, and those of a bridge or a schedule may be stored twice.
  */
 export function mqttFilterOf({ tabs, hasBridge, hasDelays, hasSchedules }: Profile, filter: string): string {
   return (tabs > 0 || hasBridge || (hasDelays && hasSchedules)) && filter === "#" ? "keep/#" : filter;
 }
 
-/** Whether the group is one node, and stays so. */
+/** Returns whether the cluster is a single node for the whole run. */
 export function isAlone({ voters, membershipChance }: Profile): boolean {
   return voters.length === 1 && membershipChance === 0;
 }
 
-/** Whether retention may drop something of a topic that there is. */
+/** Returns whether retention may remove messages of an existing topic. */
 export function mayTrim(profile: Profile): boolean {
   const hasFewBytes = allSettingsOf(profile).some(({ retentionBytes }) => retentionBytes < PLENTY);
   return hasFewBytes || profile.topicRetention || profile.hasRules || hasShortAge(profile);
@@ -330,7 +330,7 @@ function memberSettingsOf(chance: Chance, nodes: Size): Profile["memberSettings"
   return settings;
 }
 
-/** The conditions under which retention could remove too much. Short runs have them only where a test asks. */
+/** Draws the conditions under which retention could remove too much. Short runs have them only if a test asks. */
 function retentionPressureOf(chance: Chance, nodes: Size): Partial<Profile> {
   const mixed = {
     memberSettings: chance.of(0.3) ? memberSettingsOf(chance, nodes) : {},
@@ -414,25 +414,25 @@ export function profileOf(
   };
 }
 
-/** For nodes that run the stores of production: how small their files are, and what goes wrong with them. */
+/** The file sizes and disk fault rates for nodes that use the production file stores. */
 export interface FilesProfile {
   readonly logSegmentBytes: number;
   readonly logCacheBytesMax: number;
   readonly messageSegmentBytes: number;
   readonly recentBytesMax: number;
-  /** Of the nemesis's strokes at disks, in the mean one comes in so many milliseconds; 0: none. */
+  /** The mean time between two disk faults, or 0 for none. */
   readonly faultMs: number;
-  /** The same of bytes that change by themselves. */
+  /** The mean time between two corruptions, or 0 for none. */
   readonly corruptionMs: number;
 }
 
-/** Seeds of which the nodes run the stores of production. */
+/** The fraction of seeds whose nodes use the production file stores. */
 const FILES_CHANCE = 0.35;
 
-/** In a long run strokes come so many times more rarely: else nodes would hardly serve. */
+/** The factor by which disk faults are rarer in a long run. Otherwise the nodes would hardly serve. */
 const LONGER = 4;
 
-/** `null` where nodes have the twins. */
+/** Draws the settings of the file stores, or returns `null` for in-memory stores ("twins"). */
 function filesProfileOf(
   chance: Chance,
   stores: "either" | "files" | "twins",

@@ -1,6 +1,6 @@
 /**
- * A publisher: commands one after the other or in bursts, with and without keys, answered or cut off. What a cut left unknown it
- * asks again, if it has a key. Every answer is checked against what the outside knows.
+ * A publisher that submits commands singly or in bursts, with and without idempotency keys. It retries a keyed publish
+ * whose outcome is unknown. Every result is checked against the ledger.
  */
 import type { Command, OutgoingMessage } from "../../src/state-machine/command.js";
 import type { CommandResult, Published } from "../../src/state-machine/effects.js";
@@ -12,24 +12,24 @@ import { calmly, type Setting } from "./setting.js";
 
 const KEPT_TOPICS = ["keep/a", "keep/b", "keep/b/c"];
 const PASSING_TOPICS = ["temp/a", "temp/b"];
-/** Nothing of them is retained, keyed or made by name: they end when their messages are gone. */
+/** Topics without retained messages, keys or explicit creation, so that they end when their messages are gone. */
 const REPLY_TOPICS = ["keep/reply/a", "keep/reply/b", "temp/reply"];
-/** An answer that is not there by then is not waited for (several voters: the leader may be cut off). */
+/** The timeout for a result in a cluster of several voters, whose leader may be partitioned. */
 const PATIENCE_MS = 1_500;
-/** With one voter nothing can be in the way this long. */
+/** On a single node, a command without a result for this long is a violation. */
 const STUCK_MS = 10_000;
 const BURST_MAX = 4;
-/** After these nobody knows whether it was done. */
+/** The error codes that leave a command's outcome unknown. */
 const UNKNOWN: ReadonlySet<string> = new Set(["shutting_down", "outcome_unknown"]);
 
-/** A publish that can be repeated. */
+/** A publish with an idempotency key, which can be repeated. */
 interface Keyed {
   readonly key: string;
   readonly topic: string;
   readonly ids: readonly string[];
   readonly messages: readonly OutgoingMessage[];
   answer: Published | null;
-  /** Somebody was told that it was done for the first time: nobody else is. */
+  /** Whether a result has reported the publish as new (not replayed), which may happen only once. */
   isTold: boolean;
 }
 
@@ -41,26 +41,26 @@ interface Op {
   /** The key was used with another request before. */
   readonly conflicts: boolean;
   readonly sentMs: number;
-  /** Whatever was acknowledged before this was sent comes before it. */
+  /** The highest acknowledged position when this was sent. A new message must be stored above it. */
   readonly after: number;
 }
 
 export class Publisher {
   readonly name: string;
-  /** Publishes no more by itself. */
+  /** When set, the publisher starts no new publishes. */
   isQuiet = false;
   readonly #setting: Setting;
   readonly #chance: Chance;
-  /** Of retention of topics: what else is drawn does not depend on it. */
+  /** A separate random stream for retention choices, so that the other draws do not depend on them. */
   readonly #whims: Chance;
   readonly #door: () => Life | null;
   readonly #open = new Set<Op>();
   readonly #keys: Keyed[] = [];
-  /** Keys whose first answer was cut off. */
+  /** The keyed publishes whose outcome is unknown. */
   #unknown: Keyed[] = [];
   #number = 0;
 
-  /** `door`: a node that takes commands now. */
+  /** `door` returns a node that currently accepts commands. */
   constructor(name: string, setting: Setting, door: () => Life | null) {
     this.name = name;
     this.#setting = setting;
@@ -78,18 +78,18 @@ export class Publisher {
     return this.#unknown.length;
   }
 
-  /** A connection is gone: its answers will not come. */
+  /** Gives up on the commands pending at a dead process. */
   lost(life: Life): void {
     for (const op of [...this.#open]) if (op.life === life) this.#giveUp(op);
   }
 
-  /** One publish more, to see that the node answers. */
+  /** Publishes one more message, to check that a node responds. */
   probe(): void {
     const life = this.#door();
     if (life !== null) this.#publish(life, this.#chance.pick(KEPT_TOPICS), 1);
   }
 
-  /** What was cut off is asked again. */
+  /** Retries one keyed publish whose outcome is unknown. */
   askAgain(): void {
     const life = this.#door();
     const keyed = this.#unknown.shift();
@@ -132,7 +132,7 @@ export class Publisher {
     this.#send(life, { kind: "create-topic", topic, retention: {}, ifMissing: this.#chance.of(0.5) });
   }
 
-  /** By size, by age, by both or by the node's default. */
+  /** Sets a random topic's retention by size, by age, by both, or to the node's default. */
   #setRetention(life: Life): void {
     const chance = this.#whims;
     const bytes = chance.pick([null, chance.whole(100, 2_000)]);

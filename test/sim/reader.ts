@@ -1,25 +1,25 @@
 /**
- * A reader that asks for a linearizable read on some node, or on all of them at once: after the barrier that node has everything that was
- * acknowledged anywhere before the barrier began, and knows of nothing beyond its head.
+ * A client that makes linearizable reads on one node or on all at once. After the read barrier, the node must have
+ * everything that was acknowledged anywhere before the read began, and must reject a cursor beyond its head.
  */
 import { JangadaError } from "../../src/base/errors.js";
 import type { Chance } from "./chance.js";
 import type { Life } from "./life.js";
 import { calmly, type Setting } from "./setting.js";
 
-/** Of the reads, how many are made on every node at once, and how many are followed by a cursor from the future. */
+/** The probabilities that a read goes to every node at once, and that it is followed by a cursor beyond the head. */
 const EVERYWHERE_CHANCE = 0.15;
 const AHEAD_CHANCE = 0.2;
 
 export class Reader {
-  /** Answered since the world began. */
+  /** The number of reads completed in this run. */
   answered = 0;
   readonly #setting: Setting;
   readonly #chance: Chance;
   readonly #nodes: () => readonly Life[];
   readonly #name: string;
 
-  /** `nodes`: those that serve now. */
+  /** `nodes` returns the processes that currently serve. */
   constructor(name: string, setting: Setting, nodes: () => readonly Life[]) {
     this.#name = name;
     this.#setting = setting;
@@ -59,7 +59,7 @@ export class Reader {
     if (this.#chance.of(AHEAD_CHANCE)) this.#goesOnFrom(life, head + this.#chance.whole(1, 5));
   }
 
-  /** The id of an event that nobody has given yet is no place to go on from. */
+  /** Checks that resuming from an event id that does not exist yet is refused with invalid_cursor. */
   #goesOnFrom({ broker, id }: Life, position: number): void {
     const { world } = this.#setting;
     try {

@@ -1,4 +1,4 @@
-/** What is asked of the simulator on its command line. */
+/** Parses the simulator's command line. */
 import { availableParallelism } from "node:os";
 import { parseArgs } from "node:util";
 import { numberOf } from "../support/command-line.js";
@@ -11,22 +11,22 @@ const MODES = ["both", "safety", "liveness", "power-cuts"] as const;
 export interface Request {
   readonly first: number;
   readonly seeds: number;
-  /** `null` for the mix. */
+  /** The cluster size, or `null` for a mix of sizes. */
   readonly nodes: Size | null;
   readonly length: Length;
   readonly mode: (typeof MODES)[number];
-  /** Every life has edges, and not only those whose seed says so. */
+  /** Whether every run has edges, regardless of its seed. */
   readonly hasEdges: boolean;
   readonly jobs: number;
-  /** One seed is run here, and its story told. */
+  /** Whether a single seed is run, in this process. */
   readonly isOne: boolean;
   readonly trace: boolean;
   readonly shrink: boolean;
-  /** A schedule that was made smaller. */
+  /** The options of a shrunk run to replay. */
   readonly replay: RunOptions | null;
 }
 
-/** `null` when help is wanted. Throws for what cannot be done. */
+/** Returns the parsed arguments, or `null` for --help. Throws if they are invalid. */
 export function requestOf(args?: readonly string[]): Request | null {
   const { values } = parseArgs({
     args: args === undefined ? undefined : [...args],

@@ -1,4 +1,4 @@
-/** Simulated lives whose retention rules change all the time, beside the usual faults. */
+/** Simulation runs whose retention rules change constantly, in addition to the usual faults. */
 import { expect, test } from "vitest";
 import { sample } from "../support/effort.js";
 import { withRules } from "./mutants/mutant.js";
@@ -25,7 +25,9 @@ test("no member removes a message that its rule keeps", { timeout: SLICE_TIMEOUT
   expect(unseen()).toEqual([]);
 });
 
-test("repairs and rules do not get in each other's way", { timeout: SLICE_TIMEOUT_MS }, async () => {
+test("under retention rules, lost compressed files are repaired without violating the rules", {
+  timeout: SLICE_TIMEOUT_MS,
+}, async () => {
   const results: RunResult[] = [];
   const repaired = (): number => totalFaults(results, "lost packed file repaired");
   for (let seed = 1; seed <= SEEDS || (seed <= 200 && repaired() === 0); seed += 1)

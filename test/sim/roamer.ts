@@ -1,6 +1,7 @@
 /**
- * A client of MQTT whose sessions end: by clean starts, by expiry, or because they are not kept at all. It speaks 5.0 or 3.1.1, has wills that wait,
- * subscribes and unsubscribes, or is a member of a share. What the committed log says of its session is what it goes by.
+ * An MQTT client whose sessions end, by a clean start, by expiry, or because they are not persistent. It uses MQTT 5.0
+ * or 3.1.1, has delayed wills, and subscribes and unsubscribes, possibly to a shared subscription. Its expectations
+ * follow its session in the committed log.
  */
 import type { IConnackPacket, IPublishPacket, Packet } from "mqtt-packet";
 import { SESSION_NEVER_EXPIRES } from "../../src/state-machine/command.js";
@@ -16,19 +17,19 @@ import type { Setting } from "./setting.js";
 import { keyOf } from "./share-book.js";
 
 const FILTERS = ["#", "keep/a", "keep/+", "temp/a", "keep/b/#"];
-/** A connection that is not answered for so long is given up. */
+/** The timeout for a CONNACK. */
 const PATIENCE_MS = 3_000;
-/** DISCONNECT with the will (MQTT 5.0, 3.14.2.1). */
+/** The reason code "Disconnect with Will Message" (MQTT 5.0, 3.14.2.1). */
 const WITH_WILL = 0x04;
 
-/** What it has under way with the group about its subscription. */
+/** A subscription change that awaits its acknowledgement. */
 type Request = "subscribe" | "unsubscribe";
 
 export class Roamer {
   readonly name: string;
-  /** Stays connected, acknowledges everything, begins nothing. */
+  /** When set, the client stays connected, acknowledges everything and starts no new work. */
   isCalm = false;
-  /** It is gone, and does not come back. */
+  /** Whether the client has left permanently. */
   isRetired = false;
   readonly qos: 1 | 2;
   readonly #setting: Setting;
@@ -36,14 +37,14 @@ export class Roamer {
   readonly #nodes: () => readonly Life[];
   readonly #level: Level;
   readonly #filter: string;
-  /** "" for none. */
+  /** The name of the client's shared subscription, or "" for none. */
   readonly #share: string;
   readonly #expirySeconds: number;
   readonly #receiveMax: number;
   readonly #delayMs: number;
   readonly #outbox: Outbox;
   #connection: MqttConnection | null = null;
-  /** Those that it left standing. */
+  /** The earlier connections that the client left open. */
   #abandoned: MqttConnection[] = [];
   #stay: Stay | null = null;
   #askedMs = 0;
@@ -52,11 +53,11 @@ export class Roamer {
   #will = "";
   #request: Request | null = null;
   #isSubscribed = false;
-  /** Number of the session that it knows, and what it has of it. */
+  /** The number of the client's current session, and what it has received in it. */
   #session = 0;
   readonly #inbox: Inbox;
 
-  /** `nodes`: those that serve now. `share`: the name and the filter of the share that it is in. */
+  /** `nodes` returns the processes that currently serve. `share` is the name and filter of the client's shared subscription. */
   constructor(
     name: string,
     setting: Setting,
@@ -81,7 +82,7 @@ export class Roamer {
     this.#live();
   }
 
-  /** What it still waits for; `null` when it has everything. */
+  /** Describes what the client is still waiting for, or is `null` if there is nothing. */
   get lacks(): string | null {
     if (this.isRetired) return null;
     if (this.#stay === null) return "a connection";
@@ -97,12 +98,12 @@ export class Roamer {
     return position === null ? null : `position ${position} for its share`;
   }
 
-  /** A node's process is gone. */
+  /** Closes the connection if it goes to this dead process. */
   lost(life: Life): void {
     if (this.#connection?.life === life) this.#connection.lost();
   }
 
-  /** It goes for good, without a word: nobody keeps a connection up for it. */
+  /** Leaves permanently, closing all connections without DISCONNECT. */
   retire(): void {
     this.isRetired = true;
     for (const connection of this.#abandoned) connection.end();
@@ -217,11 +218,11 @@ export class Roamer {
       connection.end(true);
     }
     this.#ended(how < 0.5 ? "is gone" : "says goodbye");
-    // As long as sessions and wills last, more or less.
+    // Stay offline for about as long as the session expiry and the will delay.
     if (chance.of(0.6)) this.#awayUntilMs = this.#setting.world.nowMs + chance.between(200, 2_500);
   }
 
-  /** Connects again, perhaps elsewhere, while the old connection stands. */
+  /** Connects again, possibly to another node, while the old connection is still open. */
   #takeOver(): void {
     this.#setting.world.fault("session taken over");
     if (this.#connection !== null) {
@@ -295,7 +296,7 @@ export class Roamer {
     else if (!this.#isSubscribed && this.#chance.of(0.7)) this.#ask("subscribe");
   }
 
-  /** Another session: nothing of the one before is left. */
+  /** Resets all state for a new session. */
   #begin({ session, isPersistent }: Stay): void {
     this.#session = session;
     this.#inbox.begin();
@@ -321,10 +322,10 @@ export class Roamer {
       connection.send({ cmd: "unsubscribe", messageId, unsubscriptions: [topic] });
       return;
     }
-    // 3.1.1 has but one way (MQTT-3.8.4-3).
+    // MQTT 3.1.1 always sends retained messages on subscribing (MQTT-3.8.4-3).
     const rh = this.#level === 4 ? 0 : this.#chance.pick([0, 1, 1, 2] as const);
     this.#tell(`subscribes ${topic}, retain handling ${rh}`);
-    // A session that is not kept has its subscriptions where it is connected, as of what that node knows.
+    // A non-persistent session's subscriptions are local to its node, and start at that node's possibly older head.
     const low = this.#stay?.isPersistent === true ? ledger.head : (this.#stay?.openedAt ?? 0);
     this.#inbox.interest.asks(this.#share === "" ? rh : 2, low);
     const terms = this.#level === 5 ? { rh, nl: false, rap: false } : {};
@@ -335,7 +336,7 @@ export class Roamer {
     const { world } = this.#setting;
     world.check(this.#request === request, () => `${this.name} is answered what it did not ask: ${request}`);
     if (reason >= 0x80) {
-      // Too much waits to be committed: it asks again when it comes again.
+      // The command queue is full. The client repeats the request after reconnecting.
       this.#connection?.end();
       this.#ended(`is refused its ${request}`);
       return;
@@ -352,7 +353,7 @@ export class Roamer {
     }
   }
 
-  /** Sooner or later, if the connection lasts. */
+  /** Acknowledges after a random delay, if the connection still exists. */
   #acknowledge(connection: MqttConnection, { qos, messageId = 0 }: IPublishPacket): void {
     if (qos === 0) return;
     const cmd = qos === 1 ? "puback" : "pubrec";

@@ -1,4 +1,4 @@
-/** The stores of a life, which a planted bug replaces without touching the product's code. */
+/** The factories for a process's stores, which a planted bug replaces without touching the product's code. */
 
 import type { LogStore } from "../../cluster/log/log-store.js";
 import type { SnapshotStore } from "../../cluster/log/snapshot-store.js";
@@ -9,7 +9,7 @@ import type { SimDisk } from "./sim-disk.js";
 import { SimLog, SimMessageStore, SimSnapshotStore, SimStateStore } from "./sim-stores.js";
 
 export interface Seams {
-  /** Whether nodes run the stores of production: "either" is for the seed to decide. Their twins are what most bugs are planted in. */
+  /** Production stores ("files"), in-memory stores ("twins"), or the seed's choice ("either"). Most bugs are planted in memory. */
   readonly stores: "either" | "files" | "twins";
   log(disk: SimDisk): LogStore;
   stateStore(disk: SimDisk): StateStore;
@@ -17,7 +17,7 @@ export interface Seams {
   snapshots(disk: SimDisk): SnapshotStore;
 }
 
-/** No bug planted. */
+/** The stores without any planted bug. */
 export const SOUND: Seams = {
   stores: "either",
   log: (disk) => (disk.base === null ? new SimLog(disk) : fileLog(disk.base)),

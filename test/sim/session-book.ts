@@ -1,6 +1,6 @@
 /**
- * Sessions as the committed log has them, told by a model of their own, as simple as the standard: who is connected, what outlives what, and
- * which wills are due. Whatever the machine beside it does otherwise breaks a rule at that very entry.
+ * Checks sessions against the committed log, with a minimal model of the MQTT standard: which clients are connected,
+ * when sessions end, and which wills are due. Any deviation by the state machine is a violation at that entry.
  */
 
 import { type Command, type Envelope, SESSION_NEVER_EXPIRES } from "../../src/state-machine/command.js";
@@ -14,7 +14,7 @@ import { Downtime } from "./time/downtime.js";
 import type { TimeBook } from "./time/time-book.js";
 import type { World } from "./world.js";
 
-/** What a client asks for in CONNECT; the identity of its will names the connection. */
+/** The parameters of a client's CONNECT. The id of its will identifies the connection. */
 export interface Asked {
   readonly clientId: string;
   readonly will: string;
@@ -25,16 +25,16 @@ export interface Asked {
 
 /** One connection that was committed. */
 export interface Stay {
-  /** Of the session, a number that no other has. */
+  /** The session's unique number. */
   readonly session: number;
   readonly epoch: number;
-  /** Session Present, as it has to be. */
+  /** The expected Session Present flag. */
   readonly isPresent: boolean;
-  /** The session outlives its connection, or did when it began. */
+  /** Whether the session outlives its connection, as decided when the session began. */
   readonly isPersistent: boolean;
-  /** How long the stream was at least when it began. */
+  /** A lower bound for the stream's head when the connection began. */
   readonly openedAt: number;
-  /** The log says that it is over. */
+  /** Whether the log has ended the connection. */
   isOver: boolean;
 }
 
@@ -43,12 +43,12 @@ interface Session {
   readonly clientId: string;
   readonly isPersistent: boolean;
   stay: Stay;
-  /** Where it is connected. */
+  /** The node that the session is connected to, or `null` if it is offline. */
   owner: string | null;
   expirySeconds: number;
   will: string | null;
   delaySeconds: number;
-  /** Of the log; `null` for never, or not now. */
+  /** When the session expires and its will is due, in log time, or `null` if that is not scheduled. */
   endsAtMs: number | null;
   willAtMs: number | null;
 }
@@ -64,24 +64,24 @@ export class SessionBook {
   readonly #time: TimeBook;
   readonly #order: OrderBook;
   #timeMs = 0;
-  /** Of the stream, before the present envelope. */
+  /** The stream's head before the current batch. */
   #head = 0;
   #sessions: Session[] = [];
-  /** The start of each node that counts. */
+  /** The current incarnation of each node. */
   readonly #incarnations = new Map<string, number>();
-  /** By will. */
+  /** The CONNECTs that were sent and the connections that were committed, both keyed by the id of their will. */
   readonly #asked = new Map<string, Asked>();
   readonly #stays = new Map<string, Stay>();
-  /** Wills that were called off with DISCONNECT. */
+  /** The wills that were cancelled by DISCONNECT. */
   readonly #goodbyes = new Set<string>();
-  /** Of the present envelope. */
+  /** The wills that the current batch must publish. */
   #willsDue: string[] = [];
-  /** Due wills that may wait: behind others, or for room on the disks. One whose user has lost the right may never come. */
+  /** Due wills that may wait behind others or for disk space. One whose user has lost the permission may never be published. */
   readonly #willsWaiting = new Map<string, { readonly clientId: string; isSure: boolean }>();
-  /** Of the present envelope. */
+  /** Whether the disks were full for the current batch. */
   #lacksRoom = false;
   #mayWait = false;
-  /** Of connections that one of several changes in the envelope ended: an effect does not say which. */
+  /** The wills of connections that one of several access changes in the batch ended. The effects do not show which change it was. */
   #willsUnsure: (string | null)[] = [];
 
   constructor(world: World, time: TimeBook, order: OrderBook) {
@@ -92,17 +92,17 @@ export class SessionBook {
     this.access = new AccessBook(world);
   }
 
-  /** A client is about to send CONNECT. */
+  /** Records a CONNECT that a client is about to send. */
   asks(asked: Asked): void {
     this.#asked.set(asked.will, asked);
   }
 
-  /** It sends DISCONNECT, and wants no will. */
+  /** Records that a client sends DISCONNECT and cancels its will. */
   saysGoodbye(will: string): void {
     this.#goodbyes.add(will);
   }
 
-  /** The connection that asked with this will; `undefined` while it is not committed. */
+  /** Returns the connection with this will, or `undefined` while it is not committed. */
   stayOf(will: string): Stay | undefined {
     return this.#stays.get(will);
   }
@@ -114,7 +114,7 @@ export class SessionBook {
     );
   }
 
-  /** What is still to happen by itself; `null` for nothing. */
+  /** Describes a will or session expiry that is still outstanding, or is `null` if there is none. */
   get lacks(): string | null {
     for (const [will, { isSure }] of this.#willsWaiting)
       if (isSure) return `the will ${will}, which has waited for room`;
@@ -125,7 +125,7 @@ export class SessionBook {
     return null;
   }
 
-  /** An envelope was committed, and did something. */
+  /** Checks a committed batch that took effect. */
   applied(envelope: Envelope, { results, effects }: Applied): void {
     this.#timeMs = Math.max(this.#timeMs, envelope.timeMs);
     this.#willsDue = [];
@@ -146,7 +146,7 @@ export class SessionBook {
     this.shares.ends(appended, this.#head);
   }
 
-  /** The machine says which connections a change of access ends; the access book says whether their wills may be published. */
+  /** Handles an access change. The state machine decides which connections end, and `AccessBook` whether their wills are allowed. */
   #revoke(later: readonly Command[], effects: Applied["effects"]): void {
     for (const [will, waiting] of this.#willsWaiting) waiting.isSure &&= this.access.permitsWill(will);
     for (const effect of effects) {
@@ -177,7 +177,7 @@ export class SessionBook {
     for (const will of published) this.#willsWaiting.delete(will);
   }
 
-  /** The earliest first: an end that comes before the will publishes it. */
+  /** Expires sessions and publishes the delayed wills that are due. A session that ends before its will is due publishes it too. */
   #letHappen(): void {
     for (const session of [...this.#sessions]) {
       const { endsAtMs, willAtMs } = session;
@@ -228,7 +228,7 @@ export class SessionBook {
     this.#lose(node);
   }
 
-  /** Of a node that is gone. */
+  /** Disconnects all sessions of a dead node. */
   #lose(node: string): void {
     for (const session of this.#sessions.filter(({ owner }) => owner === node)) this.#disconnect(session);
   }
@@ -276,7 +276,7 @@ export class SessionBook {
     });
   }
 
-  /** The client's own words came into the log. */
+  /** Records a committed connection, and checks that it has the parameters of the client's CONNECT. */
   #connected(will: string, command: Of<"open-session">, stay: Stay): void {
     this.#stays.set(will, stay);
     const asked = this.#asked.get(will);
@@ -288,7 +288,7 @@ export class SessionBook {
     this.#world.check(isAsAsked, () => `what ${will} asks for as it connects is not what is committed`);
   }
 
-  /** Without its connection, and out of the list; `undefined` when it is over. */
+  /** Detaches an existing session for a new connection and returns it, or ends it and returns `undefined`. */
   #goesOn(known: Session, cleanStart: boolean): Session | undefined {
     if (cleanStart || known.expirySeconds === 0) {
       if (cleanStart) this.#world.counts["clean starts"] += 1;
@@ -362,7 +362,7 @@ export class SessionBook {
     if (this.#lacksRoom) this.#world.counts["wills that waited for room"] += 1;
   }
 
-  /** A client's will comes before its next connection, with room or without. */
+  /** Makes a client's waiting will due, because it must precede the client's next connection even on a full disk. */
   #endWaitingOf(clientId: string): void {
     for (const [will, waiting] of this.#willsWaiting) {
       if (waiting.clientId !== clientId) continue;

@@ -1,6 +1,7 @@
 /**
- * A client of MQTT 5 with a session that never ends, on whichever node: it comes and goes, is slow, takes itself over, and keeps what the
- * standard asks of it (packet identifiers of QoS 2, both ways). What it gets and what becomes of what it sends is checked.
+ * An MQTT 5 client whose session never expires. It connects to any node, disconnects, is slow, takes over its own
+ * session, and keeps the QoS 2 state that the standard requires in both directions. What it receives and what it
+ * publishes are checked.
  */
 import type { IConnackPacket, IPublishPacket, Packet } from "mqtt-packet";
 import type { Chance } from "./chance.js";
@@ -13,15 +14,15 @@ import { mqttFilterOf } from "./profile.js";
 import type { Setting } from "./setting.js";
 
 const FILTERS = ["#", "keep/a", "keep/+", "temp/a", "keep/b/#"];
-/** A connection that is not answered for so long is given up. */
+/** The timeout for a CONNACK. */
 const PATIENCE_MS = 3_000;
 const NEVER_EXPIRES = 0xffff_ffff;
-/** After a goodbye it may rest for so long: nothing of its will may be seen meanwhile. */
+/** How long the client may stay offline after DISCONNECT. Its will must not be published meanwhile. */
 const REST_MS = 400;
 
 export class SessionClient {
   readonly name: string;
-  /** Stays connected, acknowledges everything, begins nothing. */
+  /** When set, the client stays connected, acknowledges everything and starts no new work. */
   isCalm = false;
   readonly #setting: Setting;
   readonly #chance: Chance;
@@ -32,23 +33,23 @@ export class SessionClient {
   #connection: MqttConnection | null = null;
   #isReady = false;
   #askedMs = 0;
-  /** Whether the session is there: not before the first CONNECT, perhaps until one is answered. */
+  /** Whether the session exists: "none" before the first CONNECT, and "perhaps" until the first CONNACK. */
   #session: "none" | "perhaps" | "there" = "none";
-  /** Earlier connections that were left standing. */
+  /** The earlier connections that the client left open. */
   #abandoned: MqttConnection[] = [];
-  /** QoS 2 packet identifiers that wait for PUBREL, with what they stand for (MQTT 5.0, 4.3.3). */
+  /** The QoS 2 packet identifiers that await PUBREL, with their message ids (MQTT 5.0, 4.3.3). */
   readonly #incoming = new Map<number, string>();
   readonly #outbox: Outbox;
   #restsUntilMs = 0;
-  /** CONNECTs that were sent. */
+  /** The number of CONNECTs sent. */
   #connects = 0;
   #hasOldConnectAtEdge = false;
   #wills = 0;
-  /** The will of the present connection; those whose connection ended without DISCONNECT have to be published. */
+  /** The current connection's will, and the wills that must be published because their connection ended without DISCONNECT. */
   #will: string | null = null;
   readonly #dueWills = new Set<string>();
 
-  /** `nodes`: those that serve now. */
+  /** `nodes` returns the processes that currently serve. */
   constructor(name: string, setting: Setting, nodes: () => readonly Life[]) {
     this.name = name;
     this.#setting = setting;
@@ -64,7 +65,7 @@ export class SessionClient {
     this.#live();
   }
 
-  /** What it still waits for; `null` when it has everything. */
+  /** Describes what the client is still waiting for, or is `null` if there is nothing. */
   get lacks(): string | null {
     if (!this.#isReady) return "a connection";
     for (const { lacks } of this.#handlers) if (lacks !== null) return lacks;
@@ -76,7 +77,7 @@ export class SessionClient {
     return null;
   }
 
-  /** A node's process is gone. */
+  /** Closes the connection if it goes to this dead process. */
   lost(life: Life): void {
     if (this.#connection?.life === life) this.#connection.lost();
   }
@@ -150,7 +151,7 @@ export class SessionClient {
     this.#ended("is not answered", false);
   }
 
-  /** `isWillDue`: it was connected, as it knows, and said no goodbye. */
+  /** Records the end of the connection. `isWillDue` is true if an established connection ended without DISCONNECT. */
   #ended(how: string, isWillDue: boolean): void {
     this.#tell(how);
     if (isWillDue && this.#isReady && this.#will !== null) this.#dueWills.add(this.#will);
@@ -174,15 +175,15 @@ export class SessionClient {
     }
   }
 
-  /** Nobody else speaks for its session meanwhile. Of several nodes another may have taken this one for gone before it heard. */
+  /** Stays offline and checks that the will is not published. Only on a single node: in a cluster, the node may be declared dead first. */
   #rest(life: Life, will: string | null): void {
     const { world, ledger } = this.#setting;
     this.#restsUntilMs = world.nowMs + REST_MS;
-    // What it waits for may be refused and cost it the connection before it is heard.
+    // A pending request may be refused and close the connection before the DISCONNECT is read.
     const mayBeCutOff = !this.#outbox.isEmpty || this.#asking !== undefined || !life.isServing;
-    // Under an old behaviour, a CONNECT that waited at an edge may take the session over first.
+    // Under an old cluster version, a CONNECT that waited at an edge may take the session over first.
     if (will === null || !life.isAlone || mayBeCutOff || this.#hasOldConnectAtEdge) return;
-    // A node that stops publishes the wills of those whose goodbye it has not heard.
+    // A stopping node publishes the wills of clients whose DISCONNECT it has not read.
     const isUnsaid = (): boolean => !life.isServing || ledger.find(will) === undefined;
     world.after(
       REST_MS,
@@ -191,7 +192,7 @@ export class SessionClient {
     );
   }
 
-  /** Connects again, perhaps elsewhere, while the old connection stands. */
+  /** Connects again, possibly to another node, while the old connection is still open. */
   #takeOver(): void {
     this.#setting.world.fault("session taken over");
     if (this.#connection !== null) {
@@ -274,7 +275,7 @@ export class SessionClient {
     const handler = this.#asking!;
     const { world, ledger } = this.#setting;
     if (granted.some((reason) => Number(reason) >= 0x80)) {
-      // Too much waits to be committed: it asks again when it comes again.
+      // The command queue is full. The client subscribes again after reconnecting.
       this.#connection?.end();
       this.#ended("is refused its subscription", true);
       return;
@@ -287,7 +288,7 @@ export class SessionClient {
     this.#subscribe(connection);
   }
 
-  /** One, or two that may match the same. */
+  /** Picks one filter, or two that may overlap. */
   #pickFilters(): Filters {
     const chance = this.#chance;
     const filters = FILTERS.map((filter) => mqttFilterOf(this.#setting.profile, filter));
@@ -336,7 +337,7 @@ export class SessionClient {
     });
   }
 
-  /** Sooner or later, if the connection lasts. A job is now and then open for a good part of the run. */
+  /** Acknowledges after a random delay, if the connection still exists. Some messages stay unacknowledged for much of the run. */
   #acknowledge(connection: MqttConnection, acknowledge: () => void): void {
     const { world, profile } = this.#setting;
     const isSlow = !this.isCalm && this.#chance.of(0.1);

@@ -1,4 +1,4 @@
-/** What a run has once and all its nodes share, and what one life is told of its node. */
+/** The context that all nodes of a run share, and the context that one process gets from its node. */
 import type { CrashPoint } from "../../cluster/ready-loop.js";
 import type { Random } from "../../src/base/runtime/random.js";
 import type { CorePorts } from "../../src/node/ports.js";
@@ -16,7 +16,7 @@ import type { SimNetwork } from "./sim-network.js";
 import type { Strokes } from "./strokes.js";
 import type { World } from "./world.js";
 
-/** What all lives of all nodes have in common. */
+/** The context that all processes of a run share. */
 export interface Setting {
   readonly world: World;
   readonly profile: Profile;
@@ -29,15 +29,15 @@ export interface Setting {
   readonly strokes: Strokes;
 }
 
-/** How long publishers and readers take for what takes them `ms` while there are faults. */
+/** Scales the pause `ms` of publishers and readers, which is longer after the fault phase. */
 export function calmly({ world, profile }: Setting, ms: number): number {
   return world.isCalm ? profile.calmFactor * ms : ms;
 }
 
-/** How a node came to the group. */
+/** How a node entered the cluster. */
 export type Arrival = "founds" | "joins as voter" | "joins as learner";
 
-/** What a life knows of its node. */
+/** The context that a process gets from its simulated node. */
 export interface Host {
   readonly id: string;
   readonly setting: Setting;
@@ -47,18 +47,18 @@ export interface Host {
   readonly directory: CorePorts["directory"];
   readonly arrival: Arrival;
   readonly random: Random;
-  /** Kept durably by the node: above that of every earlier life. */
+  /** A persistent number that is higher than that of every earlier process of the node. */
   readonly incarnation: number;
-  /** The newest that this build knows. */
+  /** The newest cluster version that this build supports. */
   readonly behaviour: number;
-  /** Asks the members until one lets it join. */
+  /** Sends the join request to members until one accepts it. */
   readonly join: (member: NewMember) => Promise<JoinTicket>;
-  /** May end the life. */
+  /** Called at each named crash point. It may crash the process. */
   readonly onCrashPoint: (point: CrashPoint) => void;
-  /** It does not belong, or not any more: its life is about to end. */
+  /** Called when the process stops because the node may no longer be a member. */
   readonly onExpelled: (code: string) => void;
-  /** Whether what went wrong with its disk is why: then it may say so, or stop. */
+  /** Returns whether an injected disk fault explains the error, so that the process may log it or stop. */
   readonly explains: (error: unknown) => boolean;
-  /** Its disk failed it: its life is about to end. */
+  /** Called when the process stops because of a disk fault. */
   readonly onDiskFailed: (error: Error) => void;
 }

@@ -1,6 +1,7 @@
 /**
- * Shared subscriptions as they look from outside: which messages a group has to get, by the committed log, and who got them. Each goes to one member
- * at a time; to another only when the first is gone and has not said that it is done.
+ * Checks shared subscriptions: which messages each must receive according to the committed log, and which member
+ * received them. A message goes to one member at a time, and to another only if the first has gone without
+ * acknowledging it.
  */
 
 import { filterMatches } from "../../src/base/topic-names/topic-name.js";
@@ -14,7 +15,7 @@ import type { Ledger } from "./ledger.js";
 import type { Stay } from "./session-book.js";
 import type { World } from "./world.js";
 
-/** A member got a message, at one of its connections. */
+/** One delivery of a message to a member, on one of its connections. */
 interface Taking {
   readonly client: string;
   readonly stay: Stay;
@@ -23,22 +24,22 @@ interface Taking {
 
 class Share {
   readonly filter: string;
-  /** QoS that was granted, by session. */
+  /** The granted QoS of each member, by session number. */
   readonly members = new Map<number, 0 | 1 | 2>();
-  /** Sessions that are members, or were. */
+  /** The sessions that are or were members. */
   readonly sessions = new Set<number>();
-  /** Those that had QoS 2 at some time: what they were given then stays theirs, also when they unsubscribed. */
+  /** The sessions that ever had QoS 2. Messages assigned to them stay theirs, even after they unsubscribe. */
   readonly atTwo = new Set<number>();
-  /** Sessions that unsubscribed, and how long the stream was then; `null` during that envelope. */
+  /** The sessions that unsubscribed, with the stream's head at that time, or `null` during that batch. */
   readonly left = new Map<number, number | null>();
-  /** Nobody was there at some time of the present envelope. */
+  /** Whether there was no member at QoS 1 or 2 at some point of the current batch. */
   wasEmpty = true;
-  /** During the present envelope a member that had QoS 2 went with its session. */
+  /** Whether the session of a QoS 2 member ended during the current batch. */
   hasLost = false;
-  /** Positions of QoS 1 and 2 that somebody has to get. */
+  /** The positions of the QoS 1 and 2 messages that some member must still receive. */
   readonly due = new Set<number>();
   readonly taken = new Map<number, Taking[]>();
-  /** Positions of QoS 0 that somebody got: at most one. */
+  /** The positions delivered at QoS 0, each of which may go to one member at most. */
   readonly takenAtZero = new Set<number>();
 
   constructor(filter: string) {
@@ -53,16 +54,16 @@ class Share {
 export class ShareBook {
   readonly #world: World;
   readonly #shares = new Map<string, Share>();
-  /** What sessions are done with that came by no stream of their own: a member has one share, and nothing else that is told so. */
+  /** By session, the positions acknowledged through a shared subscription. A simulated member has only one. */
   readonly #done = new Map<number, Set<number>>();
-  /** May have gone with a session, if they are of QoS 2. */
+  /** The positions that, if their QoS is 2, may have been lost with a session. */
   readonly #lost = new Set<number>();
 
   constructor(world: World) {
     this.#world = world;
   }
 
-  /** An envelope begins. */
+  /** Resets the per-batch flags at the start of a batch. */
   begins(): void {
     for (const share of this.#shares.values()) {
       share.wasEmpty = !share.isHeard;
@@ -95,7 +96,7 @@ export class ShareBook {
     }
   }
 
-  /** A session is over. What it held at QoS 2 goes with it (MQTT-4.8.2-5). */
+  /** Records the end of a session. The QoS 2 messages assigned to it are lost with it (MQTT-4.8.2-5). */
   gone(session: number): void {
     for (const share of this.#shares.values()) {
       if (share.atTwo.delete(session)) {
@@ -106,7 +107,7 @@ export class ShareBook {
     }
   }
 
-  /** A connected member has told that it is done with these. */
+  /** Records the positions that a connected member has acknowledged. */
   done({ session, source, done }: SessionProgress): void {
     if (source === 0) return;
     const known = this.#done.get(session) ?? new Set();
@@ -114,7 +115,7 @@ export class ShareBook {
     this.#done.set(session, known);
   }
 
-  /** The envelope is over, and has appended these; `head` is the stream's. */
+  /** Records the messages that a batch has appended. `head` is the stream's head after it. */
   ends(appended: readonly StoredMessage[], head: number): void {
     for (const share of this.#shares.values()) {
       for (const [session, at] of share.left) share.left.set(session, at ?? head);
@@ -122,13 +123,13 @@ export class ShareBook {
       for (const { position, topic, qos } of appended) {
         if (qos === 0 || !filterMatches(share.filter, topic.name)) continue;
         share.due.add(position);
-        // It may have been given to the one that went.
+        // The message may have been assigned to the member whose session ended.
         if (share.hasLost) this.#lost.add(position);
       }
     }
   }
 
-  /** A member of the share gets a message of QoS 0. */
+  /** Checks a QoS 0 delivery to a member. */
   takesAtZero(key: string, client: string, position: number): void {
     const known = this.#shares.get(key)?.takenAtZero;
     this.#world.check(
@@ -138,7 +139,7 @@ export class ShareBook {
     known?.add(position);
   }
 
-  /** A member of the share gets a message. What comes by a connection that the log has ended may be with another one already. */
+  /** Checks a delivery to a member. A message on a connection that the log has ended may already be with another member. */
   takes(key: string, taking: Taking, position: number): void {
     const share = this.#shares.get(key);
     if (share === undefined) {
@@ -157,7 +158,7 @@ export class ShareBook {
     this.#world.check(!isOver, () => `${client} gets ${position} of ${key}, which was done with`);
   }
 
-  /** The first position that nobody of the share got; `null` when there is none. */
+  /** Returns the first required position that no member has received, or `null` if there is none. */
   lacks(key: string, ledger: Ledger): number | null {
     const share = this.#shares.get(key);
     for (const position of share?.due ?? []) {

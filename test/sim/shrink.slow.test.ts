@@ -1,4 +1,4 @@
-/** A failing schedule gets much smaller, and fails as before. */
+/** Tests that shrinking makes a failing run much smaller and keeps its violation. */
 
 import { expect, test } from "vitest";
 import { PLANTS } from "./plants.js";
@@ -6,7 +6,7 @@ import { ruleOf, shrink } from "./shrink.js";
 import { type RunOptions, run } from "./simulation.js";
 import { SLICE_TIMEOUT_MS } from "./slice.js";
 
-test("a planted bug shows with a handful of strokes, by the same rule, whenever the schedule is run again", {
+test("a run that detects a planted bug shrinks to fewer than four faults, with the same violation on every replay", {
   timeout: SLICE_TIMEOUT_MS,
 }, async () => {
   const { seams, nodes } = PLANTS.find(
@@ -25,7 +25,7 @@ test("a planted bug shows with a handful of strokes, by the same rule, whenever 
   expect(await run(small.options)).toEqual(small.result);
 });
 
-test("the rule is what is left without names and numbers", () => {
+test("ruleOf replaces the names and numbers in a violation message with N", () => {
   expect(ruleOf("p1.4 is refused and in the stream")).toBe("N is refused and in the stream");
   expect(ruleOf("node 3 applies another entry 17 than was applied before")).toBe(
     "node N applies another entry N than was applied before",

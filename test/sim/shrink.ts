@@ -1,21 +1,21 @@
 /**
- * A failing schedule made smaller (delta debugging): strokes are left out, halves first and single ones last, then clients and time, as long as
- * the same rule is broken.
+ * Shrinks a failing run by delta debugging. It removes injected faults (halves first, single ones last), clients and
+ * time, as long as the same invariant is violated.
  */
 import type { Profile } from "./profile.js";
 import { type RunOptions, type RunResult, run } from "./simulation.js";
 
-/** Runs that a shrinking may cost. */
+/** The largest number of runs that shrinking may use. */
 const RUNS_MAX = 400;
 
 export interface Shrunk {
-  /** What still breaks the rule. */
+  /** The smallest options that still violate the invariant. */
   readonly options: RunOptions;
   readonly result: RunResult;
   readonly runs: number;
 }
 
-/** The rule without what differs from run to run. */
+/** Returns the violation message without the names and numbers that differ between runs. */
 export function ruleOf(violation: string): string {
   return violation.replace(/[a-z]\d+(\.\d+)*|\d+/g, "N");
 }
@@ -36,7 +36,7 @@ class Shrinking {
     return { options: this.#options, result: this.#result, runs: this.runs };
   }
 
-  /** Whether the rule is broken with these, too: then they are what is made smaller from here on. */
+  /** Runs with these options, and adopts them if they violate the same invariant. Returns whether they do. */
   async #try(options: RunOptions): Promise<boolean> {
     if (this.runs >= RUNS_MAX) return false;
     this.runs += 1;
@@ -57,7 +57,7 @@ class Shrinking {
     }
   }
 
-  /** Fewer of those who use the group, and no more hostile time than it takes. */
+  /** Tries fewer clients and a shorter fault phase. */
   async people(): Promise<void> {
     const attempts: readonly Partial<Profile>[] = [
       { hasEdges: false },
@@ -80,7 +80,7 @@ class Shrinking {
   }
 }
 
-/** `result` is what `options` came to, and breaks a rule. */
+/** Shrinks a failing run. `result` must be the result of `options`, and have a violation. */
 export async function shrink(options: RunOptions, result: RunResult): Promise<Shrunk> {
   const shrinking = new Shrinking(options, result);
   await shrinking.people();

@@ -1,4 +1,4 @@
-/** Closes the cluster, then grants, revokes and blocks at any node while there are faults. Publishes follow each change at once. */
+/** Adds the first users, then grants, revokes and blocks at any node during the fault phase. It publishes right after each change. */
 import type { AccessChange, AccessGrant, Identity } from "../../src/base/access/model.js";
 import type { Chance } from "./chance.js";
 import { contentTypeOf, payloadOf } from "./ledger.js";
@@ -55,7 +55,7 @@ export class SimAdministrator {
     });
   }
 
-  /** Answers do not matter: the book learns from the log what was done. */
+  /** Submits the next commands. The results are ignored, because `AccessBook` reads what happened from the log. */
   #act(life: Life): void {
     const { world, history } = this.#setting;
     const { version, rules } = history.book.access;
@@ -74,7 +74,7 @@ export class SimAdministrator {
     }
   }
 
-  /** A node with connected users misses the next changes, often so many that it learns of them by a snapshot. */
+  /** Isolates another node, so that it misses the next changes, often so many that it learns of them from a snapshot. */
   #cutOffOneBeside(life: Life): void {
     const { world, network, profile } = this.#setting;
     const { id } = this.#chance.pick(this.#nodes());
@@ -89,7 +89,7 @@ export class SimAdministrator {
     const chance = this.#chance;
     const name = chance.pick(UNSTEADY);
     const op = chance.pick(["grant", "revoke"] as const);
-    // Not the users who are owed all of `ALWAYS`: a session gathers nothing while its user is blocked.
+    // Never block the users who must receive all of `ALWAYS`, because a blocked user's session queues nothing.
     if (chance.of(0.05))
       return { op: "set-user", name: chance.pick(["clean", "sharer", "guestsharer"]), blocked: true };
     if (chance.of(0.15)) return { op: "set-user", name, groups: op === "grant" ? [TEAM] : [] };
@@ -97,7 +97,7 @@ export class SimAdministrator {
     return { op, ...chance.pick(PASSING_GRANTS) };
   }
 
-  /** The node has not applied the change yet, so it lets a publish pass whose right may be gone. By chance alone that is rare. */
+  /** Publishes before the node has applied the change, so that the permission may be gone by the commit. That is rare by chance. */
   #publishBehindChange(life: Life, user: string): void {
     const { access } = life.broker.state;
     const identity = simLogin(user, "", access.revision);
@@ -106,7 +106,7 @@ export class SimAdministrator {
 
   #publish(life: Life, topic: string, identity?: Identity): void {
     this.#published += 1;
-    // The leading zero keeps these names apart from those that the user gives.
+    // The leading zero keeps these ids distinct from those that the user's own client generates.
     const id = identity === undefined ? `a-${this.#published}` : `${identity.user}-u0${this.#published}`;
     const message = {
       payload: payloadOf(id, id.length + 1),

@@ -1,4 +1,4 @@
-/** The clock of one life of a node: timers are events of the world, and end with the life. */
+/** The clock of one process. Its timers are simulation events, and are dropped when the process ends. */
 
 import { Scheduler } from "../../common/scheduler.js";
 import type { Cancel, Clock } from "../../src/base/runtime/clock.js";
@@ -6,11 +6,11 @@ import type { Chance } from "./chance.js";
 import type { Scope } from "./event-queue.js";
 import type { World } from "./world.js";
 
-/** The real time when the world begins. */
+/** The true date at the start of a run. */
 export const EPOCH_MS = 1_750_000_000_000;
 const HOUR_MS = 3_600_000;
 
-/** By how much a wall clock is wrong after it was set, which may also put it right. */
+/** Draws the error of a wall clock after a step. It may be 0, which corrects the clock. */
 export function wrongClock(luck: Chance): number {
   return luck.pick([0, -HOUR_MS, HOUR_MS, -10_000, luck.whole(-5_000, 5_000)]);
 }
@@ -18,7 +18,7 @@ export function wrongClock(luck: Chance): number {
 export class SimClock implements Clock {
   /** How far the uptime has jumped ahead of the monotonic clock. */
   uptimeOffsetMs = 0;
-  /** A turn takes time, so that entries are applied within most checkpoints. */
+  /** Each scheduler turn takes 1 ms, so that entries are applied during most checkpoints. */
   readonly scheduler: Scheduler = new Scheduler({
     monotonicMs: () => this.monotonicMs(),
     soon: (task) => this.after(1, task),
@@ -27,7 +27,7 @@ export class SimClock implements Clock {
   readonly #scope: Scope;
   readonly #wallOffsetMs: () => number;
 
-  /** `wallOffsetMs`: how wrong the wall clock is. */
+  /** `wallOffsetMs` returns the error of the wall clock. */
   constructor(world: World, scope: Scope, wallOffsetMs: () => number) {
     this.#world = world;
     this.#scope = scope;
@@ -62,7 +62,7 @@ export class SimClock implements Clock {
     return this.after(0, task);
   }
 
-  /** Never resolves when the life ends meanwhile. */
+  /** Sleeps in simulator time. Never resolves if the process ends meanwhile. */
   sleep(ms: number): Promise<void> {
     return new Promise((resolve) => {
       this.after(ms, resolve);

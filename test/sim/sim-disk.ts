@@ -1,6 +1,6 @@
 /**
- * The disk under one life of a node: images of what is durable, and the writes that are under way. A crash loses each of those or
- * keeps it whole, as chance has it; the next life gets copies, so that nothing of the dead one can reach it.
+ * The disk of one process: images of the durable data, and the writes in progress. A crash randomly loses or completes
+ * each of those writes. The next process gets copies, so that the dead one cannot affect it.
  */
 
 import type { StoredMessage } from "../../src/state-machine/effects.js";
@@ -12,7 +12,7 @@ import type { Chance } from "./chance.js";
 import { type FileBase, GROUP_DIRECTORY } from "./file-stores.js";
 import { SimFiles } from "./sim-files.js";
 
-/** A snapshot's messages, written aside, not yet in use. */
+/** A snapshot's messages that have been written but are not in use yet. */
 export interface StagedMessages {
   readonly position: number;
   readonly name: string;
@@ -25,7 +25,7 @@ export interface Images {
   readonly state: MemoryStateImage;
   readonly messages: MemoryMessageImage;
   readonly staged: StagedMessages | null;
-  /** Of the stores of production. The same for all lives on this disk: a dead one's calls do not come through. */
+  /** The files of the production stores. All processes on this disk share them, and a dead process's calls have no effect. */
   readonly files: SimFiles;
 }
 
@@ -64,16 +64,16 @@ export class SimDisk {
   readonly messages: MemoryMessageImage;
   staged: StagedMessages | null;
   readonly files: SimFiles;
-  /** Where this life opens the stores of production; `null` where it has their twins. */
+  /** The options for opening the production stores, or `null` if the process uses in-memory stores. */
   readonly base: FileBase | null;
-  /** Messages that were appended and not synced: the operating system writes them when it likes. */
+  /** The messages that were appended but not synced, which the operating system may write at any time. */
   unsynced: StoredMessage[] = [];
   readonly #wait: () => Promise<void>;
   readonly #underWay = new Set<Write>();
-  /** Called when the power goes, before anything else: what was only said to be durable is not. */
+  /** Called first in a crash, so that a planted bug can drop what it falsely reported as durable. */
   onPowerLoss: () => void = () => undefined;
 
-  /** `wait`: as long as one sync takes. */
+  /** `wait` resolves after the duration of one sync. */
   constructor(images: Images, wait: () => Promise<void>, base: FileBase | null = null) {
     const { log, snapshots, state, messages, staged, files } = copyOf(images);
     this.files = files;
@@ -86,7 +86,7 @@ export class SimDisk {
     this.#wait = wait;
   }
 
-  /** A write that is durable, whole, when the promise resolves. */
+  /** Performs an atomic write, which is durable when the promise resolves. */
   async write(finish: () => void | Promise<void>): Promise<void> {
     const write = { finish };
     this.#underWay.add(write);
@@ -102,7 +102,7 @@ export class SimDisk {
     return this.#wait();
   }
 
-  /** What the next life finds. Called once, when this one is over. */
+  /** Returns the disk contents that the next process finds. Call it once, after this process has ended. */
   async afterCrash(chance: Chance, isPowerLoss: boolean): Promise<Images> {
     this.onPowerLoss();
     this.files.crash(chance, isPowerLoss);
@@ -116,7 +116,7 @@ export class SimDisk {
   }
 }
 
-/** The tag of a node's data directory: each new disk has another. */
+/** Returns the tag of a node's data directory. Each new disk has a different one. */
 export function tagOf(id: string, generation: number): string {
   return `disk ${generation} of ${id}`;
 }

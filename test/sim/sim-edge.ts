@@ -1,4 +1,4 @@
-/** The MQTT edge of a life: the production code without a listener, serving the streams that clients of the simulation make. */
+/** The MQTT server of a process: the production code without a listener, serving the streams of simulated clients. */
 
 import assert from "node:assert";
 import type { Identity } from "../../src/base/access/model.js";
@@ -31,14 +31,14 @@ const SILENT_EDGE: ProtocolMetrics = {
 
 export interface SimEdgeOptions {
   readonly broker: NodeBroker;
-  /** Not needed where the node stays open. */
+  /** Not needed if the cluster has no users. */
   readonly authenticator?: Authenticator;
   /** Not needed where no client asks for a presence. */
   readonly presences?: Pick<PresenceService, "hold">;
   readonly clock: Clock;
   readonly random: Random;
   readonly packetIds?: number;
-  /** The edge logged an error: nothing that a client does may bring that about. */
+  /** Called when the server logs an error, which no client action may cause. */
   readonly onError: (text: string, error: unknown) => void;
 }
 
@@ -84,7 +84,7 @@ function unused(): never {
 
 const NO_LOGINS: Authenticator = { verify: unused, hash: unused, cookieOf: unused };
 
-/** Takes any password, at once or after a while as a slow hash does. The gate has to notice a block that came meanwhile. */
+/** Accepts any password, at once or after a delay like a slow hash. The server must notice if the user is blocked meanwhile. */
 export function createSimAuthenticator(
   { id, incarnation, clock, setting }: Pick<Host, "id" | "incarnation" | "clock" | "setting">,
   broker: NodeBroker,

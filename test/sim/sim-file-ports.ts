@@ -1,6 +1,6 @@
 /**
- * The disk port on the file system of a simulated node. Calls that stay in the cache take no time, syncs take as long as the
- * simulated disk does. Calls of a life that has ended never return.
+ * The `Disk` interface on a simulated node's file system. Calls that only touch the page cache take no time, and syncs
+ * take the simulated disk's latency. Calls from a process that has ended never return.
  */
 import type { Disk, DiskFile, DiskMode } from "../../common/disk.js";
 import type { DiskCall, DiskFaults, Outcome } from "./disk-faults.js";
@@ -13,10 +13,10 @@ export interface Mount {
   readonly files: SimFiles;
   readonly faults: DiskFaults;
   readonly scope: Scope;
-  /** As long as one sync takes. */
+  /** Resolves after the duration of one sync. */
   readonly wait: () => Promise<void>;
   readonly sleep: (ms: number) => Promise<void>;
-  /** A number from 0 (included) to 1 (excluded). */
+  /** Returns a random number from 0 (included) to 1 (excluded). */
   readonly unit: () => number;
 }
 
@@ -105,7 +105,7 @@ export class MountedDisk implements Disk {
     };
   }
 
-  /** A call that only the cache has to do with. Rejects as the disk does. */
+  /** Runs a call that only touches the page cache, so that it takes no time. Rejects if a disk fault fires. */
   async #quick<T>(call: DiskCall, task: (outcome: Outcome) => T): Promise<T> {
     if (!this.#mount.scope.alive) return never();
     return task(this.#mount.faults.outcome(call));

@@ -1,22 +1,22 @@
 /**
- * A file of a simulated disk: its bytes as every process sees them, and of each change that is not on the platter yet what stood
- * there before, so that a power loss can take any part of it back. A change that a failed sync left behind stays in the cache
- * and is called clean there, as Linux does: no later sync writes it, only writing it again.
+ * A file on a simulated disk. It holds the bytes that processes see, and the previous content of each unsynced change,
+ * so that a power loss can undo any part of it. As on Linux, a change whose sync failed stays in the cache but counts
+ * as clean: no later sync writes it unless it is written again.
  */
 import type { Chance } from "./chance.js";
 
-/** What a disk writes whole or not at all. */
+/** The unit that a disk writes atomically. */
 const SECTOR_BYTES = 512;
 const CAPACITY_MIN = 256;
 
 interface Change {
   readonly at: number;
   readonly bytes: number;
-  /** Shorter than `bytes` where the file was. */
+  /** The previous content. It is shorter than `bytes` if the change extended the file. */
   readonly before: Buffer;
-  /** The file was cut at `at`; otherwise it was written there. */
+  /** Whether the change truncated the file at `at`. Otherwise it wrote there. */
   readonly isCut: boolean;
-  /** A sync of it failed. */
+  /** Whether a sync of this change has failed. */
   isLost: boolean;
 }
 
@@ -35,7 +35,7 @@ export class SimFile {
     return this.#size;
   }
 
-  /** Fills `target` from `at`; gives how much there was. */
+  /** Fills `target` from offset `at`, and returns the number of bytes read. */
   read(target: Uint8Array, at: number): number {
     const end = Math.min(this.#size, at + target.byteLength);
     if (end <= at) return 0;
@@ -43,7 +43,7 @@ export class SimFile {
     return end - at;
   }
 
-  /** What is on the disk for certain: without any change that is in the cache alone. */
+  /** Returns the content that is certainly on disk, without the changes that are only in the cache. */
   settled(): Buffer {
     const bytes = Buffer.from(this.#bytes);
     for (const change of this.#changes.toReversed()) {
@@ -53,7 +53,7 @@ export class SimFile {
     return bytes.subarray(0, this.#durableSize);
   }
 
-  /** In the cache, and at some time on the disk. */
+  /** Writes to the page cache. The data is durable only after a sync. */
   write(parts: readonly Uint8Array[], at: number): number {
     let bytes = 0;
     for (const part of parts) bytes += part.byteLength;
@@ -62,7 +62,7 @@ export class SimFile {
     return bytes;
   }
 
-  /** On the disk at once. */
+  /** Writes directly to the disk, so that the data is durable at once. */
   writeDurably(parts: readonly Uint8Array[], at: number): number {
     let bytes = 0;
     for (const part of parts) bytes += part.byteLength;
@@ -91,12 +91,12 @@ export class SimFile {
     this.#durableSize = this.#size;
   }
 
-  /** Nothing that was written since the last sync will be on the disk, and nobody is told again. */
+  /** Simulates a failed sync: the unsynced writes will never reach the disk, and later syncs report no error. */
   failSync(): void {
     for (const change of this.#changes) change.isLost ||= !change.isCut;
   }
 
-  /** What was not synced stays, goes, or stays in part. */
+  /** Simulates a power loss: each unsynced change is kept, lost or torn at random. */
   losePower(chance: Chance): void {
     let size = this.#durableSize;
     let mayUncut = true;
@@ -121,12 +121,12 @@ export class SimFile {
     this.#durableSize = size;
   }
 
-  /** Bit `bit` of the byte at `at` is another one now, on the disk itself. */
+  /** Corrupts the file on disk by flipping bit `bit` of the byte at `at`. */
   flip(at: number, bit: number): void {
     this.#bytes[at] = (this.#bytes[at] ?? 0) ^ (1 << bit);
   }
 
-  /** The file ends at `size`, on the disk itself. */
+  /** Corrupts the file on disk by truncating it to `size`. */
   shorten(size: number): void {
     this.#changes = [];
     this.#bytes.fill(0, size, this.#size);
@@ -134,7 +134,7 @@ export class SimFile {
     this.#durableSize = size;
   }
 
-  /** From `at` to `end` there are zeros, on the disk itself. */
+  /** Corrupts the file on disk by zeroing the bytes from `at` to `end`. */
   clear(at: number, end: number): void {
     this.#changes = without(this.#changes, at, end);
     this.#bytes.fill(0, at, end);
@@ -159,7 +159,7 @@ export class SimFile {
     this.#size = Math.max(this.#size, end);
   }
 
-  /** Takes bytes from `from` on of a change back; gives what is left of it. */
+  /** Undoes the bytes `from` to `to` of a change, and returns `from`, the length of the part before them. */
   #undo({ at, bytes, before }: Change, from: number, to = bytes): number {
     const middle = Math.min(to, Math.max(from, before.byteLength));
     if (middle > from) before.copy(this.#bytes, at + from, from, middle);
@@ -167,7 +167,7 @@ export class SimFile {
     return from;
   }
 
-  /** Leaves a first part of a change, or some sectors of it; gives where what is left ends. */
+  /** Keeps a random prefix or random sectors of a change, and returns where the kept part ends. */
   #tear(change: Change, chance: Chance): number {
     const { at, bytes } = change;
     if (chance.of(0.5)) return this.#undo(change, chance.whole(0, bytes));
@@ -182,7 +182,7 @@ export class SimFile {
   }
 }
 
-/** What of these changes can still be taken back when bytes `from` to `to` are on the disk as they are now. */
+/** Returns the parts of the changes that can still be undone once the bytes `from` to `to` are durable. */
 function without(changes: readonly Change[], from: number, to: number): Change[] {
   return changes.flatMap((change) => {
     const { at, before } = change;

@@ -1,7 +1,6 @@
 /**
- * The file system of a simulated node: directories of names and files. A name is on the disk when its directory was synced, and a
- * file's being synced says nothing of its name. Of what was not synced a power loss leaves a first part or, where there is no
- * journal, any part.
+ * The file system of a simulated node. A directory entry is durable only once its directory is synced; syncing the file
+ * is not enough. A power loss keeps a prefix of the unsynced directory changes or, as without a journal, any subset.
  */
 import type { Chance } from "./chance.js";
 import { SimFile } from "./sim-file.js";
@@ -52,22 +51,22 @@ class SimDirectory {
   }
 }
 
-/** A durable write that is under way. */
+/** A durable write that is in progress. */
 export interface Flight {
   readonly file: SimFile;
   readonly parts: readonly Uint8Array[];
   readonly at: number;
 }
 
-/** Paths are absolute, without `.` and `..`. */
+/** A tree of simulated files. Paths are absolute, without `.` and `..`. */
 export class SimFiles {
   readonly flights = new Set<Flight>();
   readonly #root = new SimDirectory();
   #ids = 0;
 
   /**
-   * The process is gone, and with `isPowerLoss` the machine too. A durable write that was under way is in the cache, whole or its first
-   * part, or never came to be.
+   * Simulates a process crash or, with `isPowerLoss`, a power loss. Each durable write in progress reaches the cache
+   * whole, in part, or not at all.
    */
   crash(chance: Chance, isPowerLoss: boolean): void {
     for (const { file, parts, at } of this.flights) {
@@ -110,7 +109,7 @@ export class SimFiles {
     return [...this.#directory(path).names.keys()];
   }
 
-  /** Creates a directory and those above it, each with a name that is on the disk if `durably`. */
+  /** Creates a directory and its missing parents. With `durably`, each new entry is synced. */
   makeDirectory(path: string, durably: boolean): void {
     for (let slash = path.indexOf("/", 1); ; slash = path.indexOf("/", slash + 1)) {
       const part = slash < 0 ? path : path.slice(0, slash);
@@ -127,7 +126,7 @@ export class SimFiles {
     this.#set(path, null);
   }
 
-  /** With everything in it. A missing one is fine. */
+  /** Removes a path recursively. A missing path is not an error. */
   removeTree(path: string): void {
     const node = this.find(path);
     if (node === undefined) return;

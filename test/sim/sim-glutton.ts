@@ -1,4 +1,4 @@
-/** A user that submits a flood of one kind of command in one turn. A modest user comes right behind it, and must not be refused for that. */
+/** A user that floods a node with one kind of command in one turn. Another user's command follows, and must not be refused for it. */
 import { ANONYMOUS_IDENTITY, type Identity } from "../../src/base/access/model.js";
 import { type Command, immediateWrite } from "../../src/state-machine/command.js";
 import type { Chance } from "./chance.js";
@@ -12,7 +12,7 @@ import { VALUES } from "./transactions/transaction-book.js";
 
 const GLUTTON = "glutton";
 const LATER = "glutton/later";
-/** Several times what the smallest queue of a profile holds. */
+/** The number of commands in a flood, which is several times the smallest queue of any profile. */
 const FLOOD = 24;
 const FLOOD_CHANCE = 0.05;
 
@@ -26,7 +26,7 @@ export class SimGlutton {
     this.#chance = setting.world.chance.stream(GLUTTON);
   }
 
-  /** Most calls do nothing. */
+  /** Floods the node with probability FLOOD_CHANCE. */
   visit(life: Life): void {
     const { world, profile } = this.#setting;
     const { saturated } = life.broker;
@@ -40,7 +40,7 @@ export class SimGlutton {
     };
     for (let left = FLOOD; left > 0; left -= 1)
       life.submit(make(this.#id()), () => undefined, loginOf(GLUTTON));
-    // Under a new name each time, so that it has nothing in the queue.
+    // The second user has a new name each time, so that it has nothing in the queue.
     life.submit(
       { kind: "cancel-delay", topic: LATER, key: "none" },
       (result) =>
@@ -76,7 +76,7 @@ export class SimGlutton {
       cancellations: (key) => ({ kind: "cancel-delay", topic: LATER, key }),
       replies: (id) => ({ kind: "reply", topic: `$reply/${id}`, message: value(id).messages[0]! }),
       transactions: (id) => transactionOf({ writes: [immediateWrite(value(id), null), delay(this.#id())] }),
-      // See `SimEditor`.
+      // A patch's result has no message id, so patches are used only when no MQTT client subscribes to "#".
       ...(mqttFilterOf(this.#setting.profile, "#") !== "#" && { patches: patch }),
     };
   }

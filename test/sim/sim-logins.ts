@@ -1,14 +1,14 @@
-/** The logins of the simulator's users. A guest's comes from a login service, whose answer differs from one connection to the next. */
+/** The identities of the simulated users. A guest's comes from a login service, whose grants differ between connections. */
 import { ANONYMOUS_IDENTITY, type Identity } from "../../src/base/access/model.js";
 
-/** No stored grant gives it to a guest by name. */
+/** The topic that the login service grants to guests. No stored grant gives it to a guest by name. */
 const ANSWERED_TOPIC = "keep/b";
 
 export function isGuest(user: string): boolean {
   return user.startsWith("guest");
 }
 
-/** The password ends with the number of the connection. */
+/** Returns the topics that a guest may read. They depend on the connection number, with which the password ends. */
 export function guestReads(user: string, password: string): readonly string[] {
   return isGuest(user) && /[0-24-68]$/.test(password) ? [ANSWERED_TOPIC] : [];
 }

@@ -1,6 +1,7 @@
 /**
- * The network between the nodes: late, lossy, now and then twice, and cut one way or both. Each way keeps its order, as TCP does, but
- * for Raft's own frames, which may be told to overtake each other: Raft does not ask for more. Seen from here, two leaders of one term cannot hide: what only a leader sends names its term.
+ * The network between the nodes, with delay, loss, duplication, and one-way or two-way partitions. Each direction is
+ * ordered like TCP, except that Raft frames may be reordered, which Raft tolerates. The network also detects two
+ * leaders in one term, because appends and heartbeats carry their term.
  */
 
 import type { NodeId } from "../../cluster/base/types.js";
@@ -11,10 +12,10 @@ import type { Scope } from "./event-queue.js";
 import { type Door, SimTransport } from "./sim-transport.js";
 import type { World } from "./world.js";
 
-/** etcd's numbers of what only leaders send: appends and heartbeats. */
+/** etcd's type numbers of the messages that only leaders send: appends and heartbeats. */
 const LEADERS_WORDS: ReadonlySet<number> = new Set([3, 8]);
 
-/** A member that has replaced itself runs on the machine of its first id. */
+/** Returns a node's machine. A member that has replaced itself runs on the machine of its first id. */
 export function machineOf(id: NodeId): string {
   return id.length > 3 && /^\d+$/.test(id) ? String(Number(id) % 1_000) : id;
 }
@@ -34,21 +35,21 @@ export class SimNetwork {
   readonly #encode: boolean;
   readonly #up = new Map<NodeId, SimTransport>();
   readonly #cut = new Set<string>();
-  /** When the newest of what went one way arrives: nothing later comes before it. */
+  /** The arrival time of the newest frame in each direction. Later frames do not arrive before it. */
   readonly #busyUntilMs = new Map<string, number>();
   readonly #leaderOf = new Map<number, NodeId>();
-  /** Told who leads, when it speaks for the first time in its term: nothing of that has arrived anywhere. */
+  /** Called when a leader sends its first message of a term, before that has arrived anywhere. */
   onLeader: (id: NodeId) => void = () => undefined;
-  /** Told when a leader speaks of a commit for the first time. That news has not arrived anywhere either. */
+  /** Called when a leader first sends a new commit index, before that has arrived anywhere. */
   onCommit: (id: NodeId) => void = () => undefined;
   #commit = 0;
   lossChance = 0;
   twiceChance = 0;
-  /** Of Raft's frames, how many those that follow overtake. */
+  /** The probability that a Raft frame is delayed, so that later ones overtake it. */
   overtakenChance = 0;
   delayMs = 1;
 
-  /** `tickMs`: of the group, whose multiples the times of links are. */
+  /** `tickMs` is the Raft tick. The links' timeouts are multiples of it. */
   constructor(world: World, encode: boolean, tickMs: number) {
     this.world = world;
     this.tickMs = tickMs;
@@ -64,7 +65,7 @@ export class SimNetwork {
     this.#cut.add(wayOf(from, to));
   }
 
-  /** Nothing comes through between the node and these, either way. */
+  /** Blocks both directions between the node and these peers. */
   isolate(id: NodeId, peers: readonly { readonly id: NodeId }[]): void {
     for (const peer of peers) {
       this.cut(id, peer.id);
@@ -76,7 +77,7 @@ export class SimNetwork {
     this.#cut.delete(wayOf(from, to));
   }
 
-  /** Every way works, and well. */
+  /** Removes all partitions, loss, duplication and extra delay. */
   heal(): void {
     this.#cut.clear();
     this.lossChance = 0;
@@ -85,7 +86,7 @@ export class SimNetwork {
     this.delayMs = 1;
   }
 
-  /** `id` acts as the leader of a term. */
+  /** Records that `id` acts as the leader of a term, and checks that no other node has. */
   leads(term: number, id: NodeId): void {
     const known = this.#leaderOf.get(term);
     if (known === undefined) {
@@ -103,12 +104,12 @@ export class SimNetwork {
     if (this.#up.get(machineOf(transport.id)) === transport) this.#up.delete(machineOf(transport.id));
   }
 
-  /** Whether what one says reaches the other. */
+  /** Returns whether the direction from `from` to `to` is not partitioned. */
   isOpen(from: NodeId, to: NodeId): boolean {
     return !this.#cut.has(wayOf(from, to));
   }
 
-  /** A frame on a link that stands. */
+  /** Delivers a frame over an established link, subject to the current network faults. */
   carry(from: SimTransport, to: SimTransport, frame: PeerFrame): void {
     if (frame.kind === "raft" && LEADERS_WORDS.has(frame.message.kind)) {
       const { term, commit } = frame.message;
@@ -129,7 +130,7 @@ export class SimNetwork {
     }
   }
 
-  /** Something small goes to whoever is there when it arrives. */
+  /** Sends a packet to the process that runs on the target's machine, with the current loss and delay. */
   travel(from: NodeId, to: NodeId, arrived: (target: SimTransport) => void): void {
     const target = this.#up.get(machineOf(to));
     if (target === undefined || !target.scope.alive) return;
@@ -147,7 +148,7 @@ export class SimNetwork {
     this.world.after(arrivalMs - this.world.nowMs, arrive, target.scope);
   }
 
-  /** It sets off later than those that follow, some of which arrive before it. */
+  /** Delays a frame, so that some later ones arrive before it. */
   #detour(from: NodeId, to: NodeId, arrived: (target: SimTransport) => void): void {
     this.world.fault("frame overtaken");
     this.world.after(this.chance.between(0, 2 * this.tickMs), () => this.travel(from, to, arrived));

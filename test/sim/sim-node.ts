@@ -1,4 +1,4 @@
-/** A node of the simulation: a disk that stays, lives that come and go, and an end when it does not belong any more. */
+/** A simulated node: a disk that persists, and successive processes (`MemberLife`) until the node is removed. */
 
 import { CRASH_POINTS, type CrashPoint } from "../../cluster/ready-loop.js";
 import type { Clock } from "../../src/base/runtime/clock.js";
@@ -23,10 +23,10 @@ import { Crashed } from "./world.js";
 /** The cluster versions of releases 1.0.0 and 1.1.0. */
 const RELEASED_CLUSTER_VERSIONS = [8, 9];
 
-/** What a node says whose disk is damaged. */
+/** The error codes with which a node reports corrupt data. */
 const DAMAGED = /^(log|snapshot|store)_corrupt$/;
 
-/** What a restart finds gone: nothing, the small state, or the small state and the messages. The log is never lost. */
+/** The data that is missing at a restart: nothing, the state store, or that and the messages. The log is never lost. */
 export type Loss = "nothing" | "state" | "state and messages";
 
 export interface SimNodeOptions {
@@ -35,11 +35,11 @@ export interface SimNodeOptions {
   readonly arrival: Arrival;
   /** The first directory of a member that has replaced itself. */
   readonly assigned?: { readonly tag: string; readonly ticket: JoinTicket } | undefined;
-  /** Another node that answers now. */
+  /** Returns a node that currently serves, to send the join request to. */
   readonly door: () => ClusterControl | null;
-  /** It said that its disk is damaged, and is down. */
+  /** Called when the node has stopped because its data is corrupt. */
   readonly onDamaged: (node: SimNode) => void;
-  /** It was told that it does not belong any more. */
+  /** Called when the node learns that it is no longer a member. */
   readonly onRetired: () => void;
   readonly onServes: (life: MemberLife) => void;
   readonly onLifeEnded: (node: SimNode, life: MemberLife, isPowerLoss: boolean) => void;
@@ -48,18 +48,18 @@ export interface SimNodeOptions {
 export class SimNode {
   readonly id: string;
   life: MemberLife | null = null;
-  /** Crashes at this passing of this point. */
+  /** The armed crash: the node crashes when it has passed `point` this many more times. */
   armed: { readonly point: CrashPoint; passings: number } | null = null;
   wallOffsetMs = 0;
   /** The clock of the latest start. */
   clock: SimClock | null = null;
-  /** It is not started again before this time. */
+  /** The node is not restarted before this time. */
   downUntilMs = 0;
-  /** Why it stopped for good; `null` while it belongs, as far as it knows. */
+  /** Why the node stopped permanently, or `null` while it believes that it is a member. */
   retired: string | null = null;
-  /** Disks that it had before: with another one it is not who it was. */
+  /** The number of disks that the node has lost. Each new disk gives it a new identity. */
   generation = 0;
-  /** How it came to the group; a learner may be promoted. */
+  /** How the node entered the cluster. This changes when a learner is promoted. */
   arrival: Arrival;
   readonly copies = new DirectoryCopies();
   readonly #options: SimNodeOptions;
@@ -68,17 +68,17 @@ export class SimNode {
   readonly #space: SimSpace;
   #images: Images = emptyImages();
   #lastDisk: SimDisk | null = null;
-  /** Of the disk under its life; `null` without one. */
+  /** The disk faults of the current process, or `null` without a process or without file stores. */
   faults: DiskFaults | null = null;
-  /** What changed by itself on its disk, and was not found yet. */
+  /** The corruption that was injected into the disk and has not been repaired. */
   damage: Damage | null = null;
-  /** What its last life ended with. */
+  /** Whether the last process ended with a power loss. */
   #isPowerLost = false;
   #ticket: JoinTicket | null = null;
   #retentionNote = "";
   #isBusy = false;
   #lives = 0;
-  /** The newest that its build knows; the next life may be of the next release. */
+  /** The newest cluster version that the node's build supports. A restart may upgrade the build. */
   #behaviour: number;
 
   constructor(options: SimNodeOptions) {
@@ -91,7 +91,7 @@ export class SimNode {
     const restart = (): void => this.crash("with a full disk");
     this.#space = new SimSpace(options.setting, this.id, restart);
     const { hasOldBuilds, hasUsers, hasDelays, hasEdges, workers, tabs } = options.setting.profile;
-    // Users, consumers, delays, presences and edges are refused while a build of the first release is left.
+    // Users, consumers, delays, presences and edges are refused while any node supports only cluster version 1.
     const hasFeatures = hasDelays || hasEdges || workers + tabs > 0;
     const isFirst = !hasUsers && this.#builds.of(hasFeatures ? 0.25 : 0.6);
     const isNew = !hasOldBuilds || options.arrival !== "founds" || this.#builds.of(0.7);
@@ -102,7 +102,7 @@ export class SimNode {
         : this.#builds.stream("release").pick(RELEASED_CLUSTER_VERSIONS);
   }
 
-  /** Neither running nor on its way up or down. */
+  /** Whether the node is neither running, starting nor stopping. */
   get isDown(): boolean {
     return this.life === null && !this.#isBusy;
   }
@@ -116,7 +116,7 @@ export class SimNode {
     return assigned?.tag ?? tagOf(this.id, this.generation);
   }
 
-  /** The process is gone, and with `isPowerLoss` the machine: then only what was synced is certain to be there. */
+  /** Kills the process. With `isPowerLoss` the machine fails too, and only synced data is certain to survive. */
   crash(how: string, kind: FaultKind = "crash at some moment", isPowerLoss = this.#chance.of(0.5)): void {
     const { life } = this;
     if (life === null) return;
@@ -135,14 +135,14 @@ export class SimNode {
     this.#tell(`its wall clock is wrong by ${offsetMs} ms`);
   }
 
-  /** An old build is stopped, and comes back as the newest. */
+  /** Stops a node with an old build, which then restarts with the newest. */
   upgrade(): void {
     if (this.#behaviour === NEWEST_CLUSTER_VERSION) return;
     this.#behaviour = NEWEST_CLUSTER_VERSION;
     void this.stop();
   }
 
-  /** It comes back with an empty disk. */
+  /** Crashes the node and replaces its disk with an empty one. */
   wipe(): void {
     this.#options.setting.world.counts.wipes += 1;
     this.crash("and loses its disk", "disk wiped");
@@ -154,13 +154,13 @@ export class SimNode {
     this.generation += 1;
   }
 
-  /** Somebody starts it again, although it was told not to come back. */
+  /** Restarts a node that has stopped permanently, as an operator might by mistake. */
   async revive(): Promise<void> {
     this.retired = null;
     await this.start();
   }
 
-  /** At most one start is under way; it ends in serving, in a crash, in an end for good, or in a broken rule. */
+  /** Starts the node if it is down. The start ends in serving, a crash, a permanent stop, or a violation. */
   async start(loss: Loss = "nothing"): Promise<void> {
     if (!this.isDown || this.retired !== null) return;
     const { setting } = this.#options;
@@ -182,14 +182,14 @@ export class SimNode {
     }
     if (!life.scope.alive) return;
     this.#tell(`serves, applied ${life.replica.appliedIndex}, head ${life.store.lastPosition}`);
-    // Before its tag was written down it had promised nothing.
+    // A node may serve on a new disk only if its old directory tag was never recorded.
     const known = setting.history.tags.get(this.id) ?? this.tag;
     setting.world.check(known === this.tag, () => `node ${this.id} serves, though it lost its disk`);
     this.#options.onServes(life);
     await this.inspect();
   }
 
-  /** See `inspect`. Does nothing where nobody serves. */
+  /** Runs the checks of inspect.ts, unless the node is not serving. */
   async inspect(): Promise<void> {
     const { life } = this;
     const { setting } = this.#options;
@@ -198,13 +198,13 @@ export class SimNode {
     try {
       await inspect(setting, this.id, life);
     } catch (error) {
-      // A node that has begun to stop closes its store under the read.
+      // A node that has begun to stop may close its store during the read.
       if (life.scope.alive && this.isServing && !this.#explains(error) && life.restores === restores)
         setting.world.fail(`node ${this.id} cannot read: ${String(error)}`);
     }
   }
 
-  /** A clean stop; with several nodes it hands over first, as a SIGTERM makes it. */
+  /** Stops the node cleanly, as SIGTERM does. In a cluster, a leader transfers leadership first. */
   async stop(): Promise<void> {
     const { life } = this;
     if (life === null || !this.isServing) return;
@@ -218,16 +218,16 @@ export class SimNode {
       if (life.scope.alive) this.#doesNotStop(life, error);
       return;
     }
-    // Its life may have ended meanwhile, and another have begun.
+    // The process may have crashed meanwhile, and another may have started.
     if (!life.scope.alive) return;
     this.#isBusy = false;
     this.#tell("stopped");
     this.#end(life);
   }
 
-  /** Whether what was done to its disk is why. */
+  /** Returns whether an injected disk fault or corruption explains the error. */
   #explains(error: unknown): boolean {
-    // A read that has waited for a repair in vain.
+    // A read that timed out waiting for a repair wraps the original error.
     if (error instanceof Error && codeOf(error) === "not_ready") return this.#explains(error.cause);
     return this.faults?.explains(error) === true || this.#isOfDamage(error);
   }
@@ -236,7 +236,7 @@ export class SimNode {
     return this.damage !== null && DAMAGED.test(codeOf(error));
   }
 
-  /** Some byte of its disk changes. False when none did. */
+  /** Corrupts a random file of the node, and returns whether it did. */
   damageDisk(chance: Chance): boolean {
     const { world, profile, history } = this.#options.setting;
     this.damage = damageSomewhere(this.#images.files, chance, profile.hasRules);
@@ -268,7 +268,7 @@ export class SimNode {
     else this.#options.setting.world.fail(`node ${this.id} does not stop: ${String(error)}`);
   }
 
-  /** It stops by itself and says why. What it does until its process is gone has to be harmless. */
+  /** Handles a stop caused by a disk error. The process runs on briefly, and must do no harm meanwhile. */
   #diskFailed(life: MemberLife, error: unknown): void {
     const { world } = this.#options.setting;
     this.#tell(`stops: ${String(error)}`);
@@ -278,13 +278,13 @@ export class SimNode {
     const end = (): void => {
       if (this.life !== life) return;
       this.#end(life);
-      // Whoever reads what it said takes it out and puts another in its place.
+      // An operator who reads the error removes the node and adds a replacement.
       if (isOfDamage) this.#options.onDamaged(this);
     };
     world.after(this.#chance.between(0, 20), end, life.scope);
   }
 
-  /** It says that it does not belong: that has to be true. What it does until its process is gone has to be harmless. */
+  /** Handles a stop as a non-member, and checks that the reason is true. The process runs on briefly, and must do no harm. */
   #expelled(life: MemberLife, code: string): void {
     const { world, history } = this.#options.setting;
     this.#tell(`stops for good: ${code}`);
@@ -324,7 +324,7 @@ export class SimNode {
     this.#images = { ...this.#images, state: { entries: new Map() } };
     if (loss === "state") return;
     this.#images = { ...this.#images, messages, staged };
-    // A node that never came so far as to make its directories has nothing to lose.
+    // A node that has not created its directories yet has nothing to lose.
     if (this.#images.files.find(MESSAGE_DIRECTORY) === undefined) return;
     this.#images.files.removeTree(MESSAGE_DIRECTORY);
     this.#images.files.syncDirectory(GROUP_DIRECTORY);
@@ -442,7 +442,7 @@ export class SimNode {
     throw new Crashed();
   }
 
-  /** The next passing, or one of the next, of a point that chance names will be the last. */
+  /** Arms a crash at a random named crash point, on one of its next few passes. */
   arm(chance: Chance): void {
     const point = chance.pick(CRASH_POINTS);
     const isRare = point === "compacted" || point.startsWith("snapshot");
@@ -454,8 +454,8 @@ const JOIN_PATIENCE_MS = 1_500;
 const JOIN_PAUSE_MS = 50;
 
 /**
- * Carries a join request to any member, until one answers; src/node/join.ts does it over HTTP. `door` gives a node that
- * answers now. Rejects with `member_exists`, `member_removed`.
+ * Sends a join request to members until one accepts it, as src/node/join.ts does over HTTP. `door` returns a serving
+ * node. Rejects with `member_exists` or `member_removed`.
  */
 async function join(
   member: NewMember,
@@ -470,7 +470,7 @@ async function join(
   }
 }
 
-/** Whether the group refuses this node's id for good. */
+/** Returns whether the error means that the cluster refuses this node's id permanently. */
 function isRefusedForGood(error: unknown): boolean {
   return /^member_(exists|removed)$/.test(codeOf(error));
 }
@@ -480,7 +480,7 @@ function unlessFinal(error: unknown): null {
   return null;
 }
 
-/** Gives `null` after `ms`, because the node that was asked may be gone. The answer comes by the asker's clock, so a dead asker gets none. */
+/** Resolves with `null` after `ms`, as the other node may be dead. The result uses the caller's clock, so a dead caller gets none. */
 function within<Result>(clock: Clock, ms: number, work: Promise<Result>): Promise<Result | null> {
   return new Promise((resolve, reject) => {
     const cancel = clock.after(ms, () => resolve(null));

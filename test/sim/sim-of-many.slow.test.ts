@@ -1,4 +1,4 @@
-/** A fixed range of simulated lives of three and five voters, in which every rule must hold. Longer runs: `npm run sim`. */
+/** Runs a fixed range of seeds with three and five voters. Every invariant must hold. For longer runs, use `npm run sim`. */
 import { expect, test } from "vitest";
 import { sample } from "../support/effort.js";
 import type { Size } from "./profile.js";
@@ -9,9 +9,9 @@ const many: readonly (readonly [Size, number])[] = [
   [5, 15],
 ];
 test.each(many)(
-  "%i voters, who come and go: one history, one leader a term, no stale read, everybody the same in the end",
+  "with %i voters and membership changes, there is one history, one leader per term, no stale read, and equal final states",
   async (nodes, seeds) => {
-    // Five voters seldom change their members in the shortest lives.
+    // Five voters get a longer fault phase, because their membership seldom changes in the shortest runs.
     const results = await runAll(nodes, seeds, nodes === 5 ? 1_200 : 0);
     expect(violations(results)).toEqual([]);
     expect(total(results, "crashes")).toBeGreaterThan(2 * seeds);

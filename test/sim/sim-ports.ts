@@ -1,4 +1,4 @@
-/** The ports of one life's core (src/node/ports.ts): virtual time, seeded randomness, a simulated disk and network, and small limits. */
+/** The ports of one process's core (src/node/ports.ts): virtual time, seeded randomness, a simulated disk and network, and small limits. */
 
 import { JangadaError } from "../../src/base/errors.js";
 import type { Logger } from "../../src/base/runtime/logger.js";
@@ -12,12 +12,12 @@ import type { Host } from "./setting.js";
 import { addressOf } from "./sim-network.js";
 
 const ELECTION_TICKS = 10;
-/** The leader looks at the edges four times a second, and a member's word for its edges counts for three beats. */
+/** The shortest edge heartbeat. The leader checks the edges four times a second, and a member's report is valid for three beats. */
 const BEAT_MS_MIN = 125;
 const UNCOUNTED = { inc: () => undefined };
 const UNTIMED = { observe: () => undefined };
 
-/** What a member and an edge both know of their process. */
+/** The part of the process context that members and edges share. */
 type Process = Pick<Host, "id" | "setting" | "scope" | "clock" | "explains">;
 
 export function simServingPorts(
@@ -174,7 +174,7 @@ export function networkOf(
   };
 }
 
-/** The node's log lines go into the story. A line that carries an error breaks a rule, unless a fault of the disk explains it. */
+/** Returns a logger that writes to the trace. A line with an error is a violation, unless an injected disk fault explains it. */
 function loggerOf({ id, scope, setting: { world, profile }, explains }: Process): Logger {
   const line = (
     facts: {
@@ -189,7 +189,7 @@ function loggerOf({ id, scope, setting: { world, profile }, explains }: Process)
     const detail = facts.index === undefined ? (facts.reason ?? "") : `entry ${facts.index}`;
     world.tell(`n${id}`, detail === "" ? text : `${text} (${detail})`);
     const error = facts.error ?? facts.err;
-    // A full disk holds up dead letters, and the leader says so.
+    // A full disk delays dead letters, and the leader logs that.
     const isFull = profile.hasFullDisks && error instanceof JangadaError && error.code === "disk_full";
     if (error !== undefined && !isFull && !explains(error))
       world.fail(`node ${id} warned: ${text}: ${String(error)}`);

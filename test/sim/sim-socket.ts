@@ -1,16 +1,17 @@
 /**
- * A connection between a client of the simulation and the MQTT edge of one life: the edge's end is a stream like a real socket's, the
- * client's end a few calls. Bytes arrive in order, after a while; what is under way when an end is gone is lost.
+ * A connection between a simulated client and the MQTT server of one process. The server's end is a stream like a real
+ * socket, and the client's end is a few methods. Bytes arrive in order after a delay, and are lost if the receiver has
+ * gone.
  */
 import { Duplex } from "node:stream";
 import type { Chance } from "./chance.js";
 import type { Life } from "./life.js";
 import type { World } from "./world.js";
 
-/** What the client's end hears. */
+/** The callbacks of the client's end. */
 export interface SocketListener {
   received(bytes: Buffer): void;
-  /** The other end is gone. Nothing is heard after. */
+  /** Called when the server's end has closed. Nothing is received afterwards. */
   closed(): void;
 }
 
@@ -19,19 +20,19 @@ export interface SimSocketOptions {
   readonly chance: Chance;
   readonly life: Life;
   readonly listener: SocketListener;
-  /** One way, in the mean. */
+  /** The mean one-way delay. */
   readonly delayMs: number;
 }
 
 export class SimSocket extends Duplex {
-  /** When the first bytes reached the edge's machine, where a frozen process leaves them unread. */
+  /** When the first bytes reached the server's machine, even if a frozen process has not read them. */
   arrivedMs: number | undefined;
   readonly #options: SimSocketOptions;
-  /** When the last bytes of each way arrive: later ones do not overtake them. */
+  /** When the latest bytes in each direction arrive. Later bytes do not overtake them. */
   #toClientMs = 0;
   #toEdgeMs = 0;
   #isClientGone = false;
-  /** What the client sent before its end arrives all the same. */
+  /** Whether the client closed cleanly, so that the bytes that it sent before still arrive. */
   #isClosedInOrder = false;
 
   constructor(options: SimSocketOptions) {
@@ -39,18 +40,18 @@ export class SimSocket extends Duplex {
     this.#options = options;
   }
 
-  /** When all that the client has sent will have reached an edge that runs. */
+  /** When everything that the client has sent will have reached a running server. */
   get arrivesMs(): number {
     return this.#toEdgeMs;
   }
 
-  /** The client sends. */
+  /** Sends bytes from the client to the server. */
   fromClient(bytes: Buffer): void {
     this.#atEdge(() => this.push(Buffer.from(bytes)));
     this.arrivedMs ??= this.#toEdgeMs;
   }
 
-  /** The client is gone: without a word, and what is under way is lost; or `inOrder`, after its last bytes. */
+  /** Closes the client's end: abruptly, losing the bytes in flight, or with `inOrder` after its last bytes. */
   endOfClient(inOrder: boolean): void {
     if (this.#isClientGone) return;
     this.#isClientGone = true;
@@ -58,7 +59,7 @@ export class SimSocket extends Duplex {
     this.#atEdge(() => (inOrder ? this.push(null) : this.destroy()));
   }
 
-  /** The process at the edge's end is gone: the client notices soon. */
+  /** Notifies the client, after the usual delay, that the server's process has died. */
   endOfLife(): void {
     this.#atClient(() => this.#closedForClient());
   }
@@ -68,7 +69,7 @@ export class SimSocket extends Duplex {
   override _write(chunk: Buffer, _encoding: BufferEncoding, done: (error?: Error | null) => void): void {
     const { listener, life } = this.#options;
     const bytes = Buffer.from(chunk);
-    // What a process has written before its end is on its way.
+    // Bytes that a process wrote before it died are still delivered.
     if (life.scope.alive) this.#atClient(() => listener.received(bytes));
     done();
   }

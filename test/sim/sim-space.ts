@@ -1,6 +1,6 @@
 /**
- * The room on a node's disk, as its core is told of it. Where the profile says so the disk fills up, so that the member pauses. Then
- * room either returns, or suffices only for a snapshot in place of the member's own messages.
+ * The free disk space that a node's core sees. If the profile says so, the disk fills up and the member pauses. Then
+ * the space either returns, or is enough only for a snapshot that replaces the member's own messages.
  */
 import type { FreeSpaceThreshold } from "../../cluster/disk-pressure.js";
 import type { StorageSpace } from "../../src/replica/storage.js";
@@ -10,7 +10,7 @@ import type { MemberLife } from "./member-life.js";
 import type { Setting } from "./setting.js";
 
 const PLENTY = 1 << 30;
-/** The lives whose disk is tight even while it is not full. */
+/** The fraction of processes whose disk is low on space even while it is not full. */
 const TIGHT_CHANCE = 0.3;
 
 export class SimSpace {
@@ -35,14 +35,14 @@ export class SimSpace {
     return this.#phase !== "ample" && world.nowMs < profile.hostileMs;
   }
 
-  /** Simulated clients cannot be sent away, so only a life that has not served yet sheds its messages. */
+  /** Returns a process's view of the disk. Simulated clients cannot be evicted, so only one that has not served discards its messages. */
   of(life: MemberLife): StorageSpace {
     const { world } = this.#setting;
     const isFull = (): boolean => this.#isFull;
     const isCramped = (): boolean => this.#phase === "cramped";
     const hasRoom = (floor: FreeSpaceThreshold): boolean =>
       !isFull() || floor === "last" || (isCramped() && life.replica.needsSnapshot);
-    // On a tight disk every snapshot that frees anything is taken, and a checkpoint comes every period.
+    // When space is low, every snapshot that frees anything is taken, and a checkpoint is written every period.
     const isTight = this.#chance.of(TIGHT_CHANCE);
     let hasServed = false;
     return {

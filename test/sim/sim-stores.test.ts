@@ -1,10 +1,10 @@
-/** What a crash leaves of a simulated disk is there whatever the dead life was waiting for. */
+/** Tests that the disk contents after a crash can be computed whatever the dead process was waiting for. */
 import { expect, test } from "vitest";
 import { Chance } from "./chance.js";
 import { emptyImages, SimDisk } from "./sim-disk.js";
 import { SimStateStore } from "./sim-stores.js";
 
-test("a state that was still being read when the process went is no state", async () => {
+test("a state replacement whose chunks were still being read at the crash leaves nothing on disk", async () => {
   const disk = new SimDisk(emptyImages(), async () => undefined);
   const never = new Promise<never>(() => undefined);
   const chunks = async function* (): AsyncGenerator<{ key: string; value: Uint8Array }[]> {

@@ -1,4 +1,4 @@
-/** The memory twins on a disk that takes its time and can lose what it has not finished. */
+/** The in-memory stores on a simulated disk, which has latency and can lose unfinished writes. */
 
 import type { SnapshotMeta } from "../../cluster/base/types.js";
 import type { LogAppend } from "../../cluster/log/log-store.js";
@@ -49,7 +49,7 @@ export class SimStateStore extends MemoryStateStore {
     return this.#disk.write(() => super.commit(all));
   }
 
-  /** Read to their end first: whoever writes them after a crash cannot wait for the life that they came from. */
+  /** Reads all chunks first, because finishing the write after a crash cannot wait for the dead process that produced them. */
   override async replace(chunks: Chunks): Promise<void> {
     const all: ChunkOf<Chunks>[] = [];
     for await (const chunk of chunks) all.push(chunk);
@@ -57,10 +57,10 @@ export class SimStateStore extends MemoryStateStore {
   }
 }
 
-/** Messages reach the disk behind; what is certain is what was synced. */
+/** A message store with write-back caching: only synced messages are certain to survive a crash. */
 export class SimMessageStore extends MemoryMessageStore {
   readonly #disk: SimDisk;
-  /** What the twin believes to be durable at once. */
+  /** The image that the in-memory store writes to, and treats as durable at once. */
   readonly #believed: MemoryMessageImage;
 
   constructor(disk: SimDisk, believed: MemoryMessageImage = { ...disk.messages }) {
@@ -69,7 +69,7 @@ export class SimMessageStore extends MemoryMessageStore {
     this.#believed = believed;
   }
 
-  /** A replacement that fits the mark is taken, as its messages and the mark belong together. */
+  /** Opens the store, and adopts staged snapshot messages if their position matches the mark. */
   override async open(mark: StoreMark, resolve: (topicId: number) => TopicRef | undefined): Promise<void> {
     const { staged, messages } = this.#disk;
     if (staged !== null && staged.position === mark.position) {
@@ -97,7 +97,7 @@ export class SimMessageStore extends MemoryMessageStore {
     return mark;
   }
 
-  /** Where everything appended so far ends; what it covers is what `sync` makes durable. */
+  /** Returns a mark at the end of everything appended so far. `sync` makes what it covers durable. */
   protected takeMark(): Promise<StoreMark> {
     return super.sync();
   }

@@ -1,6 +1,6 @@
 /**
- * The transport of one life: dials the peers that it is told of, as the TCP one does, shows who it is, lets in and is let in, or is
- * refused. What is sent where no link stands is lost.
+ * The transport of one process. Like the TCP transport, it dials its peers, identifies itself, and admits or refuses
+ * connections. Frames sent without an established link are lost.
  */
 
 import type { NodeId } from "../../cluster/base/types.js";
@@ -17,28 +17,28 @@ import type { Scope } from "./event-queue.js";
 import type { SimNetwork } from "./sim-network.js";
 import { Crashed } from "./world.js";
 
-/** What the membership decides about peers. */
+/** The node's callbacks for identifying itself and admitting peers. */
 export interface Door extends Pick<PeerGate, "tagOf" | "onProbed" | "onDialed"> {
   readonly identity: () => PeerIdentity;
   readonly admit: (peer: PeerIdentity) => HandshakeRefusalCode | null;
   readonly met: (peer: PeerIdentity) => void;
-  /** A peer turned this node away. */
+  /** Called when a peer refuses this node. */
   readonly refused: (by: NodeId, code: HandshakeRefusalCode) => void;
 }
 
-/** The times of production, in ticks of the group. */
+/** The timings of the production transport, in Raft ticks. */
 const LOOK_TICKS = 2.5;
 const SILENCE_TICKS = 20;
 const ATTEMPT_TICKS = 10;
 const RETRY_TICKS = { least: 0.4, most: 10 } as const;
 const REFUSED_TICKS = { least: 10, most: 40 } as const;
 
-/** One way to a peer, dialled by this side. */
+/** An outgoing connection to a peer. */
 interface SimulatedLink {
   state: "down" | "dialling" | "up";
   acceptor: SimTransport | null;
   attempt: number;
-  /** When the attempt began, or something was last heard. */
+  /** When the dial began, or when the peer last responded. */
   sinceMs: number;
   nextMs: number;
 }
@@ -51,7 +51,7 @@ export class SimTransport implements Transport {
   #started = false;
   #peers: ReadonlyMap<NodeId, readonly string[]> = new Map();
   readonly #links = new Map<NodeId, SimulatedLink>();
-  /** Who dialled this node and was let in. */
+  /** The peers whose incoming connection was admitted. */
   readonly #accepted = new Map<NodeId, SimTransport>();
   readonly #heardMs = new Map<NodeId, number>();
   #receiver: (from: NodeId, frame: PeerFrame) => void = () => undefined;
@@ -120,7 +120,7 @@ export class SimTransport implements Transport {
     this.#network.stopped(this);
   }
 
-  /** A frame of a peer; heard only while its link stands on this side too. */
+  /** Receives a peer's frame, unless this side no longer has that peer's connection. */
   arrived(from: SimTransport, frame: PeerFrame): void {
     if (!this.#takes(from)) return;
     this.#heard(from.id);
@@ -148,7 +148,7 @@ export class SimTransport implements Transport {
     );
   }
 
-  /** Pongs, in both meanings: a link on which nothing is heard is given up. */
+  /** Simulates pings and pongs: updates the liveness of both ends, and drops a link that stays silent. */
   #look(peer: NodeId, link: SimulatedLink): void {
     const { world, chance } = this.#network;
     const { nowMs } = world;

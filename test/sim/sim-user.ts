@@ -1,6 +1,7 @@
 /**
- * An MQTT 5 client that logs in, reads and publishes while its rights come and go. The access book judges all that it receives and sends. A kept session must
- * still get the topic that it may always read, in order and at QoS 2 once; the share must lose nothing to a member that lost the right.
+ * An MQTT 5 client that authenticates, subscribes and publishes while its permissions change. `AccessBook` checks
+ * everything that it receives and sends. A persistent session must still get the topic that it may always read, in
+ * order and exactly once at QoS 2. The shared subscription must lose no message to a member that lost its permission.
  */
 import type { IConnackPacket, IPublishPacket, Packet } from "mqtt-packet";
 import { LOGIN_SERVICES_SINCE } from "../../src/state-machine/cluster-version.js";
@@ -16,7 +17,7 @@ import { isGuest, simLogin } from "./sim-logins.js";
 
 /** Every user may read and write this topic, unless blocked. */
 export const ALWAYS = "keep/a";
-/** The rights to this one come and go, except for the user "steady". */
+/** The permissions for this topic are granted and revoked, except for the user "steady". */
 export const PASSING = "keep/b";
 const SHARE = `$share/users/${PASSING}`;
 
@@ -25,7 +26,7 @@ interface Role {
   readonly isPersistent: boolean;
   readonly filters: readonly string[];
   readonly qos: 1 | 2;
-  /** Never leaves by itself, so it is still there when its node returns from a partition. */
+  /** Whether the client never disconnects by itself, so that it is still there when its node returns from a partition. */
   readonly stays?: true;
 }
 
@@ -47,13 +48,13 @@ const NOT_AUTHORIZED = 0x87;
 
 export class SimUser {
   readonly name: string;
-  /** Stays connected and acknowledges at once. */
+  /** When set, the client stays connected and acknowledges at once. */
   isCalm = false;
   readonly #role: Role;
   readonly #setting: Setting;
   readonly #chance: Chance;
   readonly #nodes: () => readonly Life[];
-  /** Of `ALWAYS`. For "steady", its `dueAbove` is that of the share. */
+  /** Checks the deliveries of `ALWAYS`. For "steady", its `dueAbove` is that of the shared subscription. */
   readonly #handler: Handler;
   /** QoS 2 packet identifiers that wait for PUBREL, with their messages. */
   readonly #incoming = new Map<number, string>();
@@ -73,7 +74,7 @@ export class SimUser {
     this.#live();
   }
 
-  /** `null` when it has everything. */
+  /** Describes what the client is still waiting for, or is `null` if there is nothing. */
   get lacks(): string | null {
     const { ledger, history } = this.#setting;
     // A group with an old build in it has no login service.
@@ -91,12 +92,12 @@ export class SimUser {
     return missing === undefined ? null : `position ${missing.position} of its share`;
   }
 
-  /** A node's process is gone. */
+  /** Closes the connection if it goes to this dead process. */
   lost(life: Life): void {
     if (this.#connection?.life === life) this.#connection.lost();
   }
 
-  /** Names the present connection in the log. */
+  /** The id of the current connection's will, which identifies the connection in the log. */
   get #will(): string {
     return `${this.name}-w${this.#connects}`;
   }
@@ -112,7 +113,7 @@ export class SimUser {
     });
   }
 
-  /** Over its connection, or as the HTTP edge does it. The node may be behind in its rules. */
+  /** Publishes over MQTT, or directly as the HTTP server does. The node's access rules may be outdated. */
   #publish(connection: MqttConnection): void {
     this.#sent += 1;
     const id = `${this.name}-u${this.#sent}`;

@@ -1,6 +1,6 @@
 /**
- * A fixed range of simulated lives of one voter, in which every rule must hold, and the same seed must give the same run. Longer runs:
- * `npm run sim -- --seeds 10000`.
+ * Runs a fixed range of seeds with one voter. Every invariant must hold, and the same seed must give the same run. For
+ * longer runs, use `npm run sim -- --seeds 10000`.
  */
 
 import { describe, expect, test } from "vitest";
@@ -10,7 +10,7 @@ import { run } from "./simulation.js";
 import { runAll, SLICE_TIMEOUT_MS, total, totalFaults, violations } from "./slice.js";
 
 const SEEDS = sample(45, 100);
-/** What clients with sessions that end do in them: less often than that and nothing is shown of it. */
+/** The session events that must each occur at least WAYS_MIN times, or the runs prove too little about them. */
 const WAYS = [
   "sessions expired",
   "clean starts",
@@ -24,9 +24,9 @@ const WAYS = [
 ] as const;
 const WAYS_MIN = sample(2, 10);
 
-describe("lives from seeds", () => {
+describe("seeded simulation runs", () => {
   test(
-    "one voter, of which some get others: nothing acknowledged is lost, doubled or moved, whatever crashes when",
+    "that start with one voter never lose, duplicate or reorder an acknowledged message, whenever nodes crash",
     async () => {
       const results = await runAll(1, SEEDS);
       expect(violations(results)).toEqual([]);
@@ -40,7 +40,7 @@ describe("lives from seeds", () => {
   );
 
   test(
-    "one voter: every named crash point is crashed at",
+    "with one voter crash at every named crash point",
     async () => {
       const crashed = new Set<string | undefined>();
       const print = (line: string): void => {
@@ -54,7 +54,7 @@ describe("lives from seeds", () => {
   );
 
   test.each([1, 3] as const)(
-    "%i voters: the same seed gives the same run, another one another",
+    "with %i voters are identical for the same seed, and differ for another seed",
     async (nodes) => {
       const [first, again, other] = [
         await run({ length: "short", seed: 7, nodes }),

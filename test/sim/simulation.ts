@@ -1,4 +1,4 @@
-/** One run: a seed, a hostile time, calm, and then everything has to be right, and stay right over lulls and one more restart. */
+/** One run of a seed: a fault phase, then a recovery, after which every invariant must hold through idle periods and one more restart. */
 
 import { setImmediate as nextTurn } from "node:timers/promises";
 import { isEdge } from "../../src/state-machine/effects.js";
@@ -47,9 +47,9 @@ import { SimEditor } from "./transactions/sim-editor.js";
 import { type Counts, World } from "./world.js";
 
 /**
- * What a run is about. `safety`: twice the hostile time, and nothing broken in it; that it ever comes right is not asked. `liveness`: little
- * hostile time, then a long one in which a bare majority is left alone and has to serve; then everything has to come right. `both`: the usual
- * hostile time, some of that, and everything has to come right.
+ * What a run tests. `safety` doubles the fault phase, checks the invariants, and does not require a recovery.
+ * `liveness` has a short fault phase, then a long one in which a bare majority is spared and must serve, and then a
+ * recovery. `both` has the usual fault phase, sometimes a spared majority, and a recovery.
  */
 export type Mode = "both" | "safety" | "liveness";
 
@@ -59,50 +59,50 @@ export interface RunOptions {
   readonly length: Length;
   /** `both` by default. `power-cuts` always has one node: see power-cuts/power-cuts.ts. */
   readonly mode?: Mode | "power-cuts";
-  /** Strokes to leave out, by name. */
+  /** The names of the injected faults to skip. */
   readonly skipped?: readonly string[];
-  /** Parts of the profile that are not the seed's own: of a schedule that was made smaller, or what a hunt sets. */
+  /** Overrides for the profile that the seed draws, as set by shrinking, a test or a mutant. */
   readonly profile?: Partial<Profile>;
   /** A bug to plant; none by default. */
   readonly seams?: Seams;
-  /** Where the story goes, line by line. */
+  /** Receives the trace, line by line. */
   readonly print?: (line: string) => void;
 }
 
 export interface RunResult {
   readonly seed: number;
   readonly nodes: Size;
-  /** The first broken rule; `null` when all held. */
+  /** The first violated invariant, or `null` if all held. */
   readonly violation: string | null;
-  /** Equal for equal runs. */
+  /** A hash of the trace, which is equal for identical runs. */
   readonly digest: string;
   readonly simulatedMs: number;
   readonly counts: Counts;
   readonly faults: FaultCounts;
-  /** Strokes that were made, in order. */
+  /** The names of the injected faults, in order. */
   readonly strokes: readonly string[];
 }
 
-/** Virtual time within which everything is well again after the last fault. */
+/** The virtual time within which the cluster must recover after the last fault. */
 const RECOVERY_MS = 10_000;
-/** And within which a client that takes one message a round trip has all that it missed. */
+/** The time within which a client that takes one message per round trip must have caught up. */
 const CLIENTS_MS = 60_000;
-/** And within which whoever was to come and to go has: an ask that was lost is only given up after ten seconds. */
+/** The time within which all joins and removals must complete. A lost request is given up only after ten seconds. */
 const SETTLING_MS = 15_000;
-/** And within which the longest delay is over. It is below the minute after which a leader logs the time anyway. */
+/** The time within which the longest delay must end. It is below the minute after which a leader logs the time anyway. */
 const DELAYS_MS = 25_000;
 
-/** A node that was asked for a command is waited for so long. */
+/** How long to wait for a command's result before trying another node. */
 const ASKED_MS = 2_500;
-/** Ticks for which a cut lasts beside which commands are taken. */
+/** The number of ticks for which commands must succeed despite a one-way partition. */
 const BESIDE_A_CUT_TICKS = 60;
-/** Ticks for which a majority is watched that is left alone, at least; at most twice that. */
+/** The minimum number of ticks for which a spared majority is watched. The maximum is twice that. */
 const ALONE_TICKS: Readonly<Record<Mode, number>> = { both: 80, safety: 0, liveness: 250 };
 const ALONE_CHANCE: Readonly<Record<Mode, number>> = { both: 0.3, safety: 0, liveness: 1 };
 const HOSTILE_FACTOR: Readonly<Record<Mode, number>> = { both: 1, safety: 2, liveness: 0.3 };
-/** What the members of the share ask for. */
+/** The possible filters of the shared subscription. */
 const SHARED_FILTERS = ["#", "keep/+", "keep/a"];
-/** Of those who read at the same time. */
+/** The largest number of concurrent readers. */
 const READERS_MAX = 3;
 const DEVICES = 3;
 
@@ -126,7 +126,7 @@ class Simulation {
     | Mover
     | Writer
   )[];
-  /** Those of the clients that are in a share. */
+  /** The clients that are members of the shared subscription. */
   readonly #members: readonly Roamer[];
   readonly #readers: readonly Reader[];
   readonly #delayer: SimDelayer | null;
@@ -249,7 +249,7 @@ class Simulation {
     if (!reached) this.#world.fail(`not within ${patienceMs} ms: ${what}`);
   }
 
-  /** Liveness of a bare majority that is left alone, whatever becomes of the others: it takes commands all the while. */
+  /** Checks liveness: a bare majority without faults must keep committing commands while the other nodes fail. */
   async #goesOnWithAMajority(): Promise<void> {
     const world = this.#world;
     const chance = world.chance.stream("majority");
@@ -260,7 +260,7 @@ class Simulation {
     await this.#goOnFor(ticks, "a command to a majority that is left alone is committed", majority);
   }
 
-  /** For so many ticks these take commands, again and again. */
+  /** Checks for `ticks` ticks that these nodes keep committing commands. */
   async #goOnFor(ticks: number, what: string, nodes: readonly SimNode[]): Promise<void> {
     const world = this.#world;
     const { tickMs } = this.#profile;
@@ -272,7 +272,7 @@ class Simulation {
     }
   }
 
-  /** Liveness under a one-way partition that does not heal: whoever is not at its ends takes commands. */
+  /** Checks liveness under a lasting one-way partition: the nodes that are not at its ends must commit commands. */
   async #goesOnBesideACut(): Promise<void> {
     if (this.#world.violation !== null) return;
     const ends = this.#nemesis.cutForGood();
@@ -290,8 +290,8 @@ class Simulation {
   }
 
   /**
-   * Asks one of some nodes, and another one when that does not know what became of it, or says nothing: it may be cut off from a leader
-   * that the others hear.
+   * Checks that a command commits through one of the nodes. It tries another after a failure or a timeout, because one
+   * node may be partitioned from a leader that the others reach.
    */
   async #commits(what: string, nodes: readonly { isServing: boolean; life: Life | null }[]): Promise<void> {
     const world = this.#world;
@@ -314,7 +314,7 @@ class Simulation {
     });
   }
 
-  /** The last fault is over: everything serves, answers, catches up, and agrees. */
+  /** Checks the recovery after the last fault: every node serves, responds, catches up and agrees with the history. */
   async #comesRight(): Promise<void> {
     const { history } = this.#setting;
     const { voters, learners } = history;
@@ -359,7 +359,7 @@ class Simulation {
       if (life !== null) await this.#inspected(life, inspect(this.#setting, id, life));
   }
 
-  /** A read waits while a rewrite renames its file, and that ends only if the world goes on. */
+  /** Awaits an inspection while running the simulation, because a read waits while a rewrite renames its file. */
   async #inspected(life: Life | null, inspection: Promise<void>): Promise<void> {
     let isOver = false;
     const end = (): void => {
@@ -371,7 +371,7 @@ class Simulation {
     if (isOver) await inspection;
   }
 
-  /** The state knows the edges that run, and no others. */
+  /** Checks that the state comes to list exactly the running edges, and that each can commit a command. */
   async #edgesSettle(): Promise<void> {
     const world = this.#world;
     const edges = this.#edges;
@@ -390,7 +390,7 @@ class Simulation {
     );
   }
 
-  /** An edge stands still until the leader has forgotten it. Among the faults, few edges outlive that by long. */
+  /** Pauses an edge until the leader has forgotten it. During the fault phase, few edges survive that for long. */
   async #edgeIsForgotten(): Promise<void> {
     const world = this.#world;
     const chance = world.chance.stream("forgotten edge");
@@ -407,7 +407,7 @@ class Simulation {
     world.wake(scope);
   }
 
-  /** The presences become those of the open tabs, and follow one more tab that comes and goes while little else is written. */
+  /** Checks that the presences come to match the open tabs, also when one more tab opens and closes on a quiet cluster. */
   async #presencesFollow(tabs: SimTabs): Promise<void> {
     const world = this.#world;
     const patienceMs = RECOVERY_MS + tabs.graceMsMax;
@@ -424,7 +424,7 @@ class Simulation {
     await agree();
   }
 
-  /** One member of the share goes for good: what it holds is for the others, unless it may keep that to itself (MQTT-4.8.2-4). */
+  /** Disconnects a QoS 1 member of the shared subscription permanently. Its messages must go to the others (see MQTT-4.8.2-4). */
   #retireMember(): void {
     if (this.#members.some(({ isRetired }) => isRetired)) return;
     this.#members.find(({ qos }) => qos === 1)?.retire();
@@ -436,7 +436,7 @@ class Simulation {
       [...this.#clients, book, consumers, delays, this.#setting.otherBroker.book].flatMap(
         ({ name, lacks }) => (lacks === null ? [] : [`${name} lacks ${lacks}`]),
       );
-    // A window of one job, with failing jobs that rest, takes minutes for a long backlog: the wait goes on while that shrinks.
+    // A window of one job, with failing jobs that back off, takes minutes for a long backlog, so keep waiting while it shrinks.
     for (let before = Number.POSITIVE_INFINITY; consumers.unfinished < before; ) {
       before = consumers.unfinished;
       if (await this.#world.runUntil(this.#world.nowMs + CLIENTS_MS, () => lacking().length === 0)) return;
@@ -444,7 +444,7 @@ class Simulation {
     this.#world.fail(`not within ${CLIENTS_MS} ms: ${lacking().join(", ")}`);
   }
 
-  /** Publishes until one is acknowledged: a leader may still be lost while its disk is slow. */
+  /** Returns a condition that publishes until one publish is acknowledged, because a slow disk may still cost a leader its term. */
   #probed(): () => boolean {
     const { ledger } = this.#setting;
     const seen = ledger.acknowledgedThrough;
@@ -466,7 +466,7 @@ class Simulation {
     return this.#publishers.every(({ waiting }) => waiting === 0);
   }
 
-  /** Stopped cleanly and started again, the nodes are what they were. */
+  /** Stops all nodes cleanly. They restart, and the caller checks that nothing has changed. */
   async #restartsAll(): Promise<void> {
     if (this.#world.violation !== null) return;
     const nodes = this.#group.standing;
@@ -525,7 +525,7 @@ async function runPowerCuts(options: RunOptions): Promise<RunResult> {
 
 export async function run(options: RunOptions): Promise<RunResult> {
   const { poolSize } = Buffer;
-  // How many small buffers share their memory would depend on what the process did before, and brokers count that memory.
+  // Disable buffer pooling: it depends on what the process did before, and brokers count that memory, so runs would differ.
   Buffer.poolSize = 0;
   try {
     const { mode = "both" } = options;

@@ -1,16 +1,16 @@
-/** What the tests of the simulator share: short lives one after the other, and what they come to. */
+/** Helpers for the simulator's tests, which run short seeds in sequence and sum up the results. */
 import type { FaultKind } from "./fault-kind.js";
 import type { Size } from "./profile.js";
 import { type RunResult, run } from "./simulation.js";
 
-/** A machine that has other things to do takes longer. */
+/** The timeout of these tests, which is generous because the machine may be busy. */
 export const SLICE_TIMEOUT_MS = 600_000;
 
-/** A third of what a short life is given: they are run with every change. */
+/** The range of the fault phase's length. It is a third of a short run's, because these tests run on every change. */
 const HOSTILE_MS_MIN = 250;
 const HOSTILE_MS_MAX = 750;
 
-/** Shorter than short lives, so many from seed 1 on. */
+/** Runs the seeds 1 to `seeds`, with a shorter fault phase than a usual short run. */
 export async function runAll(nodes: Size, seeds: number, moreHostileMs = 0): Promise<RunResult[]> {
   const results: RunResult[] = [];
   for (let seed = 1; seed <= seeds; seed += 1) {
@@ -20,17 +20,17 @@ export async function runAll(nodes: Size, seeds: number, moreHostileMs = 0): Pro
   return results;
 }
 
-/** What was broken, and by which seed. */
+/** Returns each violation with its seed. */
 export function violations(results: readonly RunResult[]): string[] {
   return results.flatMap(({ seed, violation }) => (violation === null ? [] : [`seed ${seed}: ${violation}`]));
 }
 
-/** How often something went wrong on purpose in all of them. */
+/** Returns how often a kind of fault was injected in all runs. */
 export function totalFaults(results: readonly RunResult[], kind: FaultKind): number {
   return results.reduce((sum, { faults }) => sum + (faults[kind] ?? 0), 0);
 }
 
-/** How often something was done in all of them. */
+/** Returns the sum of a counter over all runs. */
 export function total(results: readonly RunResult[], what: keyof RunResult["counts"]): number {
   return results.reduce((sum, { counts }) => sum + counts[what], 0);
 }

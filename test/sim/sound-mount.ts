@@ -1,4 +1,4 @@
-/** A simulated disk on which nothing fails and nothing takes time: for tests of what a power loss leaves. */
+/** A simulated disk without faults or latency, for tests of what a power loss leaves. */
 import type { Chance } from "./chance.js";
 import { DiskFaults } from "./disk-faults.js";
 import { Scope } from "./event-queue.js";

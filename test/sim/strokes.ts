@@ -1,6 +1,6 @@
 /**
- * The strokes of a run, one after the other, by name. Each has luck of its own, so that one can be left out and the others are what they
- * were: that is how a failing schedule is made smaller.
+ * Names the injected faults ("strokes") of a run. Each has its own random stream, so that skipping one leaves the
+ * others unchanged. Shrinking a failing run relies on that.
  */
 import type { Chance } from "./chance.js";
 
@@ -8,7 +8,7 @@ export class Strokes {
   readonly #chance: Chance;
   readonly #leftOut: ReadonlySet<string>;
   readonly #numbers = new Map<string, number>();
-  /** Names of those that were made. */
+  /** The names of the faults that were injected. */
   readonly made: string[] = [];
 
   constructor(chance: Chance, leftOut: ReadonlySet<string>) {
@@ -16,7 +16,7 @@ export class Strokes {
     this.#leftOut = leftOut;
   }
 
-  /** The luck of the next stroke of a kind; `null` when it is left out. */
+  /** Returns the random stream for the next fault of a kind, or `null` if that fault is skipped. */
   next(kind: string): Chance | null {
     const number = (this.#numbers.get(kind) ?? 0) + 1;
     this.#numbers.set(kind, number);

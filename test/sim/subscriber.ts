@@ -1,6 +1,6 @@
 /**
- * A subscriber that knows one thing, the id of the last event it saw, and comes back with it. It sees every match once, in
- * order, or is told of a gap; what was deleted meanwhile it may miss.
+ * A subscriber that remembers only its last event id, and resumes from it. It must see every matching message once and
+ * in order, or be notified of a gap. It may miss messages that were deleted meanwhile.
  */
 import { UNKNOWN_TOPIC } from "../../src/store/repairs.js";
 import { FilterSet } from "../../src/topics/filter-set.js";
@@ -13,18 +13,18 @@ import type { Setting } from "./setting.js";
 
 const FILTERS = [["#"], ["keep/a"], ["temp/a"], ["keep/+"], ["keep/b/#", "temp/b"], ["keep/a", "keep/b"]];
 
-/** Of its whims, how many are to read nothing for long. */
+/** The probability that a random action is to stop reading for a long time. */
 const SLOW_CHANCE = 0.03;
 
 export class SimSubscriber {
   readonly name: string;
-  /** Takes everything, stays connected. */
+  /** When set, the subscriber reads everything and stays connected. */
   isCalm = false;
-  /** The last that was seen, or where it began; `null` before the first connection. */
+  /** The last position received, or the starting position. It is `null` before the first connection. */
   seenThrough: number | null = null;
-  /** A gap was announced up to here: what is missing below was trimmed, what was not still comes. */
+  /** The end of the latest announced gap. Below it, trimmed messages may be missing, but all others must still arrive. */
   #gapToldThrough = 0;
-  /** By topic id, up to where it was trimmed when a gap was announced. */
+  /** By topic id, the trim floor when a gap was announced. */
   readonly #floors = new Map<number, number>();
   readonly #setting: Setting;
   readonly #chance: Chance;
@@ -34,11 +34,11 @@ export class SimSubscriber {
   #life: Life | null = null;
   #subscription: Subscription | null = null;
   #room = Number.POSITIVE_INFINITY;
-  /** 0 while it is not slow. */
+  /** When the subscriber resumes reading, or 0 while it is not stalled. */
   #slowUntilMs = 0;
   #snapshotsBefore = 0;
 
-  /** `nodes`: those that serve now. Without `filters` it chooses some. */
+  /** `nodes` returns the processes that currently serve. Without `filters`, random ones are used. */
   constructor(name: string, setting: Setting, nodes: () => readonly Life[], filters?: readonly string[]) {
     this.name = name;
     this.#setting = setting;
@@ -50,7 +50,7 @@ export class SimSubscriber {
     this.#live();
   }
 
-  /** Has what there is to have. */
+  /** Whether the subscriber has received every message that it must. */
   get hasAll(): boolean {
     return this.seenThrough !== null && this.#missed(this.#setting.ledger.head + 1) === null;
   }
@@ -85,7 +85,7 @@ export class SimSubscriber {
     if (this.#room > 0) this.#subscription?.resume();
   }
 
-  /** Reads nothing for so long that what it has to read next may have left the log meanwhile, and the store. */
+  /** Stops reading for so long that the next messages may leave the log and the store meanwhile. */
   #standStill(): void {
     const { world, profile } = this.#setting;
     this.#room = 0;
@@ -115,7 +115,7 @@ export class SimSubscriber {
     this.#subscription = life.broker.subscribe({ filters: this.#filters, sink: this.#sink(life), after });
   }
 
-  /** The last event's id is all it brings; before the first one, where it began. `null`: this node is not there yet. */
+  /** Returns the position to resume from, by the last event id or the first start. Returns `null` if this node lags behind it. */
   #startAt(life: Life): number | null {
     const { broker } = life;
     if (this.#lastEventId !== null) {
@@ -185,7 +185,7 @@ export class SimSubscriber {
       const floor = store.trimmedThrough({ ids: [id] });
       this.#floors.set(id, Math.max(floor, this.#floors.get(id) ?? 0));
     }
-    // Where damage took the index too, the node cannot tell whose messages it gave up (docs/damage.md).
+    // If damage also destroyed the index, the node does not know the topics of the messages that it gave up (docs/damage.md).
     const isOfAnyTopic = store.trimmedThrough({ ids: [UNKNOWN_TOPIC] }) >= resumedAt;
     world.check(
       isOfAnyTopic ||
@@ -197,7 +197,7 @@ export class SimSubscriber {
     this.#gapToldThrough = Math.max(this.#gapToldThrough, resumedAt);
   }
 
-  /** It was told of a gap there, and the node that it is at has nothing there any more. */
+  /** Returns whether an announced gap covers the message, and the subscriber's node has trimmed it. */
   #isTrimmed({ position, topicId }: Fact): boolean {
     if (position > this.#gapToldThrough) return false;
     if (position <= (this.#floors.get(topicId) ?? 0) || this.#life === null) return true;
@@ -213,7 +213,7 @@ export class SimSubscriber {
     );
   }
 
-  /** The first match below `position` that was neither seen nor excused. */
+  /** Returns the first matching position below `position` that was required but not received. */
   #missed(position: number): number | null {
     const { ledger } = this.#setting;
     for (let at = (this.seenThrough ?? 0) + 1; at < position; at += 1) {

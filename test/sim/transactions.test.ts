@@ -1,4 +1,4 @@
-/** Simulated lives with transactions, beside the usual faults. */
+/** Simulation runs with transactions, in addition to the usual faults. */
 import { expect, test } from "vitest";
 import { sample } from "../support/effort.js";
 import { TRANSACTING } from "./mutants/transaction-mutants.js";
@@ -8,7 +8,9 @@ import { SLICE_TIMEOUT_MS, total, violations } from "./slice.js";
 const SEEDS = sample(2, 100);
 const WAYS = ["transactions", "unmet conditions", "transactions repeated", "fenced workers"] as const;
 
-test("each transaction is decided as the model decides it", { timeout: SLICE_TIMEOUT_MS }, async () => {
+test("under faults, each transaction succeeds or fails as the model predicts", {
+  timeout: SLICE_TIMEOUT_MS,
+}, async () => {
   const results: RunResult[] = [];
   const unseen = (): string[] => WAYS.filter((way) => total(results, way) === 0);
   for (let seed = 1; seed <= SEEDS || (seed <= 8 * SEEDS && unseen().length > 0); seed += 1)

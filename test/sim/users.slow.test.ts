@@ -1,4 +1,4 @@
-/** Simulated lives of closed clusters, in which rights come and go beside the usual faults. */
+/** Simulation runs with users whose permissions are granted and revoked, in addition to the usual faults. */
 import { expect, test } from "vitest";
 import { USERS } from "./mutants/mutant.js";
 import { type RunResult, run } from "./simulation.js";
@@ -6,7 +6,7 @@ import { SLICE_TIMEOUT_MS, total, violations } from "./slice.js";
 
 const SEEDS = 4;
 
-test("nothing committed after a revocation reaches the user who lost the right, or comes from that user", {
+test("no message committed after a revocation is delivered to, or accepted from, the user who lost the permission", {
   timeout: SLICE_TIMEOUT_MS,
 }, async () => {
   const results: RunResult[] = [];

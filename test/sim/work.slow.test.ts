@@ -1,4 +1,4 @@
-/** Simulated lives with consumers, bridges and delayed publishes, beside the usual faults. */
+/** Simulation runs with consumers, bridges and delayed publishes, in addition to the usual faults. */
 import { expect, test } from "vitest";
 import { sample } from "../support/effort.js";
 import { bridging, consuming } from "./mutants/mutant.js";
@@ -21,7 +21,7 @@ const WAYS = [
   "delays cancelled",
 ] as const;
 
-test("each job is done or a dead letter, and each delayed message comes once and on time", {
+test("under faults, each job is done or dead-lettered, and each delayed message is published once and on time", {
   timeout: SLICE_TIMEOUT_MS,
 }, async () => {
   const results: RunResult[] = [];
@@ -42,7 +42,7 @@ const BRIDGE_WAYS = [
   "sessions of a bridge taken over",
 ] as const;
 
-test("a bridge loses nothing either way, keeps each topic's order, and echoes nothing", {
+test("under faults, a bridge loses nothing in either direction, keeps each topic's order, and echoes nothing", {
   timeout: SLICE_TIMEOUT_MS,
 }, async () => {
   const results: RunResult[] = [];
@@ -52,7 +52,7 @@ test("a bridge loses nothing either way, keeps each topic's order, and echoes no
   expect(BRIDGE_WAYS.filter((way) => total(results, way) === 0)).toEqual([]);
 });
 
-test("with consumers, a bridge and delays too, the same seed gives the same run", {
+test("with consumers, a bridge and delays, the same seed gives the same run", {
   timeout: SLICE_TIMEOUT_MS,
 }, async () => {
   const options = {

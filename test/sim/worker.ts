@@ -1,18 +1,18 @@
-/** A process of its own that runs one seed after the other, as it is told. */
+/** The child process that runs the seeds that its parent assigns, one at a time. */
 import { cpuMsSince } from "./cpu.js";
 import { PLANTS } from "./plants.js";
 import { type RunOptions, type RunResult, run } from "./simulation.js";
 
-/** What it is told to run. */
+/** A run that the parent assigns. */
 export interface Assignment extends Pick<RunOptions, "seed" | "nodes" | "length" | "mode" | "profile"> {
-  /** A bug that is planted at a port, by its name. */
+  /** The name of a bug from plants.ts to plant in the stores. */
   readonly plant?: string;
 }
 
-/** What it answers. */
+/** The result that is sent back to the parent. */
 export interface Outcome {
   readonly result: RunResult;
-  /** Of a processor: other things may go on beside it. */
+  /** The CPU time of the run, which does not depend on the machine's load. */
   readonly cpuMs: number;
 }
 

@@ -1,6 +1,6 @@
 /**
- * The simulated world: one virtual clock, one queue of events, one seed. Between two events every promise that can go on has gone
- * on: the production code under it awaits nothing real, so a few rounds of ticks and promises leave nothing behind.
+ * The simulated world: one virtual clock, one event queue and one seed. Between two events, every promise that can make
+ * progress does so. The production code awaits no real I/O here, so a few rounds of ticks and microtasks are enough.
  */
 import { Chance } from "./chance.js";
 import { EventQueue, type Scope, type SimEvent } from "./event-queue.js";
@@ -8,14 +8,14 @@ import type { FaultCounts, FaultKind } from "./fault-kind.js";
 
 const FNV_PRIME = 0x01000193;
 
-/** The story of one run. It is hashed line by line, so that two runs can be compared, and printed only on request. */
+/** The trace of one run. It is hashed line by line, so that two runs can be compared, and printed only on request. */
 class Trace {
   readonly #print: ((line: string) => void) | null;
   #low = 0x811c9dc5;
   #high = 0x1234567;
   lines = 0;
 
-  /** `print`: where lines go, `null` for nowhere. */
+  /** `print` receives each line, or is `null` for no output. */
   constructor(print: ((line: string) => void) | null) {
     this.#print = print;
   }
@@ -36,7 +36,7 @@ class Trace {
   }
 }
 
-/** Thrown through the code of a node whose process is gone. */
+/** Thrown to unwind the code of a process that has crashed. */
 export class Crashed extends Error {
   constructor() {
     super("the process is gone");
@@ -50,7 +50,7 @@ export interface Counts {
   restores: number;
   publishes: number;
   deliveries: number;
-  /** Reads that were answered after a barrier. */
+  /** The number of linearizable reads that completed. */
   reads: number;
   /** CONNECTs that were accepted. */
   connects: number;
@@ -265,11 +265,11 @@ export const NO_COUNTS: Readonly<Counts> = {
   "waiting clients served": 0,
 };
 
-/** Rounds of `process.nextTick` after an event: each begins when no promise can go on, so streams within streams come to rest. */
+/** The rounds of `process.nextTick` after an event. Each starts when the microtasks are done, so that nested streams settle. */
 const ROUNDS = 3;
-/** Now and then the process hears of signals and timers too. */
+/** The number of events after which the real event loop gets a turn, to handle signals and timers. */
 const EVENTS_A_TURN = 5_000;
-/** How often, in virtual time, it is asked whether a run is over: the answer may have to look far. */
+/** How often, in virtual time, the end condition is evaluated, which can be expensive. */
 const ASK_PERIOD_MS = 2;
 
 const nextTick = (): Promise<void> => new Promise((resolve) => process.nextTick(resolve));
@@ -284,11 +284,11 @@ export class World {
   readonly trace: Trace;
   readonly counts: Counts = { ...NO_COUNTS };
   readonly #faults: Partial<Record<FaultKind, number>> = {};
-  /** Virtual milliseconds since the world began. */
+  /** The simulator time: virtual milliseconds since the run began. */
   nowMs = 0;
-  /** The hostile time is over. */
+  /** Whether the fault phase is over. */
   isCalm = false;
-  /** The first rule that was seen broken. */
+  /** The first violated invariant, or `null`. */
   violation: string | null = null;
   readonly #queue = new EventQueue();
   #order = 0;
@@ -299,7 +299,7 @@ export class World {
     this.trace = new Trace(print);
   }
 
-  /** Plans an event; the function given back calls it off. */
+  /** Schedules an event, and returns a function that cancels it. */
   after(delayMs: number, task: () => void, scope: Scope | null = null): () => void {
     const atMs = this.nowMs + Math.max(0, delayMs);
     this.#order += 1;
@@ -310,7 +310,7 @@ export class World {
     };
   }
 
-  /** A pause is over before its time. What waited for its end comes first, or what was sent later would overtake it. */
+  /** Ends a pause early. The deferred events run first, so that later ones do not overtake them. */
   wake(scope: Scope): void {
     scope.pausedUntilMs = Math.min(scope.pausedUntilMs, this.nowMs);
     for (const event of this.#queue.take((one) => one.isParked && one.scope === scope)) {
@@ -318,12 +318,12 @@ export class World {
     }
   }
 
-  /** What went wrong on purpose, so far. */
+  /** The counts of the faults injected so far. */
   get faults(): FaultCounts {
     return this.#faults;
   }
 
-  /** Something goes wrong on purpose. */
+  /** Counts an injected fault. */
   fault(kind: FaultKind): void {
     this.#faults[kind] = (this.#faults[kind] ?? 0) + 1;
   }
@@ -332,7 +332,7 @@ export class World {
     this.trace.add(this.nowMs, who, what);
   }
 
-  /** A rule is broken: the run ends here. */
+  /** Records a violated invariant, which ends the run. */
   fail(what: string): void {
     if (this.violation !== null) return;
     this.violation = what;
@@ -367,7 +367,7 @@ export class World {
     const { scope, cancelled, atMs } = event;
     if (cancelled || scope?.alive === false) return false;
     if (scope !== null && scope.pausedUntilMs > atMs) {
-      // The same order: what comes by one link stays in order.
+      // Defer the event with its original sequence number, so that the events of one link stay in order.
       event.atMs = scope.pausedUntilMs;
       event.isParked = true;
       this.#queue.push(event);

@@ -1,6 +1,7 @@
 /**
- * An MQTT publisher with little patience. When its node does not answer, it leaves the connection behind, connects elsewhere,
- * repeats what is open and publishes on. The order book judges what becomes of the packets that it left behind.
+ * An MQTT publisher with a short timeout. When its node does not respond, it abandons the connection, connects
+ * elsewhere, resends its unacknowledged messages and keeps publishing. `OrderBook` checks the packets left on the old
+ * connection.
  */
 import type { IConnackPacket, Packet } from "mqtt-packet";
 import { SESSION_NEVER_EXPIRES } from "../../../src/state-machine/command.js";
@@ -12,7 +13,7 @@ import type { Setting } from "../setting.js";
 
 export class Mover {
   readonly name: string;
-  /** Begins nothing by itself. */
+  /** When set, the client starts no new work. */
   isCalm = false;
   readonly #setting: Setting;
   readonly #chance: Chance;
@@ -22,7 +23,7 @@ export class Mover {
   readonly #outbox: Outbox;
   #connection: MqttConnection | null = null;
   #isReady = false;
-  /** It has something to publish as soon as it is connected. */
+  /** Whether the client should publish as soon as it is connected. */
   #hasNews = false;
   #isPinging = false;
   #cancelWait: () => void = () => undefined;
@@ -49,7 +50,7 @@ export class Mover {
     if (this.#connection?.life === life) this.#connection.lost();
   }
 
-  /** A few messages, and a ping, which is all that tells a publisher of QoS 0 about its node. */
+  /** Publishes a few messages and a ping, which is a QoS 0 publisher's only sign that its node is alive. */
   publish(): void {
     const connection = this.#connection;
     this.#hasNews = !this.#isReady;
@@ -115,7 +116,7 @@ export class Mover {
     else this.connect(this.#chance.pick(others.length > 0 ? others : lives));
   }
 
-  /** Either way, the bytes that it has sent still reach the node. */
+  /** Abandons or closes the connection. Either way, the bytes already sent still reach the node. */
   #hangUp(): void {
     if (this.#chance.of(0.5)) this.#connection?.abandon();
     else this.#connection?.end(true);

@@ -1,6 +1,7 @@
 /**
- * A command that its sender has given up does not overtake what came after it. Clients tell this book what they send, and it judges
- * the committed log: each publisher's order across its connections, the deadline of writes, and which CONNECT may take over which.
+ * Checks that a command whose sender has given up does not take effect after later ones. Clients report what they send,
+ * and this class checks the committed log for each publisher's order across connections, the deadline of writes, and
+ * which CONNECT may take over which.
  */
 import type { Envelope } from "../../../src/state-machine/command.js";
 import type { Applied, StoredMessage } from "../../../src/state-machine/effects.js";
@@ -9,7 +10,7 @@ import type { MqttConnection } from "../mqtt-client.js";
 import type { World } from "../world.js";
 import type { Proposal } from "./proposals.js";
 
-/** Nodes tell the order of two events that lie so far apart. A node that was frozen knows less exactly when a packet came. */
+/** Nodes must correctly order two events this far apart. A node that was frozen knows a packet's arrival time less exactly. */
 const CLEARLY_MS = 900;
 const CLEARLY_FROZEN_MS = 2_500;
 /** The commands with which a client can undo its own later work. */
@@ -23,7 +24,7 @@ const WRITES: ReadonlySet<string> = new Set([
   "change-access",
 ]);
 
-/** A message of QoS 2 keeps its identity when it is sent again, and any of its sendings may be the one that counts. */
+/** A message with the numbers of its first and last transmission. A QoS 2 resend keeps its id, and any transmission may be stored. */
 interface Sent {
   readonly id: string;
   readonly publisher: string;
@@ -35,9 +36,9 @@ export class OrderBook {
   readonly #world: World;
   readonly #patienceMs: number;
   readonly #sent = new Map<string, Sent>();
-  /** By publisher, the latest of its messages that is in the log. */
+  /** Each publisher's most recently sent message that is in the log. */
   readonly #latest = new Map<string, Sent>();
-  /** By will. */
+  /** The connections, keyed by the id of their will. */
   readonly #connections = new Map<string, MqttConnection>();
   #sendings = 0;
   /** When the latest batch in the log was proposed. */
@@ -48,7 +49,7 @@ export class OrderBook {
     this.#patienceMs = patienceMs;
   }
 
-  /** The message must not be stored behind one that its publisher sends later, unless that is not promised where it is sent. */
+  /** Records a transmission. If `isPromised` (order is guaranteed), it must not be stored after the publisher's later messages. */
   sends(publisher: string, id: string, isPromised: boolean): void {
     this.#sendings += 1;
     const sent = this.#sent.get(id) ?? { id, publisher, first: isPromised ? this.#sendings : 0, last: 0 };
@@ -60,7 +61,7 @@ export class OrderBook {
     if (connection.isPromised) this.#connections.set(will, connection);
   }
 
-  /** In the log, the connection with one will ends the one with another. */
+  /** Checks that a committed takeover does not let a clearly earlier CONNECT displace a later one. */
   takesOver(will: string | null, presentWill: string | null): void {
     const [taker, present] = [will, presentWill].map((it) => this.#connections.get(it ?? ""));
     if (taker?.arrivedMs === undefined || present?.arrivedMs === undefined) return;

@@ -1,4 +1,4 @@
-/** When each batch was first handed on by its node, in true time. The log does not tell that, and the rules of order and time need it. */
+/** Records the simulator time at which each batch was first proposed. The log lacks it, and the order and time checks need it. */
 
 import { decodeEnvelope } from "../../../src/commands/decode.js";
 import type { Serving } from "../../../src/node/serving.js";
@@ -9,7 +9,7 @@ import type { World } from "../world.js";
 
 export interface Proposal {
   readonly atMs: number;
-  /** Its commands were all submitted under a behaviour that promises their order and their time. */
+  /** Whether all its commands were submitted under a cluster version that guarantees their order and deadline. */
   readonly isPromised: boolean;
 }
 
@@ -25,7 +25,7 @@ export class Proposals {
     this.#world = world;
   }
 
-  /** `way` is what takes the batches of this serving half: Raft, or an edge's uplink. */
+  /** Observes a process's proposals. `way` is where it sends its batches: Raft, or an edge's uplink. */
   watch({ submitter, broker }: Serving, way: { propose(payload: Uint8Array): boolean }): void {
     let isPromised = false;
     intercept(submitter, "submit", (submit) => (...args) => {

@@ -1,6 +1,6 @@
 /**
- * A writer like one over HTTP: one write at a time, without a session. After any failure, `outcome_unknown` among them, it writes a
- * newer value elsewhere at once. The order book sees to it that the older one never comes after that.
+ * An HTTP-style writer: one write at a time, without a session. After any failure, including `outcome_unknown`, it
+ * writes a newer value at another node. `OrderBook` checks that the older value is never stored after the newer one.
  */
 import { ANONYMOUS_IDENTITY, OPEN_IDENTITY } from "../../../src/base/access/model.js";
 import { limits } from "../../../src/base/limits/limits.js";
@@ -12,7 +12,7 @@ import { contentTypeOf, payloadOf } from "../ledger.js";
 import type { Life } from "../life.js";
 import type { Setting } from "../setting.js";
 
-/** A frozen node gives no answer. After the stated time, and the two seconds that a node takes to notice a stall, the write is settled. */
+/** The timeout for a frozen node. A write is settled after the submit timeout plus the two seconds needed to detect a stall. */
 const SILENCE_MS = limits.submitTimeoutMs + 2_000;
 
 export function publishOf(topic: string, id: string): Extract<Command, { kind: "publish" }> {
@@ -31,7 +31,7 @@ export function publishOf(topic: string, id: string): Extract<Command, { kind: "
 
 export class Writer {
   readonly name: string;
-  /** Begins nothing by itself. */
+  /** When set, the writer starts no new work. */
   isCalm = false;
   readonly #setting: Setting;
   readonly #chance: Chance;
@@ -51,7 +51,7 @@ export class Writer {
     return this.#open === null ? null : `the answer to ${this.#open.id}`;
   }
 
-  /** A write whose node went away has the rest of its deadline, which this writer does not wait for. */
+  /** Drops the ordering check for a write whose node has died, because this writer does not wait out that write's deadline. */
   lost(life: Life): void {
     if (this.#open?.life !== life) return;
     this.#setting.history.order.sends(this.name, this.#open.id, false);

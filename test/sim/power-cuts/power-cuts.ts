@@ -108,7 +108,7 @@ export class PowerCuts {
     return new Promise((resolve) => this.#setting.world.after(0, resolve));
   }
 
-  /** Runs the world until `work` has finished, and returns whether all is well. */
+  /** Runs the simulation until `work` has finished, and returns whether no invariant is violated. */
   async #await(verb: string, work: Promise<unknown>): Promise<boolean> {
     const { world } = this.#setting;
     let isDone = false;

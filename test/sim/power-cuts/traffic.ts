@@ -4,7 +4,7 @@ import type { Machine } from "../../../src/state-machine/machine.js";
 import { put } from "../../unit/consumers/script.js";
 import type { Chance } from "../chance.js";
 
-/** Retention empties this topic all the time. */
+/** A topic that retention empties continuously. */
 export const SHORT_LIVED = "short-lived";
 /** A consumer makes jobs of this topic's messages. */
 export const JOBS = "jobs";

@@ -1,6 +1,7 @@
 /**
- * The messages under `$clients/`. Each client's alternate between connected and gone. After every entry, the retained ones name exactly
- * the connections of the session book, with their nodes. While the announcements are off, there are none.
+ * Checks the messages under `$clients/`. Each client's messages alternate between connected and disconnected. After
+ * every entry, the retained ones name exactly the connections in `SessionBook`, with their nodes. While announcements
+ * are off, there are none.
  */
 import type { Envelope } from "../../../src/state-machine/command.js";
 import { type Applied, nodeOfProcess, type StoredMessage } from "../../../src/state-machine/effects.js";
@@ -34,7 +35,7 @@ export class ClientBook {
     this.#sessions = sessions;
   }
 
-  /** The session book has seen the envelope. */
+  /** Checks a committed batch. `SessionBook` must have applied it first. */
   applied({ commands }: Envelope, { effects }: Applied): void {
     const switches = commands.flatMap((it) => (it.kind === "announce-clients" ? [it.isOn] : []));
     const isSwitched = switches.includes(!this.#isOn);
@@ -42,7 +43,7 @@ export class ClientBook {
     const messages = effects
       .flatMap((effect) => (effect.kind === "append" ? effect.messages : []))
       .filter(({ topic }) => topic.name.startsWith(CLIENTS));
-    // An effect does not say whether it came before a switch or after it.
+    // An effect does not show whether it came before or after announcements were switched, so resynchronize.
     if (isSwitched) this.#connected = new Set(this.#sessions.connections().keys());
     else for (const message of messages) this.#alternates(message);
     if (this.#isOn || isSwitched) this.#compareRetained();

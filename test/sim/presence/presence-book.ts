@@ -1,7 +1,8 @@
 /**
- * Presences as the committed log has them, in a model that shares no code with the product, beside the tabs that really are open.
- * A topic's messages alternate between an arrival and the empty one. The empty one comes with the first entry at or after the end of
- * the last grace that has room on the disks, and only then. A hold is released only when its tab has closed or its node counts as dead.
+ * Checks presences against the committed log and the tabs that are really open, with a model that shares no code with
+ * the product. A topic's messages alternate between an arrival and an empty message. The empty one comes exactly with
+ * the first entry, at or after the end of the last grace period, for which the disks have space. A hold is released
+ * only when its tab has closed or its node counts as dead.
  */
 
 import type { Command, Envelope, HoldPresenceCommand } from "../../../src/state-machine/command.js";
@@ -12,7 +13,7 @@ import type { World } from "../world.js";
 /** Every presence topic begins with this. */
 export const ONLINE = "online/";
 
-/** The `info` of a hold is the name of its tab. */
+/** A browser tab that holds a presence. Its name is the `info` of its hold. */
 export interface Tab {
   readonly name: string;
   readonly topic: string;
@@ -26,7 +27,7 @@ interface Holder {
   readonly tab: Tab;
 }
 
-/** A hold that is refused for its login does not tell the machine that its node has started again. */
+/** Returns whether the command shows the state machine that its node has restarted. A refused hold does not. */
 export function provesStart(command: Command, result: CommandResult | undefined): boolean {
   if (command.kind === "hold-presence") return result?.kind !== "failed";
   return command.kind === "node-up" || command.kind === "open-session";
@@ -35,21 +36,21 @@ export function provesStart(command: Command, result: CommandResult | undefined)
 export class PresenceBook {
   readonly #world: World;
   readonly #time: TimeBook;
-  /** By name. */
+  /** All tabs, by name. */
   readonly #tabs = new Map<string, Tab>();
   readonly #open = new Set<Tab>();
-  /** By node, incarnation and the number of the hold. */
+  /** The current holds, keyed by node, incarnation and hold number. */
   readonly #holders = new Map<string, Holder>();
-  /** The topics that are present, with the end of the longest grace so far. */
+  /** The topics that are present, with the latest end of a grace period so far. */
   readonly #graceEndsMs = new Map<string, number>();
   /** The topics whose newest message is an arrival. */
   readonly #arrived = new Set<string>();
-  /** The tabs that were open while their node was taken for dead. */
+  /** The tabs that were open while their node was declared dead. */
   readonly #dropped = new Set<Tab>();
-  /** Of the present envelope. */
+  /** The messages that the current batch must publish. */
   #due: string[] = [];
   #timeMs = 0;
-  /** As of the present command. The time book has already seen the whole envelope. */
+  /** The date offset as of the current command. `TimeBook`'s is already that of the whole batch. */
   #offsetMs = 0;
 
   constructor(world: World, time: TimeBook) {
@@ -66,7 +67,7 @@ export class PresenceBook {
     this.#open.delete(tab);
   }
 
-  /** How the stream differs from the open tabs; `null` when it does not. */
+  /** Describes how the stream differs from the open tabs, or is `null` if they agree. */
   get difference(): string | null {
     const open = [...this.#open];
     for (const topic of this.#arrived)
@@ -138,7 +139,7 @@ export class PresenceBook {
     }
   }
 
-  /** Only the rights of users change, and nothing runs out of room. */
+  /** Checks a refused hold. Only a permission change may cause one, because no limit is reached in these runs. */
   #refused({ info, actor }: HoldPresenceCommand & Pick<Command, "actor">, code: string): void {
     const isOfRights = actor !== undefined && /^(not_authorized|login_)/.test(code);
     this.#world.check(isOfRights, () => `presence: the hold of ${info} is refused with ${code}`);

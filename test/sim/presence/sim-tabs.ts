@@ -1,6 +1,7 @@
 /**
- * Tabs that open, reload and close at any node, as an edge reports them to its node's presences. Several share a topic, with
- * different graces. An operator beside them changes their users' right, and turns `$clients/` on and off.
+ * Browser tabs that open, reload and close at any node, holding presences as the HTTP server does. Several share a
+ * topic, with different grace periods. An operator also changes their users' permissions, and turns `$clients/` on and
+ * off.
  */
 import { ANONYMOUS_IDENTITY, type Identity } from "../../../src/base/access/model.js";
 import type { Hold } from "../../../src/services/presences.js";
@@ -11,11 +12,11 @@ import type { Setting } from "../setting.js";
 import { ONLINE, type Tab } from "./presence-book.js";
 
 const TOPICS = ["a", "a", "b", "c"].map((name) => ONLINE + name);
-/** In whims. */
+/** The grace periods, in multiples of `whimMs`. */
 const GRACES = [0, 1, 3, 10];
-/** The right of the first is never taken away, and the second is blocked now and then too. */
+/** The tabs' users. The first never loses its permission, and the second is also blocked at times. */
 const USERS = ["steady", "clean", "exact"];
-/** Of the tabs, these are never closed by their user, so they are still there when their node returns from a partition. */
+/** The fraction of tabs that are never closed, so that they are still open when their node returns from a partition. */
 const STAYING = 0.3;
 /** A leader notices within this time that a peer is silent. */
 const SILENT_MS = 1_500;
@@ -44,7 +45,7 @@ export class SimTabs {
     return Math.max(...GRACES) * this.#setting.profile.whimMs;
   }
 
-  /** What is still to happen by itself; `null` for nothing. A group with an old build has no presences. */
+  /** Describes how the presences differ from the open tabs, or is `null`. A cluster with an old build has no presences. */
   get difference(): string | null {
     const { machine, presences, book } = this.#setting.history;
     if (machine.clusterVersion < PRESENCE_SINCE) return null;
@@ -65,12 +66,12 @@ export class SimTabs {
     });
   }
 
-  /** A node's process is gone, and releases nothing. */
+  /** Forgets the tabs of a dead process, which releases none of its holds. */
   lost(life: Life): void {
     for (const [tab, open] of this.#open) if (open.life === life) this.#forget(tab, "is lost");
   }
 
-  /** Opens a tab on a topic of its own, and returns what closes it. */
+  /** Opens a tab on a topic of its own, and returns a function that closes it. */
   probe(life: Life): () => void {
     const tab = this.#openAt(life, `${ONLINE}probe`, this.graceMsMax);
     return () => this.#close(tab);
@@ -107,7 +108,7 @@ export class SimTabs {
     life.submit({ kind: "change-access", changes }, () => undefined);
   }
 
-  /** For so long that the others take a node with tabs for dead. By chance alone that is rare. */
+  /** Isolates a node with tabs until the others declare it dead, which random faults rarely achieve. */
   #cutOff({ id }: Life): void {
     const { world, network, profile } = this.#setting;
     const ms = SILENT_MS + profile.goneAfterMs + this.#chance.between(20, 60) * profile.tickMs;
@@ -138,7 +139,7 @@ export class SimTabs {
     return tab;
   }
 
-  /** An edge checks the right before it holds. A visitor may write everything. */
+  /** Returns a user that may write the topic, as a server would check first, or else the anonymous user, who may write everything. */
   #loginFor({ broker }: Life, topic: string): Identity {
     const { access } = broker.state;
     const user = this.#chance.pick(USERS);

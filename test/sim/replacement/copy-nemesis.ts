@@ -33,7 +33,7 @@ export class CopyNemesis {
   strike(chance: Chance): void {
     const { history, profile } = this.#setting;
     const { members, isIntact } = this.#group;
-    // The copy of a sole founder may be from before it had peers, and then has nobody to wait for.
+    // The copy of a sole founder may predate its peers, and then has no voter to wait for.
     if (profile.voters.length === 1 || history.voters.size < VOTERS_MIN) return;
     if (!isIntact || history.machine.streamTag === "" || !chance.of(profile.revertChance)) return;
     const copied = members.filter(({ copies }) => copies.hasCopy);

@@ -1,7 +1,7 @@
 /**
- * A caller like one over HTTP, with several requests at a time to a responder of its own, and the model of their outcomes. A request
- * gets the first of its own replies that its process applies, or ends when it has expired. One with a key is repeated at other
- * processes, and the ledger sees to it that it is stored once.
+ * An HTTP-style request/reply client with several concurrent requests to its own responder, and the checks of their
+ * outcomes. A request gets the first of its own replies that its process applies, or ends when it has expired. One with
+ * a key is repeated at other processes, and the ledger checks that it is stored once.
  */
 import { ANONYMOUS_IDENTITY, OPEN_IDENTITY } from "../../../src/base/access/model.js";
 import { replyTopicOf } from "../../../src/services/requests/reply-topic.js";
@@ -22,7 +22,7 @@ const TIMEOUTS_MS = [30, 300, 1_500];
 interface Request {
   readonly id: string;
   readonly hasKey: boolean;
-  /** It is answered on an ordinary topic, which all requests of its caller share. */
+  /** Whether the reply goes to an ordinary topic that all requests of this client share. */
   readonly hasReplyTopic: boolean;
 }
 
@@ -36,7 +36,7 @@ const requestOf = (reply: string): string => reply.replace(/-reply\d+$/, "");
 
 export class Caller {
   readonly name: string;
-  /** Goes on only until one more request is answered. */
+  /** When set, the client continues only until one more request gets a reply. */
   isCalm = false;
   readonly #setting: Setting;
   readonly #chance: Chance;
@@ -111,7 +111,7 @@ export class Caller {
     });
   }
 
-  /** Like the HTTP edge, it makes new properties for each attempt. */
+  /** Builds the publish command. Like the HTTP server, it creates new properties for each attempt. */
   #commandOf({ id, hasKey, hasReplyTopic }: Request): PublishCommand {
     const { topic } = this.#responder;
     this.#number += 1;

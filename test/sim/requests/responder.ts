@@ -1,4 +1,4 @@
-/** An MQTT 5 device that answers each request up to twice, at once or late. Every reply names its request. */
+/** An MQTT 5 device that replies to each request up to twice, at once or late. Every reply names its request. */
 import type { IPublishPacket, Packet } from "mqtt-packet";
 import type { Chance } from "../chance.js";
 import { contentTypeOf } from "../ledger.js";
@@ -29,7 +29,7 @@ export class Responder {
     if (this.#connection?.isOpen) this.#connection.end();
   }
 
-  /** Does nothing while it is connected. */
+  /** Connects and subscribes, unless it is already connected. */
   connect(life: Life): void {
     if (this.#connection?.isOpen) return;
     const packet = (got: Packet): void => {

@@ -7,7 +7,7 @@ import type { Command, Envelope, RetentionRule } from "../../../src/state-machin
 import type { Applied, Effect } from "../../../src/state-machine/effects.js";
 import type { World } from "../world.js";
 
-/** The most specific comes first, so that the model needs none of the product's ranking. */
+/** The filters of the simulated rules, most specific first, so that the model needs none of the product's ranking. */
 export const RULE_FILTERS = ["audit/b", "audit/#", "keep/b/#", "keep/+", "+/a", "#"] as const;
 /** The client ids of the persistent sessions that never reconnect begin with this. */
 export const OFFLINE_PREFIX = "offline-";
@@ -18,7 +18,7 @@ export interface Message {
   readonly payloadBytes: number;
   readonly propertyBytes: number;
   readonly timestampMs: number;
-  /** The true time at which its entry was proposed. */
+  /** The simulator time at which the message's entry was proposed. */
   readonly proposedAtMs: number;
 }
 
@@ -39,7 +39,7 @@ export interface OwnRetention {
 export interface Policy {
   readonly fromIndex: number;
   readonly rules: ReadonlyMap<string, RetentionRule>;
-  /** By topic name. */
+  /** The topics' own retention settings, by topic name. */
   readonly own: ReadonlyMap<string, OwnRetention>;
   /** The latest time that any member's clock showed before the next change. */
   untilMs: number;

@@ -29,7 +29,7 @@ export class LossAudit {
   readonly log: LogModel;
   readonly #world: World;
   readonly #disks = new Map<string, Removals>();
-  /** By the index of the snapshot. */
+  /** The removals in each snapshot, by the snapshot's index. */
   readonly #snapshots = new Map<number, Removals>();
   /** By member, the head of the stream when it joined. */
   readonly #members: Map<string, number>;

@@ -20,7 +20,7 @@ export class RemovalObserver {
   #clockMs = 0;
   #packed = { bytes: 0, through: 0 };
 
-  /** `clock` shows the log's time. */
+  /** Hooks into the member's store and replica. `clock` shows log time. */
   constructor(setting: Setting, life: MemberLife, clock: Clock) {
     this.#setting = setting;
     this.#life = life;
@@ -54,7 +54,7 @@ export class RemovalObserver {
     });
   }
 
-  /** Checks the store's present floors. A running round does that when it ends. */
+  /** Checks the store's current floors, unless a round is running, which checks them when it ends. */
   check(): void {
     if (this.#round === null) this.#setting.history.losses.check(this.#life.id, this.#floors());
   }
@@ -130,7 +130,7 @@ function progressOf({ appliedIndex, head }: Machine): Progress {
   return { index: appliedIndex, head };
 }
 
-/** The cursors come from the replicated state. The simulated clients check them, by what they receive. */
+/** Returns the cursors from the replicated state. The simulated clients verify them through what they receive. */
 function cursorsOf({ sessions, shares, consumers }: Machine): Cursor[] {
   const ofSessions = sessions.page(0, sessions.size).flatMap(({ subscriptions, live, passes }) => {
     const pasts = passes.flatMap(({ historyAfter }) => historyAfter ?? []);

@@ -17,7 +17,7 @@ import {
   type Topic,
 } from "./log-model.js";
 
-/** More than a message takes on disk beside its payload and properties, even alone in a file. */
+/** An upper bound for a message's size on disk beyond its payload and properties, even alone in a file. */
 const OVERHEAD_BYTES_MAX = 500;
 /** These five are the figures of docs/retention.md#eviction. */
 const PASS_SHARES = [1 / 4, 1 / 32, 0];
@@ -43,7 +43,7 @@ export interface Progress {
 /** What the simulator has observed of one round of retention on one member. */
 export interface Round {
   readonly settings: RetentionSettings;
-  /** The store in memory counts only payloads, and has one pool for each limit. */
+  /** Whether the member uses file stores. The in-memory store counts only payloads, and has one pool for each limit. */
   readonly hasFiles: boolean;
   /** An upper bound for the messages of a topic that are written together. */
   readonly blockBytesMax: number;
@@ -53,16 +53,16 @@ export interface Round {
   readonly clockMs: number;
   /** A paused member that a majority needs goes on ageing messages by the rules that it knows. */
   readonly isPausedAndNeeded: boolean;
-  /** The true time, or Infinity once a majority's clocks have been wrong. */
+  /** The simulator time, or Infinity once a majority's clocks have been wrong. */
   readonly trueMs: number;
   /** The messages above this position are not compressed. */
   readonly packedThrough: number;
-  /** Files can lose the QoS 0 messages among held ones only once the cluster version allows packing. */
+  /** Whether QoS 0 messages count towards backlogs. Files can drop them only once the cluster version allows compression. */
   readonly backlogsCountQos0: boolean;
-  /** Covers all that sessions, shares and consumers may have held during the round. */
+  /** Every cursor that sessions, shared subscriptions and consumers may have held during the round. */
   readonly cursors: Cursor[];
   readonly before: Floors;
-  /** Stays `null` if the round did not finish, or if files waited for a repair. */
+  /** The floors after the round, or `null` if it did not finish or files were awaiting a repair. */
   after: Floors | null;
 }
 
@@ -116,7 +116,7 @@ export class RemovalRules {
     return undefined;
   }
 
-  /** Messages do not age on a member that has missed a change of policy, nor faster than true time. */
+  /** Returns a message's age. It stops growing on a member that missed a policy change, and never outruns simulator time. */
   #ageOf({ timestampMs, proposedAtMs }: Message): number {
     const { clockMs, isPausedAndNeeded, trueMs } = this.#round;
     const nowMs = isPausedAndNeeded ? clockMs : Math.min(clockMs, this.#first.untilMs);

@@ -1,4 +1,4 @@
-/** Previews, sets and removes retention rules, and writes an audit under a rule that refuses. */
+/** Previews, sets and removes retention rules, and publishes to audit topics under a rule that refuses when full. */
 
 import { JangadaError } from "../../../src/base/errors.js";
 import type { RetentionChange } from "../../../src/state-machine/command.js";
@@ -9,7 +9,7 @@ import { MemberLife } from "../member-life.js";
 import type { Setting } from "../setting.js";
 import { RULE_FILTERS } from "./log-model.js";
 
-/** Actions in the hostile time, on average. */
+/** The average number of actions during the fault phase. */
 const ACTIONS = 150;
 
 export class RuleOperator {
@@ -44,7 +44,7 @@ export class RuleOperator {
     else for (let left = this.#chance.whole(1, 3); left > 0 && life.scope.alive; left -= 1) this.#audit(life);
   }
 
-  /** Only the audit refuses, because the other clients expect their messages to be taken. */
+  /** Draws a rule change. Only the audit rule refuses when full, because the other clients expect their publishes to succeed. */
   #change(): RetentionChange {
     const chance = this.#chance;
     const filter = chance.pick(RULE_FILTERS);
@@ -61,7 +61,7 @@ export class RuleOperator {
     return { kind: "set-retention", rule: { filter, ...limits, whenFull: "drop" } };
   }
 
-  /** The audit notices if a preview removes anything. */
+  /** Previews a rule change. `LossAudit` detects if that removes anything. */
   #preview(life: MemberLife): void {
     life.retention.preview(this.#change()).catch((error: unknown) => {
       if (life.scope.alive && life.isServing && !(error instanceof JangadaError) && !life.explains(error))

@@ -5,7 +5,7 @@ import type { SimNode } from "../sim-node.js";
 import type { World } from "../world.js";
 import type { TimeBook } from "./time-book.js";
 
-/** A run can wait for a date that is put off by seconds, and gives up on one that is put off by an hour. */
+/** The jump sizes. A run can wait for a date that moves by seconds, and gives up on one that moves by an hour. */
 const JUMPS_MS = [3_000, 3_600_000];
 /** A slew of 8%, in steps that are too small for a node to notice. */
 const SLEW = { stepMs: 20, periodMs: 250, steps: 150 } as const;
@@ -34,7 +34,7 @@ export function breakClock(world: World, time: TimeBook, node: SimNode, luck: Ch
   if (fault === "apparent suspension") node.setClock(node.wallOffsetMs + jumpMs);
 }
 
-/** The slew ends early when the clock is set, or when it would be right again. */
+/** Slews the wall clock step by step. It ends early when the clock is set, or when it would be right again. */
 function slew(world: World, time: TimeBook, node: SimNode, stepMs: number, steps: number): void {
   const offsetMs = node.wallOffsetMs + stepMs;
   if (steps === 0 || offsetMs === 0) return;

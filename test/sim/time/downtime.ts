@@ -1,4 +1,4 @@
-/** The model of missed downtime: it counts once for each stop, against the durations that began before that stop. */
+/** A model of missed downtime, which counts once for each stop and shortens the durations that began before that stop. */
 import type { Command } from "../../../src/state-machine/command.js";
 import type { CommandResult } from "../../../src/state-machine/effects.js";
 
@@ -8,7 +8,7 @@ type Shorten = (beganMs: number, endsMs: number) => number;
 export class Downtime {
   readonly #byStop = new Map<number, Shorten>();
 
-  /** Returns what the command does to durations; `null` for nothing. */
+  /** Returns the function by which the command shortens durations, or `null` if it does not. */
   applied(command: Command, result: CommandResult | undefined): Shorten | null {
     if (command.kind !== "count-downtime" || result?.kind !== "done") return null;
     const { stoppedMs, lengthMs } = command;

@@ -1,7 +1,8 @@
 /**
- * The log's time beside true time. The other books check that things happen when the log's time says so. This one checks that the
- * log's time does not say so early: each duration lasts from the moment at which its command was proposed, at least. That is promised
- * as long as the clocks of a majority are right. Whatever the clocks do, the date is never ahead of what a majority's have shown.
+ * Compares log time with the simulator's true time. The other checkers verify that things happen when log time says so.
+ * This one verifies that log time is not early: each duration lasts at least its length from the proposal of its
+ * command. That is guaranteed while a majority's clocks are right. Whatever the clocks do, the date is never ahead of
+ * what a majority's have shown.
  */
 import type { Command, Envelope } from "../../../src/state-machine/command.js";
 import type { Applied, CommandResult } from "../../../src/state-machine/effects.js";
@@ -12,19 +13,19 @@ import { EPOCH_MS } from "../sim-clock.js";
 import type { World } from "../world.js";
 import { Downtime } from "./downtime.js";
 
-/** Clocks that differ by less agree. */
+/** Clocks that differ by less than this count as equal. */
 const SLACK_MS = 2_000;
-/** A node learns the time from messages, and does not know how long they were on their way. */
+/** The tolerance for durations. A node learns the time from messages, whose latency it does not know. */
 export const PRECISION_MS = 100;
-/** A step of the log's time from this size on is a downtime, which may show that earlier clocks were behind. */
+/** A step in log time of at least this size counts as downtime, which may reveal that earlier clocks were behind. */
 const DOWNTIME_MS = 120_000;
 
 interface Duration {
   readonly what: string;
-  /** By the log's time. */
+  /** When the duration began and when it is due, in log time. */
   readonly beganMs: number;
   dueMs: number;
-  /** By true time. */
+  /** When the duration should end, in simulator time. */
   readonly endsMs: number;
 }
 
@@ -35,12 +36,12 @@ export class TimeBook {
   readonly #voters: () => ReadonlySet<string>;
   /** How wrong each node's wall clock is. */
   readonly #offsetsMs = new Map<string, number>();
-  /** By the identity of a message, in true time. */
+  /** When each message should expire in simulator time, by message id. */
   readonly #expiriesMs = new Map<string, number>();
   #running: Duration[] = [];
   #aheadMs = 0;
   #wasMajorityRight = true;
-  /** Of the present envelope; 0 before the first. */
+  /** The log time of the current batch, or 0 before the first. */
   #timeMs = 0;
   #lagMs = 0;
   #behaviour = 1;
@@ -60,7 +61,7 @@ export class TimeBook {
     return this.#wasMajorityRight;
   }
 
-  /** Whether a majority of right clocks is left without this node's. */
+  /** Returns whether a majority of the voters has correct clocks without this node. */
   canSpare(id: string): boolean {
     const voters = [...this.#voters()];
     return (
@@ -68,7 +69,7 @@ export class TimeBook {
     );
   }
 
-  /** A wall clock is set. */
+  /** Records that a node's wall clock is now wrong by `offsetMs`. */
   wallIs(id: string, offsetMs: number): void {
     this.#offsetsMs.set(id, offsetMs);
     this.votersChange();
@@ -80,19 +81,19 @@ export class TimeBook {
     this.#wasMajorityRight &&= this.canSpare("");
   }
 
-  /** A client sends a message that expires after `ms`. */
+  /** Records that a client sends a message that expires after `ms`. */
   expires(id: string, ms: number): void {
     if (!this.#expiriesMs.has(id)) this.#expiriesMs.set(id, this.#world.nowMs + ms);
   }
 
-  /** A duration begins with the present envelope. Returns its end by the log's time. */
+  /** Records a duration that begins with the current batch, and returns its end in log time. */
   begins(what: string, ms: number): number {
     const dueMs = this.#timeMs + this.#stretched(ms);
     this.#watch({ what: `${what} (${ms} ms)`, dueMs, endsMs: this.#proposal.atMs + ms });
     return dueMs;
   }
 
-  /** The other books must not have seen the envelope yet. */
+  /** Checks a committed batch. It must run before the other checkers apply that batch. */
   applied(envelope: Envelope, { effects, results }: Applied, proposal: Proposal): void {
     const world = this.#world;
     const timeMs = Math.max(this.#timeMs, envelope.timeMs);
@@ -135,7 +136,7 @@ export class TimeBook {
     this.#world.counts["corrections of the dates"] += 1;
   }
 
-  /** Before behaviour 9, a duration that begins during a lag is longer by 5% and a second. */
+  /** Before cluster version 9, a duration that begins while log time lags is longer by up to 5% plus a second. */
   #stretched(ms: number): number {
     return ms <= 0 ? ms : ms + Math.min(this.#lagMs, Math.ceil(0.05 * ms) + 1_000);
   }

@@ -1,7 +1,7 @@
 /**
- * The last act: all members boot with a wrong clock, which is then put right, with or without another boot. The dates have to follow
- * within a minute, a delay keeps its length, and what was published before has its date and its age.
- * Some runs first boot with the time that was saved at the stop, as computers without a battery clock do.
+ * The last phase of a run: all members boot with a wrong clock, which is then corrected, with or without another boot.
+ * Dates must follow within a minute, a delay keeps its length, and earlier messages keep their date and age. Some runs
+ * first boot with the time that was saved at the stop, as computers without a battery-backed clock do.
  */
 
 import { NEWEST_CLUSTER_VERSION } from "../../../src/state-machine/cluster-version.js";
@@ -16,9 +16,9 @@ import { PRECISION_MS } from "./time-book.js";
 const [HOUR_MS, DAY_MS] = [3_600_000, 86_400_000];
 const WRONG_MS = [-7 * DAY_MS, -HOUR_MS, HOUR_MS, 365 * DAY_MS];
 const PATIENCE_MS = 60_000;
-/** What is left to slewing, and the time of an answer. */
+/** The tolerance for dates, which covers the error left to slewing and the latency of a response. */
 const SLACK_MS = 3_000;
-/** Longer than a leader takes to notice that its clock was set. */
+/** The length of the test delay, which is longer than a leader takes to notice that its clock was set. */
 const DELAY_MS = 5_000;
 const DOWN_MS = 70_000;
 

@@ -17,7 +17,7 @@ import { mqttFilterOf } from "../profile.js";
 import type { Setting } from "../setting.js";
 import { VALUES } from "./transaction-book.js";
 
-/** Actions in the hostile time, on average. */
+/** The average number of actions during the fault phase. */
 const ACTIONS = 150;
 const SHADOW = `${VALUES}shadow`;
 const LOCK = `${VALUES}lock`;
@@ -82,7 +82,7 @@ export class SimEditor {
   #parts(reader: Life): Partial<TransactionCommand> {
     const chance = this.#chance;
     const what = chance.unit();
-    // Like a presence, the result of a patch has no identity by which a simulated MQTT client could know it.
+    // A patch's result has no message id, so use patches only when no simulated MQTT client subscribes to "#".
     if (what < 0.2 && mqttFilterOf(this.#setting.profile, "#") !== "#") {
       const payload = Buffer.from(
         JSON.stringify({ [chance.pick(["x", "y", "z"])]: chance.pick([null, this.#id()]) }),

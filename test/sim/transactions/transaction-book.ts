@@ -1,6 +1,7 @@
 /**
- * Transactions as the committed log has them, in a model that shares no code with the product. Only transactions write the topics
- * under `VALUES`, so the book knows each version, and every message that may appear there. The consumer book judges receipts.
+ * Checks transactions against the committed log, with a model that shares no code with the product. Only transactions
+ * write the topics under `VALUES`, so the model knows each version and every message that may appear there.
+ * `ConsumerBook` checks the receipts.
  */
 import type {
   Command,
@@ -28,7 +29,7 @@ export class TransactionBook {
   readonly #downtime = new Downtime();
   readonly #retained = new Map<string, StoredMessage>();
   readonly #answers = new Map<string, Published>();
-  /** Of the present envelope, not yet matched with a write. */
+  /** The current batch's messages that have not been matched with a write yet. */
   #messages: StoredMessage[] = [];
   #timeMs = 0;
   #tag = "";
@@ -37,7 +38,7 @@ export class TransactionBook {
     this.#world = world;
   }
 
-  /** Returns the envelope for the other books, in which each transaction is followed by the plain commands that it stood for. */
+  /** Checks a batch, and returns it for the other checkers with each transaction followed by its equivalent plain commands. */
   applied(envelope: Envelope, applied: Applied): [Envelope, Applied] {
     this.#timeMs = Math.max(this.#timeMs, envelope.timeMs);
     this.#messages = applied.effects
@@ -145,7 +146,7 @@ function textOf({ payload }: Pick<StoredMessage, "payload">): string {
   return Buffer.from(payload).toString();
 }
 
-/** The simulated patches are flat. */
+/** Applies a JSON merge patch. The simulated patches have no nested objects. */
 function patched(present: StoredMessage | undefined, patch: string): string {
   const fields = { ...(present && JSON.parse(textOf(present))), ...JSON.parse(patch) };
   return JSON.stringify(fields, (_, value) => value ?? undefined);
