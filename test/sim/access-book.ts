@@ -51,7 +51,7 @@ export class AccessBook {
   readonly #world: World;
   /** The access rules after each change. The array index is their version. */
   readonly #versions: Rules[] = [{ grants: new Set(), groups: new Map(), blocked: new Set() }];
-  /** The version under which each message was committed, by position - 1. */
+  /** The rules version under which each message was committed, indexed by position - 1. */
   readonly #committedUnder: number[] = [];
   /** The rules version at the last known position. A will's place within its entry is unknown, so it is checked from this version on. */
   #placedVersion = 0;

@@ -85,7 +85,7 @@ export class Group {
     return this.#create(arrival);
   }
 
-  /** Adds the member as which `old` has replaced itself. */
+  /** Adds the node that replaces `old` under a new id. */
   addReplacement(old: SimNode, id: string, assigned: SimNodeOptions["assigned"]): SimNode {
     return this.#create(old.arrival === "founds" ? "joins as voter" : old.arrival, id, assigned);
   }

@@ -38,7 +38,7 @@ interface Op {
   readonly command: Command;
   readonly ids: readonly string[];
   readonly keyed: Keyed | null;
-  /** The key was used with another request before. */
+  /** Whether the idempotency key was used with a different request before. */
   readonly conflicts: boolean;
   readonly sentMs: number;
   /** The highest acknowledged position when this was sent. A new message must be stored above it. */

@@ -86,7 +86,7 @@ export class SimFiles {
     return file;
   }
 
-  /** Throws ENOENT. */
+  /** Returns the file at `path`, or throws ENOENT. */
   file(path: string): SimFile {
     const node = this.find(path);
     if (node instanceof SimFile) return node;
@@ -104,7 +104,7 @@ export class SimFiles {
     return node;
   }
 
-  /** Throws ENOENT. */
+  /** Returns the names in a directory, or throws ENOENT. */
   list(path: string): string[] {
     return [...this.#directory(path).names.keys()];
   }

@@ -54,7 +54,7 @@ test("all founders are replaced in turn, restart unchanged, and refuse an old di
   await publishMessage(two.url, "kept", "later");
 });
 
-test("a repeated replacement is a problem until the data survives a restart", async () => {
+test("a member that replaces itself twice is reported as a problem until its data survives a restart", async () => {
   const [one, two] = await threeFounders();
   const kinds = async (): Promise<string[]> => (await overviewAt(one.url)).problems.map(({ kind }) => kind);
   for (const count of [1, 2]) {

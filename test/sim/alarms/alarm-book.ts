@@ -36,7 +36,7 @@ interface Rule {
   /** The state machine's revision number for these settings, or `null` until their batch has been applied. */
   revision: number | null;
   isComplete: boolean;
-  /** By true time. */
+  /** When the rule was set, in simulator time. */
   setMs: number;
   /** When the muting ends, in log time. */
   mutedUntilMs: number;
@@ -45,7 +45,7 @@ interface Rule {
 
 interface Report {
   readonly position: number;
-  /** By true time. */
+  /** When the reading was proposed, in simulator time. */
   readonly sentMs: number;
   /** The reading's value, or `null` if the payload has none. */
   readonly value: number | null;

@@ -261,7 +261,7 @@ export class ConsumerBook implements Moment {
       for (const message of this.#messages.slice(seek ?? SEEK_LATEST, this.#head))
         this.#offer(model, message, this.#mayTrim);
     } else {
-      // New filters may reach back into the backlog.
+      // New filters may match older messages in the backlog, so those are optional.
       for (const message of unread) if (!model.knows(message.position)) this.#offer(model, message, true);
     }
     if (isPaused !== null) model.isPaused = isPaused;
@@ -323,7 +323,7 @@ export class ConsumerBook implements Moment {
       );
       if (work === null) world.counts["stale receipts"] += 1;
       if (work === null) continue;
-      // A worker's late "done" still counts after the consumer was given an address.
+      // Only pushed jobs need an endpoint outcome: a worker's late "done" still counts after the consumer became a push consumer.
       const isPush = model.isPushed && work.state === "leased";
       const needed = { done: "done", retry: "failed", failed: "refused", dead: "dead" }[
         ack.outcome as string

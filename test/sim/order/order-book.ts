@@ -13,7 +13,7 @@ import type { Proposal } from "./proposals.js";
 /** Nodes must correctly order two events this far apart. A node that was frozen knows a packet's arrival time less exactly. */
 const CLEARLY_MS = 900;
 const CLEARLY_FROZEN_MS = 2_500;
-/** The commands with which a client can undo its own later work. */
+/** The kinds of command that, if applied late, could overwrite a client's own later writes. */
 const WRITES: ReadonlySet<string> = new Set([
   "publish",
   "delay",

@@ -15,7 +15,7 @@ import { type Floors, RemovalRules, type Round, type Verdict } from "./removal-r
 
 /** The removals from one member's disk, or from the files in a snapshot. */
 interface Removals {
-  /** The highest floors that are accounted for. */
+  /** By topic id, the highest trim floor that a rule has accounted for. */
   readonly floors: Map<number, number>;
   /** The rounds that are running or were interrupted, whose removals may show later. */
   readonly rounds: Set<Round>;
@@ -116,7 +116,7 @@ export class LossAudit {
       const disk = removalsOf(this.#disks, node);
       // A repair cannot restore a damaged message that retention has removed on the other members.
       if (isRemovedSomewhere && disk.damagedThrough >= newest.position) continue;
-      // A member that joined after the newest message may also have joined after the leader asked.
+      // Skip a member that joined after the newest message, because it may have joined after the leader checked that the topic is empty.
       if (Math.max(joinedAt, disk.floors.get(topicId) ?? 0) >= newest.position) continue;
       const rounds = newest.qos === 0 ? [...disk.rounds, ...disk.backlogRounds] : disk.rounds;
       this.#world.check(

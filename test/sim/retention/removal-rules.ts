@@ -51,7 +51,7 @@ export interface Round {
   end: Progress;
   /** The member's own reading of the log's time. */
   readonly clockMs: number;
-  /** A paused member that a majority needs goes on ageing messages by the rules that it knows. */
+  /** Whether the member is paused but needed for the quorum. It then keeps ageing messages by the rules that it knows. */
   readonly isPausedAndNeeded: boolean;
   /** The simulator time, or Infinity once a majority's clocks have been wrong. */
   readonly trueMs: number;
@@ -202,7 +202,7 @@ export class RemovalRules {
     return [...this.#log.topics.values()].filter(({ goneAt }) => goneAt > this.#round.start.index);
   }
 
-  /** Includes the messages that arrived during the round. */
+  /** Returns a topic's messages before the round's removals, including those that arrived during the round. */
   #storedBefore(topic: Topic): Message[] {
     return messagesBetween(topic, this.#round.before.get(topic.id) ?? 0, this.#round.end.head);
   }

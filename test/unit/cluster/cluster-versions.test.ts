@@ -1,4 +1,4 @@
-/** Tests finding the cluster version that all members support. A member that reports none, like 1.0.0, blocks an upgrade. */
+/** Tests finding the cluster version that all members support. A member that reports none blocks an upgrade. */
 import { beforeEach, expect, test } from "vitest";
 import { ClusterVersions } from "../../../cluster/cluster-versions.js";
 import { CallingPeers } from "../../support/calling-peers.js";

@@ -5,7 +5,7 @@ import { command, leads, type Member, MemoryGroup } from "../../support/memory-g
 import type { MemoryLogImage } from "../../support/memory-log.js";
 import { MemoryNetwork } from "../../support/memory-transport.js";
 
-/** Long enough for several elections. */
+/** A number of ticks that is long enough for several elections. */
 const TICKS = 100;
 
 let group: MemoryGroup;

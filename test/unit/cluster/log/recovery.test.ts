@@ -346,7 +346,7 @@ describe("a log opens normally", () => {
   });
 });
 
-describe("a newer format", () => {
+describe("a log in a newer format", () => {
   it("is refused with log_version if the header's checksum is valid, and as corrupt otherwise", async () => {
     const disk = await written(2);
     const header = Buffer.from(disk.content(segment(1)));

@@ -8,31 +8,34 @@ test.each([
   [5_000, 60],
   [100_000, 6],
   [300_000, 2],
-])("entries of %i bytes pass, until a bit of the last entry is flipped", async (bytes, count) => {
-  const disk = new SimulatedDisk();
-  const log = new SegmentLog({
-    dir: "/log",
-    group: 0,
-    segmentBytes: 2 ** 20,
-    cacheBytesMax: 0,
-    durability: "os",
-    disk,
-  });
-  onTestFinished(() => log.close());
-  await log.open();
-  log.repairs.onDamage(() => undefined);
-  for (let index = 1; index <= count; index += 1)
-    await log.append({ entries: [entry(index, 1, "x".repeat(bytes))] });
-  await log.append({ entries: [entry(count + 1, 1, "the last entry")] });
-  await log.repairs.scrub(async () => undefined);
-  expect(log.repairs.damaged()).toEqual([]);
+])(
+  "a scrub of entries of %i bytes finds no damage until a bit of the last entry is flipped",
+  async (bytes, count) => {
+    const disk = new SimulatedDisk();
+    const log = new SegmentLog({
+      dir: "/log",
+      group: 0,
+      segmentBytes: 2 ** 20,
+      cacheBytesMax: 0,
+      durability: "os",
+      disk,
+    });
+    onTestFinished(() => log.close());
+    await log.open();
+    log.repairs.onDamage(() => undefined);
+    for (let index = 1; index <= count; index += 1)
+      await log.append({ entries: [entry(index, 1, "x".repeat(bytes))] });
+    await log.append({ entries: [entry(count + 1, 1, "the last entry")] });
+    await log.repairs.scrub(async () => undefined);
+    expect(log.repairs.damaged()).toEqual([]);
 
-  const path = disk.paths().find((it) => disk.content(it).includes("the last entry"))!;
-  const content = Buffer.from(disk.content(path));
-  const at = content.indexOf("the last entry");
-  expect(at).toBeGreaterThan(256 * 1024);
-  content[at]! ^= 1;
-  disk.replace(path, content);
-  await log.repairs.scrub(async () => undefined);
-  expect(log.repairs.damaged()).toEqual([path]);
-});
+    const path = disk.paths().find((it) => disk.content(it).includes("the last entry"))!;
+    const content = Buffer.from(disk.content(path));
+    const at = content.indexOf("the last entry");
+    expect(at).toBeGreaterThan(256 * 1024);
+    content[at]! ^= 1;
+    disk.replace(path, content);
+    await log.repairs.scrub(async () => undefined);
+    expect(log.repairs.damaged()).toEqual([path]);
+  },
+);
