@@ -197,7 +197,8 @@ function createHealth(
       // The phase changes before the node's servers and workers have started, and `edges.isStarting` after.
       const isStarting = lifecycle.phase === "starting" || edges.isStarting;
       return {
-        starting: isStarting ? { forMs: lifecycle.runningMs, waiting: lifecycle.waiting() } : null,
+        runningMs: lifecycle.runningMs,
+        starting: isStarting ? lifecycle.waiting() : null,
         isCutOff: !isStarting && lifecycle.refusal() === "no_leader",
         isStopping: lifecycle.phase === "leaving" || lifecycle.phase === "stopping",
         handedOverMs: slowLeader.handedOverMs,

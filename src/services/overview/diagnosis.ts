@@ -8,6 +8,8 @@ import type { OverviewProblem } from "./report.js";
 
 /** A connection that was lost this often within a minute is unstable. A restart loses it only once. */
 const UNSTABLE_LOSSES = 3;
+/** The time that the others may need to redial a new process, which can be ready sooner. */
+const REDIAL_MS = 5_000;
 
 export interface Diagnosis {
   readonly tolerance: Tolerance;
@@ -86,9 +88,14 @@ function* ownProblems(node: string, view: MemberView, isVital: boolean): Iterabl
   if (isStuckStarting(view))
     yield problem("member_starting", isVital, {
       node,
-      cause: `Node ${node} has not finished starting, and serves no clients. It is ${view.starting?.waiting}.`,
+      cause: `Node ${node} has not finished starting, and serves no clients. It is ${view.starting}.`,
       remedy: "Read its log, and resolve what it is waiting for. Restart no other member until it is ready.",
     });
+}
+
+/** Returns whether a member is in an ordinary shutdown or startup, during which its links come and go. */
+function isRestarting(view: MemberView): boolean {
+  return view.isStopping || view.runningMs < REDIAL_MS || (view.starting !== null && !isStuckStarting(view));
 }
 
 function* linkProblems(
@@ -99,8 +106,7 @@ function* linkProblems(
 ): Iterable<OverviewProblem> {
   const [first, second] = [views.get(one.id), views.get(other.id)];
   if (first === undefined || second === undefined) return;
-  // A member that has just started needs a moment to connect to the others.
-  if ([first, second].some((view) => view?.starting && !isStuckStarting(view))) return;
+  if ([first, second].some((view) => view !== null && isRestarting(view))) return;
   const ends = { node: one.id, subject: other.id };
   const losses = Math.max(first?.losses[other.id] ?? 0, second?.losses[one.id] ?? 0);
   if (!areLinked(views, one.id, other.id))

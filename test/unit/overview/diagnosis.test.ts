@@ -7,7 +7,7 @@ import { disk, type Faults, idsOf, statusOf, viewsOf } from "./member-views.js";
 
 const HUNG = disk({ hungMs: 12_000 });
 const LEADERLESS = { leaderId: "", isCutOff: true };
-const starting = (forMs: number) => ({ starting: { forMs, waiting: "waiting for the leader" } });
+const starting = (runningMs: number) => ({ runningMs, starting: "waiting for the leader" });
 
 function listed(count: number, faults: Faults, learners: string[] = []): string {
   const { problems, tolerance } = diagnose(statusOf(count, learners), viewsOf(count, faults));
@@ -84,6 +84,18 @@ test.each<[string, number, Faults, string]>([
     5,
     { cut: ["2-3"], views: { 2: starting(100) } },
     "tolerates 2",
+  ],
+  [
+    "a member that is ready before all others have redialed it has no broken link",
+    5,
+    { cut: ["2-3"], views: { 2: { runningMs: 900 } } },
+    "tolerates 2",
+  ],
+  [
+    "a member that is shutting down does not count, and has no broken link",
+    5,
+    { cut: ["2-3"], views: { 2: { isStopping: true } } },
+    "tolerates 1",
   ],
   [
     "a member that does not finish starting does not count",

@@ -23,11 +23,14 @@ const memberView = z.object({
     slowMs: z.number().nullable(),
     typicalMs: z.number().nullable(),
   }),
+  /** The time since its startup began. */
+  runningMs: z.number(),
   /** What its startup is waiting for, or `null` once it has started. */
-  starting: z.object({ forMs: z.number(), waiting: z.string() }).nullable(),
+  starting: z.string().nullable(),
+  isStopping: z.boolean(),
   /** Whether it refuses writes because it has no contact with a leader, or is far behind it. */
   isCutOff: z.boolean(),
-  /** False while it withholds its vote, has no disk space for log entries, or is shutting down. */
+  /** False while it withholds its vote, or has no disk space for log entries. */
   mayReplicate: z.boolean(),
   /** The members that need a snapshot or much of the log. Only the leader knows them. */
   farBehind: z.array(z.string()),
@@ -45,9 +48,10 @@ export interface MemberViewsOptions {
   readonly raft: RaftNode;
   readonly timeoutMs: number;
   /** Returns the parts of this member's view that Raft does not know. */
-  readonly facts: () => Pick<MemberView, "starting" | "isCutOff" | "handedOverMs"> & {
-    readonly isStopping: boolean;
-  };
+  readonly facts: () => Pick<
+    MemberView,
+    "runningMs" | "starting" | "isStopping" | "isCutOff" | "handedOverMs"
+  >;
 }
 
 export class MemberViews {
@@ -77,19 +81,18 @@ export class MemberViews {
 
   #own(): MemberView {
     const { raft, facts } = this.#options;
-    const { isStopping, ...others } = facts();
     const peers = raft.peers();
     const isFarBehind = (member: string): boolean => {
       const catchUp = raft.catchUps.of(member);
       return catchUp !== undefined && (catchUp.by === "snapshot" || catchUp.bytesLeft >= FAR_BEHIND_BYTES);
     };
     return {
-      ...others,
+      ...facts(),
       leaderId: raft.status().leaderId,
       connected: peers.filter(isConnected).map(({ id }) => id),
       losses: Object.fromEntries(peers.map(({ id, link }) => [id, link?.recentLosses ?? 0])),
       disk: raft.diskHealth.condition(),
-      mayReplicate: !raft.isAbstaining && !raft.diskPressure.isPaused && !isStopping,
+      mayReplicate: !raft.isAbstaining && !raft.diskPressure.isPaused,
       farBehind: peers.map(({ id }) => id).filter(isFarBehind),
     };
   }
@@ -106,12 +109,13 @@ export function areLinked(views: ViewsByMember, one: string, other: string): boo
 export function canAcknowledge(views: ViewsByMember, member: string): boolean {
   const view = views.get(member);
   if (view === undefined || [...views.values()].some((it) => it?.farBehind.includes(member))) return false;
-  return view === null || (view.mayReplicate && view.disk.hungMs === null && !isStuckStarting(view));
+  if (view === null) return true;
+  return view.mayReplicate && !view.isStopping && view.disk.hungMs === null && !isStuckStarting(view);
 }
 
 /** A startup that takes longer than this is reported, and the member no longer counts towards the quorum. */
 const STARTUP_MS_MAX = 30_000;
 
-export function isStuckStarting({ starting }: MemberView): boolean {
-  return starting !== null && starting.forMs >= STARTUP_MS_MAX;
+export function isStuckStarting({ starting, runningMs }: MemberView): boolean {
+  return starting !== null && runningMs >= STARTUP_MS_MAX;
 }
