@@ -26,7 +26,7 @@ test.each<[string, number, Faults, string | undefined]>([
   ["a member of an older release does not count", 3, { views: { 2: null } }, undefined],
   ["a member that handed over within the hour is skipped", 3, { views: { 2: { handedOverMs: 3e6 } } }, "3"],
   ["a member that handed over long ago may lead again", 3, { views: { 2: { handedOverMs: 4e6 } } }, "2"],
-  ["a member that is starting is skipped", 3, { views: { 2: { starting: "waiting" } } }, "3"],
+  ["a member that is starting is skipped", 3, { views: { 2: { runningMs: 1, starting: "waiting" } } }, "3"],
   ["nothing moves if it would cut off a member", 3, { cut: ["2-3"] }, undefined],
 ])("choosing a successor for a slow leader: %s", (_title, count, faults, expected) => {
   const views = viewsOf(count, { ...faults, views: { 1: SLOW, ...faults.views } });
