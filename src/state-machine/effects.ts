@@ -2,40 +2,15 @@
  * The output of the state machine: a result for each command's caller, and effects that the replica carries
  * out.
  */
+
 import type { ErrorCode } from "../base/errors.js";
 import { hashText } from "./hash.js";
+import type { MessageContent, StoredMessage, TopicRef } from "./message.js";
 
-/** Identifies a topic. `id` is never reused, even after the topic is deleted. */
-export interface TopicRef {
-  readonly id: number;
-  readonly name: string;
-}
-
-/** A committed message. The same object goes to the store and to every live subscriber. */
-export interface StoredMessage {
-  /** The message's sequence number in the stream of all topics, starting at 1. */
-  readonly position: number;
-  /** The message's sequence number within its topic, starting at 0 and without gaps. */
-  readonly offset: number;
-  readonly topic: TopicRef;
-  readonly timestampMs: number;
-  readonly payload: Uint8Array;
-  readonly contentType: string;
-  readonly qos: 0 | 1 | 2;
-  readonly retain: boolean;
-  /** When the message expires, on the cluster's replicated clock, or 0 if it never does. */
-  readonly expiresAtMs: number;
-  /** The message's MQTT 5 properties in wire format, as in `OutgoingMessage`. */
-  readonly properties: Uint8Array;
-  /**
-   * The number of the publishing session, or 0 if there is none. MQTT's No Local option uses it. A retained
-   * message may outlive the session, so it holds a hash of the client id instead (`clientNumberOf`).
-   */
-  readonly publisher: number;
-}
+export { bodyBytes, type StoredMessage, type TopicRef } from "./message.js";
 
 /** The reply to a request, as the requester receives it. */
-export type Reply = Pick<StoredMessage, "payload" | "contentType" | "properties">;
+export type Reply = MessageContent;
 
 /**
  * The offset that is added to the hash of a client id. A message's `publisher` field holds either such a hash
@@ -50,14 +25,6 @@ const CLIENT_NUMBER_MIN = 2 ** 48;
  */
 export function clientNumberOf(clientId: string): number {
   return CLIENT_NUMBER_MIN + hashText(clientId);
-}
-
-/**
- * Returns a message's size for memory limits. Properties are included, because they may be larger than the
- * payload.
- */
-export function bodyBytes({ payload, properties }: Pick<StoredMessage, "payload" | "properties">): number {
-  return payload.length + properties.length;
 }
 
 /** The result of a publish: the positions and offsets of its messages. */

@@ -3,6 +3,7 @@
 import { ANY_SUFFIX, DEAD_PREFIX } from "../base/topic-names/topic-name.js";
 import { EXPIRY, ORIGIN } from "../state-machine/consumers/consumer-view.js";
 import type { StoredMessage } from "../state-machine/effects.js";
+import { copyMessage } from "../state-machine/message.js";
 import { buildMessageProperties, readMessageProperties } from "../state-machine/message-properties.js";
 
 /** The text that replaces a dead letter's failure reason once the original message's topic is deleted. */
@@ -33,7 +34,7 @@ export function eraseDeadLetterIfDeleted(letter: StoredMessage, deleted: Deleted
         ...readMessageProperties(new Uint8Array()),
         userProperties: [[EXPIRY, "1"], ...all.slice(-ORIGIN.length, -1), ["jangada-reason", ERASED]],
       });
-      return { ...letter, payload: new Uint8Array(), contentType: "", properties };
+      return copyMessage(letter, { payload: new Uint8Array(), contentType: "", properties });
     }
     if (!topic.startsWith(DEAD_PREFIX)) break;
   }

@@ -2,6 +2,7 @@
  * A bridge's connection to the remote broker. It negotiates the MQTT version, subscribes, and sends and
  * receives messages.
  */
+
 import type { IConnackPacket, Packet } from "mqtt-packet";
 import { limits } from "../../base/limits/limits.js";
 import type { Cancel } from "../../base/runtime/clock.js";
@@ -20,7 +21,7 @@ import {
   TopicMap,
   withoutSharePrefix,
 } from "../../services/consumers/bridge/mapping.js";
-import { NO_PROPERTIES } from "../../state-machine/command.js";
+import { createMessage } from "../../state-machine/message.js";
 import type { ConnectParts } from "../dial/connect.js";
 import type { MqttClient } from "../mqtt-client/client.js";
 import { encodeClientPublish, type Publish } from "../mqtt-client/publish.js";
@@ -203,8 +204,7 @@ class MqttLink implements BridgeLink {
 
   #notice(state: "0" | "1"): LinkMessage {
     const topic = notificationTopicOf(this.#settings);
-    const plain = { contentType: "", properties: NO_PROPERTIES, expirySeconds: 0 };
-    return { topic, payload: Buffer.from(state), qos: 1, retain: true, ...plain };
+    return { ...createMessage({ payload: Buffer.from(state), retain: true }), topic, expirySeconds: 0 };
   }
 
   /**

@@ -14,6 +14,7 @@ import {
   replyCommand,
 } from "../../state-machine/command.js";
 import type { Failed } from "../../state-machine/effects.js";
+import { createMessage } from "../../state-machine/message.js";
 import type { Session } from "../../state-machine/sessions/session-view.js";
 import type { ClientAccess } from "./authentication.js";
 import { type Conditional, conditionalIn, NOT_CONDITIONAL } from "./conditions.js";
@@ -486,7 +487,7 @@ function messageOf(
   properties = packet.properties,
 ): OutgoingMessage {
   const { payload, contentType, qos, retain } = packet;
-  return { payload, contentType, qos, retain, expiresAtMs, properties };
+  return createMessage({ payload, contentType, qos, retain, expiresAtMs, properties });
 }
 
 /**

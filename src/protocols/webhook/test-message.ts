@@ -1,8 +1,8 @@
 /** Sends a test message to a webhook's destination, without storing anything. */
+
 import { randomUUID } from "node:crypto";
 import type { Push, PushOutcome, PushSender } from "../../services/consumers/sender.js";
-import { NO_PROPERTIES } from "../../state-machine/command.js";
-import type { StoredMessage } from "../../state-machine/effects.js";
+import { createMessage, transientMessage } from "../../state-machine/message.js";
 
 const TOPIC = "jangada/test";
 const TEXT = "This is a test notification from Jangada.";
@@ -25,19 +25,8 @@ export function sendTestMessage(
     value: null,
     since: webhook.dates.dateOf(nowMs),
   };
-  const message: StoredMessage = {
-    position: 0,
-    offset: 0,
-    topic: { id: 0, name: TOPIC },
-    timestampMs: nowMs,
-    payload: Buffer.from(JSON.stringify(payload)),
-    contentType: "application/json",
-    properties: NO_PROPERTIES,
-    qos: 1,
-    retain: false,
-    expiresAtMs: 0,
-    publisher: 0,
-  };
+  const content = { payload: Buffer.from(JSON.stringify(payload)), contentType: "application/json" };
+  const message = transientMessage(TOPIC, nowMs, createMessage(content));
   const id = `test-${randomUUID()}`;
   return new Promise((resolve) =>
     sender.send(

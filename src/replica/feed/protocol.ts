@@ -22,7 +22,8 @@ import { ByteReader } from "../../base/codec/byte-reader.js";
 import { ByteWriter } from "../../base/codec/byte-writer.js";
 import type { ClockReport } from "../../commands/log-clock.js";
 import type { StoredMessage, TopicRef } from "../../state-machine/effects.js";
-import { decodeOutgoingMessage, encodeOutgoingMessage } from "../../state-machine/topics/message-codec.js";
+import { storedMessage } from "../../state-machine/message.js";
+import { decodeOutgoingMessage, encodeOutgoingMessage } from "../../state-machine/message-codec.js";
 import type { BacklogFloor } from "../../store/messages/trims.js";
 import type { NodeStatus } from "../broker.js";
 import type { DiskFreeSpace } from "../disk-quotas.js";
@@ -225,23 +226,9 @@ export function decodeFeedPage(
     const topic = resolve(reader.varint());
     const timestampMs = reader.varint();
     const publisher = reader.varint();
-    const { payload, contentType, qos, retain, expiresAtMs, properties } = decodeOutgoingMessage(reader);
-    if (topic === undefined) continue;
-    // Use the same property order as the state machine's messages, so that the delivery code sees a single V8
-    // object shape.
-    messages.push({
-      position,
-      offset,
-      topic,
-      timestampMs,
-      payload,
-      contentType,
-      qos,
-      retain,
-      expiresAtMs,
-      properties,
-      publisher,
-    });
+    const message = decodeOutgoingMessage(reader);
+    if (topic !== undefined)
+      messages.push(storedMessage(message, { position, offset, topic, timestampMs, publisher }));
   }
   return messages;
 }

@@ -7,6 +7,7 @@ import { limits } from "../../base/limits/limits.js";
 import type { BuryCommand } from "../../state-machine/command.js";
 import { type ConsumerJob, EXPIRY, ORIGIN } from "../../state-machine/consumers/consumer-view.js";
 import type { StoredMessage } from "../../state-machine/effects.js";
+import { copyMessage } from "../../state-machine/message.js";
 import { buildMessageProperties, readMessageProperties } from "../../state-machine/message-properties.js";
 import type { CalendarView } from "../../state-machine/stream/calendar.js";
 import type { JobDelivery } from "./consumers.js";
@@ -53,13 +54,12 @@ export function originalOf(letter: StoredMessage, calendar: CalendarView): Origi
   const userProperties = all.userProperties.slice(0, -ORIGIN.length);
   const expiry = userProperties.at(-1)?.[0] === EXPIRY ? userProperties.pop() : undefined;
   const expiresAt = Number(expiry?.[1]) || 0;
-  const message = {
-    ...letter,
+  const message = copyMessage(letter, {
     topic: { id: letter.topic.id, name },
     offset: Number(offset),
     timestampMs: calendar.logTimeOf(Number(timestamp)),
     expiresAtMs: expiresAt && Math.max(1, calendar.logTimeOf(expiresAt)),
     properties: buildMessageProperties({ ...all, userProperties }),
-  };
+  });
   return { message, id };
 }

@@ -22,10 +22,11 @@
  * A number that can be `null` is stored as its value plus one, or 0 for `null`. commands.ts describes the
  * fields.
  */
+
 import type { ByteReader } from "../../base/codec/byte-reader.js";
 import type { ByteWriter } from "../../base/codec/byte-writer.js";
 import type { CommandCodec } from "../../base/codec/command-codec.js";
-import { decodeOutgoingMessage, encodeOutgoingMessage } from "../topics/message-codec.js";
+import { decodeOutgoingMessage, encodeOutgoingMessage, readContent, writeContent } from "../message-codec.js";
 import {
   ACK_OUTCOMES,
   type AckCommand,
@@ -294,15 +295,11 @@ function writeBury(writer: ByteWriter, { consumer, job, letter }: BuryCommand): 
   writer.varint(consumer);
   writer.varint(job);
   writer.byte(Number(letter !== null));
-  if (letter === null) return;
-  writer.text(letter.contentType);
-  writer.blob(letter.properties);
-  writer.blob(letter.payload);
+  if (letter !== null) writeContent(writer, letter);
 }
 
 function readLetter(reader: ByteReader): BuryCommand["letter"] {
-  if (!reader.flag()) return null;
-  return { contentType: reader.sharedText(), properties: reader.blob(), payload: reader.blob() };
+  return reader.flag() ? readContent(reader) : null;
 }
 
 function writeOptional(writer: ByteWriter, value: number | null): void {

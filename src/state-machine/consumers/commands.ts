@@ -1,4 +1,5 @@
 /** Defines the commands that manage consumers and their jobs. Added in cluster version 6. */
+import type { MessageContent } from "../message.js";
 import type { OutgoingMessage } from "../topics/commands.js";
 
 /** The configuration of a consumer. All durations are in milliseconds. */
@@ -214,7 +215,7 @@ export interface BuryCommand extends OfConsumer {
   readonly kind: "bury";
   readonly job: number;
   /** The content of the dead letter, or `null` if the original message is no longer stored. */
-  readonly letter: Pick<OutgoingMessage, "payload" | "contentType" | "properties"> | null;
+  readonly letter: MessageContent | null;
 }
 
 /**

@@ -13,12 +13,15 @@
  * `expiry` is the message expiry in seconds plus 1, or 0 for none. The body stays encoded in memory too,
  * which takes a fraction of the space that objects would.
  */
+
 import type { Identity } from "../../base/access/model.js";
 import { ByteReader } from "../../base/codec/byte-reader.js";
 import { ByteWriter } from "../../base/codec/byte-writer.js";
 import { readIdentity, writeIdentity } from "../access/codec.js";
+import { createMessage } from "../message.js";
+import { flagsOfDelivery, readContent, readDelivery, writeContent } from "../message-codec.js";
 import { openRecord, RECORD_VERSION } from "../records/records.js";
-import { NO_PROPERTIES, type OutgoingMessage } from "../topics/commands.js";
+import type { OutgoingMessage } from "../topics/commands.js";
 import { readSchedule, writeSchedule } from "./codec.js";
 import type { DelayCommand, Schedule } from "./commands.js";
 
@@ -59,8 +62,6 @@ const RECORD_VERSION_DATED = 8;
  * version 9.
  */
 const RECORD_VERSION_LAST_DATE = 9;
-const QOS_MASK = 0x03;
-const RETAIN = 0x04;
 const scratch = new ByteWriter(16 * 1024);
 
 /**
@@ -73,7 +74,7 @@ let measured: { readonly identity: Identity; readonly length: number } | null = 
 export function encodeBody(body: DelayBody): Buffer {
   scratch.rewind(0);
   writeIdentity(scratch, body.identity);
-  writeAfterIdentity(body, (bytes) => scratch.blob(bytes));
+  writeAfterIdentity(body, scratch);
   return scratch.take();
 }
 
@@ -81,9 +82,12 @@ export function encodeBody(body: DelayBody): Buffer {
 export function bodyLengthOf(body: DelayBody): number {
   let length = identityLengthOf(body.identity);
   scratch.rewind(0);
-  writeAfterIdentity(body, ({ byteLength }) => {
-    scratch.varint(byteLength);
-    length += byteLength;
+  writeAfterIdentity(body, {
+    text: (text) => scratch.text(text),
+    blob: ({ byteLength }) => {
+      scratch.varint(byteLength);
+      length += byteLength;
+    },
   });
   return length + scratch.length;
 }
@@ -97,17 +101,15 @@ export function identityLengthOf(identity: Identity): number {
   return measured.length;
 }
 
-function writeAfterIdentity(body: DelayBody, writeBlob: (bytes: Uint8Array) => void): void {
+function writeAfterIdentity(body: DelayBody, contentWriter: Pick<ByteWriter, "text" | "blob">): void {
   scratch.text(body.clientId);
   scratch.varint(body.publisher);
   scratch.byte(Number(body.autoCreate));
   scratch.varint(body.expirySeconds === null ? 0 : body.expirySeconds + 1);
   scratch.varint(body.messages.length);
-  for (const { qos, retain, contentType, properties, payload } of body.messages) {
-    scratch.byte(qos | (retain ? RETAIN : 0));
-    scratch.text(contentType);
-    writeBlob(properties);
-    writeBlob(payload);
+  for (const message of body.messages) {
+    scratch.byte(flagsOfDelivery(message));
+    writeContent(contentWriter, message);
   }
 }
 
@@ -142,15 +144,7 @@ export function identityLengthIn(body: Uint8Array): number {
 }
 
 function readMessage(reader: ByteReader, expiresAtMs: number): OutgoingMessage {
-  const flags = reader.byte();
-  const qos = flags & QOS_MASK;
-  if (flags > (QOS_MASK | RETAIN) || (qos !== 0 && qos !== 1 && qos !== 2))
-    throw reader.malformed("unknown flag");
-  const contentType = reader.sharedText();
-  const blob = reader.blob();
-  const properties = blob.byteLength === 0 ? NO_PROPERTIES : blob;
-  const retain = (flags & RETAIN) !== 0;
-  return { payload: reader.blob(), contentType, qos, retain, expiresAtMs, properties };
+  return createMessage({ ...readDelivery(reader), ...readContent(reader), expiresAtMs });
 }
 
 export function encodeDelay(writer: ByteWriter, record: DelayRecord): void {

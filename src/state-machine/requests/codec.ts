@@ -5,7 +5,7 @@
  *     reply     topic message
  */
 import type { CommandCodec } from "../../base/codec/command-codec.js";
-import { decodeOutgoingMessage, encodeOutgoingMessage } from "../topics/message-codec.js";
+import { decodeOutgoingMessage, encodeOutgoingMessage } from "../message-codec.js";
 import { type ReplyCommand, replyCommand } from "./commands.js";
 
 export const REPLY_CODEC: CommandCodec<ReplyCommand> = {

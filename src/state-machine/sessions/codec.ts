@@ -24,20 +24,19 @@
  *
  * The decoder checks every count against the remaining bytes.
  */
+
 import type { ByteReader } from "../../base/codec/byte-reader.js";
 import type { ByteWriter } from "../../base/codec/byte-writer.js";
 import type { CommandCodec } from "../../base/codec/command-codec.js";
 import { readPacketId, writePacketId } from "../../base/codec/packet-id.js";
 import { readIdentity, writeIdentity } from "../access/codec.js";
-import { NO_PROPERTIES } from "../topics/commands.js";
+import { createMessage } from "../message.js";
 import {
+  flagsOfMessage,
   MESSAGE_BITS,
-  MESSAGE_CONTENT_TYPE,
-  MESSAGE_EXPIRES,
-  MESSAGE_PROPERTIES,
-  MESSAGE_QOS_MASK,
-  MESSAGE_RETAIN,
-} from "../topics/message-codec.js";
+  readMessageAfterFlags,
+  writeOptionalFields,
+} from "../message-codec.js";
 import type {
   AdmitEdgeCommand,
   CloseSessionCommand,
@@ -218,21 +217,15 @@ function encodeOpen(writer: ByteWriter, command: OpenSessionCommand): void {
   if (seenMs !== undefined) writer.varint(seenMs);
 }
 
+/** Encodes a will like a message, with its expiry interval in the place of the expiry time. */
 function encodeWill(writer: ByteWriter, will: Will): void {
-  const { contentType, expirySeconds, properties, delaySeconds } = will;
-  let flags: number = will.qos;
-  if (will.retain) flags |= MESSAGE_RETAIN;
-  if (contentType !== "") flags |= MESSAGE_CONTENT_TYPE;
-  if (expirySeconds !== 0) flags |= MESSAGE_EXPIRES;
-  if (properties.byteLength !== 0) flags |= MESSAGE_PROPERTIES;
-  if (delaySeconds !== 0) flags |= WILL_DELAY;
-  writer.byte(flags);
-  writer.text(will.topic);
-  if (contentType !== "") writer.text(contentType);
-  if (expirySeconds !== 0) writer.varint(expirySeconds);
-  if (properties.byteLength !== 0) writer.blob(properties);
+  const { topic, expirySeconds, delaySeconds } = will;
+  const message = createMessage({ ...will, expiresAtMs: expirySeconds });
+  writer.byte(flagsOfMessage(message) | (delaySeconds === 0 ? 0 : WILL_DELAY));
+  writer.text(topic);
+  writeOptionalFields(writer, message);
   if (delaySeconds !== 0) writer.varint(delaySeconds);
-  writer.blob(will.payload);
+  writer.blob(message.payload);
 }
 
 function encodeClose(writer: ByteWriter, command: CloseSessionCommand): void {
@@ -361,16 +354,12 @@ function decodeOpen(reader: ByteReader): OpenSessionCommand {
 
 function decodeWill(reader: ByteReader): Will {
   const flags = readFlags(reader, MESSAGE_BITS | WILL_DELAY);
-  const qos = flags & MESSAGE_QOS_MASK;
-  if (qos !== 0 && qos !== 1 && qos !== 2) throw reader.malformed("no such QoS");
   const topic = reader.sharedText();
-  const contentType = (flags & MESSAGE_CONTENT_TYPE) !== 0 ? reader.sharedText() : "";
-  const expirySeconds = (flags & MESSAGE_EXPIRES) !== 0 ? reader.varint() : 0;
-  const properties = (flags & MESSAGE_PROPERTIES) !== 0 ? reader.blob() : NO_PROPERTIES;
-  const delaySeconds = (flags & WILL_DELAY) !== 0 ? reader.varint() : 0;
-  const payload = reader.blob();
-  const retain = (flags & MESSAGE_RETAIN) !== 0;
-  return { topic, payload, contentType, qos, retain, properties, expirySeconds, delaySeconds };
+  let delaySeconds = 0;
+  const { expiresAtMs: expirySeconds, ...message } = readMessageAfterFlags(reader, flags, () => {
+    if ((flags & WILL_DELAY) !== 0) delaySeconds = reader.varint();
+  });
+  return { topic, ...message, expirySeconds, delaySeconds };
 }
 
 function decodeClose(reader: ByteReader): CloseSessionCommand {

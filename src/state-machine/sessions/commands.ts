@@ -1,5 +1,7 @@
 /** Defines the commands for MQTT sessions and for the nodes that serve them. */
+
 import type { Identity } from "../../base/access/model.js";
+import type { OutgoingMessage } from "../message.js";
 
 /**
  * The Session Expiry Interval of a session that never expires (MQTT 5.0, 3.1.2.11.2). It also represents
@@ -11,14 +13,8 @@ export const SESSION_NEVER_EXPIRES = 0xffff_ffff;
  * The last will: a message that is published when a client's connection closes without a normal DISCONNECT
  * (MQTT 5.0, 3.1.2.5).
  */
-export interface Will {
+export interface Will extends Omit<OutgoingMessage, "expiresAtMs"> {
   readonly topic: string;
-  readonly payload: Uint8Array;
-  readonly contentType: string;
-  readonly qos: 0 | 1 | 2;
-  readonly retain: boolean;
-  /** The message's MQTT 5 properties in wire format, as in `OutgoingMessage`. */
-  readonly properties: Uint8Array;
   /** The Message Expiry Interval, counted from when the will message is published, or 0 for no expiry. */
   readonly expirySeconds: number;
   /**

@@ -30,9 +30,11 @@
  * (`flag [count part...]`) after each subscription and option, and a flag before `inflight`. Version 7 adds
  * the start of a replay of stored messages (`flag [historyAfter]`) after each list of options.
  */
+
 import type { ByteReader } from "../../base/codec/byte-reader.js";
 import type { ByteWriter } from "../../base/codec/byte-writer.js";
 import { readIdentity, writeIdentity } from "../access/codec.js";
+import { checkedQos, flagsOfDelivery, readDelivery } from "../message-codec.js";
 import {
   openRecord,
   RECORD_VERSION,
@@ -125,7 +127,7 @@ export function decodeSession(number: number, value: Uint8Array): LoadedSession 
 }
 
 function encodeWill(writer: ByteWriter, will: Will): void {
-  writer.byte(will.qos | (will.retain ? 4 : 0));
+  writer.byte(flagsOfDelivery(will));
   writer.text(will.topic);
   writer.text(will.contentType);
   writer.varint(will.expirySeconds);
@@ -135,10 +137,10 @@ function encodeWill(writer: ByteWriter, will: Will): void {
 }
 
 function decodeWill(reader: ByteReader): Will {
-  const flags = flagsOf(reader, 7);
+  const { qos, retain } = readDelivery(reader);
   return ownedWill({
-    qos: qosOf(reader, flags & 3),
-    retain: (flags & 4) !== 0,
+    qos,
+    retain,
     topic: reader.text(),
     contentType: reader.sharedText(),
     expirySeconds: reader.varint(),
@@ -189,8 +191,8 @@ function decodeSubscription(reader: ByteReader, version: number): StoredSubscrip
  */
 function decodeOptions(reader: ByteReader, flags: number): Omit<SubscriptionOptions, "filter" | "share"> {
   return {
-    qos: qosOf(reader, flags & 3),
-    retainHandling: qosOf(reader, (flags >> 2) & 3),
+    qos: checkedQos(reader, flags & 3),
+    retainHandling: checkedQos(reader, (flags >> 2) & 3),
     noLocal: (flags & 16) !== 0,
     retainAsPublished: (flags & 32) !== 0,
     subscriptionId: (flags & SUBSCRIPTION_ID) === 0 ? 0 : reader.varint(),
@@ -394,11 +396,6 @@ function flagsOf(reader: ByteReader, known: number): number {
 }
 
 /** Validates a decoded QoS or Retain Handling value, both of which must be 0, 1 or 2. */
-function qosOf(reader: ByteReader, value: number): 0 | 1 | 2 {
-  if (value !== 0 && value !== 1 && value !== 2) throw reader.malformed("no such QoS");
-  return value;
-}
-
 /** Identifies the last applied proposal of one node. */
 export interface OriginRecord {
   readonly incarnation: number;

@@ -28,10 +28,9 @@ export const IS_OVER = 8;
  * as long as the client is connected.
  */
 export function ownedWill(will: Will): Will {
-  const { topic, contentType, qos, retain, expirySeconds, delaySeconds } = will;
   const payload = ownedCopy(will.payload);
   const properties = will.properties.byteLength === 0 ? NO_PROPERTIES : ownedCopy(will.properties);
-  return Object.freeze({ topic, payload, contentType, qos, retain, properties, expirySeconds, delaySeconds });
+  return Object.freeze({ ...will, payload, properties });
 }
 
 /**

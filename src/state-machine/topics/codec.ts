@@ -2,7 +2,7 @@
  * Encodes the commands that publish messages and manage topics, for the Raft log. Each row lists the fields
  * that follow a command's type code. `[x]` is optional, and `count x...` is a list preceded by its length.
  *
- *     publish   [topic] [key digest] [publisher [epoch packetId]] [count] message...   (message-codec.ts)
+ *     publish   [topic] [key digest] [publisher [epoch packetId]] [count] message...   (../message-codec.ts)
  *     create    topic [ageMs] [bytes]
  *     update    topic [ageMs] [bytes]
  *     delete    topic
@@ -20,6 +20,7 @@ import type { ByteWriter } from "../../base/codec/byte-writer.js";
 import type { CommandCodec, EnvelopeSoFar } from "../../base/codec/command-codec.js";
 import { readPacketId, writePacketId } from "../../base/codec/packet-id.js";
 import { FatalError } from "../../base/errors.js";
+import { decodeOutgoingMessage, encodeOutgoingMessage } from "../message-codec.js";
 import type {
   CreateTopicCommand,
   DeleteTopicCommand,
@@ -30,7 +31,6 @@ import type {
   PublishCommand,
   UpdateTopicCommand,
 } from "./commands.js";
-import { decodeOutgoingMessage, encodeOutgoingMessage } from "./message-codec.js";
 
 /** The flag bits of an encoded `publish` command. */
 const PUBLISH_SAME_TOPIC = 0x08;

@@ -1,28 +1,7 @@
 /** Defines the commands that publish messages and manage topics. */
+import type { OutgoingMessage } from "../message.js";
 
-/** A message as submitted by its publisher. Times are in milliseconds since 1970. */
-export interface OutgoingMessage {
-  /** The payload bytes, exactly as published. */
-  readonly payload: Uint8Array;
-  /** The payload's media type, or "" if the publisher gave none. */
-  readonly contentType: string;
-  /** The QoS of the publish, which is the highest QoS at which subscribers receive the message. */
-  readonly qos: 0 | 1 | 2;
-  /**
-   * Whether the message becomes the topic's retained message. With an empty payload, it deletes the retained
-   * message (MQTT 3.1.1, 3.3.1.3).
-   */
-  readonly retain: boolean;
-  /** The time from which the message is no longer delivered, or 0 if it never expires. */
-  readonly expiresAtMs: number;
-  /**
-   * The message's MQTT 5 properties in wire format, without the length prefix (MQTT 5.0, 2.2.2). They may
-   * include the Payload Format Indicator, Response Topic, Correlation Data and User Properties in their
-   * original order, or be empty. Content type and expiry have their own fields.
-   */
-  readonly properties: Uint8Array;
-}
-
+export type { OutgoingMessage } from "../message.js";
 export { NO_PROPERTIES } from "../message-properties.js";
 
 /** A topic's retention limits. An omitted field means the node's default, and 0 is not allowed. */

@@ -2,9 +2,11 @@
  * A memory-efficient representation of a retained message. It copies its bytes, because a view would keep a
  * whole log entry in memory.
  */
+
 import { fromLatin1, ownedCopy, toLatin1 } from "../../base/codec/owned-copy.js";
 import type { StoredMessage, TopicRef } from "../effects.js";
 import { INLINE_BYTES_MAX, type Sized } from "../footprint.js";
+import { copyMessage } from "../message.js";
 import { NO_PROPERTIES } from "./commands.js";
 import type { RetainedRecord } from "./topic-records.js";
 
@@ -62,30 +64,6 @@ export class RetainedMessage implements StoredMessage {
 
   /** Returns the message as a plain object for delivery, with the payload as a field instead of a getter. */
   plain(): StoredMessage {
-    const {
-      position,
-      offset,
-      topic,
-      timestampMs,
-      payload,
-      contentType,
-      qos,
-      expiresAtMs,
-      properties,
-      publisher,
-    } = this;
-    return {
-      position,
-      offset,
-      topic,
-      timestampMs,
-      payload,
-      contentType,
-      qos,
-      retain: true,
-      expiresAtMs,
-      properties,
-      publisher,
-    };
+    return copyMessage(this);
   }
 }

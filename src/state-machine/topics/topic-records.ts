@@ -16,10 +16,12 @@
  * `publisher` is a hash of the client id. Earlier builds stored a session number there, which matches no
  * client. Format version 1, which had no `properties` and no `publisher`, can still be read.
  */
+
 import type { ByteReader } from "../../base/codec/byte-reader.js";
 import type { ByteWriter } from "../../base/codec/byte-writer.js";
 import type { StoredMessage } from "../effects.js";
 import { hashText } from "../hash.js";
+import { checkedQos } from "../message-codec.js";
 import {
   isFirstVersion,
   openRecord,
@@ -114,10 +116,8 @@ export function encodeRetained(writer: ByteWriter, message: RetainedRecord): voi
  */
 export function decodeRetained(value: Uint8Array): RetainedRecord {
   const reader = openUsersRecord(value);
-  const qos = reader.byte();
-  if (qos !== 0 && qos !== 1 && qos !== 2) throw reader.malformed("no such QoS");
   const message = {
-    qos: qos as 0 | 1 | 2,
+    qos: checkedQos(reader, reader.byte()),
     position: reader.varint(),
     offset: reader.varint(),
     timestampMs: reader.varint(),

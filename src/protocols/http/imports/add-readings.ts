@@ -2,6 +2,7 @@
  * Imports one request's readings. The node finds the values that the topic lacks, and appends them with a
  * compare-and-swap on the last imported position, so that concurrent imports cannot store a value twice.
  */
+
 import type { IncomingMessage } from "node:http";
 import { systemScheduler } from "../../../../common/scheduler.js";
 import type { Identity } from "../../../base/access/model.js";
@@ -9,6 +10,7 @@ import { type ErrorCode, JangadaError } from "../../../base/errors.js";
 import { importedTopicOf } from "../../../base/topic-names/imported-topic.js";
 import type { ImportCommand, OutgoingMessage } from "../../../state-machine/command.js";
 import type { CommandResult, StoredMessage } from "../../../state-machine/effects.js";
+import { createMessage } from "../../../state-machine/message.js";
 import { timeProperties } from "../../../state-machine/message-properties.js";
 import { SET_IMPORT_BUDGET } from "../../../state-machine/retention/import-budget.js";
 import { assertMet } from "../access/requirement.js";
@@ -133,6 +135,5 @@ function messageOf({ time, value }: TimedPayload, payloadBytesMax: number): Outg
       "payload_too_large",
       `the reading of ${new Date(time).toISOString()} has more than ${payloadBytesMax} bytes: leave out some fields`,
     );
-  const properties = timeProperties(time);
-  return { payload, contentType: "", qos: 1, retain: false, expiresAtMs: 0, properties };
+  return createMessage({ payload, properties: timeProperties(time) });
 }

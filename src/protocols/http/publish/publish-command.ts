@@ -1,8 +1,11 @@
 /** Builds the messages and the command of an HTTP publish. */
+
 import type { Identity } from "../../../base/access/model.js";
 import { invalid, JangadaError } from "../../../base/errors.js";
 import { limits } from "../../../base/limits/limits.js";
 import type { OutgoingMessage, PublishCommand, VersionCondition } from "../../../state-machine/command.js";
+import type { MessageContent } from "../../../state-machine/message.js";
+import { createMessage } from "../../../state-machine/message.js";
 import { withTrace } from "../../trace.js";
 import type { HttpContext } from "../context.js";
 import { type Marks, marksOf, withMarks } from "../message/marks.js";
@@ -10,7 +13,6 @@ import { isUtf16, splitLines } from "../message/ndjson.js";
 import { digestOf, storedIdempotencyKey } from "../request/idempotency-key.js";
 import type { RequestHead } from "../request/request-head.js";
 import type { PublishTarget } from "./publish-target.js";
-import type { MessageContent } from "./records.js";
 import type { RequestTarget } from "./request-target.js";
 
 /** The validated URL and headers of a publish. */
@@ -87,7 +89,7 @@ export function messageOf(
 ): OutgoingMessage {
   const { qos, retain, expiresSeconds } = target;
   const expiresAtMs = expiresSeconds === 0 ? 0 : broker.nowMs() + expiresSeconds * 1_000;
-  return { payload, contentType, qos, retain, expiresAtMs, properties };
+  return createMessage({ payload, contentType, qos, retain, expiresAtMs, properties });
 }
 
 export function publishCommandOf(

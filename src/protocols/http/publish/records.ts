@@ -2,18 +2,18 @@
  * Parses a JSON message record (see envelope.ts) so that it can be published again. Its fields are validated
  * like the corresponding publish headers. Its id, topic, offset and timestamp are ignored.
  */
+
 import { isUtf8 } from "node:buffer";
 import { invalid } from "../../../base/errors.js";
 import { limits } from "../../../base/limits/limits.js";
 import { isPrintable } from "../../../base/topic-names/topic-name.js";
-import type { OutgoingMessage } from "../../../state-machine/command.js";
+import type { MessageContent } from "../../../state-machine/message.js";
 import { buildMessageProperties } from "../../../state-machine/message-properties.js";
 import { isGuardName } from "../../version-rules.js";
 import { checkedEventName, type Marks, withMarks } from "../message/marks.js";
 import { fromBase64 } from "../message/properties.js";
 import { assertParsable } from "../request/json-body.js";
 
-export type MessageContent = Pick<OutgoingMessage, "payload" | "contentType" | "properties">;
 export type Fields = Readonly<Record<string, unknown>>;
 
 /** Parses one JSON record into a payload, content type and properties. Throws `invalid_request`. */

@@ -2,11 +2,12 @@
  * The /pins routes, which save and load the list of charts that a user has pinned to the dashboard. Each
  * user's list is stored as the retained message of an internal topic, which only these routes write.
  */
+
 import * as z from "zod";
 import { invalid, JangadaError } from "../../../base/errors.js";
 import { pinsTopicOf } from "../../../base/topic-names/topic-name.js";
 import { PINS_SINCE } from "../../../state-machine/cluster-version.js";
-import { NO_PROPERTIES } from "../../../state-machine/command.js";
+import { createMessage } from "../../../state-machine/message.js";
 import { accessError } from "../access/requirement.js";
 import { identityOf, submitted } from "../context.js";
 import { withinRate } from "../publish/publish-guard.js";
@@ -54,13 +55,13 @@ export const pinRoutes: readonly Route[] = [
       const payload = Buffer.from(JSON.stringify(body.pins));
       if (payload.length > BYTES_MAX) throw invalid(`all pins together have at most ${BYTES_MAX} bytes`);
       await withinRate(context, identity, 1, payload.length);
-      const message = { payload, contentType: "application/json", expiresAtMs: 0, properties: NO_PROPERTIES };
+      const message = createMessage({ payload, contentType: "application/json", retain: true });
       await submitted(
         context,
         {
           ...{ kind: "publish", topic: pinsTopicOf(identity.user), autoCreate: true },
           ...{ idempotency: null, publisher: 0, receipt: null },
-          messages: [{ ...message, qos: 1, retain: true }],
+          messages: [message],
         },
         identity,
       );

@@ -9,6 +9,7 @@ import { limits } from "../../../base/limits/limits.js";
 import type { NodeBroker } from "../../../replica/broker.js";
 import type { TransactionCommand } from "../../../state-machine/command.js";
 import type { Published, StoredMessage } from "../../../state-machine/effects.js";
+import { createMessage } from "../../../state-machine/message.js";
 import { JsonFault, readPatch } from "../../../state-machine/transactions/merge-patch.js";
 import { FilterSet } from "../../../topics/filter-set.js";
 import { traceHeaderSchemas, withTrace } from "../../trace.js";
@@ -104,7 +105,7 @@ function patchCommand(
       kind: "publish",
       topic,
       messages: withTrace(request, [
-        { payload, contentType: "application/json", qos, retain: true, expiresAtMs: 0, properties },
+        createMessage({ payload, contentType: "application/json", qos, retain: true, properties }),
       ]),
       autoCreate,
       idempotency:

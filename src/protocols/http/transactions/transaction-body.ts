@@ -17,6 +17,7 @@ import {
   type VersionCondition,
   type Write,
 } from "../../../state-machine/command.js";
+import { createMessage } from "../../../state-machine/message.js";
 import { withTrace } from "../../trace.js";
 import { asksForAbsence, parseMessageVersion } from "../../version-rules.js";
 import { consumerParams } from "../consumers/consumer-access.js";
@@ -203,13 +204,13 @@ function writeOf(
   const { topic, qos = 1, retain = false, expires } = given;
   if (!isReplyTopic(topic)) assertWritable(topic);
   assertNoCondition(given.userProperties ?? []);
-  const { payload, contentType, properties } = contentOfFields(given);
-  if (payload.length > payloadBytesMax)
+  const content = contentOfFields(given);
+  if (content.payload.length > payloadBytesMax)
     throw new JangadaError(
       "payload_too_large",
       `a payload is at most ${payloadBytesMax} bytes (--max-payload-bytes)`,
     );
-  const messages = withTrace(request, [{ payload, contentType, qos, retain, expiresAtMs: 0, properties }]);
+  const messages = withTrace(request, [createMessage({ ...content, qos, retain })]);
   const publish: PublishCommand = {
     kind: "publish",
     topic,

@@ -2,8 +2,10 @@
  * Adds the server's user properties to outgoing messages: the timestamp and event id of a history message,
  * and the version of a retained message.
  */
+
 import type { NodeBroker } from "../../../replica/broker.js";
 import type { StoredMessage } from "../../../state-machine/effects.js";
+import { copyMessage } from "../../../state-machine/message.js";
 import type { FilterSet, Match } from "../../../topics/filter-set.js";
 import { Property } from "../packets/properties.js";
 import { type EncodedPublishes, PublishEncoder } from "./publish-encoder.js";
@@ -70,25 +72,10 @@ export class VersionedEncoder extends PublishEncoder {
 }
 
 function withStamp(message: StoredMessage, stamp: string): StoredMessage {
-  // Copy the fields by name, because a retained message has getters, which a spread would miss.
-  const { position, offset, topic, timestampMs, payload, contentType, qos, retain, expiresAtMs, publisher } =
-    message;
   const properties = Buffer.allocUnsafe(message.properties.length + stamp.length);
   properties.set(message.properties);
   properties.write(stamp, message.properties.length, "latin1");
-  return {
-    position,
-    offset,
-    topic,
-    timestampMs,
-    payload,
-    contentType,
-    qos,
-    retain,
-    expiresAtMs,
-    properties,
-    publisher,
-  };
+  return copyMessage(message, { properties });
 }
 
 /**

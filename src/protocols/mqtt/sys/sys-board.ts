@@ -5,8 +5,9 @@
  */
 
 import type { Cancel, Clock } from "../../../base/runtime/clock.js";
-import { NO_PROPERTIES, type SubscriptionOptions } from "../../../state-machine/command.js";
+import type { SubscriptionOptions } from "../../../state-machine/command.js";
 import type { StoredMessage } from "../../../state-machine/effects.js";
+import { createMessage, transientMessage } from "../../../state-machine/message.js";
 import { FilterSet } from "../../../topics/filter-set.js";
 
 /**
@@ -46,19 +47,11 @@ function textOf({ payload }: StoredMessage): string {
 }
 
 function messageOf(topic: string, text: string, timestampMs: number): StoredMessage {
-  return {
-    position: 0,
-    offset: 0,
-    topic: { id: 0, name: topic },
+  return transientMessage(
+    topic,
     timestampMs,
-    payload: Buffer.from(text),
-    contentType: "",
-    qos: 0,
-    retain: true,
-    expiresAtMs: 0,
-    properties: NO_PROPERTIES,
-    publisher: 0,
-  };
+    createMessage({ payload: Buffer.from(text), qos: 0, retain: true }),
+  );
 }
 
 export class SysBoard {

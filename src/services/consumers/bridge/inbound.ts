@@ -4,9 +4,10 @@ import { ERROR_CODES, type ErrorCode } from "../../../base/errors.js";
 import { limits } from "../../../base/limits/limits.js";
 import type { Cancel } from "../../../base/runtime/clock.js";
 import { isTopicName } from "../../../base/topic-names/topic-name.js";
-import type { Command, OutgoingMessage } from "../../../state-machine/command.js";
+import type { Command } from "../../../state-machine/command.js";
 import { type Consumer, describeRejectedMessage } from "../../../state-machine/consumers/consumer-view.js";
 import type { CommandResult } from "../../../state-machine/effects.js";
+import { createMessage } from "../../../state-machine/message.js";
 import { BACKLOG_PROPERTY, withUserProperty } from "../../../state-machine/message-properties.js";
 import { type ConsumerParts, pushReportOf, submit } from "../parts.js";
 import { BacklogDetector } from "./backlog.js";
@@ -134,19 +135,17 @@ export class Inbound {
       topic === null ? UNASKED : "problem" in incoming ? incoming.problem : this.#problemOf(topic, incoming);
     if (topic === null || "problem" in incoming || problem !== "")
       return pushReportOf(consumer, "refused", describeRejectedMessage(incoming.topic, problem));
-    const { payload, contentType, qos, properties, expirySeconds } = incoming;
+    const { properties, expirySeconds } = incoming;
     const classification = this.#replay.judge(consumer, topic, incoming);
     const hasWaited = this.#backlog.includes(incoming.wasQueued === true) || this.#replay.wasPerhapsCopy;
     if (classification === "known") return null;
     const expiresAtMs = expirySeconds === 0 ? 0 : parts.clock.nowMs() + expirySeconds * 1_000;
-    const message: OutgoingMessage = {
-      payload,
-      contentType,
-      qos,
+    const message = createMessage({
+      ...incoming,
       retain: classification === "retained",
       expiresAtMs,
       properties: hasWaited ? withUserProperty(properties, BACKLOG_PROPERTY, "true") : properties,
-    };
+    });
     const { autoCreate } = parts.config;
     return { kind: "receive", consumer: consumer.number, topic, message, autoCreate };
   }

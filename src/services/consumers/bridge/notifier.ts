@@ -2,7 +2,9 @@
  * Publishes a bridge's connection state in this cluster as a retained message: 1 when connected, 0 when not.
  * The connection itself (`BridgeLink`) publishes the state at the remote broker.
  */
-import { NO_PROPERTIES, type OutgoingMessage } from "../../../state-machine/command.js";
+
+import type { OutgoingMessage } from "../../../state-machine/command.js";
+import { createMessage } from "../../../state-machine/message.js";
 import { beforeRetry, type ConsumerParts, submit } from "../parts.js";
 import { type BridgeSettings, notificationTopicOf } from "./bridge-settings.js";
 
@@ -13,7 +15,7 @@ interface Notice {
 
 function messageOf(isUp: boolean): OutgoingMessage {
   const payload = new TextEncoder().encode(isUp ? "1" : "0");
-  return { payload, contentType: "", qos: 1, retain: true, expiresAtMs: 0, properties: NO_PROPERTIES };
+  return createMessage({ payload, retain: true });
 }
 
 export class Notifier {

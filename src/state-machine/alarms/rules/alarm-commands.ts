@@ -4,8 +4,8 @@ import { missingFieldOf } from "../../../base/fields/syntax.js";
 import { filterMatches, isStoredName } from "../../../base/topic-names/topic-name.js";
 import { ALARMS_SINCE, MISSING_FIELDS_SINCE } from "../../cluster-version.js";
 import { type CommandResult, DONE, type EffectList, UPGRADE_PENDING } from "../../effects.js";
+import { createMessage } from "../../message.js";
 import type { State } from "../../state.js";
-import { NO_PROPERTIES } from "../../topics/commands.js";
 import { applyPublish } from "../../topics/rules/publish.js";
 import { createTopic } from "../../topics/rules/topic-commands.js";
 import { NO_RETENTION } from "../../topics/topic-records.js";
@@ -145,16 +145,7 @@ function send(state: State, { topic: name, user }: UnsentAlarms, text: string, e
       {
         ...{ kind: "publish", topic: name, autoCreate: false, isBrokerInitiated: true, onBehalfOf: user },
         ...{ idempotency: null, publisher: 0, receipt: null },
-        messages: [
-          {
-            payload,
-            contentType: "application/json",
-            qos: 1,
-            retain,
-            expiresAtMs: 0,
-            properties: NO_PROPERTIES,
-          },
-        ],
+        messages: [createMessage({ payload, contentType: "application/json", retain })],
       },
       effects,
     );

@@ -13,6 +13,7 @@ import {
   UPGRADE_PENDING,
 } from "../../effects.js";
 import type { CommandRules } from "../../feature.js";
+import { createMessage } from "../../message.js";
 import type { State } from "../../state.js";
 import type { PublishCommand } from "../../topics/commands.js";
 import { applyPublish } from "../../topics/rules/publish.js";
@@ -240,7 +241,7 @@ export function applyBury(
     {
       kind: "publish",
       topic,
-      messages: [{ ...letter, qos: 1, retain: false, expiresAtMs: 0 }],
+      messages: [createMessage({ ...letter, qos: 1, retain: false, expiresAtMs: 0 })],
       autoCreate: false,
       idempotency: null,
       publisher: 0,

@@ -2,8 +2,10 @@
  * Estimates, for admission control, the resources needed by a consumer, a dead letter, and a message that a
  * bridge receives.
  */
+
 import type { GrowthRules } from "../../feature.js";
 import { newTopicCost } from "../../footprint.js";
+import { createMessage } from "../../message.js";
 import { JITTER_BYTES } from "../../needs.js";
 import { checkPublish } from "../../topics/rules/growth.js";
 import type { BuryCommand, PutConsumerCommand, ReceiveCommand } from "../commands.js";
@@ -28,7 +30,7 @@ export const BURY_GROWTH: GrowthRules<BuryCommand> = {
   check({ consumers, topics }, { consumer, letter }, needs) {
     const topic = consumers.byNumber(consumer)?.deadTopic;
     if (topic === undefined || letter === null) return;
-    const messages = [{ ...letter, qos: 1, retain: false, expiresAtMs: 0 } as const];
+    const messages = [createMessage({ ...letter, qos: 1, retain: false, expiresAtMs: 0 })];
     // Pass `autoCreate: false` even though the dead-letter topic may have to be created. The `--max-topics`
     // check counts only writes with that flag set, and it must not block a dead letter.
     needs.addWrite({ topic, autoCreate: false, messages, isBrokerInitiated: true });

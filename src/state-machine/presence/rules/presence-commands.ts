@@ -9,9 +9,9 @@ import type { CommandActor } from "../../access/commands.js";
 import { PRESENCE_SINCE } from "../../cluster-version.js";
 import type { Envelope } from "../../command.js";
 import { type CommandResult, DONE, type EffectList, ownerOf, UPGRADE_PENDING } from "../../effects.js";
+import { createMessage } from "../../message.js";
 import { ensureNode } from "../../sessions/rules/node-commands.js";
 import type { State } from "../../state.js";
-import { NO_PROPERTIES } from "../../topics/commands.js";
 import { chargedUser } from "../../topics/rules/charged-user.js";
 import { applyPublish } from "../../topics/rules/publish.js";
 import { createTopic, topicsFit } from "../../topics/rules/topic-commands.js";
@@ -129,14 +129,12 @@ function retain(
   effects: EffectList,
   { autoCreate = false, expiresAtMs = 0, user = "" } = {},
 ): CommandResult {
-  const message = {
+  const message = createMessage({
     payload: value === null ? NO_PAYLOAD : ENCODER.encode(JSON.stringify(value)),
     contentType: value === null ? "" : "application/json",
-    qos: 1,
     retain: true,
     expiresAtMs,
-    properties: NO_PROPERTIES,
-  } as const;
+  });
   return applyPublish(
     state,
     {

@@ -2,10 +2,12 @@
  * Ends connections and sessions, whatever the cause. It handles will messages and session expiry, and
  * notifies the node that has the connection.
  */
+
 import { ADMISSION_SINCE, DEADLINES_SINCE, REVOCATIONS_SINCE } from "../../cluster-version.js";
 import { encodeBody } from "../../delays/delay-records.js";
 import { willKeyOf } from "../../delays/delays.js";
 import { bodyBytes, type DisplacedReason, type EffectList } from "../../effects.js";
+import { createMessage } from "../../message.js";
 import { DUE_BYTES_PER_ENVELOPE_MAX } from "../../needs.js";
 import type { State } from "../../state.js";
 import { applyPublish, type Publishing } from "../../topics/rules/publish.js";
@@ -210,12 +212,12 @@ function isIdentityRevoked({ access, clusterVersion }: State, { identity }: Sess
 }
 
 export function willPublishOf(will: Will, publisher: number, nowMs: number): Publishing {
-  const { topic, payload, contentType, qos, retain, properties, expirySeconds } = will;
+  const { topic, expirySeconds } = will;
   const expiresAtMs = expirySeconds === 0 ? 0 : nowMs + expirySeconds * 1000;
   return {
     kind: "publish",
     topic,
-    messages: [{ payload, contentType, qos, retain, properties, expiresAtMs }],
+    messages: [createMessage({ ...will, expiresAtMs })],
     autoCreate: true,
     idempotency: null,
     publisher,

@@ -16,8 +16,8 @@ import {
   DONE,
   type EffectList,
   type Published,
-  type StoredMessage,
 } from "../../effects.js";
+import { storedMessage } from "../../message.js";
 import { Needs, type TopicWrite } from "../../needs.js";
 import { chargeBudget } from "../../retention/rules/budgets.js";
 import { CHANGED_PROGRESS } from "../../sessions/session-state.js";
@@ -182,19 +182,8 @@ function append(
   let offset = firstOffset;
   let bytes = 0;
   for (const message of messages) {
-    const stored: StoredMessage = {
-      position,
-      offset,
-      topic: topic.ref,
-      timestampMs,
-      payload: message.payload,
-      contentType: message.contentType,
-      qos: message.qos,
-      retain: message.retain,
-      expiresAtMs: message.expiresAtMs === 0 ? 0 : expiryOf(state, message),
-      properties: message.properties,
-      publisher,
-    };
+    const timed = message.expiresAtMs === 0 ? message : { ...message, expiresAtMs: expiryOf(state, message) };
+    const stored = storedMessage(timed, { position, offset, topic: topic.ref, timestampMs, publisher });
     effects.append(stored);
     if (message === retained)
       state.retained.set(stored, clientOf(state, publisher), chargedUser(state, command));
