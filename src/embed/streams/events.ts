@@ -43,11 +43,26 @@ export function payloadEvent(message: TopicMessage): StreamEvent | undefined {
   return data.length === 0 ? undefined : { data };
 }
 
+/** The fields of a record, besides its leading `id`, that a browser may see. */
+const PUBLIC_FIELDS = [
+  "topic",
+  "offset",
+  "timestamp",
+  "payload",
+  "payloadBase64",
+  "contentType",
+  "retain",
+  "event",
+  "end",
+];
+
 // The searches below are in the JSON text of a node's records. They cannot match within a payload or another
-// string, because quotes are escaped there. The MQTT properties are the last fields of a record.
-const PRIVATE_FIELDS = /,"(?:expiresAt":\d+|(?:userProperties|responseTopic|correlationData)":.*(?=\}$))/gm;
-/** The ends of those fields' names. They begin with rare letters, so a search for them is much faster. */
-const PRIVATE_FIELD_ENDS = ['At":', 'Properties":', 'Topic":', 'Data":'];
+// string, because quotes are escaped there. A field that is not public is removed alone if it is a number.
+// Otherwise the rest of its record goes with it, so a node must write the public fields first.
+const OTHER_FIELDS = new RegExp(
+  String.raw`,"(?!(?:${PUBLIC_FIELDS.join("|")})":)\w+":(?:\d+(?=[,}])|[^\n]*(?=\}))`,
+  "g",
+);
 
 /** Returns whether any record in `text` holds the secret that signs event ids. */
 export function hasSecretRecord(text: string): boolean {
@@ -55,9 +70,9 @@ export function hasSecretRecord(text: string): boolean {
 }
 
 /**
- * Removes most MQTT properties from records, each of which ends a line. A browser that saw a request's
- * Response Topic could forge the reply.
+ * Keeps only the public fields of records, each of which ends a line. A new field is thus private by default.
+ * A browser that saw a request's Response Topic, for example, could forge the reply.
  */
 export function publicRecords(text: string): string {
-  return PRIVATE_FIELD_ENDS.some((end) => text.includes(end)) ? text.replace(PRIVATE_FIELDS, "") : text;
+  return text.replace(OTHER_FIELDS, "");
 }

@@ -1,0 +1,49 @@
+/** Which fields of a record an app's stream passes on to browsers. */
+import fc from "fast-check";
+import { expect, it } from "vitest";
+import { publicRecords } from "../../../src/embed/streams/events.js";
+import { envelopeJson } from "../../../src/protocols/http/message/envelope.js";
+import { createMessage, transientMessage } from "../../../src/state-machine/message.js";
+import { buildMessageProperties, EMPTY_PROPERTIES } from "../../../src/state-machine/message-properties.js";
+
+const DATES = { dateOf: (timeMs: number) => timeMs };
+const HEAD = '{"id":"1-a","topic":"t","offset":0,"timestamp":5,"payload":"x"';
+
+it.each([
+  ["a number", ',"hops":3'],
+  ["a string", ',"origin":"a}"'],
+  ["an object with a public field's name", ',"publisher":{"user":"ana","topic":"t"}'],
+])("an unknown field that holds %s is removed", (_kind, field) => {
+  expect(publicRecords(`data: ${HEAD}${field}}\n\ndata: ${HEAD}}\n\n`)).toBe(`data: ${HEAD}}\n\n`.repeat(2));
+});
+
+it("any record keeps exactly its public fields, whatever its texts contain", () => {
+  const pieces = [',"expiresAt":1', ',"a":', '"', "\\", "}", ",", "\n", "\u2028", "é", "x"];
+  const text = fc.array(fc.constantFrom(...pieces), { maxLength: 4 }).map((parts) => parts.join(""));
+  const pair = fc.oneof(
+    fc.tuple(text, text),
+    fc.constantFrom<[string, string]>(["jangada-event", "e"], ["jangada-end", "true"]),
+  );
+  const messages = fc.record({
+    payload: fc.oneof(
+      text.map((value) => Buffer.from(value)),
+      fc.constant(Buffer.of(255)),
+    ),
+    contentType: text,
+    retain: fc.boolean(),
+    expiresAtMs: fc.nat(9),
+    properties: fc
+      .record({
+        userProperties: fc.array(pair),
+        responseTopic: text,
+        correlationData: fc.option(fc.uint8Array()),
+      })
+      .map((given) => buildMessageProperties({ ...EMPTY_PROPERTIES, ...given })),
+  });
+  const property = fc.property(text, messages, (topic, message) => {
+    const record = envelopeJson(transientMessage(topic, 5, createMessage(message)), "1-a", DATES);
+    const { expiresAt, userProperties, responseTopic, correlationData, ...expected } = JSON.parse(record);
+    expect(publicRecords(`${record}\n`.repeat(2))).toBe(`${JSON.stringify(expected)}\n`.repeat(2));
+  });
+  fc.assert(property, { seed: 1, numRuns: 500 });
+});
