@@ -9,8 +9,8 @@ import type { Machine } from "../state-machine/machine.js";
 /** Returns whether the sync of the next entries that `machine` will apply may be deferred. */
 export function areDeferrable(machine: Machine, entries: readonly { readonly data: Uint8Array }[]): boolean {
   const dueMs = machine.nextDueMs();
-  // A reading in one entry can start an alarm timer that fires with the next, which `dueMs` does not show.
-  if (entries.length > 1 && machine.alarms.size > 0) return false;
+  // A message in one entry can start a timer that fires with the next, which `dueMs` does not show.
+  if (entries.length > 1 && machine.reactionMayStartTimer()) return false;
   return entries.every(({ data }) => {
     const { timeMs, commands } = decodeEnvelope(data);
     // Any entry fires the timers that are due, which publish will messages and delayed messages at any QoS.
@@ -19,11 +19,8 @@ export function areDeferrable(machine: Machine, entries: readonly { readonly dat
   });
 }
 
-function isDeferrable({ alarms, consumers }: Machine, command: Command): boolean {
+function isDeferrable(machine: Machine, command: Command): boolean {
   // A publish without a session comes over HTTP, and gets a response whatever its QoS.
   if (command.kind !== "publish" || command.publisher === 0) return false;
-  const { topic, messages } = command;
-  // A consumer turns the message into a job, which a worker, a webhook or a bridge may receive at once.
-  if (consumers.hasMatching(topic)) return false;
-  return messages.every((message) => message.qos === 0 && !alarms.mayNotify(topic, message));
+  return command.messages.every((message) => message.qos === 0) && !machine.reactionNeedsSync(command);
 }

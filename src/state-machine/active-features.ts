@@ -9,8 +9,10 @@
 
 import type { StateSize } from "../base/limits/limits.js";
 import type { Command } from "./command.js";
-import { FEATURES, stateSizeOf } from "./features.js";
+import { FEATURES, IN_HOOK_ORDER, stateSizeOf } from "./features.js";
 import type { State } from "./state.js";
+
+const ALL_APPEND_HOOKS = appendHooksOf(FEATURES);
 
 export class ActiveFeatures {
   readonly #state: State;
@@ -22,6 +24,7 @@ export class ActiveFeatures {
 
   constructor(state: State) {
     this.#state = state;
+    this.activateAll();
   }
 
   /** The features that may be in use, in the order of features.ts. */
@@ -57,12 +60,16 @@ export class ActiveFeatures {
   /** Activates all features. Call it when the state changes outside a batch of commands. */
   activateAll(): void {
     this.#list = FEATURES;
+    this.#state.appendHooks = ALL_APPEND_HOOKS;
     this.#hasUnused = true;
     this.#clearTotals();
   }
 
   #dropUnused(): void {
-    if (this.#hasUnused) this.#list = featuresInUse(this.#state);
+    if (this.#hasUnused) {
+      this.#list = featuresInUse(this.#state);
+      this.#state.appendHooks = appendHooksOf(this.#list);
+    }
     this.#hasUnused = false;
     this.#clearTotals();
   }
@@ -89,6 +96,13 @@ function featuresInUse(state: State): typeof FEATURES {
     ({ isAlwaysActive, memoryBytes, nextDueMs }) =>
       isAlwaysActive === true || memoryBytes(state) !== 0 || (nextDueMs?.(state) ?? 0) !== 0,
   );
+}
+
+function appendHooksOf(features: typeof FEATURES): State["appendHooks"] {
+  const hooks: State["appendHooks"][number][] = [];
+  for (const feature of IN_HOOK_ORDER)
+    if (feature.onMessage !== undefined && features.includes(feature)) hooks.push(feature.onMessage.appended);
+  return hooks;
 }
 
 /** Returns the earlier of two due times, where 0 means never. */

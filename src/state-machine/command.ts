@@ -8,6 +8,7 @@ import type { AccessCommand, CommandActor } from "./access/commands.js";
 import type { AlarmCommand } from "./alarms/commands.js";
 import type { ConsumerCommand } from "./consumers/commands.js";
 import type { DelayingCommand } from "./delays/commands.js";
+import type { ImportCommand } from "./imports/commands.js";
 import type { PresenceCommand } from "./presence/commands.js";
 import type { ReplyCommand } from "./requests/commands.js";
 import type { RetentionCommand } from "./retention/commands.js";
@@ -20,6 +21,7 @@ export * from "./access/commands.js";
 export * from "./alarms/commands.js";
 export * from "./consumers/commands.js";
 export * from "./delays/commands.js";
+export * from "./imports/commands.js";
 export * from "./presence/commands.js";
 export * from "./requests/commands.js";
 export * from "./retention/commands.js";
@@ -40,6 +42,7 @@ export type Command = { readonly actor?: CommandActor } & (
   | ReplyCommand
   | TransactionCommand
   | AlarmCommand
+  | ImportCommand
 );
 
 /**

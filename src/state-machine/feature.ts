@@ -10,12 +10,14 @@ import type { Metrics } from "../base/runtime/metrics.js";
 import type { CommandActor } from "./access/commands.js";
 import type { DelayCommand, Envelope } from "./command.js";
 import type { CommandResult, EffectList } from "./effects.js";
+import type { Reacting } from "./hooks.js";
 import type { Needs } from "./needs.js";
 import type { RecordBatch } from "./records/record-batch.js";
 import type { Meta, StateRecord } from "./records/records.js";
 import type { State } from "./state.js";
 
-export interface Feature<Commands extends { readonly kind: string }, Queries = object> {
+export interface Feature<Commands extends { readonly kind: string }, Queries = object>
+  extends Reacting<State> {
   readonly commands: { readonly [Kind in Commands as Kind["kind"]]: CommandRules<Kind> };
   /**
    * The names of the `State` fields that hold this feature's persistent data. They are saved to disk in this

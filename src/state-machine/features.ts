@@ -7,7 +7,10 @@ import type { Command } from "./command.js";
 import { CONSUMERS } from "./consumers/rules/feature.js";
 import { DELAYS } from "./delays/rules/feature.js";
 import type { CommandRules, Feature, StoredName } from "./feature.js";
+import { hookListsOf } from "./hooks.js";
+import { IMPORTS } from "./imports/rules/feature.js";
 import { Needs } from "./needs.js";
+import { PINS } from "./pins/rules/feature.js";
 import { PRESENCE } from "./presence/rules/feature.js";
 import { REQUESTS } from "./requests/rules/feature.js";
 import { RETENTION } from "./retention/rules/feature.js";
@@ -38,6 +41,8 @@ const TABLE = [
   RETENTION,
   TRANSACTIONS,
   REQUESTS,
+  IMPORTS,
+  PINS,
 ] as const;
 
 type Listed = (typeof TABLE)[number];
@@ -60,6 +65,16 @@ type QueriesOf<Table> = Table extends readonly [infer First, ...infer Rest]
 export type Queries = QueriesOf<typeof TABLE>;
 
 export const FEATURES: readonly Omit<Feature<never>, "commands">[] = TABLE;
+
+/**
+ * All features, in the order in which their hooks run (see hooks.ts): three come first, and the rest follow
+ * in the order of `TABLE`. This order affects replicated results too.
+ */
+export const IN_HOOK_ORDER: typeof FEATURES = [...new Set([SHARED_SUBSCRIPTIONS, PINS, CONSUMERS, ...TABLE])];
+
+export const HOOKS = hookListsOf(IN_HOOK_ORDER);
+
+export const MESSAGE_HOOKS = IN_HOOK_ORDER.flatMap(({ onMessage }) => onMessage ?? []);
 
 const BY_KIND: Readonly<Record<Command["kind"], CommandRules<Command>>> = Object.assign(
   {},

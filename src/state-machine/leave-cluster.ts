@@ -7,7 +7,6 @@
  */
 
 import { DEADLINES_SINCE } from "./cluster-version.js";
-import { pausePushes } from "./consumers/rules/consumer-changes.js";
 import { CHANGED_PROGRESS } from "./sessions/session-state.js";
 import type { State } from "./state.js";
 import { retireTag } from "./stream/rules/stream-commands.js";
@@ -38,7 +37,7 @@ export function leaveCluster(state: State): void {
       state.sessions.touch(session, CHANGED_PROGRESS);
     }
   }
-  pausePushes(state, (consumer) => state.consumers.store(consumer));
+  for (const stateCopied of state.hooks.stateCopied) stateCopied(state, true);
   // Mark all clients as offline, because they were connected to the old cluster. Otherwise their retained
   // "online" messages could stay forever, since a new node can be mistaken for the one that served them. From
   // cluster version 7 (`DEADLINES_SINCE`), the new cluster does this when it starts.

@@ -2,7 +2,7 @@
 import { canHold, type GivenMemory, type StateSize } from "../base/limits/limits.js";
 import { NEWEST_CLUSTER_VERSION, unknownClusterVersion } from "./cluster-version.js";
 import type { Loader, Loading } from "./feature.js";
-import { FEATURES, stateSizeOf } from "./features.js";
+import { FEATURES, HOOKS, stateSizeOf } from "./features.js";
 import { tooLittleMemory } from "./footprint.js";
 import { corruptStateError, decodeMeta, META_KEY, type Meta, type StateRecord } from "./records/records.js";
 import { State } from "./state.js";
@@ -103,7 +103,7 @@ class StateLoader implements Loading {
 function sizeWith(soFar: StateSize, rest: Iterator<StateRecord>): StateSize {
   const size = { ...soFar };
   for (let next = rest.next(); next.done !== true; ) {
-    const loader = new StateLoader(new State({}));
+    const loader = new StateLoader(new State({}, HOOKS));
     for (; next.done !== true && loader.count < COUNTED_AT_ONCE; next = rest.next()) loader.take(next.value);
     const { memoryBytes, outsideBytes, topicCount } = loader.size;
     size.memoryBytes += memoryBytes;

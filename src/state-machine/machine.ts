@@ -10,10 +10,10 @@ import type { GivenMemory, StateSize } from "../base/limits/limits.js";
 import { ActiveFeatures } from "./active-features.js";
 import { applyCommand } from "./apply-command.js";
 import { CORRECTIONS_SINCE, LOGIN_SERVICES_SINCE, MAJORITY_TIME_SINCE } from "./cluster-version.js";
-import type { Command, Envelope } from "./command.js";
+import type { Command, Envelope, PublishCommand } from "./command.js";
 import { type Applied, type CommandResult, EffectList, type Failed, LATE } from "./effects.js";
 import type { StoredPart } from "./feature.js";
-import { FEATURES, needsOf, PUBLISH_RULES, type Queries, rulesOf } from "./features.js";
+import { FEATURES, HOOKS, MESSAGE_HOOKS, needsOf, PUBLISH_RULES, type Queries, rulesOf } from "./features.js";
 import { RecordSetHash } from "./hash.js";
 import type { Holdings, MemoryParts } from "./holdings.js";
 import { leaveCluster } from "./leave-cluster.js";
@@ -49,7 +49,7 @@ export class Machine {
   #takenIndex = 0;
 
   constructor(options: MachineOptions = {}) {
-    this.#state = new State(options);
+    this.#state = new State(options, HOOKS);
     this.#active = new ActiveFeatures(this.#state);
     for (const feature of FEATURES) Object.assign(this, feature.queries?.(this.#state));
     this.#storedParts = FEATURES.flatMap(({ stored }) => stored.map((name) => this.#state[name]));
@@ -148,6 +148,16 @@ export class Machine {
    */
   predictFailure(needs: Needs): Failed | null {
     return needs.contradiction ?? (needs.mayBeRepeat ? null : checkRetentionBudgets(this.#state, needs));
+  }
+
+  /** Returns whether a feature's reaction to a publish at QoS 0 needs a synced write. See `MessageHooks`. */
+  reactionNeedsSync(publish: PublishCommand): boolean {
+    return MESSAGE_HOOKS.some(({ needsSync }) => needsSync(this.#state, publish));
+  }
+
+  /** Returns whether a feature's reaction to a publish could start a timer. See `MessageHooks`. */
+  reactionMayStartTimer(): boolean {
+    return MESSAGE_HOOKS.some(({ mayStartTimer }) => mayStartTimer(this.#state));
   }
 
   get memoryParts(): MemoryParts {

@@ -10,6 +10,7 @@ import { Consumers } from "./consumers/consumers.js";
 import { DelayedPublishes } from "./delays/delays.js";
 import { COSTS } from "./footprint.js";
 import { Holdings, type MemoryParts } from "./holdings.js";
+import type { HookLists, MessageHooks } from "./hooks.js";
 import { PresenceTable } from "./presence/presences.js";
 import type { FormerTag } from "./records/records.js";
 import { RetentionRules } from "./retention/retention-rules.js";
@@ -61,10 +62,14 @@ export class State {
   readonly sessionsMax: number;
   readonly subscriptionsMax: number;
   readonly willBytesMax: number;
+  /** The reactions of features to each other's commands. See hooks.ts. */
+  readonly hooks: HookLists<State>;
+  /** The `appended` hooks of the features that are in use. `ActiveFeatures` keeps the list up to date. */
+  appendHooks: readonly MessageHooks<State>["appended"][] = [];
   readonly holdings = new Holdings();
-  readonly topics: Topics = new Topics(this.holdings, (name, user, sign) =>
-    this.alarms.memory.named(name, user, sign),
-  );
+  readonly topics: Topics = new Topics(this.holdings, (name, user, sign) => {
+    for (const topicNamed of this.hooks.topicNamed) topicNamed(this, name, user, sign);
+  });
   readonly pastTopics = new PastTopics();
   readonly forgottenNames = new ForgottenNames();
   readonly retained: RetainedMessages;
@@ -126,7 +131,8 @@ export class State {
    */
   readonly wills = { published: 0, dropped: 0 };
 
-  constructor(options: MachineOptions) {
+  constructor(options: MachineOptions, hooks: HookLists<State>) {
+    this.hooks = hooks;
     this.topicsMax = options.topicsMax ?? limits.topicsInStateMax;
     this.sessionsMax = options.sessionsMax ?? limits.sessionsInStateMax;
     this.subscriptionsMax = options.subscriptionsMax ?? limits.subscriptionsInStateMax;
@@ -209,6 +215,11 @@ export class State {
   stretched(durationMs: number): number {
     if (this.slew === 0 || durationMs <= 0) return durationMs;
     return durationMs + Math.min(this.lagMs, Math.ceil(SLEW * durationMs) + SPREAD_MS);
+  }
+
+  /** Returns the bytes of memory that features reserve for a new topic, beyond the topic's own. */
+  costOfName(name: string): number {
+    return this.hooks.costOfName.reduce((bytes, costOfName) => bytes + costOfName(this, name), 0);
   }
 
   takeSource(): number {

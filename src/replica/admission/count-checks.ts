@@ -4,9 +4,9 @@
  */
 import type { ErrorCode } from "../../base/errors.js";
 import { GROWTH_QUOTA, remainingQuota, WORK_QUOTA } from "../../base/limits/limits.js";
+import { type TopicPool, topicPoolOf } from "../../base/topic-names/topic-pool.js";
 import type { Failed } from "../../state-machine/effects.js";
 import type { Demand, ResourcePool } from "../../state-machine/needs.js";
-import { type TopicPool, topicPoolOf } from "../../state-machine/topics/topic-pool.js";
 import type { Candidate, Resources } from "./check.js";
 import type { Ledger } from "./ledger.js";
 

@@ -1,6 +1,7 @@
 /** Tracks the topics that this process's commands in flight will create, so that the topic limit counts them. */
+
+import { type TopicPool, topicPoolOf } from "../../base/topic-names/topic-pool.js";
 import type { Machine } from "../../state-machine/machine.js";
-import { type TopicPool, topicPoolOf } from "../../state-machine/topics/topic-pool.js";
 
 export class PendingTopics {
   /** The number of commands in flight that would create each topic. */

@@ -103,11 +103,6 @@ export class Alarms {
     return this.#rules.values();
   }
 
-  /** Returns the bytes of memory that alarm rules would reserve for a new topic with this name. */
-  costOfName(name: string): number {
-    return this.memory.costOfName(name);
-  }
-
   /**
    * Adds or replaces an alarm rule. When a rule is replaced, a raised alarm stays raised if its topic still
    * matches and the rule's type and `where` conditions are unchanged. Editing a threshold therefore does not
@@ -486,4 +481,4 @@ export class Alarms {
   }
 }
 
-export type AlarmsView = Pick<Alarms, "size" | "get" | "all" | "troubleMs" | "waitedMs" | "mayNotify">;
+export type AlarmsView = Pick<Alarms, "size" | "get" | "all" | "troubleMs" | "waitedMs">;

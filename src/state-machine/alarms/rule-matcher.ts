@@ -1,18 +1,20 @@
 /** Finds the alarm rules whose filters match a topic. */
 import { TopicTrie } from "../../base/topic-names/topic-trie.js";
+import type { MutableTopic } from "../topics/topics.js";
 import { type AlarmRule, inOrder } from "./alarm-rule.js";
 import { RuleSelector } from "./rule-selector.js";
 
 /** The cached list of alarm rules that match a topic. Topics that match the same rules share one instance. */
-interface AlarmMatch {
-  readonly rules: readonly AlarmRule[];
-  isStale: boolean;
+class AlarmMatch {
+  rules: readonly AlarmRule[];
+  isStale = false;
+
+  constructor(rules: readonly AlarmRule[]) {
+    this.rules = rules;
+  }
 }
 
-export interface AlarmedTopic {
-  readonly name: string;
-  alarmMatch: AlarmMatch | null;
-}
+export type AlarmedTopic = Pick<MutableTopic, "name" | "cache">;
 
 export class RuleMatcher {
   readonly #rules: ReadonlyMap<string, AlarmRule>;
@@ -44,12 +46,14 @@ export class RuleMatcher {
 
   /** Returns the rules that match a topic, oldest first, and caches the result in the topic. */
   rulesOf(topic: AlarmedTopic): readonly AlarmRule[] {
-    if (topic.alarmMatch?.isStale === false) return topic.alarmMatch.rules;
+    const { cache } = topic;
+    if (cache instanceof AlarmMatch && !cache.isStale) return cache.rules;
     const rules = [...this.#trie.match(topic.name)].sort(inOrder);
     const key = rules.map(({ number }) => number).join();
-    topic.alarmMatch = this.#matches.get(key) ?? { rules, isStale: false };
-    this.#matches.set(key, topic.alarmMatch);
-    return topic.alarmMatch.rules;
+    const match = this.#matches.get(key) ?? new AlarmMatch(rules);
+    this.#matches.set(key, match);
+    topic.cache = match;
+    return match.rules;
   }
 
   /** Adds a rule under its current filter, or removes it if `sign` is -1. */

@@ -13,6 +13,7 @@
  *     claim    consumer
  *     report   consumer revision endpoint reason
  *     receive  consumer topic autoCreate message
+ *     erase    prefix
  *
  * - `fill` and `lanes` add stored messages to the queue as jobs.
  * - `steer` retries or discards a job for an operator, and `bury` turns a failed job into a dead letter.
@@ -34,6 +35,7 @@ import {
   type ClaimPushCommand,
   type DeleteConsumerCommand,
   ENDPOINT_STATES,
+  type EraseLettersCommand,
   type FillCommand,
   type FillLanesCommand,
   type JobAcknowledgement,
@@ -110,6 +112,12 @@ export const BURY_CODEC: CommandCodec<BuryCommand> = {
     job: reader.varint(),
     letter: readLetter(reader),
   }),
+};
+
+export const ERASE_LETTERS_CODEC: CommandCodec<EraseLettersCommand> = {
+  code: [0x90, 2],
+  write: (writer, { prefix }) => writer.text(prefix),
+  read: (reader) => ({ kind: "erase-letters", prefix: reader.text() }),
 };
 
 export const CLAIM_PUSH_CODEC: CommandCodec<ClaimPushCommand> = {

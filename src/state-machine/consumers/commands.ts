@@ -264,6 +264,15 @@ export interface ClaimPushCommand extends OfConsumer {
   readonly kind: "claim-push";
 }
 
+/**
+ * Erases the dead letters that were made from messages of topics whose names start with `prefix`. It ends a
+ * deletion by prefix, and covers the topics that had already been removed for being empty.
+ */
+export interface EraseLettersCommand {
+  readonly kind: "erase-letters";
+  readonly prefix: string;
+}
+
 export type ConsumerCommand =
   | PutConsumerCommand
   | DeleteConsumerCommand
@@ -275,4 +284,5 @@ export type ConsumerCommand =
   | BuryCommand
   | ReceiveCommand
   | ClaimPushCommand
-  | ReportPushCommand;
+  | ReportPushCommand
+  | EraseLettersCommand;

@@ -16,6 +16,7 @@ import {
 } from "../../base/topic-names/topic-name.js";
 import type { SessionOwner } from "../effects.js";
 import type { BacklogCursor } from "../holdings.js";
+import { SESSION_PUBLISHERS_MAX } from "../topics/publisher-ids.js";
 import type { ConsumerSettings, JobSource } from "./commands.js";
 
 /**
@@ -260,7 +261,7 @@ export function hasOwnRetries(settings: ConsumerSettings): boolean {
  * An MQTT bridge's publisher id is this constant plus its consumer id. MQTT clients use their session id as
  * their publisher id. Session ids are always below this constant, so they cannot collide with a bridge's id.
  */
-export const BRIDGE_PUBLISHERS = 2 ** 48;
+export const BRIDGE_PUBLISHERS = SESSION_PUBLISHERS_MAX;
 
 /**
  * Returns the `publisher` id that marks messages received through a bridge, so that the bridge does not send
@@ -370,8 +371,6 @@ export function problemOfSettings(settings: ConsumerSettings): string | null {
 }
 
 export interface ConsumersView {
-  /** Returns whether any consumer's filters match `topic`. */
-  hasMatching(topic: string): boolean;
   readonly size: number;
   byName(name: string): Consumer | undefined;
   byNumber(number: number): Consumer | undefined;

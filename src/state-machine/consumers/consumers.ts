@@ -152,6 +152,7 @@ export class Consumers {
     this.#changed.add(consumer);
   }
 
+  /** Returns whether any consumer's filters match `topic`. */
   hasMatching(topic: string): boolean {
     return this.#byNumber.size > 0 && this.#byFilter.match(topic).size > 0;
   }

@@ -1,6 +1,5 @@
 /** Estimates the memory of the retained messages for presence and client events. See footprint.ts. */
 import { clientTopicOf } from "../../base/topic-names/topic-name.js";
-import type { Alarms } from "../alarms/alarms.js";
 import { COSTS, newTopicCost } from "../footprint.js";
 import type { RetainedMessages } from "../topics/retained.js";
 import type { Topics } from "../topics/topics.js";
@@ -17,23 +16,19 @@ export const MESSAGE_COST = COSTS.retained + COSTS.leaf + COSTS.branch + 200;
  * replaces an earlier one.
  */
 export function announcementCost(
-  {
-    topics,
-    retained,
-    alarms,
-  }: {
-    readonly alarms: Pick<Alarms, "costOfName">;
+  state: {
     readonly topics: Topics;
     readonly retained: RetainedMessages;
+    costOfName(name: string): number;
   },
   clientId: string,
   user: string,
 ): number {
   const name = clientTopicOf(clientId);
-  const topic = topics.byName(name);
-  if (topic !== undefined && retained.bytesOf(topic.id) > 0) return 0;
+  const topic = state.topics.byName(name);
+  if (topic !== undefined && state.retained.bytesOf(topic.id) > 0) return 0;
   return (
-    (topic === undefined ? newTopicCost(name) + alarms.costOfName(name) : 0) +
+    (topic === undefined ? newTopicCost(name) + state.costOfName(name) : 0) +
     MESSAGE_COST +
     announcedBytes(clientId, user)
   );

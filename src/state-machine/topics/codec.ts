@@ -25,8 +25,6 @@ import type {
   CreateTopicCommand,
   DeleteTopicCommand,
   EndTopicsCommand,
-  EraseLettersCommand,
-  ImportCommand,
   OutgoingMessage,
   PublishCommand,
   UpdateTopicCommand,
@@ -92,30 +90,6 @@ export const DELETE_TOPIC_CODEC: CommandCodec<DeleteTopicCommand> = {
   code: [0x04],
   write: (writer, { topic }) => writer.text(topic),
   read: (reader) => ({ kind: "delete-topic", topic: reader.sharedText() }),
-};
-
-export const IMPORT_CODEC: CommandCodec<ImportCommand> = {
-  code: [0x90, 1],
-  write(writer, { topic, autoCreate, after, messages }) {
-    writer.text(topic);
-    writer.byte(Number(autoCreate));
-    writer.varint(after);
-    writer.varint(messages.length);
-    for (const message of messages) encodeOutgoingMessage(writer, message);
-  },
-  read: (reader) => ({
-    kind: "import",
-    topic: reader.sharedText(),
-    autoCreate: reader.byte() !== 0,
-    after: reader.varint(),
-    messages: reader.list(() => decodeOutgoingMessage(reader)),
-  }),
-};
-
-export const ERASE_LETTERS_CODEC: CommandCodec<EraseLettersCommand> = {
-  code: [0x90, 2],
-  write: (writer, { prefix }) => writer.text(prefix),
-  read: (reader) => ({ kind: "erase-letters", prefix: reader.text() }),
 };
 
 export const END_TOPICS_CODEC: CommandCodec<EndTopicsCommand> = {

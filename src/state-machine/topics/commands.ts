@@ -64,36 +64,13 @@ export interface UpdateTopicCommand {
 export interface DeleteTopicCommand {
   readonly kind: "delete-topic";
   /**
-   * The name of the topic to delete. Its imported readings, and the dead letters that were made from its
-   * messages, are erased too.
+   * The name of the topic to delete. What features have stored for the topic is erased too.
    *
-   * Dead letters can outlive their topic, because an empty topic is removed automatically. Since cluster
-   * version 9, they are therefore erased even if the topic does not exist, although the command then reports
-   * a failure.
+   * Copies of messages can outlive their topic, because an empty topic is removed automatically. Since
+   * cluster version 9, they are therefore erased even if the topic does not exist, although the command then
+   * reports a failure.
    */
   readonly topic: string;
-}
-
-/**
- * Erases the dead letters that were made from messages of topics whose names start with `prefix`. It ends a
- * deletion by prefix, and covers the topics that had already been removed for being empty.
- */
-export interface EraseLettersCommand {
-  readonly kind: "erase-letters";
-  readonly prefix: string;
-}
-
-/**
- * Stores imported readings for `topic`. They go into a hidden topic, so that no subscriber receives them. See
- * base/topic-names/imported-topic.ts.
- */
-export interface ImportCommand extends Pick<PublishCommand, "topic" | "autoCreate" | "messages"> {
-  readonly kind: "import";
-  /**
-   * The position of the topic's newest imported reading when the node checked for duplicates, or 0 if there
-   * was none. The command fails with `precondition_failed` if that has changed.
-   */
-  readonly after: number;
 }
 
 /** An auto-created topic with no stored messages left, and the position of the last message that it had. */
@@ -116,6 +93,4 @@ export type TopicCommand =
   | CreateTopicCommand
   | UpdateTopicCommand
   | DeleteTopicCommand
-  | EraseLettersCommand
-  | ImportCommand
   | EndTopicsCommand;

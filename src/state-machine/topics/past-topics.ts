@@ -75,7 +75,7 @@ export class PastTopics {
   add({ name, nextOffset, newestPosition }: PastTopic): PastTopic | null {
     const before = this.#numbers.get(name);
     const earlier = before === undefined ? NOTHING : this.#remove(before);
-    // A topic that had only imported readings never had a message, so its position is 0. Keep the position
+    // A topic that a feature created may never have had a message, so its position is 0. Keep the position
     // that was recorded for an earlier topic of the same name.
     this.#set(this.#lastNumber + 1, {
       name,

@@ -4,8 +4,7 @@
  */
 
 import { firstIndex, firstIndexFrom } from "../../../common/search.js";
-import { isImportedTopic } from "../../base/topic-names/imported-topic.js";
-import type { AlarmedTopic } from "../alarms/rule-matcher.js";
+import { isListedTopic, type TopicPool, topicPoolOf } from "../../base/topic-names/topic-pool.js";
 import type { TopicRef } from "../effects.js";
 import { newTopicCost, topicCost } from "../footprint.js";
 import type { Holdings } from "../holdings.js";
@@ -13,7 +12,6 @@ import type { RecordBatch } from "../records/record-batch.js";
 import { corruptStateError, recordKey, recordNumberOf, type StateRecord } from "../records/records.js";
 import type { RuledTopic } from "../retention/rule-set.js";
 import type { Retention } from "./commands.js";
-import { type TopicPool, topicPoolOf } from "./topic-pool.js";
 import { decodeTopic, encodeTopic, type TopicRecord } from "./topic-records.js";
 
 /** A read-only view of a topic. It is valid only until the next log entry is applied. */
@@ -35,7 +33,7 @@ export interface Topic extends TopicRef, RuledTopic {
 }
 
 /** The mutable state of a topic. Every change must be followed by `Topics.touch`. */
-export interface MutableTopic extends Topic, AlarmedTopic {
+export interface MutableTopic extends Topic {
   retention: Retention;
   nextOffset: number;
   newestPosition: number;
@@ -44,6 +42,11 @@ export interface MutableTopic extends Topic, AlarmedTopic {
   readonly user: string;
   /** Whether the topic's record is already queued for the next checkpoint. */
   changed: boolean;
+  /**
+   * A place for a feature to cache what it has looked up for this topic, which saves a lookup per message. It
+   * is not replicated. Another feature may overwrite it, so check the value's class before using it.
+   */
+  cache: object | null;
 }
 
 export class Topics {
@@ -180,7 +183,7 @@ export class Topics {
   delete(topic: MutableTopic): void {
     this.#byName.delete(topic.name);
     this.#byId.delete(topic.id);
-    if (!isImportedTopic(topic.name)) this.#list.remove(topic);
+    if (isListedTopic(topic.name)) this.#list.remove(topic);
     this.#count(topic, -1);
     this.#deleted.push(topic.id);
   }
@@ -224,8 +227,7 @@ export class Topics {
   #add(topic: MutableTopic): void {
     this.#byName.set(topic.name, topic);
     this.#byId.set(topic.id, topic);
-    // Imported readings are shown as a part of their topic, so their companion topic is not listed.
-    if (!isImportedTopic(topic.name)) this.#list.add(topic);
+    if (isListedTopic(topic.name)) this.#list.add(topic);
     this.#count(topic, 1);
     this.#endExpectation(topic.name);
   }
@@ -271,7 +273,7 @@ function topicState(id: number, fields: TopicRecord): MutableTopic {
     user,
     changed: false,
     ruleMatch: null,
-    alarmMatch: null,
+    cache: null,
   };
 }
 

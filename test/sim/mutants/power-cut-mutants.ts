@@ -2,6 +2,7 @@
 import { edit, type Mutant } from "./mutant.js";
 
 const DEFERRABLE = "dist/src/replica/deferrable.js";
+const MACHINE = "dist/src/state-machine";
 const LOG = "dist/cluster/log/segment-log.js";
 const RECOVERY = "dist/cluster/log/recovery.js";
 const MEMBER = "dist/src/node/member.js";
@@ -21,12 +22,12 @@ const BUGS: readonly Pick<Mutant, "name" | "edits" | "shows">[] = [
   },
   {
     name: "a job is not synced",
-    edits: edit(DEFERRABLE, "consumers.hasMatching(topic)", "false"),
+    edits: edit(`${MACHINE}/consumers/rules/feature.js`, "consumers.hasMatching(topic)", "false"),
     shows: /became a job/,
   },
   {
     name: "an alarm is not synced",
-    edits: edit(DEFERRABLE, " && !alarms.mayNotify(topic, message)", ""),
+    edits: edit(`${MACHINE}/alarms/rules/feature.js`, "alarms.mayNotify(topic, it)", "false"),
     shows: /\$alarms/,
   },
   {

@@ -7,21 +7,13 @@ import { addsRule, problemOfChange } from "../../../base/access/check.js";
 import { type AccessChange, adminGroupOf } from "../../../base/access/model.js";
 import type { AccessRules } from "../../../base/access/rules.js";
 import { limits } from "../../../base/limits/limits.js";
-import { pinsTopicOf } from "../../../base/topic-names/topic-name.js";
-import {
-  ACCESS_SINCE,
-  ADMIN_GROUPS_SINCE,
-  LATEST_PINS_SINCE,
-  LOGIN_SERVICES_SINCE,
-} from "../../cluster-version.js";
-import { refreshConsumerPermissions } from "../../consumers/rules/consumer-changes.js";
+import { ACCESS_SINCE, ADMIN_GROUPS_SINCE, LOGIN_SERVICES_SINCE } from "../../cluster-version.js";
 import { dropDelaysOf } from "../../delays/rules/delay-commands.js";
 import { type CommandResult, DONE, type EffectList, UPGRADE_PENDING } from "../../effects.js";
 import { displace, endSession, loseConnections } from "../../sessions/rules/session-lifecycle.js";
 import { restrictToPermissions } from "../../sessions/rules/subscription-commands.js";
 import type { SessionState } from "../../sessions/session-state.js";
 import type { State } from "../../state.js";
-import { applyDelete } from "../../topics/rules/topic-commands.js";
 import type { ChangeAccessCommand, LogOutCommand } from "../commands.js";
 
 export function applyChangeAccess(
@@ -35,8 +27,7 @@ export function applyChangeAccess(
   for (const change of changes) state.accessRecords.touch(change);
   const removed = new Set(changes.flatMap((change) => (change.op === "remove-user" ? [change.name] : [])));
   dropDelaysOf(state, removed);
-  if (state.clusterVersion >= LATEST_PINS_SINCE) deletePinsOf(state, removed, effects);
-  refreshConsumerPermissions(state, removed);
+  for (const accessChanged of state.hooks.accessChanged) accessChanged(state, removed, effects);
   const sessions = [...state.sessions.all()].filter(({ identity }) =>
     state.access.touchedSince(state.access.revision - 1, identity),
   );
@@ -61,12 +52,6 @@ export function applyLogOut(state: State, { user, cookie, expiresAtMs }: LogOutC
   access.logOut(user, cookie, expiresAtMs);
   accessRecords.touchLogouts(user);
   return DONE;
-}
-
-function deletePinsOf(state: State, users: ReadonlySet<string>, effects: EffectList): void {
-  for (const topic of Array.from(users, pinsTopicOf))
-    if (state.topics.byName(topic) !== undefined)
-      applyDelete(state, { kind: "delete-topic", topic }, effects);
 }
 
 /** Restricts the session to its current permissions, and returns whether its connection may stay open. */

@@ -92,6 +92,20 @@ export const ALARMS = {
   expire: ({ alarms }) => alarms.advance(),
   settle: sendAlarms,
   leaderChanged: ({ alarms }) => alarms.noteOutage(),
+  onMessage: {
+    appended({ alarms }, message, _effects, topic, isWill) {
+      if (alarms.size > 0) alarms.offer(topic, message, isWill);
+    },
+    // Raising or clearing an alarm publishes a message with QoS 1.
+    needsSync: ({ alarms }, { topic, messages }) => messages.some((it) => alarms.mayNotify(topic, it)),
+    mayStartTimer: ({ alarms }) => alarms.size > 0,
+  },
+  hooks: {
+    topicNamed: ({ alarms }, name, user, sign) => alarms.memory.named(name, user, sign),
+    costOfName: ({ alarms }, name) => alarms.memory.costOfName(name),
+    topicRemoving: ({ alarms }, topic, isDeleted) => alarms.topicGone(topic, isDeleted),
+    connectionsLost: ({ alarms }) => alarms.beginGrace(),
+  },
   queries: ({ alarms }): AlarmQueries => ({ alarms }),
   metrics(metrics, view) {
     const gauge = (name: string, help: string, read: (rule: AlarmRule) => number): void =>

@@ -47,11 +47,12 @@ function dropWorkers(state: State, consumer: ConsumerState, removed: ReadonlySet
 
 /**
  * Pauses all push consumers, so that a cluster restored from a copy does not call the same endpoints as the
- * original. `changed` is called for each consumer.
+ * original. See `Hooks.stateCopied` for `isOffline`.
  */
-export function pausePushes({ consumers, timeMs }: State, changed: (consumer: ConsumerState) => void): void {
+export function pausePushes({ consumers, timeMs }: State, isOffline: boolean): void {
   for (const consumer of consumers.all()) {
-    changed(consumer);
+    if (isOffline) consumers.store(consumer);
+    else consumers.touch(consumer);
     // Drop the workers' waiting requests for jobs, which were made to the old cluster. A node of the restored
     // cluster may have the same id and restart count as an old one, and would be sent jobs that nobody is
     // waiting for.

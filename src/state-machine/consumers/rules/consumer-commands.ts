@@ -63,7 +63,7 @@ interface ConsumerRules<Kind extends OfConsumer> extends Omit<CommandRules<Kind>
  * Afterwards, the wrapper completes a postponed deletion of the consumer's dead-letter topic. That topic
  * cannot be deleted while its messages are being redelivered, and the command may have finished the last one.
  */
-export function withConsumer<Kind extends Exclude<ConsumerCommand, PutConsumerCommand>>(
+export function withConsumer<Kind extends Extract<ConsumerCommand, OfConsumer>>(
   rules: ConsumerRules<Kind>,
 ): CommandRules<Kind> {
   return {

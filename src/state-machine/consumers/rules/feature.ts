@@ -5,7 +5,12 @@
 
 import type { Identity } from "../../../base/access/model.js";
 import { limits } from "../../../base/limits/limits.js";
-import { CONSUMERS_SINCE, FAIR_QUOTAS_SINCE, SET_ASIDE_SINCE } from "../../cluster-version.js";
+import {
+  CONSUMERS_SINCE,
+  ENDED_TOPIC_ERASURE_SINCE,
+  FAIR_QUOTAS_SINCE,
+  SET_ASIDE_SINCE,
+} from "../../cluster-version.js";
 import { type Feature, FREES_DISK, isAdmin, NO_GROWTH } from "../../feature.js";
 import type { State } from "../../state.js";
 import {
@@ -13,6 +18,7 @@ import {
   BURY_CODEC,
   CLAIM_PUSH_CODEC,
   DELETE_CONSUMER_CODEC,
+  ERASE_LETTERS_CODEC,
   FILL_CODEC,
   FILL_LANES_CODEC,
   PULL_CODEC,
@@ -35,7 +41,9 @@ import type {
   ReportPushCommand,
   SteerJobCommand,
 } from "../commands.js";
-import { type ConsumersView, mayPull, mayPullByAnyGrant } from "../consumer-view.js";
+import { BRIDGE_PUBLISHERS, type ConsumersView, mayPull, mayPullByAnyGrant } from "../consumer-view.js";
+import { forgetDeadLetters } from "../discard-letters.js";
+import { pausePushes, refreshConsumerPermissions } from "./consumer-changes.js";
 import {
   applyAck,
   applyBury,
@@ -50,6 +58,7 @@ import {
   sinceOfPut,
   withConsumer,
 } from "./consumer-commands.js";
+import { applyEraseLetters } from "./erase-letters.js";
 import { BURY_GROWTH, PUT_CONSUMER_GROWTH, RECEIVE_GROWTH } from "./growth.js";
 import { consumerLoader } from "./load.js";
 import { applySteerJob } from "./steer-job.js";
@@ -149,6 +158,14 @@ export const CONSUMERS = {
       outlivesDeadline: () => false,
       apply: applyReport,
     }),
+    "erase-letters": {
+      since: () => ENDED_TOPIC_ERASURE_SINCE,
+      codec: ERASE_LETTERS_CODEC,
+      isAuthorized: isAdmin,
+      growth: FREES_DISK,
+      outlivesDeadline: () => false,
+      apply: applyEraseLetters,
+    },
   },
   stored: ["consumers"],
   loader: consumerLoader,
@@ -157,6 +174,24 @@ export const CONSUMERS = {
   expire: ({ consumers, timeMs }) => consumers.expire(timeMs),
   settle: ({ consumers, timeMs, nodes }, effects) => consumers.settle(timeMs, nodes.isUp, effects),
   leaderChanged: ({ consumers, timeMs }) => consumers.leaderChanged(timeMs),
+  onMessage: {
+    appended: ({ consumers }, message) => consumers.offer(message),
+    // The message becomes a job, which a worker, a webhook or a bridge may receive at once.
+    needsSync: ({ consumers }, { topic }) => consumers.hasMatching(topic),
+    mayStartTimer: () => false,
+  },
+  hooks: {
+    prepareDeletion: ({ consumers, head }, name) => forgetDeadLetters(consumers, name, head),
+    topicRemoving({ consumers }, { ref }, isDeleted) {
+      if (isDeleted) consumers.forgetTopic(ref);
+    },
+    userOfPublisher: ({ consumers }, publisher) =>
+      consumers.byNumber(publisher - BRIDGE_PUBLISHERS)?.settings.user,
+    holdsRequestsOf: ({ consumers }, node) =>
+      [...consumers.all()].some(({ pulls }) => pulls.some(({ owner }) => owner.node === node)),
+    accessChanged: refreshConsumerPermissions,
+    stateCopied: pausePushes,
+  },
   queries: ({ consumers }): ConsumerQueries => ({ consumers }),
   ceilings: ({ consumers }) => [
     [

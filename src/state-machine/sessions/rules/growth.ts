@@ -68,7 +68,7 @@ function memoryOfOpen(
     (known === undefined ? sessionCost(clientId) : 0) +
     moreGrants +
     chargedWillBytes(will) +
-    (will !== null && state.topics.isNew(will.topic) ? state.alarms.costOfName(will.topic) : 0) +
+    (will !== null && state.topics.isNew(will.topic) ? state.costOfName(will.topic) : 0) +
     (isAnnounced ? announcementCost(state, clientId, identity.user) : 0);
   const isNewlyPersistent = expirySeconds > 0 && known?.isPersistent !== true;
   if (isNewlyPersistent) return { kind: "lasting", bytes };

@@ -33,18 +33,17 @@ export function applyNodeDown(state: State, command: NodeDownCommand, effects: E
   const sessions = sessionsOf(node);
   for (const session of sessions) displace(state, session, "node_down", effects);
   loseConnections(state, sessions, effects);
-  state.alarms.beginGrace();
-  if (state.presences.releaseAll(command.node, state.timeMs) || hasPulls(state, command.node))
+  for (const connectionsLost of state.hooks.connectionsLost) connectionsLost(state);
+  if (
+    state.presences.releaseAll(command.node, state.timeMs) ||
+    state.hooks.holdsRequestsOf.some((holds) => holds(state, command.node))
+  )
     effects.atEnd({ kind: "holds-released", of: node.owner });
   if (isEdge(command.node)) {
     state.nodes.forget(command.node);
     state.origins.forget(command.node);
   } else state.nodes.down(node);
   return DONE;
-}
-
-function hasPulls({ consumers }: State, node: string): boolean {
-  return [...consumers.all()].some(({ pulls }) => pulls.some(({ owner }) => owner.node === node));
 }
 
 /**
@@ -81,7 +80,7 @@ function endProcess(state: State, node: NodeState, effects: EffectList): void {
   for (const session of sessions) state.presences.noteClient(session, "node_down");
   loseConnections(state, sessions, effects);
   state.presences.releaseAll(node.owner.node, state.timeMs);
-  state.alarms.beginGrace();
+  for (const connectionsLost of state.hooks.connectionsLost) connectionsLost(state);
 }
 
 /**

@@ -15,6 +15,13 @@ export const SHARED_SUBSCRIPTIONS = {
   loader: (state) => new SharedLoader(state),
   memoryBytes: ({ shares }) => shares.memoryBytes,
   settle: ({ shares, head }, effects) => shares.settle(head, effects),
+  onMessage: {
+    appended: ({ shares }, message, effects) => shares.assign(message, effects),
+    // A message with QoS 0 is passed on or dropped, but never queued.
+    needsSync: () => false,
+    mayStartTimer: () => false,
+  },
+  hooks: { topicRemoving: ({ shares }, { id }) => shares.forgetTopic(id) },
   queries: ({ shares }): SharedSubscriptionQueries => ({ shares }),
   metrics(metrics, view) {
     metrics.gauge(

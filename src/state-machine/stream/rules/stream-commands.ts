@@ -9,7 +9,6 @@ import {
   NEWEST_CLUSTER_VERSION,
   unknownClusterVersion,
 } from "../../cluster-version.js";
-import { pausePushes } from "../../consumers/rules/consumer-changes.js";
 import { followDates } from "../../delays/rules/follow-dates.js";
 import { type CommandResult, DONE, UPGRADE_PENDING } from "../../effects.js";
 import { FORMER_TAGS_MAX, MORE_FORMER_TAGS_MAX } from "../../records/records.js";
@@ -56,7 +55,7 @@ export function applyGenesis(
     return DONE;
   }
   if (state.streamTag !== renews) return DONE;
-  if (renews !== "") pausePushes(state, (consumer) => state.consumers.touch(consumer));
+  if (renews !== "") for (const stateCopied of state.hooks.stateCopied) stateCopied(state, false);
   // After a restore, treat every client that the backup shows as online as having just disconnected. Each
   // then has its full grace period to reconnect before its retained "online" message is cleared.
   else if (state.clusterVersion >= DEADLINES_SINCE) state.presences.releaseAll(null, state.timeMs);

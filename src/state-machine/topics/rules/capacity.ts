@@ -3,8 +3,6 @@
  * the writes afterwards cannot fail, so a command with many writes is never applied in part.
  */
 import { ERROR_CODES } from "../../../base/errors.js";
-import { isPinsTopic } from "../../../base/topic-names/topic-name.js";
-import { PINS_SINCE } from "../../cluster-version.js";
 import { bodyBytes, type Failed } from "../../effects.js";
 import type { Needs, TopicWrite } from "../../needs.js";
 import { exceedsBudget } from "../../retention/rules/budgets.js";
@@ -55,8 +53,8 @@ function named(refusal: Failed, { topic }: TopicWrite, { hasParts }: Needs): Fai
 }
 
 function checkTopicCreation(state: State, { topic, autoCreate }: TopicWrite): Failed | null {
-  const isPins = isPinsTopic(topic) && state.clusterVersion >= PINS_SINCE;
-  if (!isPins && !isValidName(state, topic)) return { kind: "failed", code: "invalid_topic" };
+  const isValid = isValidName(state, topic) || state.hooks.allowsTopic.some((allows) => allows(state, topic));
+  if (!isValid) return { kind: "failed", code: "invalid_topic" };
   if (!autoCreate) return { kind: "failed", code: "topic_not_found" };
   return topicsFit(state, [topic]) ? null : { kind: "failed", code: "too_many_topics" };
 }

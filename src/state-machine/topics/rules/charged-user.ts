@@ -3,8 +3,8 @@
  */
 import type { CommandActor } from "../../access/commands.js";
 import { FAIR_QUOTAS_SINCE } from "../../cluster-version.js";
-import { BRIDGE_PUBLISHERS } from "../../consumers/consumer-view.js";
 import type { State } from "../../state.js";
+import { SESSION_PUBLISHERS_MAX } from "../publisher-ids.js";
 
 export interface Charged {
   readonly actor?: CommandActor;
@@ -23,8 +23,11 @@ export function chargedUser(state: State, { onBehalfOf, actor, publisher = 0 }: 
   return user === "" ? "" : state.holdings.nameOf(user);
 }
 
-function userOfPublisher({ consumers, sessions }: State, publisher: number): string {
-  if (publisher > BRIDGE_PUBLISHERS)
-    return consumers.byNumber(publisher - BRIDGE_PUBLISHERS)?.settings.user ?? "";
-  return sessions.byNumber(publisher)?.identity.user ?? "";
+function userOfPublisher(state: State, publisher: number): string {
+  if (publisher <= SESSION_PUBLISHERS_MAX) return state.sessions.byNumber(publisher)?.identity.user ?? "";
+  for (const userOf of state.hooks.userOfPublisher) {
+    const user = userOf(state, publisher);
+    if (user !== undefined) return user;
+  }
+  return "";
 }

@@ -1,14 +1,8 @@
 /** Declares the topics feature: topics, publishing, retained messages and idempotency keys. */
 
 import { limits } from "../../../base/limits/limits.js";
-import { pinsTopicOf } from "../../../base/topic-names/topic-name.js";
-import {
-  ENDED_TOPIC_ERASURE_SINCE,
-  ENDING_TOPICS_SINCE,
-  FAIR_QUOTAS_SINCE,
-  FIRST_CLUSTER_VERSION,
-  IMPORTS_SINCE,
-} from "../../cluster-version.js";
+import { SYSTEM_TOPICS } from "../../../base/topic-names/topic-pool.js";
+import { ENDING_TOPICS_SINCE, FAIR_QUOTAS_SINCE, FIRST_CLUSTER_VERSION } from "../../cluster-version.js";
 import type { StoredMessage } from "../../effects.js";
 import { type Feature, FREES_DISK, isAdmin, NO_GROWTH } from "../../feature.js";
 import type { State } from "../../state.js";
@@ -16,25 +10,15 @@ import {
   CREATE_TOPIC_CODEC,
   DELETE_TOPIC_CODEC,
   END_TOPICS_CODEC,
-  ERASE_LETTERS_CODEC,
-  IMPORT_CODEC,
   PUBLISH_CODEC,
   UPDATE_TOPIC_CODEC,
 } from "../codec.js";
 import type { TopicCommand } from "../commands.js";
 import type { Topic, Topics } from "../topics.js";
 import { CREATE_TOPIC_GROWTH, PUBLISH_GROWTH } from "./growth.js";
-import { applyImport, IMPORT_GROWTH } from "./import.js";
 import { topicLoader } from "./load.js";
 import { applyPublish, isOfSession } from "./publish.js";
-import {
-  applyCreate,
-  applyDelete,
-  applyEndTopics,
-  applyEraseLetters,
-  applyUpdate,
-  mayEnd,
-} from "./topic-commands.js";
+import { applyCreate, applyDelete, applyEndTopics, applyUpdate, mayEnd } from "./topic-commands.js";
 
 interface TopicQueries {
   readonly topics: Pick<Topics, "size" | "countIn" | "expectedCount" | "all" | "page" | "inOrder"> & {
@@ -73,9 +57,9 @@ export const TOPICS = {
     publish: {
       since: () => FIRST_CLUSTER_VERSION,
       codec: PUBLISH_CODEC,
-      isAuthorized: ({ access }, identity, { topic }, clientId) =>
+      isAuthorized: ({ access, hooks }, identity, { topic }, clientId) =>
         access.permissionsOf(identity, clientId).mayWrite(topic, clientId) ||
-        topic === pinsTopicOf(identity.user),
+        hooks.allowsPublish.some((allows) => allows(identity, topic)),
       growth: PUBLISH_GROWTH,
       outlivesStall: isOfSession,
       outlivesDeadline: () => false,
@@ -104,22 +88,6 @@ export const TOPICS = {
       growth: FREES_DISK,
       outlivesDeadline: () => false,
       apply: applyDelete,
-    },
-    "erase-letters": {
-      since: () => ENDED_TOPIC_ERASURE_SINCE,
-      codec: ERASE_LETTERS_CODEC,
-      isAuthorized: isAdmin,
-      growth: FREES_DISK,
-      outlivesDeadline: () => false,
-      apply: applyEraseLetters,
-    },
-    import: {
-      since: () => IMPORTS_SINCE,
-      codec: IMPORT_CODEC,
-      isAuthorized: ({ access }, identity, { topic }) => access.permissionsOf(identity, "").mayWrite(topic),
-      growth: IMPORT_GROWTH,
-      outlivesDeadline: () => false,
-      apply: applyImport,
     },
     "end-topics": {
       since: () => ENDING_TOPICS_SINCE,
@@ -174,7 +142,7 @@ export const TOPICS = {
   },
   ceilings: ({ topics, retained }, { topicsMax }) => [
     ["topics", topics.countIn("topics"), topicsMax, RAISE_TOPICS],
-    ["topics under $clients/ and $pins/", topics.countIn("systemTopics"), topicsMax, RAISE_TOPICS],
+    [SYSTEM_TOPICS, topics.countIn("systemTopics"), topicsMax, RAISE_TOPICS],
     ["retained messages", retained.count, limits.retainedMessagesMax, CLEAR_RETAINED],
     ["bytes of retained messages", retained.bytes, limits.retainedBytesMax, CLEAR_RETAINED],
   ],

@@ -1,11 +1,12 @@
 /** Estimates, for admission control, the resources that publishes and new topics need. */
+
+import { topicPoolOf } from "../../../base/topic-names/topic-pool.js";
 import { bodyBytes } from "../../effects.js";
 import type { GrowthRules } from "../../feature.js";
 import { COSTS, keyCost, newTopicCost } from "../../footprint.js";
 import { JITTER_BYTES, type Needs, type TopicWrite } from "../../needs.js";
 import type { State } from "../../state.js";
 import type { CreateTopicCommand, OutgoingMessage, PublishCommand } from "../commands.js";
-import { topicPoolOf } from "../topic-pool.js";
 import type { Topic } from "../topics.js";
 
 export const PUBLISH_GROWTH: GrowthRules<PublishCommand> = {
@@ -107,9 +108,10 @@ export function checkSharedSubscriptions(
   needs.grow("passing", COSTS.sharedHeld * write.messages.length * shares.countFor(write.topic, topic?.ref));
 }
 
-export function demandTopic({ topics, alarms, topicsMax: max }: State, topic: string, needs: Needs): void {
+export function demandTopic(state: State, topic: string, needs: Needs): void {
+  const { topics, topicsMax: max } = state;
   if (!topics.isNew(topic)) return;
-  needs.grow("lasting", alarms.costOfName(topic));
+  needs.grow("lasting", state.costOfName(topic));
   const pool = topicPoolOf(topic);
   if (pool === null) return;
   const used = topics.countIn(pool) + (pool === "topics" ? topics.expectedCount : 0);

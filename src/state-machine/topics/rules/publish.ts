@@ -5,9 +5,7 @@
 
 import { assertInvariant } from "../../../base/errors.js";
 import { limits } from "../../../base/limits/limits.js";
-import { isPinsTopic } from "../../../base/topic-names/topic-name.js";
-import { HIGHER_LIMITS_SINCE, LATEST_PINS_SINCE } from "../../cluster-version.js";
-import { BRIDGE_PUBLISHERS } from "../../consumers/consumer-view.js";
+import { HIGHER_LIMITS_SINCE } from "../../cluster-version.js";
 import {
   bodyBytes,
   type CommandResult,
@@ -23,6 +21,7 @@ import { chargeBudget } from "../../retention/rules/budgets.js";
 import { CHANGED_PROGRESS } from "../../sessions/session-state.js";
 import { connectedSession, type State } from "../../state.js";
 import type { OutgoingMessage, PublishCommand } from "../commands.js";
+import { SESSION_PUBLISHERS_MAX } from "../publisher-ids.js";
 import { type IdempotencyRecord, NO_RETENTION } from "../topic-records.js";
 import type { MutableTopic } from "../topics.js";
 import { checkCapacity, checkRetentionBudgets } from "./capacity.js";
@@ -121,10 +120,8 @@ function publish(state: State, command: Publishing, effects: EffectList): Comman
     return storePublish(state, command, effects, topic);
   const refusal = checkCapacity(state, needsOf(state, command));
   if (refusal !== null) return refusal;
-  // A `$pins/` topic stores what a user has pinned on the dashboard. Every user may publish to one, so its
-  // old messages must not take disk space from other topics. Since cluster version 9, discard them by
-  // removing the topic. The publish below creates it again.
-  if (topic !== undefined && isPinsTopic(name) && state.clusterVersion >= LATEST_PINS_SINCE)
+  // Discard the topic's earlier messages by removing it. The publish below creates it again.
+  if (topic !== undefined && state.hooks.replacesTopic.some((replaces) => replaces(state, name)))
     endTopic(state, topic, effects);
   return storePublish(state, command, effects);
 }
@@ -187,9 +184,8 @@ function append(
     effects.append(stored);
     if (message === retained)
       state.retained.set(stored, clientOf(state, publisher), chargedUser(state, command));
-    state.shares.assign(stored, effects);
-    state.consumers.offer(stored);
-    if (state.alarms.size > 0) state.alarms.offer(topic, stored, command.isWill === true);
+    for (const appended of state.appendHooks)
+      appended(state, stored, effects, topic, command.isWill === true);
     position += 1;
     offset += 1;
     bytes += RECORD_BYTES + bodyBytes(message);
@@ -221,10 +217,10 @@ function expiryOf(state: State, { expiresAtMs, inheritsExpiry }: Inheriting): nu
  * no such session. The id is a hash of the client id, so that No Local still works in the client's later
  * sessions.
  *
- * MQTT bridges have no session. They pass a publisher id from a reserved range, which is returned unchanged.
+ * A publisher without a session passes an id from a reserved range, which is returned unchanged.
  */
 function clientOf(state: State, session: number): number {
-  if (session > BRIDGE_PUBLISHERS) return session;
+  if (session > SESSION_PUBLISHERS_MAX) return session;
   const clientId = state.sessions.byNumber(session)?.clientId;
   return clientId === undefined ? 0 : clientNumberOf(clientId);
 }

@@ -1,29 +1,26 @@
 /**
  * Applies the commands that create, update and delete topics, and that remove empty ones. Deleting a topic
- * also removes its retained message, idempotency keys and imported readings.
+ * also removes its retained message and idempotency keys.
  */
 
-import { importedTopicOf, isImportedTopic, liveTopicOf } from "../../../base/topic-names/imported-topic.js";
-import { ANY_SUFFIX, bridgeOf, isTopicName } from "../../../base/topic-names/topic-name.js";
+import { bridgeOf, isTopicName } from "../../../base/topic-names/topic-name.js";
+import { topicPoolOf } from "../../../base/topic-names/topic-pool.js";
 import {
-  ALARM_TOPICS_SINCE,
   BRIDGE_STATES_SINCE,
   ENDED_TOPIC_ERASURE_SINCE,
   ENDING_TOPICS_SINCE,
   FORGOTTEN_NAMES_SINCE,
+  TOPIC_POOLS_SINCE,
 } from "../../cluster-version.js";
-import { forgetDeadLetters } from "../../consumers/discard-letters.js";
-import { type CommandResult, DONE, type EffectList, UPGRADE_PENDING } from "../../effects.js";
+import { type CommandResult, DONE, type EffectList } from "../../effects.js";
 import type { State } from "../../state.js";
 import type {
   CreateTopicCommand,
   DeleteTopicCommand,
   EndTopicsCommand,
-  EraseLettersCommand,
   Retention,
   UpdateTopicCommand,
 } from "../commands.js";
-import { topicPoolOf } from "../topic-pool.js";
 import { retentionOf } from "../topic-records.js";
 import type { MutableTopic, Topic } from "../topics.js";
 import { type Charged, chargedUser } from "./charged-user.js";
@@ -48,7 +45,7 @@ export function isValidName(state: State, name: string): boolean {
  * topics. Since cluster version 9, the limit applies separately to ordinary topics and to system topics.
  */
 export function topicsFit({ clusterVersion, topics, topicsMax }: State, names: readonly string[]): boolean {
-  if (clusterVersion < ALARM_TOPICS_SINCE) return topics.size + names.length <= topicsMax;
+  if (clusterVersion < TOPIC_POOLS_SINCE) return topics.size + names.length <= topicsMax;
   const added = { topics: 0, systemTopics: 0 };
   return names.map(topicPoolOf).every((pool) => {
     if (pool === null) return true;
@@ -131,45 +128,27 @@ export function applyDelete(state: State, command: DeleteTopicCommand, effects: 
       effects.atEnd({ kind: "name-deleted", name: command.topic });
     return { kind: "failed", code: "topic_not_found" };
   }
-  if (!forgetDeadLetters(state.consumers, topic.name, state.head)) return DONE;
+  if (!state.hooks.prepareDeletion.every((prepare) => prepare(state, topic.name))) return DONE;
   state.retained.delete(topic.id);
   state.idempotency.forgetTopic(topic.id);
-  state.shares.forgetTopic(topic.id);
-  state.consumers.forgetTopic(topic.ref);
-  state.alarms.topicGone(topic, true);
+  for (const topicRemoving of state.hooks.topicRemoving) topicRemoving(state, topic, true);
   state.topics.delete(topic);
   effects.topicDeleted(topic.ref);
-  const companion = importedTopicOf(topic.name);
-  if (state.topics.byName(companion) !== undefined)
-    applyDelete(state, { ...command, topic: companion }, effects);
-  // Removing imported readings also removes a topic that existed only for them.
-  const live = isImportedTopic(topic.name) ? state.topics.byName(liveTopicOf(topic.name)) : undefined;
-  if (live?.newestPosition === 0 && !live.isNamed && !state.idempotency.hasKeysOf(live.id))
-    endTopic(state, live, effects);
-  return DONE;
-}
-
-export function applyEraseLetters(
-  state: State,
-  { prefix }: EraseLettersCommand,
-  effects: EffectList,
-): CommandResult {
-  if (state.clusterVersion < ENDED_TOPIC_ERASURE_SINCE) return UPGRADE_PENDING;
-  effects.atEnd({ kind: "name-deleted", name: prefix + ANY_SUFFIX });
+  for (const topicDeleted of state.hooks.topicDeleted) topicDeleted(state, topic.name, effects);
   return DONE;
 }
 
 /**
  * Returns whether a topic may be removed automatically once its messages are gone. It must have been created
- * implicitly by a publish, and have no retention settings, retained message, idempotency key or imported
- * readings.
+ * implicitly by a publish, and have no retention settings, retained message or idempotency key. A feature
+ * may also keep it.
  *
  * A topic that never had a message is kept, because something other than a publish must have created it.
  */
 export function mayEnd(state: State, { id, name, isNamed, retention, newestPosition }: Topic): boolean {
   if (state.clusterVersion < ENDING_TOPICS_SINCE || isNamed || newestPosition === 0) return false;
   if (retention.ageMs !== undefined || retention.bytes !== undefined) return false;
-  if (state.topics.byName(importedTopicOf(name)) !== undefined) return false;
+  if (state.hooks.keepsTopic.some((keeps) => keeps(state, name))) return false;
   return !state.retained.has(id, state.timeMs) && !state.idempotency.hasKeysOf(id);
 }
 
@@ -195,8 +174,7 @@ export function applyEndTopics(state: State, command: EndTopicsCommand, effects:
  */
 export function endTopic(state: State, topic: MutableTopic, effects: EffectList): void {
   state.retained.delete(topic.id);
-  state.shares.forgetTopic(topic.id);
-  state.alarms.topicGone(topic, false);
+  for (const topicRemoving of state.hooks.topicRemoving) topicRemoving(state, topic, false);
   const forgotten = state.pastTopics.add(topic);
   if (forgotten !== null && state.clusterVersion >= FORGOTTEN_NAMES_SINCE)
     state.forgottenNames.add(forgotten.name, forgotten.newestPosition);

@@ -7,13 +7,13 @@ import { Needs } from "../../needs.js";
 import { IMPORT_RULE } from "../../retention/import-budget.js";
 import { retentionRuleCost } from "../../retention/retention-rules.js";
 import type { State } from "../../state.js";
+import { checkCapacity } from "../../topics/rules/capacity.js";
+import { type Charged, chargedUser } from "../../topics/rules/charged-user.js";
+import { checkWrite } from "../../topics/rules/growth.js";
+import { storePublish } from "../../topics/rules/publish.js";
+import { createTopic } from "../../topics/rules/topic-commands.js";
+import { NO_RETENTION } from "../../topics/topic-records.js";
 import type { ImportCommand } from "../commands.js";
-import { NO_RETENTION } from "../topic-records.js";
-import { checkCapacity } from "./capacity.js";
-import { type Charged, chargedUser } from "./charged-user.js";
-import { checkWrite } from "./growth.js";
-import { storePublish } from "./publish.js";
-import { createTopic } from "./topic-commands.js";
 
 export const IMPORT_GROWTH: GrowthRules<ImportCommand> = {
   disk: () => "takes",

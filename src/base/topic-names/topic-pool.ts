@@ -1,20 +1,18 @@
 /**
- * Determines which limit a topic counts against, so that system topics cannot use up the topics available to
- * devices.
+ * Determines how the topics with reserved names are counted and listed. System topics have their own limit,
+ * so that they cannot use up the topics available to devices.
  */
-import { isImportedTopic } from "../../base/topic-names/imported-topic.js";
-import {
-  ALARMS_PREFIX,
-  CLIENTS_PREFIX,
-  DEAD_PREFIX,
-  isPinsTopic,
-} from "../../base/topic-names/topic-name.js";
+import { isImportedTopic } from "./imported-topic.js";
+import { ALARMS_PREFIX, CLIENTS_PREFIX, DEAD_PREFIX, isPinsTopic } from "./topic-name.js";
 
 /**
  * A category of topics with its own `--max-topics` limit. "systemTopics" are those under `$clients/` and
  * `$pins/`.
  */
 export type TopicPool = "topics" | "systemTopics";
+
+/** Describes the system topics to users. */
+export const SYSTEM_TOPICS = "topics under $clients/ and $pins/";
 
 /**
  * Returns the limit that a topic counts against: the one on ordinary topics or the one on system topics.
@@ -28,4 +26,9 @@ export function topicPoolOf(name: string): TopicPool | null {
   if (!name.startsWith("$")) return "topics";
   if (name.startsWith(ALARMS_PREFIX) || name.startsWith(DEAD_PREFIX) || isImportedTopic(name)) return null;
   return name.startsWith(CLIENTS_PREFIX) || isPinsTopic(name) ? "systemTopics" : "topics";
+}
+
+/** Returns whether listings include a topic. Imported readings are shown as a part of their topic instead. */
+export function isListedTopic(name: string): boolean {
+  return !isImportedTopic(name);
 }
