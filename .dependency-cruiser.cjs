@@ -24,12 +24,7 @@ module.exports = {
       ),
     ),
     rule("every-folder-is-a-layer", { path: PRODUCT, pathNot: under(LAYERS) }, {}),
-    // A share and its members refer to each other, and so do its backlog and the records of that.
-    rule(
-      "no-circle-of-files",
-      { path: PRODUCT, pathNot: "/shared-subscriptions/shared-" },
-      { circular: true },
-    ),
+    rule("no-circle-of-files", { path: PRODUCT }, { circular: true }),
 
     // A result must be the same on every node and every version of Node. Features name the type of the metrics.
     rule(

@@ -4,26 +4,13 @@
  * only the chunks that changed.
  */
 import type { RecordBatch } from "../records/record-batch.js";
-import { encodeWaiting } from "./shared-records.js";
+import { encodeWaiting, type UnassignedMessage } from "./shared-records.js";
 
 /**
  * The target number of messages per backlog chunk. Each chunk is one record, which is rewritten whenever it
  * changes.
  */
 const CHUNK_ITEMS = 256;
-
-/** A message of a shared subscription that is waiting to be assigned to a subscriber. */
-export interface UnassignedMessage {
-  readonly position: number;
-  readonly topicId: number;
-  /** The QoS with which the message was published. The subscriber's granted QoS may lower it. */
-  readonly qos: 1 | 2;
-  /**
-   * The number of the session that was last assigned the message and did not acknowledge it, or 0 if there is
-   * none.
-   */
-  readonly holder: number;
-}
 
 interface Chunk {
   readonly number: number;

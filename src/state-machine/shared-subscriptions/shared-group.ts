@@ -7,7 +7,7 @@ import type { RecordBatch } from "../records/record-batch.js";
 import { recordKey } from "../records/records.js";
 import type { SubscriptionOptions } from "../sessions/commands.js";
 import type { SessionState } from "../sessions/session-state.js";
-import { SharedBacklog, type UnassignedMessage } from "./shared-backlog.js";
+import { SharedBacklog } from "./shared-backlog.js";
 import { SharedMember, SharedRing } from "./shared-member.js";
 import {
   chunkKey,
@@ -16,6 +16,7 @@ import {
   type MemberRecord,
   memberKey,
   NO_WINDOW,
+  type UnassignedMessage,
 } from "./shared-records.js";
 
 /**
@@ -139,7 +140,7 @@ export class SharedGroup {
   ensureMember(session: SessionState): SharedMember {
     const present = this.#members.get(session.number);
     if (present !== undefined) return present;
-    const member = new SharedMember(session, this);
+    const member = new SharedMember(session, this.number);
     this.#members.set(session.number, member);
     session.setMembership(member, true);
     return member;

@@ -151,8 +151,9 @@ export class SharedGroups {
     head: number,
     effects: EffectList,
   ): void {
-    const member = this.#byKey.get(keyOf(share, filter))?.memberOf(session);
-    member?.group.fillLast(member, head, effects);
+    const group = this.#byKey.get(keyOf(share, filter));
+    const member = group?.memberOf(session);
+    if (group !== undefined && member !== undefined) group.fillLast(member, head, effects);
   }
 
   leave(session: SessionState, filter: string, share: string): void {
@@ -172,9 +173,9 @@ export class SharedGroups {
   takeBack(session: SessionState, mayRead: (filter: string) => boolean): boolean {
     const lost = this.#membersOf(session).filter(({ group }) => !mayRead(group.filter));
     if (lost.length > 0) this.#noteFull();
-    for (const member of lost) {
-      member.group.releaseAll(member);
-      this.#tidy(member.group);
+    for (const { group, member } of lost) {
+      group.releaseAll(member);
+      this.#tidy(group);
     }
     return lost.length > 0;
   }
@@ -182,8 +183,7 @@ export class SharedGroups {
   /** Resumes deliveries to a session that has connected. Its `owner` and `epoch` must already be set. */
   online(session: SessionState): void {
     this.#left.delete(session);
-    for (const member of this.#membersOf(session)) {
-      const { group } = member;
+    for (const { group, member } of this.#membersOf(session)) {
       if (this.#hasWindows) group.setWindow(member, FIRST_WINDOW);
       group.reconnect(member);
       this.#changed.add(group);
@@ -199,8 +199,7 @@ export class SharedGroups {
     this.#noteFull();
     if (ended) this.#left.delete(session);
     else if (session.memberships.length > 0) this.#left.add(session);
-    for (const member of this.#membersOf(session)) {
-      const { group } = member;
+    for (const { group, member } of this.#membersOf(session)) {
       if (ended) {
         const hadSubscribers = group.hasSubscribers;
         group.end(member);
@@ -244,8 +243,7 @@ export class SharedGroups {
     if (this.#left.size + this.#toDrain.size === 0 && !this.#wasFull) return;
     this.#noteFull();
     for (const session of this.#left) {
-      for (const member of this.#membersOf(session)) {
-        const { group } = member;
+      for (const { group, member } of this.#membersOf(session)) {
         group.releaseAll(member);
         this.#tidy(group);
       }
@@ -330,8 +328,12 @@ export class SharedGroups {
   }
 
   /** Returns a snapshot of a session's memberships, which later changes do not affect. */
-  #membersOf(session: SessionState): SharedMember[] {
-    return session.memberships.flatMap(({ source }) => this.#byNumber.get(source)?.memberOf(session) ?? []);
+  #membersOf(session: SessionState): { readonly group: SharedGroup; readonly member: SharedMember }[] {
+    return session.memberships.flatMap(({ source }) => {
+      const group = this.#byNumber.get(source);
+      const member = group?.memberOf(session);
+      return group === undefined || member === undefined ? [] : { group, member };
+    });
   }
 
   #ensureGroup(share: string, filter: string): SharedGroup {

@@ -5,12 +5,12 @@
 import { firstIndex } from "../../../common/search.js";
 import type { RecordBatch } from "../records/record-batch.js";
 import type { HoldingMembership, SessionState } from "../sessions/session-state.js";
-import type { SharedGroup } from "./shared-group.js";
 import { encodeMember, type HeldItem, memberKey, NO_WINDOW } from "./shared-records.js";
 
 export class SharedMember implements HoldingMembership {
   readonly session: SessionState;
-  readonly group: SharedGroup;
+  /** The id of the shared subscription. */
+  readonly source: number;
   /** The QoS granted to this member's subscription. */
   qos: 0 | 1 | 2 = 0;
   /** Whether the member is still subscribed. An unsubscribed member gets no new messages. */
@@ -26,13 +26,9 @@ export class SharedMember implements HoldingMembership {
   /** The QoS 2 messages that await PUBCOMP, keyed by position, in the order of their PUBRECs. */
   readonly #received = new Map<number, HeldItem>();
 
-  constructor(session: SessionState, group: SharedGroup) {
+  constructor(session: SessionState, source: number) {
     this.session = session;
-    this.group = group;
-  }
-
-  get source(): number {
-    return this.group.number;
+    this.source = source;
   }
 
   get hasRecord(): boolean {
@@ -126,7 +122,7 @@ export class SharedMember implements HoldingMembership {
 
   write(out: RecordBatch): void {
     encodeMember(out.writer, { window: this.window, items: [...this.items()] });
-    out.put(memberKey(this.group.number, this.session.number));
+    out.put(memberKey(this.source, this.session.number));
   }
 }
 

@@ -24,7 +24,6 @@ import {
   recordKey,
   recordNumberOf,
 } from "../records/records.js";
-import type { UnassignedMessage } from "./shared-backlog.js";
 
 export const SHARED_GROUP_PREFIX = "g/";
 
@@ -42,6 +41,19 @@ export interface SharedGroupKey {
    * chunk id for a part of the message queue, and 0 for the subscription's main record.
    */
   readonly number: number;
+}
+
+/** A message of a shared subscription that is waiting to be assigned to a subscriber. */
+export interface UnassignedMessage {
+  readonly position: number;
+  readonly topicId: number;
+  /** The QoS with which the message was published. The subscriber's granted QoS may lower it. */
+  readonly qos: 1 | 2;
+  /**
+   * The number of the session that was last assigned the message and did not acknowledge it, or 0 if there is
+   * none.
+   */
+  readonly holder: number;
 }
 
 export function memberKey(share: number, session: number): string {

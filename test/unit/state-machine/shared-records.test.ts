@@ -4,11 +4,11 @@ import fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import { Machine, type StateRecord } from "../../../src/state-machine/machine.js";
 import { RecordBatch } from "../../../src/state-machine/records/record-batch.js";
+import { SharedBacklog } from "../../../src/state-machine/shared-subscriptions/shared-backlog.js";
 import {
-  SharedBacklog,
+  decodeWaiting,
   type UnassignedMessage,
-} from "../../../src/state-machine/shared-subscriptions/shared-backlog.js";
-import { decodeWaiting } from "../../../src/state-machine/shared-subscriptions/shared-records.js";
+} from "../../../src/state-machine/shared-subscriptions/shared-records.js";
 import { sharedCounts } from "../../support/counts.js";
 import { fatalCodeOf } from "../../support/fatal-code.js";
 import { readGolden } from "../golden/read-golden.js";

@@ -1,8 +1,8 @@
 import type { Loader } from "../../feature.js";
 import { corruptStateError, type StateRecord } from "../../records/records.js";
 import type { State } from "../../state.js";
-import type { UnassignedMessage } from "../shared-backlog.js";
 import type { SharedGroup } from "../shared-group.js";
+import type { UnassignedMessage } from "../shared-records.js";
 import {
   decodeMember,
   decodeSharedGroup,
