@@ -8,7 +8,7 @@ import type { Identity } from "../base/access/model.js";
 import type { CommandCodec } from "../base/codec/command-codec.js";
 import type { Metrics } from "../base/runtime/metrics.js";
 import type { CommandActor } from "./access/commands.js";
-import type { DelayCommand, Envelope } from "./command.js";
+import type { Command, DelayCommand, Envelope } from "./command.js";
 import type { CommandResult, EffectList } from "./effects.js";
 import type { Reacting } from "./hooks.js";
 import type { Needs } from "./needs.js";
@@ -70,6 +70,25 @@ export interface Feature<Commands extends { readonly kind: string }, Queries = o
    * limit that is nearly reached.
    */
   ceilings?(view: Queries, settings: { readonly topicsMax: number }): readonly FeatureLimit[];
+  /**
+   * Creates an observer of the writes that a process rejects for lack of disk space. The state machine never
+   * sees those, so the observer must `submit` a command for any change of the state.
+   */
+  observeRefusals?(
+    view: () => Queries & { readonly clusterVersion: number },
+    submit: (command: Command) => void,
+  ): RefusalObserver;
+}
+
+/** See `Feature.observeRefusals`, and replica/admission/full-signal.ts, which calls it. */
+export interface RefusalObserver {
+  /** Records that a command of `user` was rejected with `disk_full`. */
+  refused(user: string, needs: Needs): void;
+  /**
+   * Runs periodically while any user is out of disk space. `recovered` lists the users who have ceased to be
+   * since the last call. `nowMs` is the process's monotonic time.
+   */
+  review(nowMs: number, recovered: readonly string[]): void;
 }
 
 export type FeatureLimit = readonly [subject: string, used: number, max: number, remedy: string];

@@ -1,25 +1,24 @@
 /**
  * Tracks whether this process is rejecting writes because the disk is full or a user has reached its disk
- * quota. Logs, metrics and the status overview report this. Meanwhile, it also holds off "no messages on this
- * topic" alarms, since the devices are in fact still sending.
+ * quota. Logs, metrics and the status overview report this. Features can observe the rejections too, see
+ * `Feature.observeRefusals`.
  */
 
 import type { Cancel, Clock } from "../../base/runtime/clock.js";
 import type { Logger } from "../../base/runtime/logger.js";
-import type { RestartSilencesCommand } from "../../state-machine/alarms/commands.js";
-import { RESTART_AFTER_RATIO, silenceRules, silencesOf } from "../../state-machine/alarms/silences.js";
-import { RESTARTED_SILENCES_SINCE } from "../../state-machine/cluster-version.js";
+import type { Command } from "../../state-machine/command.js";
+import type { RefusalObserver } from "../../state-machine/feature.js";
+import { FEATURES } from "../../state-machine/features.js";
 import type { Candidate, Resources } from "./check.js";
 import { storedBytesOf } from "./disk-checks.js";
 import { THRESHOLDS } from "./thresholds.js";
 
-const { periodMs, holdMsMin, holdMsMax, restartPeriodMsMax, usersMax, topicsPerPeriodMax } =
-  THRESHOLDS.fullSignal;
+const { periodMs, holdMsMin, holdMsMax, usersMax } = THRESHOLDS.fullSignal;
 
 export interface FullSignalOptions extends Pick<Resources, "machine" | "disk" | "diskQuotas"> {
   readonly clock: Clock;
   readonly logger: Logger;
-  readonly submit: (command: RestartSilencesCommand) => void;
+  readonly submit: (command: Command) => void;
 }
 
 /** Records the latest `disk_full` error that one user got for a write. */
@@ -31,27 +30,17 @@ interface Refusal {
    * full for everyone.
    */
   isQuota: boolean;
-  /**
-   * The user who got this `disk_full` error, plus the creators of the topics that it tried to write to.
-   * Alarms about silent topics are suspended for these users, because messages are in fact being sent, only
-   * to be rejected.
-   */
-  readonly owners: Set<string>;
 }
 
 export class FullSignal {
   readonly #options: FullSignalOptions;
   readonly #refusals = new Map<string, Refusal>();
-  /**
-   * The topics on which a write was recently rejected with `disk_full`. They look silent although devices are
-   * sending. A periodic check suspends their "no messages on this topic" alarms, and clears this map.
-   */
-  readonly #topics = new Map<string, Refusal>();
-  #nextRestartMs = 0;
+  readonly #observers: readonly RefusalObserver[];
   #cancelTimer: Cancel | null = null;
 
   constructor(options: FullSignalOptions) {
     this.#options = options;
+    this.#observers = FEATURES.flatMap((it) => it.observeRefusals?.(options.machine, options.submit) ?? []);
   }
 
   /** Whether the writes of some or all users are refused. */
@@ -68,13 +57,11 @@ export class FullSignal {
     const { clock, disk, logger } = this.#options;
     const known = this.#refusals.get(user);
     if (known === undefined && this.#refusals.size > usersMax) return;
-    const refusal = known ?? { atMs: 0, bytes: 0, isQuota: false, owners: new Set<string>() };
+    const refusal = known ?? { atMs: 0, bytes: 0, isQuota: false };
     this.#refusals.set(user, refusal);
     refusal.atMs = clock.monotonicMs();
     refusal.bytes = storedBytesOf(needs);
-    this.#addOwner(refusal, user);
-    for (const { topic } of needs.writes)
-      if (this.#topics.size < topicsPerPeriodMax) this.#topics.set(topic, refusal);
+    for (const observer of this.#observers) observer.refused(user, needs);
     if (!refusal.isQuota && reservation.user !== null && disk().refuses === "nothing") {
       refusal.isQuota = true;
       logger.error({ code: "disk_full", user }, "a user has filled its disk quota: its writes are refused");
@@ -87,30 +74,12 @@ export class FullSignal {
     this.#cancelTimer = null;
   }
 
-  #addOwner({ owners }: Refusal, owner: string): void {
-    if (owners.has(owner) || owners.size > usersMax) return;
-    owners.add(owner);
-    this.#nextRestartMs = 0;
-  }
-
-  #addTopicOwners(): void {
-    for (const { watches } of silenceRules(this.#options.machine().alarms)) {
-      for (const [topic, refusal] of this.#topics) {
-        const watch = watches.get(topic);
-        if (watch !== undefined) this.#addOwner(refusal, watch.user);
-      }
-    }
-    this.#topics.clear();
-  }
-
   #review(): void {
-    this.#addTopicOwners();
     const { clock, logger } = this.#options;
     const nowMs = clock.monotonicMs();
     const ended = [...this.#refusals].filter(([user, refusal]) => this.#hasEnded(user, refusal, nowMs));
-    // Rejected writes make topics look silent, so keep restarting the timers of "no messages on this topic"
-    // alarms. Restart them once more when a user can write again, to give its devices time to send.
-    if (ended.length > 0 || nowMs >= this.#nextRestartMs) this.#restartSilences(nowMs);
+    const recovered = ended.map(([user]) => user);
+    for (const observer of this.#observers) observer.review(nowMs, recovered);
     for (const [user, { isQuota }] of ended) {
       this.#refusals.delete(user);
       if (isQuota) logger.info({ user }, "a user's writes are no longer being refused for its disk quota");
@@ -129,22 +98,5 @@ export class FullSignal {
     return (
       nowMs - atMs >= holdMsMax || (disk().refuses === "nothing" && diskQuotas.freeSpaceOf(user) >= bytes)
     );
-  }
-
-  /**
-   * Prevents false "no messages on this topic" alarms while writes fail with `disk_full`. Rejected writes
-   * never reach the state machine, so it would conclude that the devices had stopped. This submits a command
-   * that restarts the alarms' timers for the affected users.
-   */
-  #restartSilences(nowMs: number): void {
-    const { alarms, clusterVersion } = this.#options.machine();
-    if (clusterVersion < RESTARTED_SILENCES_SINCE) return;
-    const periodsMs = silenceRules(alarms).map(({ settings }) => RESTART_AFTER_RATIO * settings.forMs);
-    if (periodsMs.length === 0) return;
-    this.#nextRestartMs = nowMs + Math.min(restartPeriodMsMax, ...periodsMs);
-    const owners = new Set([...this.#refusals.values()].flatMap((refusal) => [...refusal.owners]));
-    const users = owners.size > usersMax ? [] : [...owners];
-    if (silencesOf(alarms, users).next().done !== true)
-      this.#options.submit({ kind: "restart-silences", users });
   }
 }

@@ -97,22 +97,8 @@ export const THRESHOLDS = {
      * wait up to two minutes between retries, so by then the user has stopped trying.
      */
     holdMsMax: 300_000,
-    /**
-     * While writes fail with `disk_full`, topics look silent although devices are sending. The timers of "no
-     * messages on this topic" alarms are then restarted at least this often, to prevent false alarms.
-     */
-    restartPeriodMsMax: 60_000,
-    /**
-     * The node remembers which users got `disk_full` errors, to prevent false "no messages on this topic"
-     * alarms for their topics. This limits how many it remembers. If more users are affected, it suspends
-     * those alarms for all topics.
-     */
+    /** Limits how many users the node remembers as having got `disk_full` errors. */
     usersMax: 1_000,
-    /**
-     * The node remembers the topics whose writes failed with `disk_full`, to prevent false "no messages on
-     * this topic" alarms for them. This is the most that it remembers per `periodMs`.
-     */
-    topicsPerPeriodMax: 256,
   },
 
   /** Thresholds for the queue of commands that are waiting to be committed. */

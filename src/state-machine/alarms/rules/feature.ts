@@ -2,7 +2,7 @@
 
 import { ALARMS_SINCE, RESTARTED_SILENCES_SINCE } from "../../cluster-version.js";
 import { DONE, UPGRADE_PENDING } from "../../effects.js";
-import { type Feature, type GrowthRules, isAdmin, NO_GROWTH } from "../../feature.js";
+import { type Feature, type GrowthRules, isAdmin, NO_GROWTH, type RefusalObserver } from "../../feature.js";
 import type { AlarmRule } from "../alarm-rule.js";
 import type { AlarmsView } from "../alarms.js";
 import {
@@ -26,6 +26,7 @@ import {
   sinceOfSet,
   withRule,
 } from "./alarm-commands.js";
+import { SilenceRestarter } from "./silence-restarter.js";
 
 const SET_GROWTH: GrowthRules<SetAlarmCommand> = {
   disk: () => "takes",
@@ -107,6 +108,7 @@ export const ALARMS = {
     connectionsLost: ({ alarms }) => alarms.beginGrace(),
   },
   queries: ({ alarms }): AlarmQueries => ({ alarms }),
+  observeRefusals: (view, submit): RefusalObserver => new SilenceRestarter(view, submit),
   metrics(metrics, view) {
     const gauge = (name: string, help: string, read: (rule: AlarmRule) => number): void =>
       metrics.gauges(name, help, "rule", () => Array.from(view().alarms.all(), (it) => [it.name, read(it)]));
