@@ -11,7 +11,26 @@ const OURS = "^(src|cluster|common|clients|load|test)/";
 const PRODUCT = "^(src|cluster|common)/";
 const PURE = "^src/(state-machine|base/(access|codec|fields|limits|topic-names))/";
 
+/** The replicated topic broker, apart from the `EXTRAS` that lie within these folders. */
+const CORE = [
+  "common",
+  "cluster",
+  "src/(base|config|state-machine|commands|store/state|topics|replica)",
+  "src/services/(security|backup|repair|requests)",
+  "src/protocols/(listen|mqtt)",
+];
+/** The features that are built on the core. Transactions are among them because they can complete jobs. */
+const EXTRAS = [
+  "src/state-machine/(alarms|consumers|imports|pins|transactions)",
+  "src/store/(series|summaries)",
+  "src/services/(consumers|schedules)",
+  "src/protocols/(bridge|webhook)",
+];
+/** The lists that register features, which are the only files of the core that may know the extras. */
+const FEATURE_LISTS = ["src/state-machine/(features|command|state)"];
+
 const under = (folders) => `^(${folders.join("|")})/`;
+const exactly = (files) => `^(${files.join("|")})\\.ts$`;
 const rule = (name, from, to) => ({ name, severity: "error", from, to });
 
 module.exports = {
@@ -25,6 +44,16 @@ module.exports = {
     ),
     rule("every-folder-is-a-layer", { path: PRODUCT, pathNot: under(LAYERS) }, {}),
     rule("no-circle-of-files", { path: PRODUCT }, { circular: true }),
+
+    rule(
+      "the-core-knows-no-extras",
+      // The message reader is not a list. It passes two types of the store on to the series routes.
+      {
+        path: under(CORE),
+        pathNot: [under(EXTRAS), exactly([...FEATURE_LISTS, "src/replica/message-reader"])],
+      },
+      { path: [under(EXTRAS), exactly(["common/notification-presets"])] },
+    ),
 
     // A result must be the same on every node and every version of Node. Features name the type of the metrics.
     rule(

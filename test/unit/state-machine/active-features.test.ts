@@ -2,11 +2,12 @@
 import { afterEach, expect, it, vi } from "vitest";
 import { ActiveFeatures } from "../../../src/state-machine/active-features.js";
 import type { Command } from "../../../src/state-machine/command.js";
+import { Consumers } from "../../../src/state-machine/consumers/consumers.js";
 import { FEATURES } from "../../../src/state-machine/features.js";
 import { Chance } from "../../sim/chance.js";
 import { sample } from "../../support/effort.js";
 import { publishOf } from "../commands/arbitrary-command.js";
-import { started } from "../consumers/script.js";
+import { put, started } from "../consumers/script.js";
 import { type Driver, story } from "./driver.js";
 import { Greedy, RULES } from "./greedy-commands.js";
 
@@ -64,6 +65,16 @@ it.each(Array.from({ length: sample(12, 400) }, (_, seed) => seed))(
     expect(driver.machine.stateHash()).toBe(reference.machine.stateHash());
   },
 );
+
+it("a publish is offered only to the features that are in use", () => {
+  const offer = vi.spyOn(Consumers.prototype, "offer");
+  const driver = started();
+  driver.apply(publishOf("a", "x"));
+  expect(offer).not.toHaveBeenCalled();
+  driver.apply(put(driver.machine, "worker", { filters: ["a"] }), publishOf("a", "x"));
+  driver.apply(publishOf("a", "x"));
+  expect(offer).toHaveBeenCalledTimes(2);
+});
 
 it("a publish calls no hook of an unused feature", () => {
   const driver = started();

@@ -50,16 +50,16 @@ it.each<[string, Coded]>([
   expect(() => codeTable(codecs)).toThrow(/the code/);
 });
 
-it("the example in docs/adding-a-command.md matches the source code of delays", () => {
+it("the examples in docs/adding-a-command.md match the source code of delays and consumers", () => {
   const root = new URL("../../../", import.meta.url);
-  const folder = new URL("src/state-machine/delays/", root);
+  const folder = new URL("src/state-machine/", root);
   const flat = (text: string): string => text.replace(/\s+/g, " ");
   const code = readdirSync(folder, { recursive: true, encoding: "utf8" })
-    .filter((name) => name.endsWith(".ts"))
+    .filter((name) => /^(delays|consumers)\/.*\.ts$/.test(name))
     .map((name) => flat(readFileSync(new URL(name, folder), "utf8")))
     .join("");
   const page = readFileSync(new URL("docs/adding-a-command.md", root), "utf8");
   const blocks = Array.from(page.matchAll(/^```ts\n(.*?)\n```/gms), ([, block = ""]) => flat(block));
-  expect(blocks).toHaveLength(4);
+  expect(blocks).toHaveLength(5);
   expect(blocks.filter((block) => !code.includes(block))).toEqual([]);
 });

@@ -1,0 +1,21 @@
+/** The order of the features' hooks, and what the compiler requires of them. */
+import { expect, expectTypeOf, it } from "vitest";
+import { ALARMS } from "../../../src/state-machine/alarms/rules/feature.js";
+import { CONSUMERS } from "../../../src/state-machine/consumers/rules/feature.js";
+import type { Feature } from "../../../src/state-machine/feature.js";
+import { HOOKS, MESSAGE_HOOKS } from "../../../src/state-machine/features.js";
+import { PINS } from "../../../src/state-machine/pins/rules/feature.js";
+import { SHARED_SUBSCRIPTIONS } from "../../../src/state-machine/shared-subscriptions/rules/feature.js";
+
+it("features react in the same order as in earlier releases, whose nodes must get the same results", () => {
+  const features = [SHARED_SUBSCRIPTIONS, CONSUMERS, ALARMS];
+  expect(MESSAGE_HOOKS).toEqual(features.map(({ onMessage }) => onMessage));
+  expect(HOOKS.topicRemoving).toEqual(features.map(({ hooks }) => hooks.topicRemoving));
+  expect(HOOKS.accessChanged).toEqual([PINS.hooks.accessChanged, CONSUMERS.hooks.accessChanged]);
+});
+
+it("a reaction to messages does not compile unless it says whether it needs a sync", () => {
+  type Reaction = NonNullable<Feature<never>["onMessage"]>;
+  expectTypeOf<Omit<Reaction, "needsSync">>().not.toExtend<Reaction>();
+  expectTypeOf<Omit<Reaction, "mayStartTimer">>().not.toExtend<Reaction>();
+});
