@@ -10,6 +10,7 @@ import type { DeletedNames } from "./erased-dead-letters.js";
 import type { Repairs } from "./repairs.js";
 import type { PositionRange, ScanPlan, ScanResult } from "./series/scan.js";
 import type { SummaryFile } from "./series/summary-format.js";
+import type { WritableFormats } from "./writable-formats.js";
 
 /**
  * The end of the durable data in the message store. Each checkpoint saves one, and after a restart the store
@@ -229,16 +230,10 @@ export interface RetentionLimits {
    */
   readonly heldBytesMax?: number;
   /**
-   * Whether the store may compress its message files. If false, it also cannot free the space of unneeded QoS
-   * 0 messages that lie between needed messages, because those are filtered out during compression.
+   * The file formats that the store may write. The store remembers them until retention next runs, because
+   * compaction and repairs also record removed messages.
    */
-  readonly mayCompress?: boolean;
-  /**
-   * Whether the store may record on disk that some removed messages all had QoS 0, which offline sessions do
-   * not receive. Without that record, a restarted node reports them to such sessions as lost. The file format
-   * needs cluster version 9.
-   */
-  readonly mayStoreBacklogFloors?: boolean;
+  readonly formats: WritableFormats;
   /**
    * Chooses which unread messages to drop when subscribers' backlogs exceed their disk limit, for example
    * those of the user with the most unread data. By default, the oldest go first. Called after
@@ -253,12 +248,6 @@ export interface RetentionLimits {
 
 /** The limits and callbacks for one round of retention. */
 export interface RetentionPolicy extends RetentionLimits {
-  /**
-   * Whether the store may write the file formats added in cluster version 5, because all members can read
-   * them. Those formats list deleted segments as ranges, and allow very large gaps between message positions.
-   * The store remembers this value until retention next runs.
-   */
-  readonly isSparseKnown?: boolean;
   /**
    * Whether to apply only the per-topic limits, and ignore `bytesMax` and the disk budgets of retention
    * rules.
@@ -325,11 +314,7 @@ export interface RewritePolicy {
    * (`MessageStore.hold`) or reopen the store.
    */
   readonly atCheckpoint: <T>(work: (mark: StoreMark) => Promise<T>) => Promise<T>;
-  /**
-   * Whether segments may be compressed. All members must support the format, because a snapshot may send them
-   * these files.
-   */
-  readonly mayCompress?: boolean;
+  readonly formats: WritableFormats;
   /** Returns false to cancel the compression in progress. */
   readonly isWanted?: () => boolean;
   /**

@@ -3,6 +3,7 @@
  * members.
  */
 import type { Pace } from "../../common/disk.js";
+import type { WritableFormats } from "./writable-formats.js";
 
 /**
  * The topic id of damaged messages whose topic no index records. Real ids count up from 1, and have 32 bits
@@ -62,11 +63,8 @@ export type BlockSource = (query: BlockQuery) => Promise<BlockPage>;
 export type Shortfall = "unanswered" | "damaged" | "removed";
 
 export interface RepairPolicy {
-  /**
-   * Whether a repair may rebuild a lost segment in compressed form. Set it only if all members can read that
-   * format, because a snapshot may send them the file.
-   */
-  readonly mayCompress?: boolean;
+  /** Decides whether a lost segment may be rebuilt in compressed form. */
+  readonly formats: WritableFormats;
   readonly freeSpaceBytes: number;
   readonly atCheckpoint: <T>(work: (mark: { readonly segment: number }) => Promise<T>) => Promise<T>;
   readonly sources: readonly BlockSource[];

@@ -20,9 +20,9 @@ import { GROUP, NAMES } from "../../replica/data-directory.js";
 import { EventIds } from "../../replica/event-id.js";
 import type { Replica } from "../../replica/replica.js";
 import type { Storage } from "../../replica/storage.js";
-import { COMPRESSION_SINCE, HOLES_SINCE } from "../../state-machine/cluster-version.js";
 import { messagesDamaged } from "../../store/message-store.js";
 import type { Hole, RepairOutcome, Repairs, Shortfall } from "../../store/repairs.js";
+import { type WritableFormats, writableFormats } from "../../store/writable-formats.js";
 import {
   DAMAGE_ADVICE,
   type DamageControl,
@@ -197,8 +197,7 @@ export class SelfRepair implements DamageControl, MemberService {
       if (file === undefined) throw refused("This node has no such damaged file of messages.");
       if (file.messages > messagesMax)
         throw refused(`By now ${file.messages} messages of the file are damaged.`);
-      if (this.#options.replica.machine.clusterVersion < HOLES_SINCE)
-        throw new JangadaError("upgrade_pending");
+      if (!this.#formats.holes) throw new JangadaError("upgrade_pending");
       const outcome = await this.#attempt(basename(path), ["removed", "damaged"]);
       this.#logChanges();
       this.#wake();
@@ -324,14 +323,14 @@ export class SelfRepair implements DamageControl, MemberService {
   }
 
   async #round(): Promise<void> {
-    const { raft, replica, storage } = this.#options;
+    const { raft, storage } = this.#options;
     await this.#repairs?.examine();
     this.#logChanges();
     if (this.damagedFiles > 0) void this.#peers.handOver();
     // A corrupt message cannot be fetched from a peer if retention has already removed it on all other
     // members. Let the repair drop such messages without the usual confirmation from an operator, since the
     // rest of the cluster no longer keeps them either.
-    const givesUp: Shortfall[] = replica.machine.clusterVersion < HOLES_SINCE ? [] : ["removed"];
+    const givesUp: Shortfall[] = this.#formats.holes ? ["removed"] : [];
     for (const { name } of this.#repairs?.damaged ?? []) {
       if (this.#isRunning) await this.#attempt(name, givesUp).catch((error: unknown) => this.#failed(error));
     }
@@ -347,11 +346,15 @@ export class SelfRepair implements DamageControl, MemberService {
     this.#logChanges();
   }
 
+  get #formats(): WritableFormats {
+    return writableFormats(this.#options.replica.machine.clusterVersion);
+  }
+
   async #attempt(name: string, givesUp: readonly Shortfall[]): Promise<RepairOutcome> {
     const { replica, storage } = this.#options;
     const outcome = (await this.#repairs?.repair(name, {
       givesUp,
-      mayCompress: replica.machine.clusterVersion >= COMPRESSION_SINCE,
+      formats: this.#formats,
       sources: this.#peers.sources(),
       // Use at most half of the free disk space, leaving the rest for the Raft log.
       freeSpaceBytes: storage.space.freeBytes() / 2,

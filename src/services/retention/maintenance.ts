@@ -8,7 +8,6 @@ import { IdleAwareTimer } from "../../../common/idle-aware-timer.js";
 import { asJob } from "../../../common/job-notes.js";
 import type { Cancel, Clock } from "../../base/runtime/clock.js";
 import type { Replica } from "../../replica/replica.js";
-import { COMPRESSION_SINCE, SPARSE_FILES_SINCE } from "../../state-machine/cluster-version.js";
 import type {
   EarlyRemoval,
   Erasure,
@@ -20,6 +19,7 @@ import type {
   RewriteOutcome,
   RewritePolicy,
 } from "../../store/message-store.js";
+import { writableFormats } from "../../store/writable-formats.js";
 import type { PostponedRemoval, RetentionPreview } from "./control.js";
 import type { GracePeriod } from "./grace-period.js";
 import { NeededMessages } from "./needed-messages.js";
@@ -314,7 +314,7 @@ export class ReplicaMaintenance {
     return {
       freeSpaceBytes,
       bytesMax,
-      mayCompress: replica.machine.clusterVersion >= COMPRESSION_SINCE,
+      formats: writableFormats(replica.machine.clusterVersion),
       isWanted: () => !this.#isStopped,
       atCheckpoint: (work) => replica.atCheckpoint(work),
       onDamaged: (error) => onDamaged?.(error),
@@ -328,7 +328,7 @@ export class ReplicaMaintenance {
   }
 
   async #retain(occasion: "startup" | "periodic" | "reclaim"): Promise<void> {
-    const { store, replica, clock, rules, onSessionLoss, onEarlyLoss } = this.#options;
+    const { store, clock, rules, onSessionLoss, onEarlyLoss } = this.#options;
     await this.#review();
     const { needed, policy } = this.#holders();
     const round = rules.beginRound(occasion === "startup");
@@ -336,7 +336,6 @@ export class ReplicaMaintenance {
       ...round,
       ...policy,
       cutoffOf: occasion === "periodic" ? inSteps(round.cutoffOf) : round.cutoffOf,
-      isSparseKnown: replica.machine.clusterVersion >= SPARSE_FILES_SINCE,
       onEarly: (all) => {
         const removals = all.filter(
           ({ rule, isProtected }) => isProtected || rule === undefined || asksForMore(rule),

@@ -10,7 +10,6 @@ import { JangadaError } from "../../base/errors.js";
 import type { Clock } from "../../base/runtime/clock.js";
 import { prefixRange } from "../../base/topic-names/prefix-range.js";
 import { filterMatches } from "../../base/topic-names/topic-name.js";
-import { BACKLOG_FLOORS_SINCE, COMPRESSION_SINCE } from "../../state-machine/cluster-version.js";
 import type {
   BudgetUse,
   Command,
@@ -29,6 +28,7 @@ import type {
   RetentionSurvey,
   TopicLimits,
 } from "../../store/message-store.js";
+import { writableFormats } from "../../store/writable-formats.js";
 import type {
   PostponedRemovals,
   RetentionControl,
@@ -422,8 +422,7 @@ export class RuleKeeper implements RetentionControl {
       cutoffOf: terms.cutoffOf,
       bytesMax: terms.bytes,
       heldBytesMax: terms.heldBytes,
-      mayCompress: machine().clusterVersion >= COMPRESSION_SINCE,
-      mayStoreBacklogFloors: machine().clusterVersion >= BACKLOG_FLOORS_SINCE,
+      formats: writableFormats(machine().clusterVersion),
       topic: (id) => {
         const topic = machine().topics.byId(id);
         return topic === undefined ? null : this.#limitsOf(topic.retention, ruleOf(topic), terms);

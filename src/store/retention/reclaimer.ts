@@ -4,6 +4,7 @@
  */
 
 import { writeAtomically } from "../../../common/disk.js";
+import { FIRST_CLUSTER_VERSION } from "../../state-machine/cluster-version.js";
 import type {
   Erasure,
   ErasureStep,
@@ -20,6 +21,7 @@ import type { TrimsFile } from "../messages/recovery.js";
 import { diskError, storeFileName } from "../messages/segment-format.js";
 import { encodeTrims, type Trims, trimsVersionFor, withDropped } from "../messages/trims.js";
 import type { Hole } from "../repairs.js";
+import { writableFormats } from "../writable-formats.js";
 import type { Qos0Removal } from "./held-cuts.js";
 import { surveyTopics } from "./partial-survey.js";
 import { Qos0Scans } from "./qos0-scan.js";
@@ -32,7 +34,7 @@ export const NO_HELD_BYTES: HeldBytes = { retention: 0, topic: 0, rule: 0, sessi
 const NOTHING_LOST: RetentionOutcome = { lostMessages: 0, lost: new Map() };
 
 export interface ReclaimerParts
-  extends Omit<RewriteParts, "usage" | "qos0Scans" | "record" | "drop" | "isSparseKnown"> {
+  extends Omit<RewriteParts, "usage" | "qos0Scans" | "record" | "drop" | "retentionFormats"> {
   /** Removes files once no snapshot needs them. */
   readonly remove: (paths: readonly string[]) => void;
   readonly syncLog: () => Promise<void>;
@@ -44,8 +46,8 @@ export class Reclaimer {
   /** Whether there is disk space to reclaim, so that the next retention round should run early. */
   hasWork = true;
   readonly #parts: ReclaimerParts & RewriteParts;
-  #isSparseKnown = false;
-  #mayStoreBacklogFloors = false;
+  /** The formats that the last retention round was given. */
+  #formats = writableFormats(FIRST_CLUSTER_VERSION);
   #lastRewrite: RewriteRound | null = null;
   /**
    * The QoS 0 messages that retention last found in the backlogs of offline sessions, which will not receive
@@ -64,7 +66,7 @@ export class Reclaimer {
       qos0Scans: new Qos0Scans(parts.catalog.scheduler),
       drop,
       record: (holes, dropped) => this.record(holes, dropped),
-      isSparseKnown: () => this.#isSparseKnown,
+      retentionFormats: () => this.#formats,
     };
     this.trimsFile = trimsFile;
   }
@@ -87,8 +89,7 @@ export class Reclaimer {
    */
   async retain(policy: RetentionPolicy): Promise<RetentionOutcome> {
     const { writer } = this.#parts;
-    this.#isSparseKnown = policy.isSparseKnown === true;
-    this.#mayStoreBacklogFloors = policy.mayStoreBacklogFloors === true;
+    this.#formats = policy.formats;
     const round = new RetentionRound(this.#parts, policy);
     // Check `isClosed` after every await, because installing a snapshot may reopen the store at any time.
     if (writer.isClosed) return NOTHING_LOST;
@@ -250,14 +251,14 @@ export class Reclaimer {
     holes: readonly Hole[] = [],
     onlyQos0: ReadonlySet<number> = new Set(),
   ): Promise<string[]> {
-    const { catalog, table, isSparseKnown } = this.#parts;
+    const { catalog, table } = this.#parts;
     const before = this.trimsFile;
     const drops = withDropped(before.trims, dropped);
     const lost = withoutCovered(holes.concat(before.trims.lost ?? [])).filter((hole) => isLive(table, hole));
     lost.sort((a, b) => a.after - b.after);
-    const backlogFloors = this.#mayStoreBacklogFloors ? table.backlogFloors(moved, onlyQos0) : [];
+    const backlogFloors = this.#formats.backlogFloors ? table.backlogFloors(moved, onlyQos0) : [];
     const content = { floors: table.floors(moved), lost, backlogFloors, ...drops };
-    const trims: Trims = { ...content, version: trimsVersionFor(content, isSparseKnown()) };
+    const trims: Trims = { ...content, version: trimsVersionFor(content, this.#formats.sparseFiles) };
     const bytes = encodeTrims(trims);
     const number = before.number + 1;
     await this.#parts.syncLog();

@@ -143,7 +143,8 @@ export class RetentionRound implements RetentionOutcome {
       const consumersAbove = clamp(holdAbove(state.ref.id, "consumers"));
       ranges.push({ state, above, through, sessionsAbove, consumersAbove });
     });
-    const excess = { ...held, ranges, mayRemoveQos0: this.#policy.mayCompress === true };
+    // QoS 0 messages that lie between needed messages are filtered out while their segment is compressed.
+    const excess = { ...held, ranges, mayRemoveQos0: this.#policy.formats.compression };
     const { cuts, qos0 } = await cutsOfHeld(this.#segments, excess, this.#policy.rankHeld);
     this.qos0Removal = qos0;
     const losers = [...heldTopics].filter(({ ref }) => cuts.has(ref.id));

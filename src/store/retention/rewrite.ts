@@ -21,6 +21,7 @@ import {
 } from "../messages/segment-catalog.js";
 import type { SegmentWriter } from "../messages/segment-writer.js";
 import type { Hole } from "../repairs.js";
+import type { WritableFormats } from "../writable-formats.js";
 import { type CompressionSizes, isWorthCompressing } from "./compressor.js";
 import { removeCopy } from "./copy.js";
 import type { Copied, CopyJob } from "./copy-run.js";
@@ -67,7 +68,8 @@ export interface RewriteParts extends Segments {
    * may run in a worker thread.
    */
   readonly copy: (job: CopyJob, pace: Pace) => Promise<Copied>;
-  readonly isSparseKnown: () => boolean;
+  /** Returns the formats that the last retention round was given, or the oldest if none has run. */
+  readonly retentionFormats: () => WritableFormats;
   /**
    * Returns whether a snapshot or backup is accessing the files by name, so that they must not be replaced.
    */
@@ -130,7 +132,7 @@ export class RewriteRound implements RewriteOutcome {
   }
 
   async run(qos0Removal: Qos0Removal | null): Promise<void> {
-    const { catalog, usage, segmentBytes, isHeld, isSparseKnown } = this.#parts;
+    const { catalog, usage, segmentBytes, isHeld, retentionFormats } = this.#parts;
     const { freeSpaceBytes, bytesMax } = this.#policy;
     // Do not compact a damaged segment whose messages could not be counted. Its topics may be missing from
     // the per-topic counts, and compaction would discard their messages as if the topics were deleted.
@@ -141,8 +143,8 @@ export class RewriteRound implements RewriteOutcome {
     await this.#sealIfWasteful(isPressed);
     const usages = new Map<SealedSegment, SegmentDiskUsage>();
     for (const segment of [...catalog.sealed]) usages.set(segment, await usage.of(segment));
-    const spanMax = isSparseKnown() ? SPAN_MAX : OLD_SPAN_MAX;
-    const mayCompress = this.#policy.mayCompress === true && !this.#isFlooded;
+    const spanMax = retentionFormats().sparseFiles ? SPAN_MAX : OLD_SPAN_MAX;
+    const mayCompress = this.#policy.formats.compression && !this.#isFlooded;
     if (mayCompress) await this.#sample();
     const runs = chooseRuns(usages, {
       isPressed,

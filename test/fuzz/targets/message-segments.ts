@@ -9,6 +9,7 @@ import type { StoredMessage } from "../../../src/state-machine/effects.js";
 import type { MessageStore, StoreMark } from "../../../src/store/message-store.js";
 import { encodeSegmentHeader, SEGMENT_HEADER_BYTES } from "../../../src/store/messages/segment-format.js";
 import { SegmentStore } from "../../../src/store/segment-store.js";
+import { formatsWith } from "../../support/formats.js";
 import { SimulatedDisk } from "../../support/simulated-disk.js";
 import {
   EMPTY_MARK,
@@ -63,7 +64,8 @@ async function written(mayPack = true): Promise<Original> {
       }),
     ]);
     mark = await store.sync();
-    if (i === 7 && mayPack) await rewriteAll(store, undefined, { mayCompress: mayPack });
+    if (i === 7 && mayPack)
+      await rewriteAll(store, undefined, { formats: formatsWith({ compression: mayPack }) });
   }
   await store.retain(
     policy({ nowMs: stream.timeMs, topic: (id) => (id === 2 ? { ageMs: 1e12, bytes: 60 } : FOREVER) }),

@@ -64,7 +64,7 @@ export const RETENTION: readonly Mutant[] = [
     rule: "a repair takes no room from a budget",
     nodes: 3,
     conditions: REPAIRS_UNDER_RULES,
-    edits: edit(`${STORE}/repair/segment-repairs.js`, "policy.mayCompress === true", "false"),
+    edits: edit(`${STORE}/repair/segment-repairs.js`, "policy.formats.compression", "false"),
     shows: /unpacked/,
   },
   {

@@ -8,6 +8,7 @@ import type {
   RewritePolicy,
   StoreMark,
 } from "../../../src/store/message-store.js";
+import { formatsWith } from "../../support/formats.js";
 
 export const EMPTY_MARK: StoreMark = { segment: 0, bytes: 0, position: 0 };
 
@@ -104,6 +105,7 @@ export const policy = ({
   cutoffOf: (ageMs) => nowMs - ageMs,
   bytesMax: 1e12,
   topic: () => FOREVER,
+  formats: formatsWith(),
   ...parts,
 });
 
@@ -123,6 +125,7 @@ export async function rewriteAll(
       freeSpaceBytes: 1e12,
       bytesMax: 0,
       atCheckpoint,
+      formats: formatsWith(),
       ...limits,
     });
     total += writtenBytes;

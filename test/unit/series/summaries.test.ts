@@ -4,6 +4,7 @@ import { parseCondition } from "../../../src/base/fields/syntax.js";
 import { importedTopicOf } from "../../../src/base/topic-names/imported-topic.js";
 import { KINDS } from "../../../src/store/series/points.js";
 import { SUMMARY_SIZES } from "../../../src/store/summaries/summaries.js";
+import { formatsWith } from "../../support/formats.js";
 import { type Detail, FOREVER, policy } from "../contracts/message-store.stream.js";
 import { DAY_MS, House, IMPORTED, localTimeIn, MINUTE_MS, type Question, timeProperty } from "./house.js";
 
@@ -246,7 +247,12 @@ it.each([true, false])("summaries are erased with their topic (already built: %s
   store.forget(house.live);
   await store.erase(
     { after: 0, through: COUNT, deleted: new Map() },
-    { freeSpaceBytes: 1e9, bytesMax: 0, atCheckpoint: async (work) => work(await store.sync()) },
+    {
+      freeSpaceBytes: 1e9,
+      bytesMax: 0,
+      formats: formatsWith(),
+      atCheckpoint: async (work) => work(await store.sync()),
+    },
   );
   house.home.disk = house.home.disk.afterPowerLoss();
   expect(house.files()).toEqual([]);

@@ -3,6 +3,7 @@ import { createCipheriv } from "node:crypto";
 import fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import type { RetentionPolicy } from "../../../src/store/message-store.js";
+import { formatsWith } from "../../support/formats.js";
 import { SimulatedDisk } from "../../support/simulated-disk.js";
 import {
   EMPTY_MARK,
@@ -90,7 +91,7 @@ describe.each(Object.entries(POOLS))("topics under %s", (_, limitedTo) => {
   it.each([
     ["all readings once they are compressed", true, 1_500],
     ["uncompressed readings for as long as pictures", false, 900],
-  ])("keep %s", async (_, mayCompress, readingsMin) => {
+  ])("keep %s", async (_, compression, readingsMin) => {
     const { store, stream } = await started(100_000);
     const cipher = createCipheriv("aes-128-ctr", Buffer.alloc(16), Buffer.alloc(16));
     for (let i = 0; i < 1_500; i += 1) {
@@ -100,7 +101,7 @@ describe.each(Object.entries(POOLS))("topics under %s", (_, limitedTo) => {
         store.append([stream.message(10 + (i % 20), { payload: cipher.update(Buffer.alloc(5_000)) })]);
     }
     await store.sync();
-    await rewriteAll(store, undefined, { mayCompress });
+    await rewriteAll(store, undefined, { formats: formatsWith({ compression }) });
     await store.retain(limitedTo(1_000_000));
     expect(store.trimmedThrough({ ids: [10] })).toBeGreaterThan(0);
     expect(store.stats(THERMOMETER).messages).toBeGreaterThanOrEqual(readingsMin);

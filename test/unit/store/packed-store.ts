@@ -4,6 +4,7 @@ import type { StoredMessage } from "../../../src/state-machine/effects.js";
 import type { RewritePolicy, StoreMark } from "../../../src/store/message-store.js";
 import type { BlockSource, Shortfall } from "../../../src/store/repairs.js";
 import { SegmentStore, type SegmentStoreOptions } from "../../../src/store/segment-store.js";
+import { formatsWith } from "../../support/formats.js";
 import { SimulatedDisk } from "../../support/simulated-disk.js";
 import { EMPTY_MARK, readAll, rewriteAll, Stream, show, topicOf } from "../contracts/message-store.stream.js";
 
@@ -69,7 +70,7 @@ export class PackedStore {
     const commit = (mark: StoreMark) => Object.assign(this, { mark });
     for (
       let rounds = 0;
-      (await rewriteAll(this.store, commit, { mayCompress: true, ...policy })) > 0;
+      (await rewriteAll(this.store, commit, { formats: formatsWith({ compression: true }), ...policy })) > 0;
       rounds += 1
     )
       expect(rounds).toBeLessThan(20);
@@ -100,7 +101,7 @@ export class PackedStore {
           await this.store.repairs!.repair(name, {
             sources,
             givesUp,
-            mayCompress: true,
+            formats: formatsWith({ compression: true }),
             freeSpaceBytes: 1e9,
             atCheckpoint,
           })

@@ -4,6 +4,7 @@ import type { MessageStore, TopicSelection } from "../../../src/store/message-st
 import { COMPRESSION_SIZES } from "../../../src/store/retention/compressor.js";
 import { Chance } from "../../sim/chance.js";
 import { sample } from "../../support/effort.js";
+import { formatsWith } from "../../support/formats.js";
 import { FOREVER, policy, query, readAll, Stream, show } from "../contracts/message-store.stream.js";
 import { fleet, PackedStore } from "./packed-store.js";
 
@@ -228,7 +229,7 @@ it("a segment of incompressible pictures stays uncompressed, and large messages 
 });
 
 it.each([
-  ["before all members can read the format", { mayCompress: false }],
+  ["before all members can read the format", { formats: formatsWith({ compression: false }) }],
   ["while the node is stopping", { isWanted: () => false }],
   ["without enough free space", { freeSpaceBytes: 1_000 }],
 ])("nothing is compressed %s, and no file is left behind", async (_, limits) => {

@@ -5,6 +5,7 @@ import type { Disk } from "../../../common/disk.js";
 import { readWhole } from "../../../common/disk.js";
 import type { MessageStore, RetentionPolicy } from "../../../src/store/message-store.js";
 import { decodeTrims } from "../../../src/store/messages/trims.js";
+import { formatsWith } from "../../support/formats.js";
 import { SimulatedDisk } from "../../support/simulated-disk.js";
 import { EMPTY_MARK, policy, readAll, rewriteAll, Stream, show } from "../contracts/message-store.stream.js";
 import { opened } from "./store-on-disk.js";
@@ -23,8 +24,7 @@ function limits(consumerAbove = Number.POSITIVE_INFINITY, heldBytesMax = 300_000
   return policy({
     bytesMax: 0,
     heldBytesMax,
-    mayCompress: true,
-    mayStoreBacklogFloors: true,
+    formats: formatsWith({ compression: true, backlogFloors: true }),
     holds: async () => (_, holders) => (holders === "consumers" ? consumerAbove : 0),
   });
 }
@@ -166,12 +166,15 @@ it.each([
   [1, false],
   [4, true],
 ])(
-  "the trims file is written in version %i when mayStoreBacklogFloors is %s",
-  async (version, mayStoreBacklogFloors) => {
+  "the trims file is written in version %i when formats.backlogFloors is %s",
+  async (version, backlogFloors) => {
     const disk = new SimulatedDisk();
     const store = await opened(disk, EMPTY_MARK, SMALL_FILES);
     store.append([new Stream().message(PICTURES, { qos: 0, payload: picture(30_000) })]);
-    await store.retain({ ...limits(undefined, 0), mayStoreBacklogFloors });
+    await store.retain({
+      ...limits(undefined, 0),
+      formats: formatsWith({ compression: true, backlogFloors }),
+    });
     const path = disk.paths().find((path) => path.endsWith(".trims"))!;
     expect(decodeTrims(await readWhole(disk, path), path).version).toBe(version);
   },

@@ -5,6 +5,7 @@ import type { StoreMark } from "../../../src/store/message-store.js";
 import { type BlockSource, type Shortfall, UNKNOWN_TOPIC } from "../../../src/store/repairs.js";
 import { SegmentStore } from "../../../src/store/segment-store.js";
 import { sample } from "../../support/effort.js";
+import { formatsWith } from "../../support/formats.js";
 import { SimulatedDisk } from "../../support/simulated-disk.js";
 import {
   EMPTY_MARK,
@@ -85,6 +86,7 @@ class Member {
     const kinds: string[] = [];
     for (const { name } of await this.find()) {
       const { kind } = await this.repairs.repair(name, {
+        formats: formatsWith(),
         sources,
         givesUp,
         freeSpaceBytes,

@@ -9,6 +9,7 @@ import type { Random } from "../../../src/base/runtime/random.js";
 import type { StoreMark, TopicSelection } from "../../../src/store/message-store.js";
 import { SegmentStore } from "../../../src/store/segment-store.js";
 import { sample } from "../../support/effort.js";
+import { formatsWith } from "../../support/formats.js";
 import { MemoryMessageStore } from "../../support/memory-store.js";
 import { seededRandom } from "../../support/seeded-random.js";
 import { SimulatedDisk } from "../../support/simulated-disk.js";
@@ -167,7 +168,12 @@ describe("retention keeps each topic's newest messages, and removes only those b
         ageMs: id % 3 === 0 ? ageMs : 1e12,
         bytes: id % 3 === 1 ? bytes : 1e12,
       });
-      await store.retain({ cutoffOf: (ageMs) => stream.timeMs - ageMs, bytesMax: 1e12, topic: limitsOf });
+      await store.retain({
+        cutoffOf: (ageMs) => stream.timeMs - ageMs,
+        bytesMax: 1e12,
+        topic: limitsOf,
+        formats: formatsWith(),
+      });
       if (round % 2 === 1)
         await rewriteAll(store, (committed) => {
           mark = committed;
@@ -227,6 +233,7 @@ describe("retention keeps the messages that a reader holds, or reports them as l
       const bytesMax = chance.below(40_000);
       const heldBytesMax = chance.below(3) === 0 ? chance.below(60_000) : 1e12;
       const outcome = await store.retain({
+        formats: formatsWith(),
         cutoffOf: (ageMs) => stream.timeMs - ageMs,
         bytesMax,
         heldBytesMax,

@@ -5,6 +5,7 @@ import { Chance } from "../../sim/chance.js";
 import { MountedDisk } from "../../sim/sim-file-ports.js";
 import { SimFiles, systemError } from "../../sim/sim-files.js";
 import { soundMount } from "../../sim/sound-mount.js";
+import { formatsWith } from "../../support/formats.js";
 import {
   EMPTY_MARK,
   policy,
@@ -70,7 +71,7 @@ class Home {
       (mark) => {
         this.mark = mark;
       },
-      { mayCompress: this.mayCompress },
+      { formats: formatsWith({ compression: this.mayCompress }) },
     );
   }
 

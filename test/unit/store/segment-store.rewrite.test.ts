@@ -2,6 +2,7 @@
 import { describe, expect, it } from "vitest";
 import type { EarlyRemoval, RetentionPolicy, RewritePolicy } from "../../../src/store/message-store.js";
 import type { SegmentStore } from "../../../src/store/segment-store.js";
+import { formatsWith } from "../../support/formats.js";
 import { SimulatedDisk } from "../../support/simulated-disk.js";
 import {
   EMPTY_MARK,
@@ -83,6 +84,7 @@ describe("a rewrite", () => {
     store.forget(FLOOD);
     const atCheckpoint: RewritePolicy["atCheckpoint"] = async (work) => work(await store.sync());
     const { writtenBytes: written } = await store.rewrite({
+      formats: formatsWith(),
       freeSpaceBytes: 1_000,
       bytesMax: 0,
       atCheckpoint,
@@ -239,9 +241,11 @@ it("dropped segments after a kept one are stored as a range, once all members ca
   const store = await opened(disk);
   const stream = new Stream();
   store.append(stream.batch(AUDIT));
-  const trimsBytesAfter = async (segments: number, isSparseKnown: boolean): Promise<number | undefined> => {
+  const trimsBytesAfter = async (segments: number, sparseFiles: boolean): Promise<number | undefined> => {
     store.append(Array.from({ length: segments }, () => stream.message(FLOOD, KILOBYTE)));
-    await store.retain(policy({ bytesMax: 1_000, topic: protecting(AUDIT), isSparseKnown }));
+    await store.retain(
+      policy({ bytesMax: 1_000, topic: protecting(AUDIT), formats: formatsWith({ sparseFiles }) }),
+    );
     return store.files(await store.sync()).at(-1)?.bytes;
   };
   expect(await trimsBytesAfter(1_030, false)).toBeGreaterThan(8_000);
