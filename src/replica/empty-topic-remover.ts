@@ -7,7 +7,7 @@
 import type { Cancel, Clock } from "../base/runtime/clock.js";
 import type { Command, EmptyTopic } from "../state-machine/command.js";
 import type { Machine } from "../state-machine/machine.js";
-import type { MessageStore } from "../store/message-store.js";
+import type { ReadableStore } from "../store/message-store.js";
 import type { Done } from "./submitter.js";
 
 export interface EmptyTopicRemoverOptions {
@@ -18,7 +18,7 @@ export interface EmptyTopicRemoverOptions {
    * Returns the current state machine. This is a getter because installing a snapshot replaces the instance.
    */
   readonly machine: () => Pick<Machine, "topics" | "mayEnd">;
-  readonly store: Pick<MessageStore, "stats">;
+  readonly store: Pick<ReadableStore, "stats">;
   /**
    * Resolves with the given topics that are empty on every member, or with `null` if a member does not
    * respond.

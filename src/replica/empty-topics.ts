@@ -7,7 +7,7 @@ import * as z from "zod";
 import type { RaftNode } from "../../cluster/node.js";
 import type { EmptyTopic } from "../state-machine/command.js";
 import type { Machine } from "../state-machine/machine.js";
-import type { MessageStore } from "../store/message-store.js";
+import type { ReadableStore } from "../store/message-store.js";
 import { createMemberQuery } from "./ask-members.js";
 
 export interface EmptyTopicsOptions {
@@ -17,7 +17,7 @@ export interface EmptyTopicsOptions {
    * Returns the current state machine. This is a getter because installing a snapshot replaces the instance.
    */
   readonly machine: () => Pick<Machine, "topics">;
-  readonly store: Pick<MessageStore, "stats">;
+  readonly store: Pick<ReadableStore, "stats">;
   /**
    * Returns whether this node's message counts can be trusted. They cannot while it has corrupt files or is
    * waiting for a snapshot, because a topic could then wrongly look empty.

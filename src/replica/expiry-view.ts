@@ -7,20 +7,10 @@
  * Edge servers are sent uncorrected messages, and apply the correction themselves.
  */
 import type { Machine } from "../state-machine/machine.js";
-import type { MessageStore, ReadPage } from "../store/message-store.js";
+import type { ReadableStore, ReadPage } from "../store/message-store.js";
+import type { SeriesStore } from "../store/series/series-store.js";
 
-type ReadStore = Pick<
-  MessageStore,
-  | "lastPosition"
-  | "read"
-  | "readRecent"
-  | "pageBytes"
-  | "scan"
-  | "startOfHistory"
-  | "stats"
-  | "summaries"
-  | "trimmedThrough"
->;
+type ReadStore = Omit<ReadableStore, "qos0Messages"> & SeriesStore;
 
 interface Holder {
   readonly machine: Pick<Machine, "missedDowntime">;

@@ -7,7 +7,7 @@ import { version } from "../base/runtime/package.js";
 import type { LogClock } from "../commands/log-clock.js";
 import { NEWEST_CLUSTER_VERSION } from "../state-machine/cluster-version.js";
 import { FEATURES } from "../state-machine/features.js";
-import type { MessageStore } from "../store/message-store.js";
+import type { MemberStore } from "../store/member-store.js";
 import type { TopicBrokers } from "../topics/registry.js";
 import type { FullSignal } from "./admission/full-signal.js";
 import type { MemoryWatch } from "./admission/memory-watch.js";
@@ -22,7 +22,7 @@ export interface GaugeSources {
   readonly memory: MemoryWatch;
   readonly log: Pick<LogStore, "bytes">;
   readonly replica: Replica;
-  readonly store: MessageStore;
+  readonly store: Pick<MemberStore, "bytes" | "figures">;
   readonly brokers: TopicBrokers;
   readonly submitter: Submitter;
   readonly clients: () => readonly { readonly edge: string }[];

@@ -7,7 +7,8 @@ import type { StoredMessage, TopicRef } from "../state-machine/effects.js";
 import { bodyBytes } from "../state-machine/effects.js";
 import type { Machine } from "../state-machine/machine.js";
 import { isAlive } from "../state-machine/topics/retained.js";
-import type { HistoryStartQuery, MessageStore, ReadPage, ReadQuery } from "../store/message-store.js";
+import type { HistoryStartQuery, ReadableStore, ReadPage, ReadQuery } from "../store/message-store.js";
+import type { SeriesStore } from "../store/series/series-store.js";
 import type { Expiry } from "../store/series/source.js";
 import type { SummaryFile } from "../store/series/summary-format.js";
 import type { FilterSet } from "../topics/filter-set.js";
@@ -17,9 +18,10 @@ import { unexpiredPage } from "./unexpired-page.js";
 export interface MessageReaderOptions {
   readonly replica: { readonly machine: Machine };
   readonly store: Pick<
-    MessageStore,
-    "lastPosition" | "read" | "readRecent" | "scan" | "startOfHistory" | "summaries" | "trimmedThrough"
-  >;
+    ReadableStore,
+    "lastPosition" | "read" | "readRecent" | "startOfHistory" | "trimmedThrough"
+  > &
+    SeriesStore;
   readonly brokers: Pick<TopicBrokers, "selection">;
   readonly scheduler: Scheduler;
   /**
@@ -43,7 +45,7 @@ export interface RetainedPage {
   readonly hasMore: boolean;
 }
 
-type Scan = NonNullable<MessageStore["scan"]>;
+type Scan = NonNullable<SeriesStore["scan"]>;
 type HistoryRange = Pick<HistoryStartQuery, "last" | "sinceMs" | "through" | "isWanted"> &
   Partial<Pick<HistoryStartQuery, "nowMs">>;
 
@@ -129,7 +131,7 @@ export class MessageReader {
   }
 
   /**
-   * Extracts readings from a topic's stored messages in the background (see `MessageStore.scan`). Returns
+   * Extracts readings from a topic's stored messages in the background (see `SeriesStore.scan`). Returns
    * `null` while this member has paused replication because its disk is full.
    */
   async scan(...asked: Parameters<Scan>): ReturnType<Scan> {

@@ -20,7 +20,9 @@ import {
   type StateChange,
   type StateRecord,
 } from "../state-machine/machine.js";
+import type { ErasableStore } from "../store/erasable-store.js";
 import type { MessageStore, StoreMark } from "../store/message-store.js";
+import type { SnapshotFiles } from "../store/snapshot-files.js";
 import type { StateStore, StateView } from "../store/state/state-store.js";
 import { addedBytes, RECORD_BYTES } from "./added-bytes.js";
 import {
@@ -34,7 +36,7 @@ import { readStateFile, STATE_FILE, stateFileBytes, writeStateFile } from "./sta
 
 export interface ReplicaOptions {
   readonly stateStore: StateStore;
-  readonly messageStore: MessageStore & { readonly unwrittenBytes?: number };
+  readonly messageStore: MessageStore & SnapshotFiles & Pick<ErasableStore, "hideLetters">;
   /**
    * Called for each event that applying a log entry produces, such as a topic being created. The calls are
    * synchronous and in log order, and come before `onApplied` for the same entry.

@@ -21,8 +21,9 @@ import type { Command } from "../state-machine/command.js";
 import { diskSpace } from "../store/file-system.js";
 import { inlineMaintenanceRunner } from "../store/maintenance.js";
 import { MaintenanceThread } from "../store/maintenance-thread.js";
-import type { HeldBytes, MessageStore } from "../store/message-store.js";
+import type { MemberStore } from "../store/member-store.js";
 import { COMPRESSION_SIZES } from "../store/retention/compressor.js";
+import type { HeldBytes } from "../store/retention-store.js";
 import { SegmentStore } from "../store/segment-store.js";
 import { LmdbStateStore } from "../store/state/lmdb-state-store.js";
 import type { StateStore } from "../store/state/state-store.js";
@@ -50,7 +51,7 @@ export interface Storage {
   readonly log: LogStore;
   readonly snapshots: SnapshotStore;
   readonly state: StateStore;
-  readonly store: MessageStore;
+  readonly store: MemberStore;
   readonly space: StorageSpace;
 }
 

@@ -4,7 +4,7 @@ import type { Scheduler } from "../../common/scheduler.js";
 import type { Retention } from "../state-machine/command.js";
 import type { TopicRef } from "../state-machine/effects.js";
 import type { Machine, Topic } from "../state-machine/machine.js";
-import type { MessageStore } from "../store/message-store.js";
+import type { ReadableStore } from "../store/message-store.js";
 
 /** A topic as GET /topics shows it. */
 export interface TopicView extends TopicRef {
@@ -46,7 +46,7 @@ export interface NodeStatistics {
 
 export interface TopicReaderOptions {
   readonly replica: { readonly machine: Machine };
-  readonly store: Pick<MessageStore, "stats">;
+  readonly store: Pick<ReadableStore, "stats">;
   readonly scheduler: Scheduler;
 }
 

@@ -3,7 +3,7 @@
  * further, so that a request such as `last=10` is served in one page.
  */
 import { bodyBytes, type StoredMessage } from "../state-machine/effects.js";
-import type { MessageStore, ReadPage, ReadQuery } from "../store/message-store.js";
+import type { PageStore, ReadPage, ReadQuery } from "../store/message-store.js";
 
 /**
  * The maximum number of store reads for filling one page of message history. Expired messages are skipped, so
@@ -14,7 +14,7 @@ const READS_MAX = 32;
 const MESSAGES_PER_FURTHER_READ = 1_000;
 
 export async function unexpiredPage(
-  store: Pick<MessageStore, "read" | "readRecent">,
+  store: Pick<PageStore, "read" | "readRecent">,
   query: ReadQuery,
   nowMs: () => number,
 ): Promise<ReadPage> {

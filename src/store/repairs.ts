@@ -3,6 +3,7 @@
  * members.
  */
 import type { Pace } from "../../common/disk.js";
+import { JangadaError } from "../base/errors.js";
 import type { WritableFormats } from "./writable-formats.js";
 
 /**
@@ -103,4 +104,37 @@ export interface Repairs {
    * has not reached the end of the range.
    */
   blocks(query: BlockQuery): Promise<BlockPage>;
+}
+
+export interface DamageListener {
+  onSuspect(): void;
+  /**
+   * Awaited by a read that has hit a damaged file, before it retries. Resolves when the repair attempt has
+   * ended or the wait has timed out, so the file may still be damaged.
+   */
+  repaired(): Promise<void>;
+}
+
+/** The part of the message store that lets a member repair damaged files while it runs. */
+export interface RepairableStore {
+  /**
+   * Makes the store keep running when files are damaged, and leave them to `repairs`. Call it before `open`.
+   *
+   * A read that finds damage calls `onSuspect`, waits for `repaired`, and is retried once before it rejects
+   * with `not_ready`. A store without files has neither this method nor `repairs`.
+   */
+  tolerateDamage?(listener: DamageListener): void;
+
+  /** The interface for finding and repairing damaged files. Each `open` replaces this object. */
+  readonly repairs?: Repairs | undefined;
+}
+
+/**
+ * Returns the error for a read of damaged messages. It contains no file path, because any client may receive
+ * it.
+ */
+export function messagesDamaged(cause?: unknown): JangadaError {
+  const text =
+    "stored messages on this node are damaged and not repaired yet: ask another node, or see jangada damage ls";
+  return new JangadaError("not_ready", text, { cause });
 }

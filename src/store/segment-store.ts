@@ -15,30 +15,18 @@ import { assertInvariant, FatalError } from "../base/errors.js";
 import { limits, memoryBounds } from "../base/limits/limits.js";
 import { DEAD_PREFIX } from "../base/topic-names/topic-name.js";
 import type { StoredMessage, TopicRef } from "../state-machine/effects.js";
+import type { Erasure, ErasureStep } from "./erasable-store.js";
 import { type DeletedNames, eraseDeadLetterIfDeleted } from "./erased-dead-letters.js";
 import { inlineMaintenanceRunner, type MaintenanceRunner } from "./maintenance.js";
+import type { MemberStore, MessageStoreStats } from "./member-store.js";
 import type {
-  DamageListener,
-  Erasure,
-  ErasureStep,
-  HeldBytes,
   HistoryStartQuery,
-  MessageStore,
-  MessageStoreStats,
   ReadPage,
   ReadQuery,
-  RetentionLimits,
-  RetentionOutcome,
-  RetentionPolicy,
-  RetentionSurvey,
-  RewriteOutcome,
-  RewritePolicy,
   StoreMark,
-  SummaryIndex,
   TopicSelection,
   TopicStats,
 } from "./message-store.js";
-import { messagesDamaged } from "./message-store.js";
 import { BLOCK_HEADER_BYTES, ROW_BYTES } from "./messages/block.js";
 import { CompressedScan, decompressRange } from "./messages/compressed-scan.js";
 import { type CheckedFile, checkStoreFile } from "./messages/file-check.js";
@@ -56,10 +44,22 @@ import { nextBlocks } from "./messages/series-scan.js";
 import { SuspectSegments, TRIMS } from "./messages/suspects.js";
 import { TopicTable } from "./messages/topic-table.js";
 import { SegmentRepairs } from "./repair/segment-repairs.js";
-import type { Repairs } from "./repairs.js";
+import type { DamageListener, Repairs } from "./repairs.js";
+import { messagesDamaged } from "./repairs.js";
 import { COMPRESSION_SIZES, type CompressionSizes } from "./retention/compressor.js";
 import { NO_HELD_BYTES, Reclaimer } from "./retention/reclaimer.js";
+import type {
+  HeldBytes,
+  RetentionLimits,
+  RetentionOutcome,
+  RetentionPolicy,
+  RetentionSurvey,
+  RewriteOutcome,
+  RewritePolicy,
+} from "./retention-store.js";
 import type { PositionRange, ScanPlan, ScanResult } from "./series/scan.js";
+import type { SummaryIndex } from "./series/series-store.js";
+import type { StoreFile } from "./snapshot-files.js";
 import { SummaryFiles } from "./summaries/files.js";
 import { SUMMARY_SIZES, Summaries, type SummarySizes } from "./summaries/summaries.js";
 
@@ -122,7 +122,7 @@ interface Opened {
   readonly summaries: Summaries;
 }
 
-export class SegmentStore implements MessageStore {
+export class SegmentStore implements MemberStore {
   readonly #options: Required<SegmentStoreOptions>;
   readonly #directory: string;
   #opened: Opened | null = null;
@@ -296,10 +296,6 @@ export class SegmentStore implements MessageStore {
     return this.#state.recent.lastPosition;
   }
 
-  /**
-   * The bytes appended but not yet written. If the disk is slow, they stay in memory even beyond the limit on
-   * recent messages.
-   */
   get unwrittenBytes(): number {
     return this.#state.writer.unwrittenBytes;
   }
@@ -508,12 +504,10 @@ export class SegmentStore implements MessageStore {
     return { compressedBytes, cacheBytes: catalog.cacheBytes + scan.cache.bytes };
   }
 
-  files(
-    mark: StoreMark,
-  ): readonly { readonly name: string; readonly path: string; readonly bytes: number }[] {
+  files(mark: StoreMark): readonly StoreFile[] {
     const { catalog, reclaimer } = this.#state;
     const { trimsFile } = reclaimer;
-    const files: { name: string; path: string; bytes: number }[] = [];
+    const files: StoreFile[] = [];
     const add = (number: number, kind: "seg" | "idx" | "trims", bytes: number): void => {
       files.push({ name: storeFileName(number, kind), path: catalog.path(number, kind), bytes });
     };

@@ -4,7 +4,7 @@
  */
 
 import { assertInvariant } from "../base/errors.js";
-import type { MessageStore, ReadPage, ReadQuery, TopicSelection } from "../store/message-store.js";
+import type { PageStore, ReadPage, ReadQuery, TopicSelection } from "../store/message-store.js";
 import type { BoundedCaches } from "./bounded-caches.js";
 import { REFERENCE_BYTES } from "./fanout-memory.js";
 import { FilterSet } from "./filter-set.js";
@@ -27,7 +27,7 @@ interface CachedSelection {
  * concurrent reads and cached pages.
  */
 export interface PageSource {
-  readonly store: Pick<MessageStore, "read" | "readRecent" | "pageBytes">;
+  readonly store: PageStore;
   readonly topics: PresentTopics;
   readonly limits: Readonly<Record<"catchUpPageBytesMax" | "catchUpPageMessagesMax", number>>;
   /**

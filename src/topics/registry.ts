@@ -12,7 +12,7 @@ import type { DurationHistogram } from "../base/runtime/metrics.js";
 import { isWildcard } from "../base/topic-names/topic-name.js";
 import { TopicTrie } from "../base/topic-names/topic-trie.js";
 import type { Effect, StoredMessage, TopicRef } from "../state-machine/effects.js";
-import type { MessageStore, TopicSelection } from "../store/message-store.js";
+import type { PageStore, TopicSelection } from "../store/message-store.js";
 import { type CatchUpOptions, SubscriberCatchUp } from "./catch-up.js";
 import { REFERENCE_BYTES } from "./fanout-memory.js";
 import type { FilterSet } from "./filter-set.js";
@@ -32,7 +32,7 @@ export type FanoutLimits = FlusherOptions["limits"] & CatchUpOptions["limits"];
 
 export interface TopicBrokersOptions {
   /** The message store. A message must be appended to it before it is passed to `publish`. */
-  readonly store: Pick<MessageStore, "read" | "readRecent" | "pageBytes">;
+  readonly store: PageStore;
   readonly topics: TopicDirectory;
   readonly clock: Clock;
   /** Position of the newest message in the store. */

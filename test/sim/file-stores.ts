@@ -9,7 +9,7 @@ import type {
   RetentionPolicy,
   RewriteOutcome,
   RewritePolicy,
-} from "../../src/store/message-store.js";
+} from "../../src/store/retention-store.js";
 import { SegmentStore } from "../../src/store/segment-store.js";
 import type { FilesProfile } from "./profile.js";
 import { type Mount, MountedDisk } from "./sim-file-ports.js";

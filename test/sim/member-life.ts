@@ -21,7 +21,8 @@ import type { PresenceService } from "../../src/services/presences.js";
 import type { Requests } from "../../src/services/requests/requests.js";
 import type { RetentionControl } from "../../src/services/retention/control.js";
 import type { Command } from "../../src/state-machine/command.js";
-import type { MessageStore, ReadPage } from "../../src/store/message-store.js";
+import type { MemberStore } from "../../src/store/member-store.js";
+import type { ReadPage } from "../../src/store/message-store.js";
 import { seededRandom } from "../support/seeded-random.js";
 import type { Scope } from "./event-queue.js";
 import { changeAt } from "./history.js";
@@ -39,7 +40,7 @@ const EXPELLING: ReadonlySet<string> = new Set(["member_removed", "member_wiped"
 export class MemberLife implements Life {
   readonly scope: Scope;
   readonly replica: Replica;
-  readonly store: MessageStore;
+  readonly store: MemberStore;
   readonly raft: RaftNode;
   readonly cluster: ClusterControl;
   readonly broker: LocalBroker;

@@ -2,7 +2,7 @@
 
 import type { LogStore } from "../../cluster/log/log-store.js";
 import type { SnapshotStore } from "../../cluster/log/snapshot-store.js";
-import type { MessageStore } from "../../src/store/message-store.js";
+import type { MemberStore } from "../../src/store/member-store.js";
 import type { StateStore } from "../../src/store/state/state-store.js";
 import { FileMessages, fileLog, fileSnapshots } from "./file-stores.js";
 import type { SimDisk } from "./sim-disk.js";
@@ -13,7 +13,7 @@ export interface Seams {
   readonly stores: "either" | "files" | "twins";
   log(disk: SimDisk): LogStore;
   stateStore(disk: SimDisk): StateStore;
-  messageStore(disk: SimDisk): MessageStore;
+  messageStore(disk: SimDisk): MemberStore;
   snapshots(disk: SimDisk): SnapshotStore;
 }
 

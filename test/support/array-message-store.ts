@@ -5,7 +5,7 @@
 import type { StoredMessage } from "../../src/state-machine/effects.js";
 import type {
   HistoryStartQuery,
-  MessageStore,
+  PageStore,
   ReadPage,
   ReadQuery,
   TopicSelection,
@@ -13,7 +13,7 @@ import type {
 } from "../../src/store/message-store.js";
 import { everythingOf, naiveStartOfPast } from "./naive-past.js";
 
-export class ArrayMessageStore implements Pick<MessageStore, "read" | "readRecent" | "pageBytes"> {
+export class ArrayMessageStore implements PageStore {
   readonly messages: StoredMessage[] = [];
   /** The last position that retention has removed, by topic id. */
   readonly trimmed = new Map<number, number>();

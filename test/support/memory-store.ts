@@ -6,25 +6,27 @@
 import { assertInvariant } from "../../src/base/errors.js";
 import type { StoredMessage, TopicRef } from "../../src/state-machine/effects.js";
 import { type DeletedNames, eraseDeadLetterIfDeleted } from "../../src/store/erased-dead-letters.js";
+import type { MemberStore } from "../../src/store/member-store.js";
 import {
-  type HeldBytes,
   type HistoryStartQuery,
-  type HoldAbove,
-  type MessageStore,
   PageBuilder,
   type ReadPage,
   type ReadQuery,
-  type RetentionLimits,
-  type RetentionOutcome,
-  type RetentionPolicy,
-  type RetentionRuleStats,
-  type RetentionSurvey,
-  type RewriteOutcome,
   type StoreMark,
   type TopicSelection,
   type TopicStats,
 } from "../../src/store/message-store.js";
 import { storeCorrupt } from "../../src/store/messages/segment-format.js";
+import type {
+  HeldBytes,
+  HoldAbove,
+  RetentionLimits,
+  RetentionOutcome,
+  RetentionPolicy,
+  RetentionRuleStats,
+  RetentionSurvey,
+  RewriteOutcome,
+} from "../../src/store/retention-store.js";
 import { everythingOf, naiveStartOfPast } from "./naive-past.js";
 
 /** The state that survives a crash: the synced messages, and each topic's floor (its last removed position). */
@@ -48,7 +50,7 @@ interface Plan extends RetentionOutcome {
 const FILE = "messages.json";
 const NOWHERE = "memory";
 
-export class MemoryMessageStore implements MessageStore {
+export class MemoryMessageStore implements MemberStore {
   readonly #image: MemoryMessageImage;
   #messages: StoredMessage[] = [];
   #floors = new Map<number, number>();

@@ -1,4 +1,4 @@
-/** A reference implementation of `MessageStore.startOfHistory` that scans every message. */
+/** A reference implementation of `ReadableStore.startOfHistory` that scans every message. */
 import type { StoredMessage } from "../../src/state-machine/effects.js";
 import type { HistoryStartQuery, ReadQuery } from "../../src/store/message-store.js";
 

@@ -18,7 +18,7 @@ import type { Command } from "../../state-machine/command.js";
 import { isEdge } from "../../state-machine/effects.js";
 import type {
   HistoryStartQuery,
-  MessageStore,
+  ReadableStore,
   ReadQuery,
   TopicSelection,
 } from "../../store/message-store.js";
@@ -47,7 +47,7 @@ export interface FeedSource {
   readonly log: Pick<LogStore, "firstIndex" | "term" | "entries" | "isCached" | "load" | "deferred">;
   readonly tagRenewal: Pick<TagRenewal, "isPending" | "isAheadOf">;
   readonly store: Pick<
-    MessageStore,
+    ReadableStore,
     "read" | "readRecent" | "startOfHistory" | "trimmedThrough" | "lastPosition"
   >;
   readonly selection: (filters: FilterSet) => TopicSelection;

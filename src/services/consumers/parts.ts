@@ -10,7 +10,7 @@ import type { NodeBroker } from "../../replica/broker.js";
 import type { Command, JobAcknowledgement, ReportPushCommand } from "../../state-machine/command.js";
 import type { CommandResult, Lease, SessionOwner } from "../../state-machine/effects.js";
 import type { Machine } from "../../state-machine/machine.js";
-import type { MessageStore, TopicSelection } from "../../store/message-store.js";
+import type { ReadableStore, TopicSelection } from "../../store/message-store.js";
 import type { FilterSet } from "../../topics/filter-set.js";
 
 export interface ConsumerParts {
@@ -24,7 +24,7 @@ export interface ConsumerParts {
    * instance.
    */
   readonly machine: () => Machine;
-  readonly store: Pick<MessageStore, "read" | "readRecent" | "lastPosition">;
+  readonly store: Pick<ReadableStore, "read" | "readRecent" | "lastPosition">;
   readonly selection: (filters: FilterSet) => TopicSelection;
   /**
    * Returns false while this node's store lacks messages that the cluster has. A missing message must not be

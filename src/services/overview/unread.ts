@@ -10,7 +10,7 @@ import type { Clock } from "../../base/runtime/clock.js";
 import { TopicTrie } from "../../base/topic-names/topic-trie.js";
 import type { Machine } from "../../state-machine/machine.js";
 import type { Topic } from "../../state-machine/topics/topics.js";
-import type { MessageStore, TopicSelection } from "../../store/message-store.js";
+import type { ReadableStore, TopicSelection } from "../../store/message-store.js";
 import { FilterSet } from "../../topics/filter-set.js";
 import type { Meters } from "./meters.js";
 
@@ -20,7 +20,7 @@ export interface UnreadSources {
    * instance.
    */
   readonly machine: () => Machine;
-  readonly store: Pick<MessageStore, "stats" | "read" | "readRecent" | "qos0Messages">;
+  readonly store: Pick<ReadableStore, "stats" | "read" | "readRecent" | "qos0Messages">;
   readonly selection: (filters: FilterSet) => TopicSelection;
   readonly meters: Meters;
   readonly clock: Clock;

@@ -9,7 +9,7 @@ import { importedTopicOf } from "../../base/topic-names/imported-topic.js";
 import { prefixRange } from "../../base/topic-names/prefix-range.js";
 import type { Machine, Topic } from "../../state-machine/machine.js";
 import { IMPORT_RULE, SET_IMPORT_BUDGET } from "../../state-machine/retention/import-budget.js";
-import type { RetentionSurvey } from "../../store/message-store.js";
+import type { RetentionSurvey } from "../../store/retention-store.js";
 
 interface ImportUsage {
   readonly machine: Machine;

@@ -8,17 +8,17 @@ import { IdleAwareTimer } from "../../../common/idle-aware-timer.js";
 import { asJob } from "../../../common/job-notes.js";
 import type { Cancel, Clock } from "../../base/runtime/clock.js";
 import type { Replica } from "../../replica/replica.js";
+import type { ErasableStore, Erasure, ErasureStep } from "../../store/erasable-store.js";
 import type {
   EarlyRemoval,
-  Erasure,
-  ErasureStep,
   HeldBytes,
   HoldAbove,
-  MessageStore,
   RetentionPolicy,
+  RetentionStore,
   RewriteOutcome,
   RewritePolicy,
-} from "../../store/message-store.js";
+} from "../../store/retention-store.js";
+import type { SeriesStore } from "../../store/series/series-store.js";
 import { writableFormats } from "../../store/writable-formats.js";
 import type { PostponedRemoval, RetentionPreview } from "./control.js";
 import type { GracePeriod } from "./grace-period.js";
@@ -40,10 +40,7 @@ export interface SessionLoss {
 
 export interface ReplicaMaintenanceOptions {
   readonly replica: Pick<Replica, "machine" | "checkpoint" | "atCheckpoint" | "replayBytes">;
-  readonly store: Pick<
-    MessageStore,
-    "retain" | "rewrite" | "erase" | "wantsRound" | "held" | "bytes" | "summaries"
-  >;
+  readonly store: RetentionStore & Pick<ErasableStore, "erase"> & Pick<SeriesStore, "summaries">;
   /**
    * A clock whose `nowMs` returns the cluster-wide time that is recorded in Raft log entries, instead of this
    * node's wall-clock time.

@@ -11,7 +11,7 @@ import { TopicTrie } from "../../base/topic-names/topic-trie.js";
 import type { BacklogCursor } from "../../state-machine/holdings.js";
 import type { Machine } from "../../state-machine/machine.js";
 import type { RetainedPass, Session } from "../../state-machine/sessions/session-view.js";
-import type { HeldTable, Holders } from "../../store/message-store.js";
+import type { HeldTable, Holders } from "../../store/retention-store.js";
 import { BacklogRanks, type Need } from "./backlog-ranks.js";
 
 type Source = Pick<Machine, "sessions" | "shares" | "consumers" | "topics">;

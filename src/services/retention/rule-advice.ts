@@ -4,7 +4,7 @@
 
 import { formatBytes, formatNumber, formatSpan, quoted } from "../../../common/format.js";
 import type { RetentionRule } from "../../state-machine/command.js";
-import type { RetentionRuleStats } from "../../store/message-store.js";
+import type { RetentionRuleStats } from "../../store/retention-store.js";
 import type { PostponedRemoval, RetentionControl, RuleView } from "./control.js";
 
 /**

@@ -20,14 +20,15 @@ import type {
 import type { Machine, Topic } from "../../state-machine/machine.js";
 import { RuleSet } from "../../state-machine/retention/rule-set.js";
 import { checkRetentionChange } from "../../state-machine/retention/rules/rule-commands.js";
+import type { ReadableStore } from "../../store/message-store.js";
 import type {
   EarlyRemoval,
-  MessageStore,
   RetentionLimits,
   RetentionPolicy,
+  RetentionStore,
   RetentionSurvey,
   TopicLimits,
-} from "../../store/message-store.js";
+} from "../../store/retention-store.js";
 import { writableFormats } from "../../store/writable-formats.js";
 import type {
   PostponedRemovals,
@@ -53,7 +54,7 @@ export interface RuleKeeperOptions {
    * instance.
    */
   readonly machine: () => Machine;
-  readonly store: Pick<MessageStore, "survey" | "bytes" | "stats">;
+  readonly store: Pick<RetentionStore, "survey" | "bytes"> & Pick<ReadableStore, "stats">;
   /**
    * A clock whose `nowMs` returns the cluster-wide time that is recorded in Raft log entries, so that all
    * nodes agree on a message's age.

@@ -4,7 +4,7 @@
  * key.
  */
 import type { RetentionRule } from "../../state-machine/command.js";
-import type { TopicLimits } from "../message-store.js";
+import type { TopicLimits } from "../retention-store.js";
 
 /**
  * A set of topics whose disk usage retention adds up. The topics share the same retention rule, or have none,

@@ -39,7 +39,7 @@ export class HistorySearch {
 
   /**
    * Converts a query such as "the last 10 messages" into the position after which to start reading. See
-   * `MessageStore.startOfHistory`.
+   * `ReadableStore.startOfHistory`.
    */
   async start(query: HistoryStartQuery): Promise<number> {
     const { catalog, recent } = this.#parts;

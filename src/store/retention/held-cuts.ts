@@ -2,10 +2,11 @@
  * Chooses which held messages to drop when they exceed their byte limit. A message is held if it is beyond
  * retention but a session, shared subscription or consumer still needs it.
  */
-import type { HeldTable, Holders, RetentionPolicy } from "../message-store.js";
+
 import { type BlockEntry, diskBytesOf } from "../messages/block.js";
 import type { Segment, SegmentCatalog } from "../messages/segment-catalog.js";
 import type { StoredTopicState, TopicTable } from "../messages/topic-table.js";
+import type { HeldTable, Holders, RetentionPolicy } from "../retention-store.js";
 import type { Qos0Scans, ScanRange } from "./qos0-scan.js";
 import { visitTopics } from "./segment-usage.js";
 

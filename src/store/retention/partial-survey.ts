@@ -2,10 +2,11 @@
  * Previews which messages retention would remove from a few given topics, without removing any. All other
  * topics are ignored, so that the preview stays cheap in a store with many topics.
  */
-import type { RetentionLimits, RetentionSurvey } from "../message-store.js";
+
 import type { RecentMessages } from "../messages/recent-messages.js";
 import type { Segment } from "../messages/segment-catalog.js";
 import { type StoredTopicState, TopicTable } from "../messages/topic-table.js";
+import type { RetentionLimits, RetentionSurvey } from "../retention-store.js";
 import { RetentionRound, type Segments } from "./retention.js";
 import { type SegmentDiskUsage, SegmentUsage } from "./segment-usage.js";
 

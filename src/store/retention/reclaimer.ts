@@ -5,9 +5,13 @@
 
 import { writeAtomically } from "../../../common/disk.js";
 import { FIRST_CLUSTER_VERSION } from "../../state-machine/cluster-version.js";
+import type { Erasure, ErasureStep } from "../erasable-store.js";
+import { isLive, withoutCovered } from "../messages/holes.js";
+import type { TrimsFile } from "../messages/recovery.js";
+import { diskError, storeFileName } from "../messages/segment-format.js";
+import { encodeTrims, type Trims, trimsVersionFor, withDropped } from "../messages/trims.js";
+import type { Hole } from "../repairs.js";
 import type {
-  Erasure,
-  ErasureStep,
   HeldBytes,
   RetentionLimits,
   RetentionOutcome,
@@ -15,12 +19,7 @@ import type {
   RetentionSurvey,
   RewriteOutcome,
   RewritePolicy,
-} from "../message-store.js";
-import { isLive, withoutCovered } from "../messages/holes.js";
-import type { TrimsFile } from "../messages/recovery.js";
-import { diskError, storeFileName } from "../messages/segment-format.js";
-import { encodeTrims, type Trims, trimsVersionFor, withDropped } from "../messages/trims.js";
-import type { Hole } from "../repairs.js";
+} from "../retention-store.js";
 import { writableFormats } from "../writable-formats.js";
 import type { Qos0Removal } from "./held-cuts.js";
 import { surveyTopics } from "./partial-survey.js";

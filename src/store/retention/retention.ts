@@ -6,13 +6,6 @@
 
 import type { Scheduler } from "../../../common/scheduler.js";
 import type { RetentionRule } from "../../state-machine/command.js";
-import type {
-  EarlyRemoval,
-  HoldAbove,
-  RetentionOutcome,
-  RetentionPolicy,
-  RetentionRuleStats,
-} from "../message-store.js";
 import {
   accountOf,
   isBudgeted,
@@ -24,6 +17,13 @@ import {
 } from "../messages/account.js";
 import type { Segment, SegmentCatalog } from "../messages/segment-catalog.js";
 import type { StoredTopicState, TopicTable } from "../messages/topic-table.js";
+import type {
+  EarlyRemoval,
+  HoldAbove,
+  RetentionOutcome,
+  RetentionPolicy,
+  RetentionRuleStats,
+} from "../retention-store.js";
 import { type EvictionPool, evict } from "./eviction.js";
 import { cutsOfHeld, type HeldExcess, type HeldRange, type Qos0Removal } from "./held-cuts.js";
 import type { Qos0Scans } from "./qos0-scan.js";

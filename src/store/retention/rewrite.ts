@@ -9,7 +9,7 @@
 import type { Pace } from "../../../common/disk.js";
 import { asError, isDiskFull, systemCode, unlessDamaged } from "../../../common/errors.js";
 import { DEAD_PREFIX } from "../../base/topic-names/topic-name.js";
-import type { Erasure, ErasureStep, RewriteOutcome, RewritePolicy } from "../message-store.js";
+import type { Erasure, ErasureStep } from "../erasable-store.js";
 import { qos0Hole } from "../messages/holes.js";
 import type { RecentMessages } from "../messages/recent-messages.js";
 import {
@@ -21,6 +21,7 @@ import {
 } from "../messages/segment-catalog.js";
 import type { SegmentWriter } from "../messages/segment-writer.js";
 import type { Hole } from "../repairs.js";
+import type { RewriteOutcome, RewritePolicy } from "../retention-store.js";
 import type { WritableFormats } from "../writable-formats.js";
 import { type CompressionSizes, isWorthCompressing } from "./compressor.js";
 import { removeCopy } from "./copy.js";

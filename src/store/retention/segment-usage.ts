@@ -4,7 +4,6 @@
  */
 
 import type { Scheduler } from "../../../common/scheduler.js";
-import type { HeldBytes } from "../message-store.js";
 import {
   isBudgeted,
   ORDINARY,
@@ -27,6 +26,7 @@ import { SEGMENT_HEADER_BYTES } from "../messages/segment-format.js";
 import type { SegmentIndex } from "../messages/segment-index.js";
 import { GROUP_BYTES, SIDECAR_HEADER_BYTES, TOPIC_BYTES } from "../messages/sidecar.js";
 import type { StoredTopicState, TopicTable } from "../messages/topic-table.js";
+import type { HeldBytes } from "../retention-store.js";
 
 /**
  * When at least this many topics are looked up in a segment, its whole index is loaded at once instead of

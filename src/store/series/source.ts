@@ -32,7 +32,7 @@ export interface LineSource extends PositionRange {
    * to `use`. The page counts against the node's memory limit until `use` has finished.
    */
   page<Result>(after: number, through: number, use: (page: SeriesPage) => Promise<Result>): Promise<Result>;
-  /** Reads the first messages of `ranges` in a worker thread. See `MessageStore.scan`. */
+  /** Reads the first messages of `ranges` in a worker thread. See `SeriesStore.scan`. */
   scan(ranges: readonly PositionRange[], plan: ScanPlan): Promise<ScanResult | null>;
   /** Lists the topic's summary files in position order. */
   summaries(): readonly SummaryFile[];

@@ -6,10 +6,12 @@
  */
 import { isImportedTopic } from "../../base/topic-names/imported-topic.js";
 import { isCacheable } from "../../base/topic-names/topic-name.js";
-import type { MessageStore, SummaryIndex, SummaryPolicy } from "../message-store.js";
+import type { ReadableStore } from "../message-store.js";
 import type { SegmentCatalog } from "../messages/segment-catalog.js";
 import { nextBlocks } from "../messages/series-scan.js";
 import type { StoredTopicState, TopicTable } from "../messages/topic-table.js";
+import type { RepairableStore } from "../repairs.js";
+import type { SummaryIndex, SummaryPolicy } from "../series/series-store.js";
 import type { SummaryFile } from "../series/summary-format.js";
 import { type BuiltPart, layoutOf, SAMPLED_MESSAGES, type SummaryJob } from "./build.js";
 import type { SummaryFiles } from "./files.js";
@@ -55,7 +57,8 @@ const TOPICS_PER_TURN = 20_000;
 const PAYLOAD_BYTES_MAX = 8 * 1024;
 
 interface SummaryParts {
-  readonly store: Pick<MessageStore, "read" | "startOfHistory" | "trimmedThrough" | "repairs">;
+  readonly store: Pick<ReadableStore, "read" | "startOfHistory" | "trimmedThrough"> &
+    Pick<RepairableStore, "repairs">;
   readonly catalog: SegmentCatalog;
   readonly table: TopicTable;
   readonly files: SummaryFiles;

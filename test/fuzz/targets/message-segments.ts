@@ -6,7 +6,8 @@
 import { crc32 } from "node:zlib";
 import { FatalError } from "../../../src/base/errors.js";
 import type { StoredMessage } from "../../../src/state-machine/effects.js";
-import type { MessageStore, StoreMark } from "../../../src/store/message-store.js";
+import type { MemberStore } from "../../../src/store/member-store.js";
+import type { StoreMark } from "../../../src/store/message-store.js";
 import { encodeSegmentHeader, SEGMENT_HEADER_BYTES } from "../../../src/store/messages/segment-format.js";
 import { SegmentStore } from "../../../src/store/segment-store.js";
 import { formatsWith } from "../../support/formats.js";
@@ -112,7 +113,7 @@ async function opened(
   disk: SimulatedDisk,
   mark: StoreMark,
   codes: ReadonlySet<string>,
-): Promise<MessageStore | null> {
+): Promise<MemberStore | null> {
   const store = storeOn(disk);
   return unlessDamaged(codes, async () => {
     await store.open(mark, topicOf);

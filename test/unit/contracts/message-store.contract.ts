@@ -1,6 +1,7 @@
 /** The contract of every message store. */
 import { describe, expect, it } from "vitest";
-import type { HistoryStartQuery, MessageStore } from "../../../src/store/message-store.js";
+import type { MemberStore } from "../../../src/store/member-store.js";
+import type { HistoryStartQuery } from "../../../src/store/message-store.js";
 import {
   EMPTY_MARK,
   FOREVER,
@@ -16,13 +17,13 @@ import {
 
 export interface MessageStoreUnderTest {
   /** Creates an unopened store on the previous store's data. The first one is empty. */
-  create(): MessageStore;
+  create(): MemberStore;
   /** The bytes of a file that `files` named. */
   source(path: string, bytes: number): Promise<Uint8Array>;
 }
 
 export function describeMessageStore(name: string, start: () => Promise<MessageStoreUnderTest>): void {
-  const opened = async (): Promise<{ store: MessageStore; home: MessageStoreUnderTest }> => {
+  const opened = async (): Promise<{ store: MemberStore; home: MessageStoreUnderTest }> => {
     const home = await start();
     const store = home.create();
     await store.open(EMPTY_MARK, topicOf);
@@ -100,7 +101,7 @@ export function describeMessageStore(name: string, start: () => Promise<MessageS
       const { store } = await opened();
       const stream = new Stream();
       store.append(stream.batch(1, 2, 3, 1, 2, 3, 3, 1));
-      const read = async (topics: Parameters<MessageStore["trimmedThrough"]>[0]): Promise<number[]> =>
+      const read = async (topics: Parameters<MemberStore["trimmedThrough"]>[0]): Promise<number[]> =>
         positions(await store.read(query({ topics })));
       expect(await read({ ids: [1] })).toEqual([1, 4, 8]);
       expect(await read({ ids: [3, 1] })).toEqual([1, 3, 4, 6, 7, 8]);
@@ -184,7 +185,7 @@ export function describeMessageStore(name: string, start: () => Promise<MessageS
       const stream = new Stream();
       store.append(stream.batch(1, 2, 1));
       store.forget(1);
-      const expectGone = async (of: MessageStore): Promise<void> => {
+      const expectGone = async (of: MemberStore): Promise<void> => {
         expect(positions(await of.read(query()))).toEqual([2]);
         expect(positions(await of.read(query({ topics: { ids: [1, 2] } })))).toEqual([2]);
         expect(of.stats(1)).toEqual({ messages: 0, bytes: 0, firstPosition: 0 });
@@ -238,7 +239,7 @@ export function describeMessageStore(name: string, start: () => Promise<MessageS
 
     describe("retention", () => {
       const filled = async (): Promise<{
-        store: MessageStore;
+        store: MemberStore;
         home: MessageStoreUnderTest;
         stream: Stream;
       }> => {

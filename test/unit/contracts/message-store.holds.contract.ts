@@ -1,6 +1,7 @@
 /** The contract of every message store for held messages: those that are past a retention limit but still needed by a reader. */
 import { describe, expect, it } from "vitest";
-import type { MessageStore, RetentionPolicy } from "../../../src/store/message-store.js";
+import type { MemberStore } from "../../../src/store/member-store.js";
+import type { RetentionPolicy } from "../../../src/store/retention-store.js";
 import type { MessageStoreUnderTest } from "./message-store.contract.js";
 import {
   EMPTY_MARK,
@@ -15,13 +16,13 @@ import {
 type Holds = NonNullable<RetentionPolicy["holds"]>;
 
 export function describeHolds(name: string, start: () => Promise<MessageStoreUnderTest>): void {
-  const filled = async (): Promise<{ store: MessageStore; stream: Stream; home: MessageStoreUnderTest }> => {
+  const filled = async (): Promise<{ store: MemberStore; stream: Stream; home: MessageStoreUnderTest }> => {
     const home = await start();
     const store = home.create();
     await store.open(EMPTY_MARK, topicOf);
     return { store, stream: await fillInTurns(store), home };
   };
-  const left = async (store: MessageStore): Promise<number[]> =>
+  const left = async (store: MemberStore): Promise<number[]> =>
     (await readAll(store)).messages.map(({ position }) => position);
   const held =
     (above: Record<number, number>): Holds =>

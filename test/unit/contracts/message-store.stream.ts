@@ -1,13 +1,8 @@
 /** Generates messages as the state machine does: contiguous positions and offsets, and increasing timestamps. */
 import type { StoredMessage, TopicRef } from "../../../src/state-machine/effects.js";
-import type {
-  MessageStore,
-  ReadPage,
-  ReadQuery,
-  RetentionPolicy,
-  RewritePolicy,
-  StoreMark,
-} from "../../../src/store/message-store.js";
+import type { MemberStore } from "../../../src/store/member-store.js";
+import type { MessageStore, ReadPage, ReadQuery, StoreMark } from "../../../src/store/message-store.js";
+import type { RetentionPolicy, RewritePolicy } from "../../../src/store/retention-store.js";
 import { formatsWith } from "../../support/formats.js";
 
 export const EMPTY_MARK: StoreMark = { segment: 0, bytes: 0, position: 0 };
@@ -111,7 +106,7 @@ export const policy = ({
 
 /** Rewrites until nothing is left to gain, and returns the bytes written. `commit` gets each checkpoint's mark. */
 export async function rewriteAll(
-  store: MessageStore,
+  store: MemberStore,
   commit: (mark: StoreMark) => void = () => undefined,
   limits: Partial<RewritePolicy> = {},
 ): Promise<number> {
@@ -152,7 +147,7 @@ export async function readAll(
 }
 
 /** Appends eight 10-byte messages a second apart, alternating topics 1 and 2. Each is synced, as a store may trim whole writes. */
-export async function fillInTurns(store: MessageStore): Promise<Stream> {
+export async function fillInTurns(store: MemberStore): Promise<Stream> {
   const stream = new Stream();
   stream.timeMs = 1_000;
   for (const id of [1, 2, 1, 2, 1, 2, 1, 2]) {

@@ -3,7 +3,7 @@ import { mkdtemp, readFile, rm } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { afterEach } from "vitest";
-import type { MessageStore } from "../../../src/store/message-store.js";
+import type { MemberStore } from "../../../src/store/member-store.js";
 import { SegmentStore } from "../../../src/store/segment-store.js";
 import { type MemoryMessageImage, MemoryMessageStore } from "../../support/memory-store.js";
 import { describeMessageStore, type MessageStoreUnderTest } from "./message-store.contract.js";
@@ -15,7 +15,7 @@ afterEach(async () => {
   for (const cleanup of cleanups.splice(0).reverse()) await cleanup();
 });
 
-const closing = <Store extends MessageStore>(store: Store): Store => {
+const closing = <Store extends MemberStore>(store: Store): Store => {
   cleanups.push(() => store.close());
   return store;
 };

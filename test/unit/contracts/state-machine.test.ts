@@ -7,7 +7,7 @@ import { FileSnapshotStore } from "../../../cluster/log/file-snapshot-store.js";
 import type { StateMachine } from "../../../cluster/state-machine.js";
 import { EnvelopeEncoder } from "../../../src/commands/encode.js";
 import { Replica } from "../../../src/replica/replica.js";
-import type { MessageStore } from "../../../src/store/message-store.js";
+import type { MemberStore } from "../../../src/store/member-store.js";
 import { SegmentStore } from "../../../src/store/segment-store.js";
 import { LmdbStateStore } from "../../../src/store/state/lmdb-state-store.js";
 import type { StateStore } from "../../../src/store/state/state-store.js";
@@ -25,10 +25,10 @@ afterEach(async () => {
 
 /** Creates replicas on the stores that `stores` opens. The previous replica is aborted as by a kill, and its files are closed. */
 function replicas(
-  stores: (place: "here" | "elsewhere") => { state: StateStore; messages: MessageStore },
+  stores: (place: "here" | "elsewhere") => { state: StateStore; messages: MemberStore },
 ): Pick<StateMachineUnderTest, "open" | "openElsewhere" | "command" | "texts"> {
   let here: Replica | null = null;
-  const messagesOf = new Map<StateMachine, MessageStore>();
+  const messagesOf = new Map<StateMachine, MemberStore>();
   let sequence = 0;
   const open = async (place: "here" | "elsewhere"): Promise<Replica> => {
     const { state, messages } = stores(place);

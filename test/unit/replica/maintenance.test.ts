@@ -2,7 +2,9 @@
 import { expect, it, vi } from "vitest";
 import { ReplicaMaintenance, type SessionLoss } from "../../../src/services/retention/maintenance.js";
 import { RuleKeeper } from "../../../src/services/retention/rule-keeper.js";
-import type { MessageStore, RetentionPolicy, SummaryIndex } from "../../../src/store/message-store.js";
+import type { MemberStore } from "../../../src/store/member-store.js";
+import type { RetentionPolicy } from "../../../src/store/retention-store.js";
+import type { SummaryIndex } from "../../../src/store/series/series-store.js";
 import { ManualClock } from "../../support/manual-clock.js";
 import { MemoryMessageStore } from "../../support/memory-store.js";
 import { fixedTerms, NOT_POSTPONED } from "../../support/postponement.js";
@@ -17,7 +19,7 @@ class Home {
   readonly losses: SessionLoss[] = [];
   readonly failures: Error[] = [];
   /** What a round does. */
-  round: (policy: RetentionPolicy) => Promise<Awaited<ReturnType<MessageStore["retain"]>>> = async () => ({
+  round: (policy: RetentionPolicy) => Promise<Awaited<ReturnType<MemberStore["retain"]>>> = async () => ({
     lostMessages: 0,
     lost: new Map(),
   });

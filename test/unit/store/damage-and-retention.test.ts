@@ -1,7 +1,7 @@
 /** Retention while a file is damaged, and after its repair. */
 import { describe, expect, it } from "vitest";
 import type { RetentionRule } from "../../../src/state-machine/command.js";
-import type { TopicLimits } from "../../../src/store/message-store.js";
+import type { TopicLimits } from "../../../src/store/retention-store.js";
 import { FOREVER, policy, readAll, Stream } from "../contracts/message-store.stream.js";
 import { fleet, PackedStore } from "./packed-store.js";
 import { path } from "./store-on-disk.js";

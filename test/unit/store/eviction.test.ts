@@ -2,7 +2,7 @@
 import { createCipheriv } from "node:crypto";
 import fc from "fast-check";
 import { describe, expect, it } from "vitest";
-import type { RetentionPolicy } from "../../../src/store/message-store.js";
+import type { RetentionPolicy } from "../../../src/store/retention-store.js";
 import { formatsWith } from "../../support/formats.js";
 import { SimulatedDisk } from "../../support/simulated-disk.js";
 import {

@@ -1,8 +1,9 @@
 /** A store with tiny groups and pieces, so that a few hundred messages cover every layout of a compressed segment. */
 import { expect } from "vitest";
 import type { StoredMessage } from "../../../src/state-machine/effects.js";
-import type { RewritePolicy, StoreMark } from "../../../src/store/message-store.js";
+import type { StoreMark } from "../../../src/store/message-store.js";
 import type { BlockSource, Shortfall } from "../../../src/store/repairs.js";
+import type { RewritePolicy } from "../../../src/store/retention-store.js";
 import { SegmentStore, type SegmentStoreOptions } from "../../../src/store/segment-store.js";
 import { formatsWith } from "../../support/formats.js";
 import { SimulatedDisk } from "../../support/simulated-disk.js";

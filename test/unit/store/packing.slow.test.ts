@@ -1,6 +1,7 @@
 /** Compression changes the files, but nothing that a reader can see. */
 import { describe, expect, it } from "vitest";
-import type { MessageStore, TopicSelection } from "../../../src/store/message-store.js";
+import type { MemberStore } from "../../../src/store/member-store.js";
+import type { TopicSelection } from "../../../src/store/message-store.js";
 import { COMPRESSION_SIZES } from "../../../src/store/retention/compressor.js";
 import { Chance } from "../../sim/chance.js";
 import { sample } from "../../support/effort.js";
@@ -28,7 +29,7 @@ function anyMessages(stream: Stream, chance: Chance, ids: readonly number[], cou
 
 /** Runs random reads of every kind, chosen by the seed, and returns their results. */
 async function answers(
-  store: MessageStore,
+  store: MemberStore,
   stream: Stream,
   ids: readonly number[],
   seed: number,

@@ -1,6 +1,6 @@
 /** Which segments retention keeps, and which messages stay in the in-memory cache. */
 import { describe, expect, it } from "vitest";
-import type { RetentionPolicy } from "../../../src/store/message-store.js";
+import type { RetentionPolicy } from "../../../src/store/retention-store.js";
 import { SimulatedDisk } from "../../support/simulated-disk.js";
 import {
   EMPTY_MARK,

@@ -1,6 +1,6 @@
 /** Rewriting segments without their removed messages, and the byte limit with protected topics. */
 import { describe, expect, it } from "vitest";
-import type { EarlyRemoval, RetentionPolicy, RewritePolicy } from "../../../src/store/message-store.js";
+import type { EarlyRemoval, RetentionPolicy, RewritePolicy } from "../../../src/store/retention-store.js";
 import type { SegmentStore } from "../../../src/store/segment-store.js";
 import { formatsWith } from "../../support/formats.js";
 import { SimulatedDisk } from "../../support/simulated-disk.js";
