@@ -1,23 +1,22 @@
 /**
  * The message store on disk. Messages of all topics are appended to shared segment files, in the background,
  * after they are in the Raft log. The newest messages are also kept in memory. This file coordinates writing,
- * reading, crash recovery and retention.
+ * reading, crash recovery and retention, whose components segment-parts.ts creates.
  *
  * A snapshot is installed in two steps. `replace` copies its files to a staging directory, while the old
  * messages remain readable. `open` then swaps the directories, and readers wait for it. The new files reuse
  * the old names, so operations begun before the swap must not access any file by name after it.
  */
 
-import type { Disk } from "../../common/disk.js";
 import { nodeDisk } from "../../common/node-disk.js";
-import { type Scheduler, systemScheduler } from "../../common/scheduler.js";
+import { systemScheduler } from "../../common/scheduler.js";
 import { assertInvariant, FatalError } from "../base/errors.js";
 import { limits, memoryBounds } from "../base/limits/limits.js";
 import { DEAD_PREFIX } from "../base/topic-names/topic-name.js";
 import type { StoredMessage, TopicRef } from "../state-machine/effects.js";
 import type { Erasure, ErasureStep } from "./erasable-store.js";
 import { type DeletedNames, eraseDeadLetterIfDeleted } from "./erased-dead-letters.js";
-import { inlineMaintenanceRunner, type MaintenanceRunner } from "./maintenance.js";
+import { inlineMaintenanceRunner } from "./maintenance.js";
 import type { MemberStore, MessageStoreStats } from "./member-store.js";
 import type {
   HistoryStartQuery,
@@ -27,27 +26,21 @@ import type {
   TopicSelection,
   TopicStats,
 } from "./message-store.js";
-import { BLOCK_HEADER_BYTES, ROW_BYTES } from "./messages/block.js";
-import { CompressedScan, decompressRange } from "./messages/compressed-scan.js";
+import { BLOCK_HEADER_BYTES } from "./messages/block.js";
 import { type CheckedFile, checkStoreFile } from "./messages/file-check.js";
-import { HistorySearch } from "./messages/history-search.js";
 import { holesFor, holesIn, withGaps } from "./messages/holes.js";
 import { withSkipped } from "./messages/qos0-runs.js";
-import { RecentMessages } from "./messages/recent-messages.js";
 import { SegmentRecovery } from "./messages/recovery.js";
 import { CURRENT, settleReplacement, stageReplacement } from "./messages/replacement.js";
 import { diskBytes, SegmentCatalog } from "./messages/segment-catalog.js";
 import { diskError, parseStoreFileName, storeFileName } from "./messages/segment-format.js";
-import { SegmentReader } from "./messages/segment-reader.js";
-import { SegmentWriter } from "./messages/segment-writer.js";
 import { nextBlocks } from "./messages/series-scan.js";
 import { SuspectSegments, TRIMS } from "./messages/suspects.js";
 import { TopicTable } from "./messages/topic-table.js";
-import { SegmentRepairs } from "./repair/segment-repairs.js";
 import type { DamageListener, Repairs } from "./repairs.js";
 import { messagesDamaged } from "./repairs.js";
-import { COMPRESSION_SIZES, type CompressionSizes } from "./retention/compressor.js";
-import { NO_HELD_BYTES, Reclaimer } from "./retention/reclaimer.js";
+import { COMPRESSION_SIZES } from "./retention/compressor.js";
+import { NO_HELD_BYTES, type Reclaimer } from "./retention/reclaimer.js";
 import type {
   HeldBytes,
   RetentionLimits,
@@ -57,51 +50,20 @@ import type {
   RewriteOutcome,
   RewritePolicy,
 } from "./retention-store.js";
+import {
+  assembleParts,
+  type SegmentParts,
+  type SegmentStoreOptions,
+  THREAD_TASK_BYTES_MIN,
+} from "./segment-parts.js";
 import type { PositionRange, ScanPlan, ScanResult } from "./series/scan.js";
 import type { SummaryIndex } from "./series/series-store.js";
 import type { StoreFile } from "./snapshot-files.js";
 import { SummaryFiles } from "./summaries/files.js";
-import { SUMMARY_SIZES, Summaries, type SummarySizes } from "./summaries/summaries.js";
-
-export interface SegmentStoreOptions {
-  /**
-   * Makes the Raft log entries of all appended messages durable. Retention calls it before it records a
-   * removal, which would otherwise also hide the new messages that take the positions of lost ones.
-   */
-  readonly syncLog?: () => Promise<void>;
-  /**
-   * The parent directory. The store uses `messages/` in it, and `messages.incoming/` while a snapshot is
-   * being installed.
-   */
-  readonly dir: string;
-  readonly segmentBytes?: number;
-  readonly recentBytesMax?: number;
-  /**
-   * The memory limit from which the caches of indexes and decompressed messages are sized. See
-   * `MemoryBounds.readCacheBytes`.
-   */
-  readonly cacheBytesMax?: number;
-  readonly compressionSizes?: CompressionSizes;
-  readonly summarySizes?: SummarySizes;
-  readonly disk?: Disk;
-  readonly scheduler?: Scheduler;
-  /** The runner for maintenance tasks. By default they run in the calling thread. */
-  readonly runMaintenance?: MaintenanceRunner;
-}
+import { SUMMARY_SIZES } from "./summaries/summaries.js";
 
 /** The upper bound on a segment's size, because its byte offsets are stored in 32 bits. */
 const SEGMENT_BYTES_MAX = 2 ** 31;
-/**
- * The maximum size of the cache of decompressed messages for reads of many topics. It is given in multiples
- * of `groupBytesMax`, the most data that such a read decompresses at once.
- */
-const GROUPS_IN_CACHE = 4;
-
-/**
- * The minimum number of bytes for which indexing, decompressing or verifying a file is done in a worker
- * thread. Smaller tasks run in the main thread, because they take no longer than starting a worker.
- */
-const THREAD_TASK_BYTES_MIN = 1024 * 1024;
 
 /**
  * A time series query uses a worker thread only if the topic has enough data to fill this many compression
@@ -109,23 +71,10 @@ const THREAD_TASK_BYTES_MIN = 1024 * 1024;
  */
 const SCAN_PIECES_MIN = 16;
 
-interface Opened {
-  readonly catalog: SegmentCatalog;
-  readonly table: TopicTable;
-  readonly recent: RecentMessages;
-  readonly writer: SegmentWriter;
-  readonly reader: SegmentReader;
-  readonly scan: CompressedScan;
-  readonly history: HistorySearch;
-  readonly reclaimer: Reclaimer;
-  readonly repairs: Repairs;
-  readonly summaries: Summaries;
-}
-
 export class SegmentStore implements MemberStore {
   readonly #options: Required<SegmentStoreOptions>;
   readonly #directory: string;
-  #opened: Opened | null = null;
+  #opened: SegmentParts | null = null;
   /** Resolves when the latest call of `open` has succeeded or failed. */
   #opening: Promise<unknown> = Promise.resolve();
   #holds = 0;
@@ -178,8 +127,7 @@ export class SegmentStore implements MemberStore {
   }
 
   async #open(mark: StoreMark, resolve: (topicId: number) => TopicRef | undefined): Promise<void> {
-    const { disk, recentBytesMax, segmentBytes, compressionSizes, runMaintenance, dir, cacheBytesMax } =
-      this.#options;
+    const { disk, dir, cacheBytesMax } = this.#options;
     await this.#closeOpened();
     const suspects = new SuspectSegments(this.#listener && (() => this.#listener?.onSuspect()));
     const catalog = new SegmentCatalog(
@@ -206,57 +154,20 @@ export class SegmentStore implements MemberStore {
       await recovery.count(table);
       const files = new SummaryFiles(disk, this.#directory);
       await files.open(recovery.summaryNames, mark.position);
-      const recent = new RecentMessages(recentBytesMax, mark.position);
-      const writer = new SegmentWriter({
-        ...{ catalog, table, recent, segmentBytes, mark },
-        indexInBackground: async (job) =>
-          job.blocks * ROW_BYTES < THREAD_TASK_BYTES_MIN ? null : runMaintenance("index", job),
-      });
-      const scanBytes = Math.min(1.5 * cacheBytesMax, GROUPS_IN_CACHE * compressionSizes.groupBytesMax);
-      const scan = new CompressedScan(table, scanBytes, catalog.scheduler, (job) =>
-        job.bytes < THREAD_TASK_BYTES_MIN ? decompressRange(catalog, job) : runMaintenance("unpack", job),
-      );
-      const reader = new SegmentReader(catalog, table, recent, scan);
-      const isHeld = (): boolean => this.#holds > 0;
-      const remove = (paths: readonly string[]): void => {
-        this.#removals = this.#removals.concat(paths);
-        this.#removeFiles();
-      };
-      const parts = { catalog, table, recent, writer, compressionSizes };
-      const reclaimer = new Reclaimer(
+      this.#opened = assembleParts(
+        this.#options,
+        { catalog, table, trimsFile, files, mark },
         {
-          ...parts,
-          segmentBytes,
-          isHeld,
-          remove,
-          syncLog: this.#options.syncLog,
-          copy: (job, pace) => runMaintenance("copy", job, pace),
-        },
-        trimsFile,
-      );
-      const repairs = new SegmentRepairs({
-        ...parts,
-        reclaimer,
-        isHeld,
-        alone: (work) => this.#alone(work),
-        scrubSealed: (files, pace) => runMaintenance("scrub", files, pace),
-      });
-      this.#opened = {
-        ...parts,
-        reader,
-        scan,
-        history: new HistorySearch({ ...parts, reader }),
-        reclaimer,
-        repairs,
-        summaries: new Summaries({
-          ...parts,
           store: this,
-          files,
-          sizes: this.#options.summarySizes,
-          build: (job) => runMaintenance("summarize", job),
-        }),
-      };
-      if (!repairs.isIntact) this.#listener?.onSuspect();
+          isHeld: () => this.#holds > 0,
+          remove: (paths) => {
+            this.#removals = this.#removals.concat(paths);
+            this.#removeFiles();
+          },
+          alone: (work) => this.#alone(work),
+        },
+      );
+      if (!this.#opened.repairs.isIntact) this.#listener?.onSuspect();
     } catch (error) {
       await catalog.close();
       throw diskError(error, `opening ${this.#directory}`);
@@ -341,7 +252,7 @@ export class SegmentStore implements MemberStore {
     this.#deleted = deleted;
   }
 
-  #shown({ reclaimer }: Opened, read: ReadPage, query: ReadQuery): ReadPage {
+  #shown({ reclaimer }: SegmentParts, read: ReadPage, query: ReadQuery): ReadPage {
     const page = withGaps(read, query, reclaimer.trimsFile.trims.lost);
     if (this.#deleted.size === 0) return page;
     return {
@@ -354,7 +265,7 @@ export class SegmentStore implements MemberStore {
     return this.#reading(({ history }) => history.start(query));
   }
 
-  async #reading<T>(work: (opened: Opened) => Promise<T>, mayWait = true): Promise<T> {
+  async #reading<T>(work: (opened: SegmentParts) => Promise<T>, mayWait = true): Promise<T> {
     const opened = this.#counted();
     try {
       return await work(opened);
@@ -580,7 +491,7 @@ export class SegmentStore implements MemberStore {
     await catalog.close();
   }
 
-  get #state(): Opened {
+  get #state(): SegmentParts {
     if (this.#opened === null) throw new FatalError("invariant", "the message store is not open");
     return this.#opened;
   }
@@ -589,7 +500,7 @@ export class SegmentStore implements MemberStore {
    * Returns the open store's components, after bringing the per-topic message counts up to date with all
    * appended messages.
    */
-  #counted(): Opened {
+  #counted(): SegmentParts {
     const opened = this.#state;
     opened.table.countThrough(opened.recent, opened.recent.lastPosition);
     return opened;

@@ -1,7 +1,8 @@
 /** Helpers that open an empty or filled segment store on an in-memory disk. */
 import { afterEach, expect } from "vitest";
 import type { StoreMark } from "../../../src/store/message-store.js";
-import { SegmentStore, type SegmentStoreOptions } from "../../../src/store/segment-store.js";
+import type { SegmentStoreOptions } from "../../../src/store/segment-parts.js";
+import { SegmentStore } from "../../../src/store/segment-store.js";
 import { SimulatedDisk } from "../../support/simulated-disk.js";
 import { EMPTY_MARK, Stream, topicOf } from "../contracts/message-store.stream.js";
 

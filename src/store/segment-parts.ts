@@ -1,0 +1,145 @@
+/**
+ * Creates and connects the components of an open segment store. Each `SegmentStore.open` makes a new set, so
+ * that work begun before a snapshot was installed cannot reach the new files.
+ */
+
+import type { Disk } from "../../common/disk.js";
+import type { Scheduler } from "../../common/scheduler.js";
+import type { MaintenanceRunner } from "./maintenance.js";
+import type { ReadableStore, StoreMark } from "./message-store.js";
+import { ROW_BYTES } from "./messages/block.js";
+import { CompressedScan, decompressRange } from "./messages/compressed-scan.js";
+import { HistorySearch } from "./messages/history-search.js";
+import { RecentMessages } from "./messages/recent-messages.js";
+import type { TrimsFile } from "./messages/recovery.js";
+import type { SegmentCatalog } from "./messages/segment-catalog.js";
+import { SegmentReader } from "./messages/segment-reader.js";
+import { SegmentWriter } from "./messages/segment-writer.js";
+import type { TopicTable } from "./messages/topic-table.js";
+import { SegmentRepairs } from "./repair/segment-repairs.js";
+import type { RepairableStore, Repairs } from "./repairs.js";
+import type { CompressionSizes } from "./retention/compressor.js";
+import type { ReclaimerParts } from "./retention/reclaimer.js";
+import { Reclaimer } from "./retention/reclaimer.js";
+import type { SummaryFiles } from "./summaries/files.js";
+import { Summaries, type SummarySizes } from "./summaries/summaries.js";
+
+export interface SegmentStoreOptions {
+  /**
+   * Makes the Raft log entries of all appended messages durable. Retention calls it before it records a
+   * removal, which would otherwise also hide the new messages that take the positions of lost ones.
+   */
+  readonly syncLog?: () => Promise<void>;
+  /**
+   * The parent directory. The store uses `messages/` in it, and `messages.incoming/` while a snapshot is
+   * being installed.
+   */
+  readonly dir: string;
+  readonly segmentBytes?: number;
+  readonly recentBytesMax?: number;
+  /**
+   * The memory limit from which the caches of indexes and decompressed messages are sized. See
+   * `MemoryBounds.readCacheBytes`.
+   */
+  readonly cacheBytesMax?: number;
+  readonly compressionSizes?: CompressionSizes;
+  readonly summarySizes?: SummarySizes;
+  readonly disk?: Disk;
+  readonly scheduler?: Scheduler;
+  /** The runner for maintenance tasks. By default they run in the calling thread. */
+  readonly runMaintenance?: MaintenanceRunner;
+}
+
+/**
+ * The maximum size of the cache of decompressed messages for reads of many topics. It is given in multiples
+ * of `groupBytesMax`, the most data that such a read decompresses at once.
+ */
+const GROUPS_IN_CACHE = 4;
+
+/**
+ * The minimum number of bytes for which indexing, decompressing or verifying a file is done in a worker
+ * thread. Smaller tasks run in the main thread, because they take no longer than starting a worker.
+ */
+export const THREAD_TASK_BYTES_MIN = 1024 * 1024;
+
+export interface SegmentParts {
+  readonly catalog: SegmentCatalog;
+  readonly table: TopicTable;
+  readonly recent: RecentMessages;
+  readonly writer: SegmentWriter;
+  readonly reader: SegmentReader;
+  readonly scan: CompressedScan;
+  readonly history: HistorySearch;
+  readonly reclaimer: Reclaimer;
+  readonly repairs: Repairs;
+  readonly summaries: Summaries;
+}
+
+/** What crash recovery found in the store's directory, which now ends at `mark`. */
+interface Recovered {
+  readonly catalog: SegmentCatalog;
+  readonly table: TopicTable;
+  readonly trimsFile: TrimsFile;
+  readonly files: SummaryFiles;
+  readonly mark: StoreMark;
+}
+
+/** What the components need from the store, which outlives them. */
+interface Owner extends Pick<ReclaimerParts, "isHeld" | "remove"> {
+  readonly store: ReadableStore & RepairableStore;
+  /** Runs a step of a repair while no retention or compaction is running. */
+  readonly alone: <T>(work: () => Promise<T>) => Promise<T>;
+}
+
+export function assembleParts(
+  options: Required<SegmentStoreOptions>,
+  { catalog, table, trimsFile, files, mark }: Recovered,
+  { store, isHeld, remove, alone }: Owner,
+): SegmentParts {
+  const { recentBytesMax, segmentBytes, compressionSizes, runMaintenance, cacheBytesMax, syncLog } = options;
+  const recent = new RecentMessages(recentBytesMax, mark.position);
+  const writer = new SegmentWriter({
+    ...{ catalog, table, recent, segmentBytes, mark },
+    indexInBackground: async (job) =>
+      job.blocks * ROW_BYTES < THREAD_TASK_BYTES_MIN ? null : runMaintenance("index", job),
+  });
+  const scanBytes = Math.min(1.5 * cacheBytesMax, GROUPS_IN_CACHE * compressionSizes.groupBytesMax);
+  const scan = new CompressedScan(table, scanBytes, catalog.scheduler, (job) =>
+    job.bytes < THREAD_TASK_BYTES_MIN ? decompressRange(catalog, job) : runMaintenance("unpack", job),
+  );
+  const reader = new SegmentReader(catalog, table, recent, scan);
+  const parts = { catalog, table, recent, writer, compressionSizes };
+  const reclaimer = new Reclaimer(
+    {
+      ...parts,
+      segmentBytes,
+      isHeld,
+      remove,
+      syncLog,
+      copy: (job, pace) => runMaintenance("copy", job, pace),
+    },
+    trimsFile,
+  );
+  const repairs = new SegmentRepairs({
+    ...parts,
+    reclaimer,
+    isHeld,
+    alone,
+    scrubSealed: (files, pace) => runMaintenance("scrub", files, pace),
+  });
+  return {
+    ...parts,
+    reader,
+    scan,
+    history: new HistorySearch({ ...parts, reader }),
+    reclaimer,
+    repairs,
+    summaries: new Summaries({
+      ...parts,
+      store,
+      files,
+      sizes: options.summarySizes,
+      build: (job) => runMaintenance("summarize", job),
+    }),
+  };
+}
