@@ -5,9 +5,9 @@
  */
 
 import { ClusterError } from "../../cluster/base/errors.js";
-import type { SnapshotFile, SnapshotSink, SnapshotSource } from "../../cluster/log/snapshot-store.js";
+import type { SnapshotSink, SnapshotSource } from "../../cluster/log/snapshot-store.js";
 import type { CommittedEntry, PinnedState, StateMachine } from "../../cluster/state-machine.js";
-import { asError, isDamage, systemCode } from "../../common/errors.js";
+import { asError } from "../../common/errors.js";
 import { asJob, beginPiece, notePiece } from "../../common/job-notes.js";
 import { assertInvariant, FatalError } from "../base/errors.js";
 import { canHold, type GivenMemory, limits } from "../base/limits/limits.js";
@@ -31,8 +31,18 @@ import {
   type PreSnapshotState,
   type WatchedState,
 } from "./client-events.js";
-import { type ErasureBatch, PendingErasure, type StoredPendingErasure } from "./pending-erasure.js";
-import { readStateFile, STATE_FILE, stateFileBytes, writeStateFile } from "./state-file.js";
+import { isOutgrown } from "./outgrown-snapshot.js";
+import { type ErasureBatch, PendingErasure } from "./pending-erasure.js";
+import { freeSpaceCheck, pinnedCheckpoint } from "./pinned-checkpoint.js";
+import { readStateFile, STATE_FILE, writeStateFile } from "./state-file.js";
+import {
+  decodeMark,
+  EMPTY_MARK,
+  encodeMark,
+  MARK_KEY,
+  type StoredMark,
+  withPendingErasure,
+} from "./stored-mark.js";
 
 export interface ReplicaOptions {
   readonly stateStore: StateStore;
@@ -89,22 +99,6 @@ export interface ReplicaOptions {
 }
 
 /**
- * The record that each checkpoint saves about the message files. It says how far they had been written.
- * `isHollow` is set if this member has deleted all its messages to free disk space. `unerased` describes the
- * deleted topics whose data is still on disk.
- */
-type StoredMark = StoreMark & {
-  readonly isHollow?: boolean;
-  readonly unerased?: StoredPendingErasure | undefined;
-};
-
-/**
- * The key under which each checkpoint saves how far the message files had been written. The state machine's
- * records are in the same key-value store, and never use this key.
- */
-const MARK_KEY = "mark";
-const EMPTY_MARK: StoreMark = { segment: 0, bytes: 0, position: 0 };
-/**
  * The bytes added to each log entry's size when estimating how much work a restart needs to replay the log.
  * An entry has a fixed overhead, which costs as much time as replaying this many bytes of small messages.
  */
@@ -135,18 +129,11 @@ const UNWRITTEN_MESSAGES = { perSegmentByte: 1 / 512, min: 32_768 } as const;
  */
 const REPLAY_BYTES_MAX = 8 * limits.checkpointAt.logBytes;
 /**
- * How much disk space must remain free after a snapshot is written, counted in message segment files. With
- * less than about this much free space, the node treats its disk as full.
- */
-const SEGMENTS_LEFT_BY_SNAPSHOT = 3;
-/**
  * Saving a record of the replicated state to disk briefly takes this many copies of it in memory. The node
  * uses this factor to estimate the cost of saving delayed messages. They can be much larger when serialized,
  * because each then repeats its publisher's identity.
  */
 const CHECKPOINT_COPIES = 3;
-const ENCODER = new TextEncoder();
-const DECODER = new TextDecoder();
 
 export class Replica implements StateMachine {
   readonly accessEvents = new AccessEvents();
@@ -361,7 +348,7 @@ export class Replica implements StateMachine {
   pin(purpose: "snapshot" | "backup" = "snapshot"): Promise<PinnedState> {
     return this.#inTurn(async () => {
       await this.#checkpoint();
-      const { stateStore, messageStore, onStateDamaged } = this.#options;
+      const { stateStore, messageStore } = this.#options;
       const letGo = messageStore.hold();
       const view = stateStore.view();
       const files = messageStore.files(this.#mark);
@@ -370,39 +357,11 @@ export class Replica implements StateMachine {
         const bytes = await writeStateFile(
           view,
           sink,
-          purpose === "snapshot" ? this.#freeSpaceCheck(view) : undefined,
+          purpose === "snapshot" ? freeSpaceCheck(view, this.#options, () => this.unstoredBytes) : undefined,
         );
         this.#filePerMemory = Math.max(1, bytes / (memoryBytes + 1));
       };
-      return {
-        index: this.#durableIndex,
-        async write(sink) {
-          await writeState(sink).catch((error: unknown) => {
-            if (systemCode(error) === "store_corrupt") onStateDamaged?.();
-            throw error;
-          });
-          // The replicated state has been copied, so close its read-only view of the LMDB database now.
-          // Copying the message files for a backup may take minutes, and LMDB cannot reuse freed pages while
-          // a view is open.
-          view.release();
-          for (const { name, path, bytes } of files) {
-            const from = await sink.link(name, path, bytes).catch(async (error: unknown) => {
-              // The message file seems to be missing or truncated. Have the message store check it, so that
-              // the store learns of the damage too.
-              if (isDamage(error)) await messageStore.check({ name, path, from: 0, bytes });
-              throw error;
-            });
-            // Check the message file for corruption now that it has been added to the snapshot. Checking
-            // first would leave a gap: if the file became corrupt just after the check, the snapshot would
-            // compute its checksum from the corrupt bytes, and would look valid.
-            await messageStore.check({ name, path, from, bytes });
-          }
-        },
-        release() {
-          view.release();
-          letGo();
-        },
-      };
+      return pinnedCheckpoint({ index: this.#durableIndex, view, files, letGo, writeState }, this.#options);
     });
   }
 
@@ -509,26 +468,6 @@ export class Replica implements StateMachine {
   }
 
   /**
-   * Returns a function to call while writing a snapshot. It throws `disk_full` as soon as it is clear that
-   * the finished snapshot would leave too little disk space.
-   *
-   * Some space must remain for the node's periodic saves of its state (checkpoints), because the node stops
-   * if one fails.
-   */
-  #freeSpaceCheck(view: StateView): (writtenBytes: number) => Promise<void> {
-    const { messageStore, diskLeftBytes, segmentBytes = limits.messageSegmentBytes } = this.#options;
-    const leftBytes = (): number => diskLeftBytes?.() ?? Number.POSITIVE_INFINITY;
-    let fileBytes: number | undefined;
-    return async (writtenBytes) => {
-      if (leftBytes() === Number.POSITIVE_INFINITY) return;
-      fileBytes ??= await stateFileBytes(view);
-      const pendingBytes = fileBytes - writtenBytes + this.unstoredBytes + (messageStore.unwrittenBytes ?? 0);
-      if (leftBytes() - pendingBytes < Math.min(fileBytes, SEGMENTS_LEFT_BY_SNAPSHOT * segmentBytes))
-        throw new ClusterError("disk_full", "the disk has no free space for another copy of the state");
-    };
-  }
-
-  /**
    * Discards the in-memory state before a snapshot is loaded, because the old and new state might not fit in
    * memory together. Returns a small extract of the old state, which is later compared with the new one to
    * tell clients what changed.
@@ -546,7 +485,7 @@ export class Replica implements StateMachine {
     // Stream the records one at a time, because together they take more memory than the loaded state.
     function* records(): Iterable<StateRecord> {
       for (const record of stateStore.load()) {
-        if (record.key === MARK_KEY) stored = JSON.parse(DECODER.decode(record.value));
+        if (record.key === MARK_KEY) stored = decodeMark(record.value);
         else yield record;
       }
     }
@@ -629,7 +568,7 @@ export class Replica implements StateMachine {
     const mark = await messageStore.sync();
     assertInvariant(mark.position <= messageStore.lastPosition, "the store's mark is beyond its messages");
     const stored: StoredMark = { ...mark, ...(this.#needsSnapshot && { isHollow: true }), unerased };
-    parts.push([{ key: MARK_KEY, value: ENCODER.encode(JSON.stringify(stored)) }]);
+    parts.push([encodeMark(stored)]);
     await this.#options.syncLog?.();
     await stateStore.commit(drained(parts));
     this.#committingBytes = 0;
@@ -648,89 +587,9 @@ function unsharedBytesOf({ size, delays }: Machine): number {
 }
 
 /**
- * Yields the records of a peer's snapshot (`chunks`), with a reminder added that deleted topics' data must
- * still be wiped from disk. This node skips the log entries that the snapshot covers, and any of them may
- * have deleted a topic.
- *
- * The reminder covers deletions since `timeMs`, the time of this node's last applied entry. It goes further
- * back if this node (`own`) or the peer has older deletions left to wipe.
- */
-async function* withPendingErasure(
-  timeMs: number,
-  own: PendingErasure,
-  chunks: AsyncIterable<readonly StateRecord[]>,
-): AsyncIterable<readonly StateRecord[]> {
-  const markPending = ({ key, value }: StateRecord): StateRecord => {
-    const mark: StoredMark = JSON.parse(DECODER.decode(value));
-    const sinceMs = Math.min(timeMs, own.stored?.sinceMs ?? timeMs, mark.unerased?.sinceMs ?? timeMs);
-    const unerased = { sinceMs, names: mark.unerased?.names ?? [] };
-    return { key, value: ENCODER.encode(JSON.stringify({ ...mark, unerased })) };
-  };
-  for await (const chunk of chunks)
-    yield chunk.map((record) => (record.key === MARK_KEY ? markPending(record) : record));
-}
-
-/**
- * Returns where the message files ended when the replicated state was last saved to disk. That is stored
- * among the saved state's `records`, all of which are read.
- */
-export function markIn(records: Iterable<StateRecord>): StoreMark {
-  let mark = EMPTY_MARK;
-  for (const { key, value } of records) if (key === MARK_KEY) mark = JSON.parse(DECODER.decode(value));
-  return mark;
-}
-
-/**
  * Yields the state changes in `parts`, emptying the array as it goes. The state store copies each change, so
  * a large checkpoint would otherwise hold all of them in memory twice.
  */
 function* drained(parts: (readonly StateChange[])[]): Iterable<StateChange> {
   for (let part = parts.shift(); part !== undefined; part = parts.shift()) yield* part;
-}
-
-/**
- * A Raft snapshot keeps old message files on disk until a new snapshot replaces it. It is normally replaced
- * to free space only if more than this fraction of its bytes would be freed. That keeps snapshots from being
- * taken too often.
- */
-const FREED_RATIO_MIN = 1 / 4;
-/**
- * A Raft snapshot keeps old message files on disk until a new snapshot replaces it. If more than this
- * fraction of its bytes is obsolete, the new snapshot will be small and cheap. It is then worth taking to
- * free just 1/16 of a message file, instead of the usual whole file.
- */
-const FREED_RATIO_HIGH = 3 / 4;
-
-/**
- * Returns whether replacing the current Raft snapshot would free enough disk space to be worthwhile. A
- * snapshot holds hard links to message files, which keeps them on disk even after retention has removed them.
- *
- * - `files`: the files of the current snapshot.
- * - `kept`: the names of those that are still in use, and so would not be freed.
- * - `leftBytes`: the free space if the disk is nearly full, and otherwise `null`.
- * - `segmentBytes`: the size of a full message file, which is normally the smallest worthwhile gain.
- * - `stateBytesMax`: an upper bound on the space that the new snapshot needs for the replicated state.
- */
-export function isOutgrown(
-  files: readonly Pick<SnapshotFile, "name" | "bytes">[],
-  kept: ReadonlySet<string>,
-  leftBytes: number | null,
-  segmentBytes: number = limits.messageSegmentBytes,
-  stateBytesMax = Number.POSITIVE_INFINITY,
-): boolean {
-  let bytes = 0;
-  let stateBytes = 0;
-  let freedBytes = 0;
-  for (const file of files) {
-    bytes += file.bytes;
-    if (file.name === STATE_FILE) stateBytes += file.bytes;
-    else if (!kept.has(file.name)) freedBytes += file.bytes;
-  }
-  freedBytes += Math.max(0, stateBytes - stateBytesMax);
-  stateBytes = Math.min(stateBytes, stateBytesMax);
-  // The disk is nearly full. The new snapshot's copy of the state must be smaller than the space gained. It
-  // must also leave half of the free space for the Raft log and checkpoints.
-  if (leftBytes !== null) return freedBytes > stateBytes && stateBytes < leftBytes / 2;
-  if (freedBytes > Math.max(segmentBytes / 16, bytes * FREED_RATIO_HIGH)) return true;
-  return freedBytes > Math.max(segmentBytes, bytes * FREED_RATIO_MIN);
 }

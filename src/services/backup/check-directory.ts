@@ -10,7 +10,7 @@ import { asError, DAMAGE_REMEDY, isDamage, unlessDamaged } from "../../../common
 import { nodeDisk as disk } from "../../../common/node-disk.js";
 import { GROUP, NAMES } from "../../replica/data-directory.js";
 import { parseIdentity } from "../../replica/node-identity.js";
-import { markIn } from "../../replica/replica.js";
+import { markIn } from "../../replica/stored-mark.js";
 import type { StoreMark } from "../../store/message-store.js";
 import { checkStoreFile } from "../../store/messages/file-check.js";
 import { CURRENT, INCOMING } from "../../store/messages/replacement.js";
