@@ -4,8 +4,8 @@
  */
 
 import { firstIndex } from "../../common/search.js";
-import { limits, memoryBounds } from "../base/limits/limits.js";
-import { givenMemory } from "../base/runtime/given-memory.js";
+import { limits } from "../base/limits/limits.js";
+import { givenBounds } from "../base/runtime/given-memory.js";
 import { filterMatches, isWildcard } from "../base/topic-names/topic-name.js";
 import { TopicTrie } from "../base/topic-names/topic-trie.js";
 import { BoundedCaches } from "./bounded-caches.js";
@@ -174,9 +174,7 @@ export class FilterSet {
   matchFor(topic: string, publisher = 0): Match | null {
     const isOwn = publisher !== 0 && publisher === this.excluding;
     const key = isOwn ? `\0${topic}` : topic;
-    cachedMatches ??= new BoundedCaches(
-      fanoutShares(memoryBounds(givenMemory().totalBytes).fanoutBytes).cacheBytes,
-    );
+    cachedMatches ??= new BoundedCaches(fanoutShares(givenBounds().fanoutBytes).cacheBytes);
     const byTopic = cachedMatches.get(this) ?? new Map<string, Match | null>();
     let match = byTopic.get(key);
     if (match === undefined) {

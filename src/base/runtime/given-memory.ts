@@ -6,6 +6,7 @@
 import { totalmem } from "node:os";
 import { getHeapStatistics } from "node:v8";
 import { getEnvironmentData, resourceLimits, setEnvironmentData } from "node:worker_threads";
+import { type MemoryBounds, memoryBounds } from "../limits/memory.js";
 import { memoryLimit, memoryReservations } from "./cgroups.js";
 
 const MIB = 1024 * 1024;
@@ -57,6 +58,11 @@ export function givenMemory(): Memory {
     heapBytes: Math.min(budget.heapBytes, oldSpaceBytes(getHeapStatistics().heap_size_limit, nodeFlags())),
     totalBytes: Math.min(budget.totalBytes, containerBytes()),
   };
+}
+
+/** Returns the sizes of caches and buffers that suit the memory of this process or thread. */
+export function givenBounds(): MemoryBounds {
+  return memoryBounds(givenMemory().totalBytes);
 }
 
 /** The key of `--memory` in the data that new threads inherit. */

@@ -5,9 +5,9 @@
  */
 import type { Duplex } from "node:stream";
 import type { Identity } from "../../base/access/model.js";
-import { limits, memoryBounds } from "../../base/limits/limits.js";
+import { limits } from "../../base/limits/limits.js";
 import type { Cancel, Clock } from "../../base/runtime/clock.js";
-import { givenMemory } from "../../base/runtime/given-memory.js";
+import { givenBounds } from "../../base/runtime/given-memory.js";
 import type { PresenceRequest } from "../../services/presences.js";
 import { tooManyAuthentications } from "../../services/security/authentication-queue.js";
 import { ACCESS_SINCE, DEADLINES_SINCE } from "../../state-machine/cluster-version.js";
@@ -413,7 +413,7 @@ function responseTopics(clientId: string): string {
 
 /** Counts the connections of an MQTT server that have not authenticated yet. */
 export class PendingConnects {
-  readonly #heldBytesMax = memoryBounds(givenMemory().totalBytes).waitingConnectBytes;
+  readonly #heldBytesMax = givenBounds().waitingConnectBytes;
   readonly clock: Clock;
   waiting = 0;
   #heldBytes = 0;

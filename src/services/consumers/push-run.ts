@@ -3,10 +3,10 @@
  * decides which messages to send next, and whether a failure uses up one of a message's delivery attempts.
  */
 
-import { limits, memoryBounds } from "../../base/limits/limits.js";
+import { limits } from "../../base/limits/limits.js";
 import { exponentialBackoffMs } from "../../base/runtime/backoff.js";
 import type { Cancel } from "../../base/runtime/clock.js";
-import { givenMemory } from "../../base/runtime/given-memory.js";
+import { givenBounds } from "../../base/runtime/given-memory.js";
 import type { JobAcknowledgement, ReportPushCommand } from "../../state-machine/command.js";
 import {
   backoffMs,
@@ -57,7 +57,7 @@ interface Verdict {
 
 /** Tracks the number and total size of the webhook requests in flight. */
 export class Load {
-  readonly bytesMax: number = memoryBounds(givenMemory().totalBytes).pushBytes;
+  readonly bytesMax: number = givenBounds().pushBytes;
   pushes = 0;
   bytes = 0;
 

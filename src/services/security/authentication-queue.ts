@@ -4,8 +4,7 @@
  */
 import { FairQueue } from "../../../common/fair-queue.js";
 import { JangadaError } from "../../base/errors.js";
-import { memoryBounds } from "../../base/limits/limits.js";
-import { givenMemory } from "../../base/runtime/given-memory.js";
+import { givenBounds } from "../../base/runtime/given-memory.js";
 
 /** The estimated memory used by a queued job's closures, promises and timer. */
 const JOB_BYTES = 3 * 1_024;
@@ -20,7 +19,7 @@ export class AuthenticationQueue {
   readonly #queue: FairQueue;
   /** The memory held by waiting jobs, keyed by source address. */
   readonly #bytes = new Map<string, number>();
-  #freeBytes = memoryBounds(givenMemory().totalBytes).waitingAuthenticationBytes;
+  #freeBytes = givenBounds().waitingAuthenticationBytes;
 
   /**
    * Limits how much authentication work runs at once. Each task has a cost, such as its estimated hashing

@@ -6,8 +6,7 @@ import { SignJWT } from "jose";
 import { generate, type Packet } from "mqtt-packet";
 import { expect, it, onTestFinished } from "vitest";
 import { freePort } from "../../../load/lib/support.js";
-import { memoryBounds } from "../../../src/base/limits/limits.js";
-import { givenMemory } from "../../../src/base/runtime/given-memory.js";
+import { givenBounds } from "../../../src/base/runtime/given-memory.js";
 import {
   clientAt,
   edgeOf,
@@ -150,9 +149,7 @@ it("the wills of clients waiting for a hung service use bounded memory, and othe
     (question) => answered.then(() => answerTo(question)),
   );
   const will = { topic: "home/ana/will", payload: Buffer.alloc(65_000), qos: 0, retain: false } as const;
-  const fitting = Math.floor(
-    memoryBounds(givenMemory().totalBytes).waitingConnectBytes / will.payload.length,
-  );
+  const fitting = Math.floor(givenBounds().waitingConnectBytes / will.payload.length);
   const crowd = Array.from({ length: fitting + 5 }, (_, nth) => hasty(node, { clientId: `c${nth}`, will }));
   await expect.poll(() => asked.length).toBe(crowd.length);
   const metrics = await (await send(node, "GET /metrics")).text();

@@ -1,8 +1,8 @@
 import fc from "fast-check";
 import { describe, expect, it, onTestFinished } from "vitest";
 import { LOCAL_IDENTITY } from "../../../src/base/access/model.js";
-import { authenticationLimits, memoryBounds } from "../../../src/base/limits/limits.js";
-import { givenMemory } from "../../../src/base/runtime/given-memory.js";
+import { authenticationLimits } from "../../../src/base/limits/limits.js";
+import { givenBounds } from "../../../src/base/runtime/given-memory.js";
 import { silentLogger } from "../../../src/base/runtime/logger.js";
 import { createAuthCache } from "../../../src/services/security/auth-cache.js";
 import { AuthenticationQueue } from "../../../src/services/security/authentication-queue.js";
@@ -123,14 +123,9 @@ describe("concurrent logins", () => {
     const queue = new AuthenticationQueue(1);
     let order = "";
     const run = (source: string) =>
-      queue.run(
-        source,
-        1,
-        memoryBounds(givenMemory().totalBytes).waitingAuthenticationBytes / 8,
-        async () => {
-          order += source;
-        },
-      );
+      queue.run(source, 1, givenBounds().waitingAuthenticationBytes / 8, async () => {
+        order += source;
+      });
     const flood = numbers(5).map(() => run("a"));
     expect(() => run("a")).toThrow("too many clients are waiting");
     await Promise.all([...flood, run("b")]);

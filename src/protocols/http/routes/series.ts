@@ -9,8 +9,8 @@ import { WHOLE } from "../../../../common/fields.js";
 import { systemScheduler } from "../../../../common/scheduler.js";
 import { invalid, JangadaError } from "../../../base/errors.js";
 import { FIELD_RULE, type FieldPath } from "../../../base/fields/syntax.js";
-import { limits, memoryBounds } from "../../../base/limits/limits.js";
-import { givenMemory } from "../../../base/runtime/given-memory.js";
+import { limits } from "../../../base/limits/limits.js";
+import { givenBounds } from "../../../base/runtime/given-memory.js";
 import { importedTopicOf } from "../../../base/topic-names/imported-topic.js";
 import { isWildcard, stemsOf } from "../../../base/topic-names/topic-name.js";
 import { formatExactBytes } from "../../../config/units.js";
@@ -302,7 +302,7 @@ async function listOf(
   let skipped = 0;
   let hasPoints = false;
   const warnings: string[] = [];
-  const bytesMax = memoryBounds(givenMemory().totalBytes).seriesResponseBytes;
+  const bytesMax = givenBounds().seriesResponseBytes;
   for (const topic of names) {
     for (const [field, path] of fields) {
       const found = await lineOf(call, topic, path, stepMs);

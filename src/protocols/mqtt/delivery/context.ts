@@ -3,9 +3,8 @@
  * one connection.
  */
 import type { Permissions } from "../../../base/access/permissions.js";
-import { memoryBounds } from "../../../base/limits/limits.js";
 import type { Clock } from "../../../base/runtime/clock.js";
-import { givenMemory } from "../../../base/runtime/given-memory.js";
+import { givenBounds } from "../../../base/runtime/given-memory.js";
 import type { ProbedSocket } from "../../../base/runtime/link-probe.js";
 import type { Logger } from "../../../base/runtime/logger.js";
 import type { ProtocolMetrics } from "../../../base/runtime/metrics.js";
@@ -55,7 +54,7 @@ export function createDeliveryContext(options: DeliveryContextOptions): Delivery
       versioned: new VersionedEncoder(options.broker, packetIds),
     },
     progress: new ProgressGatherer(options),
-    aliases: { free: memoryBounds(givenMemory().totalBytes).topicAliases },
+    aliases: { free: givenBounds().topicAliases },
   };
 }
 
