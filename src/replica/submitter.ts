@@ -66,8 +66,8 @@ export interface SubmitterOptions {
     readonly proposalBytesTarget: number;
     readonly proposalsInFlightMax: number;
     readonly submitBytesMax: number;
-    /** The queue size from which publishers are slowed down. By default it follows `submitBytesMax`. */
-    readonly backpressureBytes?: number;
+    /** The queue size from which publishers are slowed down. */
+    readonly backpressureBytes: number;
     readonly submitCommandsMax: number;
     /**
      * The longest time that a caller waits for a result. After that, the command fails with
@@ -266,7 +266,7 @@ export class Submitter {
   get saturated(): boolean {
     const { ledger, limits } = this.#options;
     return (
-      ledger.bytes > (limits.backpressureBytes ?? startRatio * limits.submitBytesMax) ||
+      ledger.bytes > limits.backpressureBytes ||
       ledger.commands > startRatio * limits.submitCommandsMax ||
       ledger.isMemorySaturated ||
       (this.#closed.length > 0 && this.#isSlow())

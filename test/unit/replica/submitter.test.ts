@@ -78,6 +78,7 @@ describe("Submitter", () => {
         proposalBytesTarget: 1_000,
         proposalsInFlightMax: 2,
         submitTimeoutMs: 10_000,
+        backpressureBytes: queueLimits.submitBytesMax / 2,
         ...queueLimits,
       },
     });
