@@ -1,5 +1,6 @@
 /** Looks up time zones and their UTC offsets in the time zone data of this Node process. */
 import { JangadaError } from "../base/errors.js";
+import { DAY_MS } from "./units.js";
 
 /** A description of valid time zone names, for messages of the form "zone is ...". */
 export const ZONE_RULE = "UTC or the IANA name of a time zone, such as Europe/Berlin";
@@ -43,4 +44,25 @@ export function zoneNamed(name: string): Zone {
 export function offsetMs({ offsets }: Zone, atMs: number): number {
   const [, sign, hours = 0, minutes = 0] = /GMT([+-])(\d+):(\d+)/.exec(offsets.format(atMs)) ?? [];
   return (sign === "-" ? -60_000 : 60_000) * (60 * Number(hours) + Number(minutes));
+}
+
+/** Anything that knows the UTC offset at each time, such as a time zone with a cache. */
+interface Offsets {
+  offsetAt(timeMs: number): number;
+}
+
+/**
+ * Returns the times at which the zone's clocks show `localMs`, earliest first: none in the hour that is skipped
+ * in spring, and two in the hour that is repeated in autumn.
+ */
+export function occurrencesIn(zone: Offsets, localMs: number): number[] {
+  const before = beforeClockChange(zone, localMs);
+  const after = localMs - zone.offsetAt(localMs + DAY_MS);
+  if (before === after) return [before];
+  return [before, after].filter((timeMs) => timeMs + zone.offsetAt(timeMs) === localMs);
+}
+
+/** Converts a local time to UTC with the previous day's offset, which also places a time that was skipped. */
+export function beforeClockChange(zone: Offsets, localMs: number): number {
+  return localMs - zone.offsetAt(localMs - DAY_MS);
 }

@@ -5,7 +5,7 @@
 import { parseDeviceTime } from "../../../common/device-time.js";
 import { lowerBound } from "../../../common/search.js";
 import { DAY_MS } from "../../config/units.js";
-import { offsetMs, type Zone } from "../../config/zone.js";
+import { beforeClockChange, occurrencesIn, offsetMs, type Zone } from "../../config/zone.js";
 
 const CACHED_DAYS_MAX = 20_000;
 /** No zone sets its clocks back by more than this. */
@@ -67,11 +67,10 @@ export class LocalTime {
   }
 
   #toUtc(localMs: number, storedMs: number): number {
-    const before = localMs - this.offsetAt(localMs - DAY_MS);
-    const after = localMs - this.offsetAt(localMs + DAY_MS);
-    const isReal = (timeMs: number): boolean => timeMs + this.offsetAt(timeMs) === localMs;
-    if (before === after || !isReal(after)) return before;
-    return isReal(before) && Math.abs(storedMs - before) <= Math.abs(storedMs - after) ? before : after;
+    const occurrences = occurrencesIn(this, localMs);
+    const first = occurrences[0] ?? beforeClockChange(this, localMs);
+    const second = occurrences[1] ?? first;
+    return Math.abs(storedMs - first) <= Math.abs(storedMs - second) ? first : second;
   }
 
   /** Returns the time on the given day at which the zone stops using `offset`, which is a whole second. */

@@ -1,7 +1,6 @@
 /** Converts the local times of a CSV file to UTC, including those around daylight saving transitions. */
 import { ConfigError } from "../../../base/errors.js";
-import { DAY_MS } from "../../../config/units.js";
-import { ZONE_RULE, zoneNamed } from "../../../config/zone.js";
+import { beforeClockChange, occurrencesIn, ZONE_RULE, zoneNamed } from "../../../config/zone.js";
 import { LocalTime } from "../../../store/series/local-time.js";
 import type { CsvOptions } from "../readings/options.js";
 import { parseOffset } from "./times.js";
@@ -46,9 +45,6 @@ function zoneOf(name: string): FileZone | undefined {
  * two in the hour that is repeated in autumn. A date without a time of day always gets the start of its day.
  */
 export function instantsOf(zone: FileZone, wallMs: number, hasClock: boolean): number[] {
-  const before = wallMs - zone.offsetAt(wallMs - DAY_MS);
-  const after = wallMs - zone.offsetAt(wallMs + DAY_MS);
-  if (before === after) return [before];
-  const instants = [before, after].filter((timeMs) => timeMs + zone.offsetAt(timeMs) === wallMs);
-  return hasClock ? instants : [instants[0] ?? before];
+  const instants = occurrencesIn(zone, wallMs);
+  return hasClock ? instants : [instants[0] ?? beforeClockChange(zone, wallMs)];
 }
