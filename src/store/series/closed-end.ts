@@ -4,15 +4,7 @@
  * ordinary ones that begin a millisecond late.
  */
 import { type AggregatedLine, type LinePlan, LineReader } from "./line.js";
-import { LocalTime } from "./local-time.js";
 import type { LineContext, LineSource } from "./source.js";
-
-/** A time zone in which every hour, day and clock change begins a millisecond late. */
-class DelayedTime extends LocalTime {
-  override offsetAt(timeMs: number): number {
-    return super.offsetAt(timeMs - 1) - 1;
-  }
-}
 
 export async function readClosedAtEnd(
   sources: readonly LineSource[],
@@ -23,7 +15,7 @@ export async function readClosedAtEnd(
     ...plan,
     sinceMs: plan.sinceMs + 1,
     beforeMs: plan.beforeMs + 1,
-    local: new DelayedTime(plan.local.zone),
+    delayMs: 1,
   };
   const line = await new LineReader(sources, delayed, around).read();
   return { ...line, points: line.points.map((point) => ({ ...point, time: point.time - 1 })) };

@@ -113,6 +113,8 @@ export interface StepsOptions {
   readonly step: SeriesStep | null;
   readonly leastStepMs: number;
   readonly local: LocalTime;
+  /** How long after its boundary each bucket begins. The default is 0. See closed-end.ts. */
+  readonly delayMs?: number;
   readonly holdMs: number;
   /**
    * The end of the time series query's period. It is used to suggest a wide enough time bucket in the "too
@@ -132,7 +134,7 @@ export class Steps {
 
   constructor(options: StepsOptions) {
     this.#options = options;
-    this.grid = new Grid(options.step ?? { ms: options.leastStepMs }, options.local);
+    this.grid = new Grid(options.step ?? { ms: options.leastStepMs }, options.local, options.delayMs);
   }
 
   /**
@@ -148,7 +150,7 @@ export class Steps {
     if (ms <= this.grid.step.ms) return;
     const finer = this.inOrder();
     this.#byStart.clear();
-    this.grid = new Grid({ ms }, this.#options.local);
+    this.grid = new Grid({ ms }, this.#options.local, this.#options.delayMs);
     this.#bucket = { start: 0, end: 0 };
     this.add(finer);
   }
