@@ -11,7 +11,6 @@ import type { Certificate } from "../lib/tls.js";
 import { copyFullStore, limitFlags, watchLimit } from "./full-store.js";
 import { CENTRIFUGO_SECRET } from "./loaders/fleet/stream-clients.js";
 import { OLD, OURS } from "./report.js";
-import type { Settings } from "./rounds.js";
 
 export const SERVER_CPU = 0;
 export const LOAD_CPU = 1;
@@ -45,6 +44,14 @@ export interface Contestant<Ends> {
   /** The reason why it cannot be measured here. */
   readonly missing?: string;
   start(group: Group): Promise<Ends>;
+}
+
+/** The settings of a run that say which Jangada nodes to start. */
+export interface NodeSettings {
+  /** The program of another build, measured beside this one. */
+  readonly old: string | undefined;
+  /** The retention limit to which a single node's store is filled. By default the store is empty. */
+  readonly storeMib?: number;
 }
 
 export type Broker = Pick<Server, "mqtt">;
@@ -117,7 +124,7 @@ export class Group {
 
   /** Starts a single node. With `storeMib`, its store is already filled to that retention limit. */
   async serveAlone(
-    { storeMib }: Pick<Settings, "storeMib">,
+    { storeMib }: Pick<NodeSettings, "storeMib">,
     options: Omit<ServerOptions, "dataDir">,
   ): Promise<Server> {
     if (!storeMib) return this.serve(options);
@@ -180,7 +187,7 @@ export function installed(
 
 /** Returns contestants for this build and for that of `--old`, with `variant` appended to their names. */
 export function builds<Ends>(
-  { old }: Settings,
+  { old }: NodeSettings,
   variant: string,
   start: (group: Group, build: Build) => Promise<Ends>,
 ): Contestant<Ends>[] {
@@ -203,7 +210,7 @@ export interface Setup {
   readonly pinned?: boolean;
 }
 
-export function jangada(settings: Settings, { pinned = true }: Setup = {}): Contestant<Node>[] {
+export function jangada(settings: NodeSettings, { pinned = true }: Setup = {}): Contestant<Node>[] {
   return builds(settings, "", (group, build) =>
     group.serveAlone(settings, { ...build, cpu: pinned ? SERVER_CPU : undefined }),
   );

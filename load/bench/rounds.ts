@@ -4,18 +4,14 @@ import { Loader } from "../lib/loader.js";
 import type { Options } from "../lib/options.js";
 import type { Panel } from "./chart.js";
 import type { Timing } from "./clients/meter.js";
-import { type Contestant, Group } from "./contestants.js";
+import { type Contestant, Group, type NodeSettings } from "./contestants.js";
 import { type Columns, describeSample, type Figure, type Row, type Sample } from "./report.js";
 
-export interface Settings {
+export interface Settings extends NodeSettings {
   readonly rounds: number;
   readonly seconds: number;
-  /** The program of another build, measured beside this one. */
-  readonly old: string | undefined;
   /** Selects the sizes that the results page shows. */
   readonly isPage?: boolean;
-  /** The retention limit to which a single node's store is filled. By default the store is empty. */
-  readonly storeMib?: number;
   /** The contestants to measure; empty for all. */
   readonly keys: readonly string[];
   /** The command line, for options that only one benchmark has. */

@@ -1,10 +1,15 @@
 /** Users and grants for a load program, made through the HTTP API. */
-import type { Address } from "./server.js";
 import { delay } from "./support.js";
 
 export interface Account {
   readonly name: string;
   readonly password: string;
+}
+
+/** Where a node serves HTTP. */
+interface HttpAddress {
+  readonly host: string;
+  readonly port: number;
 }
 
 /** A new cluster responds with 503 until it has reached the cluster version that supports users. */
@@ -19,7 +24,12 @@ export function loginHeader(account: Account | undefined): Record<string, string
   return account === undefined ? {} : { authorization: basic(account) };
 }
 
-export async function post(address: Address, path: string, body: object, account?: Account): Promise<string> {
+export async function post(
+  address: HttpAddress,
+  path: string,
+  body: object,
+  account?: Account,
+): Promise<string> {
   const headers = { "content-type": "application/json", ...loginHeader(account) };
   const url = `http://${address.host}:${address.port}${path}`;
   for (const end = performance.now() + PENDING_MS; ; await delay(50)) {
@@ -32,15 +42,15 @@ export async function post(address: Address, path: string, body: object, account
 
 export class Administrator {
   readonly account: Account;
-  readonly #http: Address;
+  readonly #http: HttpAddress;
 
-  private constructor(http: Address, account: Account) {
+  private constructor(http: HttpAddress, account: Account) {
     this.#http = http;
     this.account = account;
   }
 
   /** Adds a cluster's first user, which turns authentication on. */
-  static async first(http: Address | null): Promise<Administrator> {
+  static async first(http: HttpAddress | null): Promise<Administrator> {
     if (http === null) throw new Error("does not speak HTTP");
     return new Administrator(http, JSON.parse(await post(http, "/access/users", { name: "root" })));
   }

@@ -1,7 +1,8 @@
 /** The soak test's checkers find planted gaps, duplicates, reordering and growth, and pass a correct run. */
 
 import { beforeEach, describe, expect, it } from "vitest";
-import { type Sample, trendOf } from "../../load/campaigns/soak/growth.js";
+import type { Sample } from "../../load/campaigns/soak/figures.js";
+import { trendOf } from "../../load/campaigns/soak/growth.js";
 import { Register } from "../../load/campaigns/soak/register.js";
 import { payloadOf, RowReader, Rows } from "../../load/campaigns/soak/rows.js";
 import { Timetable } from "../../load/campaigns/soak/timetable.js";

@@ -5,6 +5,7 @@ import { describeGrowth, judgeGrowth, type Trend, trendTable } from "../../lib/g
 import { delay } from "../../lib/support.js";
 import type { Table } from "../../lib/table.js";
 import type { Report } from "../harness/campaign.js";
+import { FIGURES, type Figure, GAIN_MAX, type Sample } from "./figures.js";
 import { sampleAll, sampleHeld } from "./samples.js";
 import { LASTING_NODE } from "./site.js";
 
@@ -13,39 +14,6 @@ const SAMPLE_MS = 5_000;
 const HELD_SAMPLE_MS = 10_000;
 /** On a busy machine a collection takes seconds, and the node needs time to catch up before the next. */
 const REST_FACTOR = 10;
-
-const GAIN_MAX = {
-  "live heap, MiB": 3,
-  /**
-   * V8 optimises a function only after many calls, so under this light load it still compiles about 0.2 MiB a
-   * minute after a quarter of an hour. That is not a leak, and has its own limit so that it does not look like one.
-   */
-  "compiled code, MiB": 6,
-  /** The log caches up to 32 MiB of its newest entries, so this figure rises and falls with compaction. */
-  "buffers held, MiB": 16,
-  "outside of the heap, MiB": 12,
-  "timers and handles": 12,
-  "series of metrics": 12,
-  "state file, MiB": 8,
-  descriptors: 8,
-  sockets: 8,
-  /** Disk usage moves in whole segments, so this allows one more for the log and one for the store. */
-  "disk, MiB": 48,
-  /** Generous, since V8 collects late and the allocator keeps freed pages. Live memory has its own bounds above. */
-  "rss, MiB": 128,
-} as const;
-
-type Figure = keyof typeof GAIN_MAX;
-const FIGURES = Object.keys(GAIN_MAX) as readonly Figure[];
-
-export interface Sample {
-  readonly node: number;
-  /** Since the run began. */
-  readonly atSeconds: number;
-  /** Since the node was started. */
-  readonly ageSeconds: number;
-  readonly values: Readonly<Partial<Record<Figure, number>>>;
-}
 
 /** Ages are grouped in steps of this length. The last group has all higher ages, because a node has filled its pools by then. */
 const AGE_SECONDS = 30;

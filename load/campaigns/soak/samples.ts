@@ -5,7 +5,7 @@ import type { Cluster } from "../../lib/cluster.js";
 import type { ClusterNode } from "../../lib/cluster-node.js";
 import { bytesUnder } from "../../lib/disk-use.js";
 import { HttpConnection } from "../../lib/http-client.js";
-import type { Sample } from "./growth.js";
+import type { Sample } from "./figures.js";
 import { askMemory } from "./memory.js";
 
 const MIB = 1024 * 1024;

@@ -3,6 +3,7 @@ import { describe, expect, it } from "vitest";
 import { PINS_MAX, parsePin, pinOf, unitOf } from "../../../clients/dashboard/src/pins.js";
 import { POINTS_MAX, RANGES, sharedTimeAxis } from "../../../clients/dashboard/src/ranges.js";
 import { hashOf, routeOf } from "../../../clients/dashboard/src/route.js";
+import type { Point } from "../../../clients/dashboard/src/topic/lines.js";
 import {
   barLine,
   overdueAtMs,
@@ -10,7 +11,7 @@ import {
   stateLine,
   type Vertex,
 } from "../../../clients/dashboard/src/topic/lines.js";
-import { loadChartData, type Point, type ReadSeries } from "../../../clients/dashboard/src/topic/series.js";
+import { loadChartData, type ReadSeries } from "../../../clients/dashboard/src/topic/series.js";
 import { changingPaths, sortByInterest } from "../../../common/changing-fields.js";
 import { numericFieldsOf, WHOLE } from "../../../common/fields.js";
 import { rasterOf } from "../../../common/raster.js";

@@ -5,7 +5,8 @@ import { calendarSpan, DAY_MS, isoDate, parsePeriod } from "../periods.js";
 import { type ChartSpec, type Kind, unitOf } from "../pins.js";
 import type { Range } from "../ranges.js";
 import { formatClock, formatTime } from "../time-of-day.js";
-import type { ChartData, Point } from "./series.js";
+import type { Point } from "./lines.js";
+import type { ChartData } from "./series.js";
 
 const FILE_NAME_CHARACTERS_MAX = 60;
 /** Excel reads a CSV file as UTF-8 only if it begins with this mark. */

@@ -9,10 +9,11 @@ import { formatNumber, formatSpan } from "../../../../common/format.js";
 import { useThresholds } from "../alarms/chart-rules.js";
 import { calendarSpan, DAY_MS, periodTitle, type Span } from "../periods.js";
 import { type ChartSpec, hasBars, unitOf } from "../pins.js";
+import type { Point } from "./lines.js";
 import { amountOf, barLine, overdueAtMs, readingLine, stateLine, type Vertex } from "./lines.js";
 import { cut, formatMoment } from "./message.js";
 import { COLOURS, formatValue, LINES_MAX, type PlotStyle, usePlotOf } from "./plot.js";
-import { type ChartData, hasLegend, hasOnlySwitches, type Line, type Point } from "./series.js";
+import { type ChartData, hasLegend, hasOnlySwitches, type Line } from "./series.js";
 import { formatDay } from "./time-labels.js";
 
 const VALUE_CHARACTERS_MAX = 24;

@@ -1,7 +1,7 @@
 /** Pure functions that convert time series points into the vertices of a chart's lines and bars. */
 
+import type * as Api from "../../../js/src/wire.js";
 import type { Span } from "../periods.js";
-import type { Point } from "./series.js";
 
 /**
  * A chart line is interrupted where two points are far apart: more than 8 times the usual interval, and also
@@ -15,6 +15,8 @@ const SILENCE = { times: 8, share: 0.02 } as const;
 const OVERDUE = { times: 5, msMin: 60_000, pausesMin: 4 } as const;
 /** The fraction of its time interval that a bar covers. With several series, their bars divide this width. */
 const BAR_WIDTH_RATIO = 0.85;
+
+export type Point = Api.Series["points"][number];
 
 /** A vertex of a chart line. */
 export interface Vertex {

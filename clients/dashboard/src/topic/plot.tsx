@@ -7,8 +7,7 @@ import type UPlot from "uplot";
 import type { Threshold } from "../alarms/rules.js";
 import type { Span } from "../periods.js";
 import { axisStyle, colour, type PlotOptions, timeScale, usePlot } from "../use-plot.js";
-import type { Vertex } from "./lines.js";
-import type { Point } from "./series.js";
+import type { Point, Vertex } from "./lines.js";
 import { timeLabels } from "./time-labels.js";
 import { addDragToZoom } from "./zoom.js";
 
