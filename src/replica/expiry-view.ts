@@ -8,7 +8,7 @@
  */
 import type { Machine } from "../state-machine/machine.js";
 import type { ReadableStore, ReadPage } from "../store/message-store.js";
-import type { SeriesStore } from "../store/series/series-store.js";
+import type { SeriesStore } from "../store/series-store.js";
 
 type ReadStore = Omit<ReadableStore, "qos0Messages"> & SeriesStore;
 

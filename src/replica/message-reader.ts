@@ -3,14 +3,13 @@
 import type { Scheduler } from "../../common/scheduler.js";
 import { JangadaError, PAUSED } from "../base/errors.js";
 import { stemsOf } from "../base/topic-names/topic-name.js";
-import type { StoredMessage, TopicRef } from "../state-machine/effects.js";
-import { bodyBytes } from "../state-machine/effects.js";
+import { bodyBytes, type StoredMessage, type TopicRef } from "../state-machine/effects.js";
 import type { Machine } from "../state-machine/machine.js";
 import { isAlive } from "../state-machine/topics/retained.js";
 import type { HistoryStartQuery, ReadableStore, ReadPage, ReadQuery } from "../store/message-store.js";
-import type { SeriesStore } from "../store/series/series-store.js";
 import type { Expiry } from "../store/series/source.js";
 import type { SummaryFile } from "../store/series/summary-format.js";
+import type { SeriesStore } from "../store/series-store.js";
 import type { FilterSet } from "../topics/filter-set.js";
 import type { TopicBrokers } from "../topics/registry.js";
 import { unexpiredPage } from "./unexpired-page.js";

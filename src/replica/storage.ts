@@ -11,8 +11,7 @@ import { SegmentLog, type SegmentLogOptions } from "../../cluster/log/segment-lo
 import type { SnapshotStore } from "../../cluster/log/snapshot-store.js";
 import { nodeDisk } from "../../common/node-disk.js";
 import { systemScheduler } from "../../common/scheduler.js";
-import type { MemoryBounds } from "../base/limits/limits.js";
-import { limits } from "../base/limits/limits.js";
+import { limits, type MemoryBounds } from "../base/limits/limits.js";
 import type { Clock } from "../base/runtime/clock.js";
 import type { Logger } from "../base/runtime/logger.js";
 import { threadProgram } from "../base/runtime/package.js";

@@ -7,7 +7,7 @@ import type { ErasableStore } from "./erasable-store.js";
 import type { MessageStore } from "./message-store.js";
 import type { RepairableStore } from "./repairs.js";
 import type { RetentionStore } from "./retention-store.js";
-import type { SeriesStore } from "./series/series-store.js";
+import type { SeriesStore } from "./series-store.js";
 import type { SnapshotFiles } from "./snapshot-files.js";
 
 export interface MessageStoreStats {

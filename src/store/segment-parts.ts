@@ -1,6 +1,5 @@
 /**
- * Creates and connects the components of an open segment store. Each `SegmentStore.open` makes a new set, so
- * that work begun before a snapshot was installed cannot reach the new files.
+ * Creates and connects the components of an open segment store. Each `SegmentStore.open` makes a new set.
  */
 
 import type { Disk } from "../../common/disk.js";
@@ -19,8 +18,7 @@ import type { TopicTable } from "./messages/topic-table.js";
 import { SegmentRepairs } from "./repair/segment-repairs.js";
 import type { RepairableStore, Repairs } from "./repairs.js";
 import type { CompressionSizes } from "./retention/compressor.js";
-import type { ReclaimerParts } from "./retention/reclaimer.js";
-import { Reclaimer } from "./retention/reclaimer.js";
+import { Reclaimer, type ReclaimerParts } from "./retention/reclaimer.js";
 import type { SummaryFiles } from "./summaries/files.js";
 import { Summaries, type SummarySizes } from "./summaries/summaries.js";
 

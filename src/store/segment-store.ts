@@ -37,8 +37,7 @@ import { diskError, parseStoreFileName, storeFileName } from "./messages/segment
 import { nextBlocks } from "./messages/series-scan.js";
 import { SuspectSegments, TRIMS } from "./messages/suspects.js";
 import { TopicTable } from "./messages/topic-table.js";
-import type { DamageListener, Repairs } from "./repairs.js";
-import { messagesDamaged } from "./repairs.js";
+import { type DamageListener, messagesDamaged, type Repairs } from "./repairs.js";
 import { COMPRESSION_SIZES } from "./retention/compressor.js";
 import { NO_HELD_BYTES, type Reclaimer } from "./retention/reclaimer.js";
 import type {
@@ -57,7 +56,7 @@ import {
   THREAD_TASK_BYTES_MIN,
 } from "./segment-parts.js";
 import type { PositionRange, ScanPlan, ScanResult } from "./series/scan.js";
-import type { SummaryIndex } from "./series/series-store.js";
+import type { SummaryIndex } from "./series-store.js";
 import type { StoreFile } from "./snapshot-files.js";
 import { SummaryFiles } from "./summaries/files.js";
 import { SUMMARY_SIZES } from "./summaries/summaries.js";

@@ -20,8 +20,13 @@ import { GROUP, NAMES } from "../../replica/data-directory.js";
 import { EventIds } from "../../replica/event-id.js";
 import type { Replica } from "../../replica/replica.js";
 import type { Storage } from "../../replica/storage.js";
-import type { Hole, RepairOutcome, Repairs, Shortfall } from "../../store/repairs.js";
-import { messagesDamaged } from "../../store/repairs.js";
+import {
+  type Hole,
+  messagesDamaged,
+  type RepairOutcome,
+  type Repairs,
+  type Shortfall,
+} from "../../store/repairs.js";
 import { type WritableFormats, writableFormats } from "../../store/writable-formats.js";
 import {
   DAMAGE_ADVICE,

@@ -18,7 +18,7 @@ import type {
   RewriteOutcome,
   RewritePolicy,
 } from "../../store/retention-store.js";
-import type { SeriesStore } from "../../store/series/series-store.js";
+import type { SeriesStore } from "../../store/series-store.js";
 import { writableFormats } from "../../store/writable-formats.js";
 import type { PostponedRemoval, RetentionPreview } from "./control.js";
 import type { GracePeriod } from "./grace-period.js";

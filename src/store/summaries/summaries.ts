@@ -11,8 +11,8 @@ import type { SegmentCatalog } from "../messages/segment-catalog.js";
 import { nextBlocks } from "../messages/series-scan.js";
 import type { StoredTopicState, TopicTable } from "../messages/topic-table.js";
 import type { RepairableStore } from "../repairs.js";
-import type { SummaryIndex, SummaryPolicy } from "../series/series-store.js";
 import type { SummaryFile } from "../series/summary-format.js";
+import type { SummaryIndex, SummaryPolicy } from "../series-store.js";
 import { type BuiltPart, layoutOf, SAMPLED_MESSAGES, type SummaryJob } from "./build.js";
 import type { SummaryFiles } from "./files.js";
 

@@ -3,10 +3,10 @@ import { describe, expect, it } from "vitest";
 import { PINS_MAX, parsePin, pinOf, unitOf } from "../../../clients/dashboard/src/pins.js";
 import { POINTS_MAX, RANGES, sharedTimeAxis } from "../../../clients/dashboard/src/ranges.js";
 import { hashOf, routeOf } from "../../../clients/dashboard/src/route.js";
-import type { Point } from "../../../clients/dashboard/src/topic/lines.js";
 import {
   barLine,
   overdueAtMs,
+  type Point,
   readingLine,
   stateLine,
   type Vertex,

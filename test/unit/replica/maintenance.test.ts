@@ -4,7 +4,7 @@ import { ReplicaMaintenance, type SessionLoss } from "../../../src/services/rete
 import { RuleKeeper } from "../../../src/services/retention/rule-keeper.js";
 import type { MemberStore } from "../../../src/store/member-store.js";
 import type { RetentionPolicy } from "../../../src/store/retention-store.js";
-import type { SummaryIndex } from "../../../src/store/series/series-store.js";
+import type { SummaryIndex } from "../../../src/store/series-store.js";
 import { ManualClock } from "../../support/manual-clock.js";
 import { MemoryMessageStore } from "../../support/memory-store.js";
 import { fixedTerms, NOT_POSTPONED } from "../../support/postponement.js";

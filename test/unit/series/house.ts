@@ -5,9 +5,9 @@ import { TIME_PROPERTY, withUserProperty } from "../../../src/state-machine/mess
 import { type CalendarView, dateIn } from "../../../src/state-machine/stream/calendar.js";
 import { type LinePlan, LineReader } from "../../../src/store/series/line.js";
 import { LocalTime } from "../../../src/store/series/local-time.js";
-import type { SummaryPolicy } from "../../../src/store/series/series-store.js";
 import type { Expiry, LineSource } from "../../../src/store/series/source.js";
 import type { OrderLimits } from "../../../src/store/series/time-order.js";
+import type { SummaryPolicy } from "../../../src/store/series-store.js";
 import type { SummarySizes } from "../../../src/store/summaries/summaries.js";
 import { query, Stream } from "../contracts/message-store.stream.js";
 import { PackedStore } from "../store/packed-store.js";

@@ -1,8 +1,7 @@
 /** The backlog of a persistent session neither holds nor reads the QoS 0 messages that it will not get. */
 import { createCipheriv } from "node:crypto";
 import { describe, expect, it } from "vitest";
-import type { Disk } from "../../../common/disk.js";
-import { readWhole } from "../../../common/disk.js";
+import { type Disk, readWhole } from "../../../common/disk.js";
 import type { MessageStore } from "../../../src/store/message-store.js";
 import { decodeTrims } from "../../../src/store/messages/trims.js";
 import type { RetentionPolicy } from "../../../src/store/retention-store.js";

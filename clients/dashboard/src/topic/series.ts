@@ -6,8 +6,7 @@ import { parsePeriod } from "../periods.js";
 import { type ChartSpec, chartedFields, conditionsOf, hasBars } from "../pins.js";
 import { barStepFor, lengthMsOf, periodStepFor, type Range, stepFor } from "../ranges.js";
 import { formatClock } from "../time-of-day.js";
-import type { Point } from "./lines.js";
-import { isSwitch } from "./lines.js";
+import { isSwitch, type Point } from "./lines.js";
 import { formatDay } from "./time-labels.js";
 
 export interface Line {

@@ -1,7 +1,7 @@
 /** The message store's interface for time series: ways to get readings without fetching each message. */
 
-import type { PositionRange, ScanPlan, ScanResult } from "./scan.js";
-import type { SummaryFile } from "./summary-format.js";
+import type { PositionRange, ScanPlan, ScanResult } from "./series/scan.js";
+import type { SummaryFile } from "./series/summary-format.js";
 
 export interface SummaryPolicy {
   /**
