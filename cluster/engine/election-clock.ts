@@ -8,8 +8,10 @@
  * The timeout is counted in timer ticks, not elapsed time. No ticks occur while this process is frozen, so a
  * freeze does not trigger an election.
  */
+
 import type { NodeId, Term } from "../base/types.js";
 import type { Engine } from "./patches/engine.js";
+import type { EngineState } from "./patches/engine-state.js";
 
 const SPEEDUP = 4;
 /**
@@ -28,16 +30,15 @@ export class ElectionClock {
    */
   #term: Term = 0;
 
-  hungUp({ raft }: Engine, peer: NodeId): void {
-    if (peer !== raft.lead) return;
-    this.#fastTicks = SPEEDUP_TIMEOUTS * raft.electionTimeout;
-    this.#term = raft.term;
+  hungUp(state: EngineState, peer: NodeId): void {
+    if (peer !== state.leaderId) return;
+    this.#fastTicks = SPEEDUP_TIMEOUTS * state.electionTicks;
+    this.#term = state.term;
   }
 
-  tick(engine: Engine): void {
-    const { raft } = engine;
+  tick(engine: Pick<Engine, "tick">, state: EngineState): void {
     engine.tick();
-    if (raft.lead !== "" && raft.term !== this.#term) this.#fastTicks = 0;
+    if (state.leaderId !== "" && state.term !== this.#term) this.#fastTicks = 0;
     if (this.#fastTicks === 0) return;
     this.#fastTicks -= 1;
     for (let nth = 1; nth < SPEEDUP; nth += 1) engine.tick();

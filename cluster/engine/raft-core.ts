@@ -40,7 +40,6 @@ import {
   EMPTY_HARD_STATE,
   type GroupId,
   type HardState,
-  isCommand,
   type LogIndex,
   type MembershipChange,
   type NodeId,
@@ -58,12 +57,13 @@ import { Abstention } from "./patches/abstention.js";
 import { ApplyPause } from "./patches/apply-pause.js";
 import { patchCampaignCheck } from "./patches/campaign-check.js";
 import { patchCommitResponses } from "./patches/commit-responses.js";
+import { takeCommittedCommands, takeQueuedAppends } from "./patches/during-write.js";
 import {
+  appendEntries,
   checkMembershipChange,
   checkSafeInteger,
   createEngine,
   type Engine,
-  type EngineEntry,
   type EngineOptions,
   type EngineReady,
   fromEngineConfState,
@@ -74,13 +74,11 @@ import {
   pb,
   SnapshotFailure,
   SnapshotFinish,
-  StateFollower,
-  StateLeader,
-  StateSnapshot,
   toEngineChange,
   toEngineEntry,
   toEngineMessage,
 } from "./patches/engine.js";
+import { EngineState, type MemberProgress } from "./patches/engine-state.js";
 import { LogSender } from "./patches/log-sender.js";
 import { OwnRemoval } from "./patches/own-removal.js";
 import { addCommitToPreVotes, commitFromPreVote } from "./patches/pre-vote-commit.js";
@@ -140,17 +138,6 @@ export interface CoreReady {
   readonly reads: readonly { readonly context: string; readonly index: LogIndex }[];
 }
 
-/** A member's replication progress, as known to the leader. */
-export interface MemberProgress {
-  /** The highest log index known to be on the member's disk. */
-  readonly match: LogIndex;
-  /**
-   * Whether the member was offered a snapshot. It is sent no entries until the transfer's outcome is
-   * reported.
-   */
-  readonly awaitsSnapshot: boolean;
-}
-
 export interface CoreStatus {
   readonly role: "follower" | "candidate" | "leader";
   readonly leaderId: NodeId | "";
@@ -176,7 +163,8 @@ const NO_PROGRESS: ReadonlyMap<NodeId, MemberProgress> = new Map();
  */
 export class RaftCore {
   readonly #options: CoreOptions;
-  #loaded: { readonly engine: Engine; readonly storage: LogStorage } | null = null;
+  #loaded: { readonly engine: Engine; readonly state: EngineState; readonly storage: LogStorage } | null =
+    null;
   readonly #electionClock = new ElectionClock();
   #logSender: LogSender | null = null;
   #ownRemoval: OwnRemoval | null = null;
@@ -199,7 +187,8 @@ export class RaftCore {
   load(hardState: HardState, confState: ConfState, applied: LogIndex): void {
     const storage = new LogStorage(this.#options.log, hardState, confState);
     this.#loadedHardState = hardState;
-    this.#loaded = { engine: createEngine(this.#options, storage, applied), storage };
+    const engine = createEngine(this.#options, storage, applied);
+    this.#loaded = { engine, state: new EngineState(engine), storage };
     this.#logSender = new LogSender({
       ...this.#options,
       ...this.#loaded,
@@ -227,7 +216,7 @@ export class RaftCore {
   }
 
   get isLeader(): boolean {
-    return this.#wasOpened && this.#engine.raft.state === StateLeader;
+    return this.#wasOpened && this.#state.role === "leader";
   }
 
   /**
@@ -237,8 +226,8 @@ export class RaftCore {
    */
   get isReadyLeader(): boolean {
     if (!this.isLeader) return false;
-    const { raftLog, term } = this.#engine.raft;
-    return raftLog.applied === this.lastIndex || raftLog.term(raftLog.applied + 1)[0] === term;
+    const { applied, lastIndex, term } = this.#state;
+    return applied === lastIndex || this.#state.termAt(applied + 1) === term;
   }
 
   /**
@@ -277,24 +266,24 @@ export class RaftCore {
   }
 
   get leaderId(): NodeId | "" {
-    return this.#wasOpened ? this.#engine.raft.lead : "";
+    return this.#wasOpened ? this.#state.leaderId : "";
   }
 
   /** The index of the last log entry, including entries that are not on disk yet. */
   get lastIndex(): LogIndex {
-    return this.#engine.raft.raftLog.lastIndex();
+    return this.#state.lastIndex;
   }
 
   get lastTerm(): Term {
-    return this.#engine.raft.raftLog.lastTerm();
+    return this.#state.lastTerm;
   }
 
   get term(): Term {
-    return this.#engine.raft.term;
+    return this.#state.term;
   }
 
   get applied(): LogIndex {
-    return this.#engine.raft.raftLog.applied;
+    return this.#state.applied;
   }
 
   /**
@@ -325,7 +314,14 @@ export class RaftCore {
     const time = dating && this.logTime();
     if (time === null || !this.isReadyLeader) return false;
     const batches = dating && time ? payloads.map((payload) => dating.dated(payload, time)) : payloads;
-    return this.#input(() => this.#appendEntries(batches.map((data) => new pb.Entry({ data })))) ?? false;
+    return (
+      this.#input((engine) =>
+        appendEntries(
+          engine,
+          batches.map((data) => new pb.Entry({ data })),
+        ),
+      ) ?? false
+    );
   }
 
   /**
@@ -335,12 +331,11 @@ export class RaftCore {
    */
   proposeChange(change: MembershipChange): LogIndex | null {
     return this.#input((engine) => {
-      const { raft } = engine;
-      if (!this.isLeader || raft.pendingConfIndex > raft.raftLog.applied) return null;
+      if (!this.isLeader || this.#state.hasPendingChange) return null;
       const data = toEngineChange(change);
       checkMembershipChange(engine, data);
-      const index = raft.raftLog.lastIndex() + 1;
-      return this.#appendEntries([new pb.Entry({ type: pb.EntryType.EntryConfChangeV2, data })])
+      const index = this.lastIndex + 1;
+      return appendEntries(engine, [new pb.Entry({ type: pb.EntryType.EntryConfChangeV2, data })])
         ? index
         : null;
     });
@@ -348,7 +343,7 @@ export class RaftCore {
 
   tick(): void {
     this.#logSender?.release();
-    this.#input((engine) => this.#electionClock.tick(engine));
+    this.#input((engine) => this.#electionClock.tick(engine, this.#state));
   }
 
   /**
@@ -359,7 +354,7 @@ export class RaftCore {
   receive(message: PeerMessage): void {
     this.#input((engine) => {
       commitFromPreVote(engine, message);
-      const checked = checkLeaderMessage(engine, message);
+      const checked = checkLeaderMessage(this.#state, message);
       if (checked !== null) this.step(checked);
     });
   }
@@ -390,7 +385,7 @@ export class RaftCore {
   reportUnreachable(peer: NodeId, hasHungUp = false): void {
     this.#input((engine) => {
       engine.reportUnreachable(peer);
-      if (hasHungUp) this.#electionClock.hungUp(engine, peer);
+      if (hasHungUp) this.#electionClock.hungUp(this.#state, peer);
     });
   }
 
@@ -468,12 +463,7 @@ export class RaftCore {
    * as do those behind it, because a crash could still lose the entries that it calls committed.
    */
   takeAppends(term: Term, durable: LogIndex): readonly PeerMessage[] {
-    const { raft } = this.#engine;
-    if (!this.isLeader || raft.term !== term) return [];
-    const late = raft.msgs.findIndex(
-      ({ type, commit }) => type !== pb.MessageType.MsgApp || commit > durable,
-    );
-    return raft.msgs.splice(0, late < 0 ? raft.msgs.length : late).map(fromEngineMessage);
+    return this.isLeader && this.term === term ? takeQueuedAppends(this.#engine, durable) : [];
   }
 
   /**
@@ -484,17 +474,13 @@ export class RaftCore {
    * if the current term is no longer `term`.
    */
   takeCommitted(term: Term, durable: LogIndex): readonly RaftEntry[] {
-    const { raft } = this.#engine;
+    const { log, applyBytesMax } = this.#options;
     const ready = this.#pending;
     assertInvariant(ready !== null, "entries were taken without a Ready");
-    const after = Math.max(raft.raftLog.applied, ready.appliedCursor());
-    const last = Math.min(raft.raftLog.committed, durable);
-    if (raft.term !== term || last <= after) return [];
-    const committed = this.#options.log.entries(after + 1, last + 1, this.#options.applyBytesMax);
-    const end = committed.findIndex((entry) => !isCommand(entry));
-    const commands = end < 0 ? committed : committed.slice(0, end);
-    for (const entry of commands) ready.committedEntries.push(toEngineEntry(entry));
-    return commands;
+    if (this.term !== term) return [];
+    return takeCommittedCommands(this.#engine, ready, durable, (lo, hi) =>
+      log.entries(lo, hi, applyBytesMax),
+    );
   }
 
   /**
@@ -520,9 +506,7 @@ export class RaftCore {
     assertInvariant(this.#pending !== null, "advance without a Ready");
     const ready = this.#pending;
     this.#pending = null;
-    const { committedEntries } = ready;
-    const appliedCount = committedEntries.findLastIndex(({ index }) => index <= applied) + 1;
-    if (appliedCount < committedEntries.length) this.#applyPause?.keep(committedEntries.splice(appliedCount));
+    this.#applyPause?.keepUnapplied(ready, applied);
     this.#abstention?.saved(ready);
     this.#engine.advance(ready);
   }
@@ -537,24 +521,14 @@ export class RaftCore {
       const progress = NO_PROGRESS;
       return { role: "follower", leaderId: "", term, commit, applied: 0, progress, isTransferring: false };
     }
-    const { raft } = this.#engine;
-    return {
-      role: this.isLeader ? "leader" : raft.state === StateFollower ? "follower" : "candidate",
-      leaderId: raft.lead,
-      term: raft.term,
-      commit: raft.raftLog.committed,
-      applied: raft.raftLog.applied,
-      progress: this.isLeader ? this.#progress() : NO_PROGRESS,
-      isTransferring: raft.leadTransferee !== "",
-    };
+    const { role, leaderId, term, commit, applied, isTransferring } = this.#state;
+    const progress = role === "leader" ? this.#state.progress() : NO_PROGRESS;
+    return { role, leaderId, term, commit, applied, progress, isTransferring };
   }
 
-  #progress(): ReadonlyMap<NodeId, MemberProgress> {
-    const members = new Map<NodeId, MemberProgress>();
-    for (const [id, { match, state }] of this.#engine.raft.prs.progress) {
-      members.set(id, { match, awaitsSnapshot: state === StateSnapshot });
-    }
-    return members;
+  get #state(): EngineState {
+    assertInvariant(this.#loaded !== null, "the core is not loaded");
+    return this.#loaded.state;
   }
 
   get #engine(): Engine {
@@ -572,19 +546,11 @@ export class RaftCore {
     let result: Result | null = null;
     try {
       result = task(this.#engine);
-      if (!this.isLeader && this.leaderId !== "") this.#followedTerm = this.#engine.raft.term;
+      if (!this.isLeader && this.leaderId !== "") this.#followedTerm = this.#state.term;
     } catch (error) {
       this.#options.onBroken(error);
     }
     this.#options.onInput();
     return result;
-  }
-
-  #appendEntries(entries: EngineEntry[]): boolean {
-    const { raft } = this.#engine;
-    // Assign the entries afterwards, because the constructor would copy each one.
-    const proposal = new pb.Message({ type: pb.MessageType.MsgProp, from: raft.id });
-    proposal.entries = entries;
-    return raft.Step(proposal) === null;
   }
 }

@@ -7,7 +7,8 @@ import {
   type Roster,
   type RosterMember,
 } from "../../cluster/base/types.js";
-import type { CoreStatus, MemberProgress } from "../../cluster/engine/raft-core.js";
+import type { MemberProgress } from "../../cluster/engine/patches/engine-state.js";
+import type { CoreStatus } from "../../cluster/engine/raft-core.js";
 import type { MetPeer } from "../../cluster/known-peers.js";
 import { MemberChanges } from "../../cluster/member-changes.js";
 import { RaftMembership } from "../../cluster/membership.js";

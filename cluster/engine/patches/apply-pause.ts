@@ -7,7 +7,8 @@
  *
  * Upstream fix: none.
  */
-import type { Engine, EngineEntry } from "./engine.js";
+import type { LogIndex } from "../../base/types.js";
+import type { Engine, EngineEntry, EngineReady } from "./engine.js";
 
 export class ApplyPause {
   #unapplied: EngineEntry[] = [];
@@ -25,8 +26,9 @@ export class ApplyPause {
     };
   }
 
-  /** Keeps the rest of a batch for the next Ready after the pause. */
-  keep(unapplied: EngineEntry[]): void {
-    this.#unapplied = unapplied;
+  /** Removes the entries above `applied` from `ready`, and keeps them for the next Ready after the pause. */
+  keepUnapplied({ committedEntries }: EngineReady, applied: LogIndex): void {
+    const appliedCount = committedEntries.findLastIndex(({ index }) => index <= applied) + 1;
+    if (appliedCount < committedEntries.length) this.#unapplied = committedEntries.splice(appliedCount);
   }
 }

@@ -2,8 +2,8 @@
  * Adapts the Raft library (the "engine"), a TypeScript port of etcd's Raft. It creates the engine on top of our
  * log, and converts between the library's classes and this project's plain types.
  *
- * Only this folder touches the engine. Other code uses raft-core.ts, which documents how to call it safely.
- * Each other file in this folder changes one of its behaviours.
+ * Only this folder touches the engine's internals. Other code uses raft-core.ts, which documents how to call it
+ * safely. engine-state.ts reads those internals, and each other file here changes one of its behaviours.
  */
 
 import engineChanges from "@coaty/consensus.raft/ported/confchange/confchange.js";
@@ -304,4 +304,12 @@ export function createEngine(options: EngineOptions, storage: LogStorage, applie
 export function checkMembershipChange({ raft }: Engine, data: InstanceType<typeof pb.ConfChangeV2>): void {
   const [, , error] = new engineChanges.Changer(raft.prs, raft.raftLog.lastIndex()).simple(...data.changes);
   assertInvariant(error === null, `a change of membership that is not possible: ${String(error)}`);
+}
+
+/** Proposes several entries in one step, which the engine's own `propose` cannot. Returns whether it took them. */
+export function appendEntries({ raft }: Engine, entries: EngineEntry[]): boolean {
+  // Assign the entries afterwards, because the constructor would copy each one.
+  const proposal = new pb.Message({ type: pb.MessageType.MsgProp, from: raft.id });
+  proposal.entries = entries;
+  return raft.Step(proposal) === null;
 }

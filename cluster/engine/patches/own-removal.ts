@@ -2,9 +2,9 @@
  * Patch: a leader never commits its own removal from the cluster. A new leader can inherit such an
  * uncommitted entry from the previous leader, and the Raft engine does not handle that case.
  *
- * Suppose that A and B are the voters, and leader A commits its own removal and shuts down before B learns of
- * the commit. B would then wait forever for A's vote. So A commits nothing and transfers leadership, and B
- * commits the removal.
+ * Without it, the cluster can stop for good. Suppose that A and B are the voters, and leader A commits its own
+ * removal and shuts down before B learns of the commit. B would then wait forever for A's vote. So A commits
+ * nothing and transfers leadership, and B commits the removal.
  *
  * Upstream fix: none for this case. With etcd-io/raft ee0fe9d, a leader can step down after its removal.
  */

@@ -1,6 +1,7 @@
 /** Tests from which index the other members still need the leader's log. */
 import { expect, test } from "vitest";
-import type { CoreStatus, MemberProgress } from "../../../cluster/engine/raft-core.js";
+import type { MemberProgress } from "../../../cluster/engine/patches/engine-state.js";
+import type { CoreStatus } from "../../../cluster/engine/raft-core.js";
 import { neededFrom } from "../../../cluster/snapshot-keeper.js";
 
 const at = (match: number, awaitsSnapshot = false): MemberProgress => ({ match, awaitsSnapshot });
