@@ -8,7 +8,7 @@ import { JangadaError, NO_MEMORY_FOR_CLIENTS } from "../base/errors.js";
 import { limits } from "../base/limits/limits.js";
 import { isWildcard } from "../base/topic-names/topic-name.js";
 import type { NodeBroker } from "../replica/broker.js";
-import { bodyBytes, type StoredMessage } from "../state-machine/effects.js";
+import { bodyBytes, type StoredMessage } from "../state-machine/message.js";
 import { type Filter, FilterSet } from "../topics/filter-set.js";
 
 /**

@@ -6,7 +6,7 @@
 import type { IncomingMessage } from "node:http";
 import * as z from "zod";
 import { limits } from "../base/limits/limits.js";
-import type { OutgoingMessage } from "../state-machine/command.js";
+import type { OutgoingMessage } from "../state-machine/message.js";
 import {
   buildMessageProperties,
   EMPTY_PROPERTIES,

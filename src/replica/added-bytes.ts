@@ -3,7 +3,9 @@
  * to a retained document stores the whole new document, and a timer entry publishes all delayed messages that
  * are due. An entry's size alone therefore bounds neither memory use nor apply time.
  */
-import { type Applied, bodyBytes } from "../state-machine/effects.js";
+
+import type { Applied } from "../state-machine/effects.js";
+import { bodyBytes } from "../state-machine/message.js";
 
 /**
  * The bytes added to each message's size to account for storage overhead, so that empty messages are not

@@ -3,8 +3,8 @@
 import type { Scheduler } from "../../common/scheduler.js";
 import { JangadaError, PAUSED } from "../base/errors.js";
 import { stemsOf } from "../base/topic-names/topic-name.js";
-import { bodyBytes, type StoredMessage, type TopicRef } from "../state-machine/effects.js";
 import type { Machine } from "../state-machine/machine.js";
+import { bodyBytes, type StoredMessage, type TopicRef } from "../state-machine/message.js";
 import { isAlive } from "../state-machine/topics/retained.js";
 import type { HistoryStartQuery, ReadableStore, ReadPage, ReadQuery } from "../store/message-store.js";
 import type { Expiry } from "../store/series/source.js";

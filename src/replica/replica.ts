@@ -12,7 +12,7 @@ import { asJob, beginPiece, notePiece } from "../../common/job-notes.js";
 import { assertInvariant, FatalError } from "../base/errors.js";
 import { canHold, type GivenMemory, limits } from "../base/limits/limits.js";
 import { decodeEnvelope } from "../commands/decode.js";
-import type { Applied, Effect, StoredMessage } from "../state-machine/effects.js";
+import type { Applied, Effect } from "../state-machine/effects.js";
 import { tooLittleMemory } from "../state-machine/footprint.js";
 import {
   Machine,
@@ -20,6 +20,7 @@ import {
   type StateChange,
   type StateRecord,
 } from "../state-machine/machine.js";
+import type { StoredMessage } from "../state-machine/message.js";
 import type { ErasableStore } from "../store/erasable-store.js";
 import type { MessageStore, StoreMark } from "../store/message-store.js";
 import type { SnapshotFiles } from "../store/snapshot-files.js";

@@ -2,8 +2,9 @@
  * Lets the code that delivers messages to subscribers look up topics in the state machine, through the
  * `TopicDirectory` interface.
  */
-import type { TopicRef } from "../state-machine/effects.js";
+
 import type { Machine } from "../state-machine/machine.js";
+import type { TopicRef } from "../state-machine/message.js";
 import type { TopicDirectory } from "../topics/topic-selection.js";
 import type { PreSnapshotState } from "./client-events.js";
 

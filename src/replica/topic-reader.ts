@@ -2,8 +2,8 @@
 
 import type { Scheduler } from "../../common/scheduler.js";
 import type { Retention } from "../state-machine/command.js";
-import type { TopicRef } from "../state-machine/effects.js";
 import type { Machine, Topic } from "../state-machine/machine.js";
+import type { TopicRef } from "../state-machine/message.js";
 import type { ReadableStore } from "../store/message-store.js";
 
 /** A topic as GET /topics shows it. */

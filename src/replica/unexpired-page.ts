@@ -2,7 +2,7 @@
  * Reads a page of stored messages, skipping those that have expired. If that leaves the page short, it reads
  * further, so that a request such as `last=10` is served in one page.
  */
-import { bodyBytes, type StoredMessage } from "../state-machine/effects.js";
+import { bodyBytes, type StoredMessage } from "../state-machine/message.js";
 import type { PageStore, ReadPage, ReadQuery } from "../store/message-store.js";
 
 /**

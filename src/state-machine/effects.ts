@@ -7,8 +7,6 @@ import type { ErrorCode } from "../base/errors.js";
 import { hashText } from "./hash.js";
 import type { MessageContent, StoredMessage, TopicRef } from "./message.js";
 
-export { bodyBytes, type StoredMessage, type TopicRef } from "./message.js";
-
 /** The reply to a request, as the requester receives it. */
 export type Reply = MessageContent;
 

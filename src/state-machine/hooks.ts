@@ -6,7 +6,8 @@
  */
 
 import type { Identity } from "../base/access/model.js";
-import type { EffectList, StoredMessage } from "./effects.js";
+import type { EffectList } from "./effects.js";
+import type { StoredMessage } from "./message.js";
 import type { PublishCommand } from "./topics/commands.js";
 import type { MutableTopic } from "./topics/topics.js";
 

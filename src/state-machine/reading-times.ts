@@ -1,7 +1,7 @@
 /** Extracts the times by which the readings of a topic are ordered. */
 import { parseDeviceTime } from "../../common/device-time.js";
 import type { ReadingTimes } from "../../common/reading-order.js";
-import type { StoredMessage } from "./effects.js";
+import type { StoredMessage } from "./message.js";
 import { timePropertyIn } from "./message-properties.js";
 import type { Dates } from "./stream/calendar.js";
 

@@ -2,7 +2,7 @@
 
 import { ANY_SUFFIX, DEAD_PREFIX } from "../base/topic-names/topic-name.js";
 import { EXPIRY, ORIGIN } from "../state-machine/consumers/consumer-view.js";
-import type { StoredMessage } from "../state-machine/effects.js";
+import type { StoredMessage } from "../state-machine/message.js";
 import { copyMessage } from "../state-machine/message.js";
 import { buildMessageProperties, readMessageProperties } from "../state-machine/message-properties.js";
 

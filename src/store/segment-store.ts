@@ -13,7 +13,7 @@ import { systemScheduler } from "../../common/scheduler.js";
 import { assertInvariant, FatalError } from "../base/errors.js";
 import { limits, memoryBounds } from "../base/limits/limits.js";
 import { DEAD_PREFIX } from "../base/topic-names/topic-name.js";
-import type { StoredMessage, TopicRef } from "../state-machine/effects.js";
+import type { StoredMessage, TopicRef } from "../state-machine/message.js";
 import type { Erasure, ErasureStep } from "./erasable-store.js";
 import { type DeletedNames, eraseDeadLetterIfDeleted } from "./erased-dead-letters.js";
 import { inlineMaintenanceRunner } from "./maintenance.js";

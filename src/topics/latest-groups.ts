@@ -7,7 +7,7 @@
  */
 import type { Cancel } from "../base/runtime/clock.js";
 import { TopicTrie } from "../base/topic-names/topic-trie.js";
-import type { StoredMessage } from "../state-machine/effects.js";
+import type { StoredMessage } from "../state-machine/message.js";
 import type { FilterSet } from "./filter-set.js";
 import { LatestLists, type ListUser } from "./latest-lists.js";
 import { LatestRound } from "./latest-round.js";

@@ -7,7 +7,7 @@
  */
 import { lowerBound } from "../../common/search.js";
 import { assertInvariant } from "../base/errors.js";
-import { bodyBytes, type StoredMessage } from "../state-machine/effects.js";
+import { bodyBytes, type StoredMessage } from "../state-machine/message.js";
 import type { ReadPage, ReadQuery } from "../store/message-store.js";
 import type { FilterSet } from "./filter-set.js";
 import type { LatestLists } from "./latest-lists.js";

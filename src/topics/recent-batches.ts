@@ -4,7 +4,7 @@
  */
 
 import { isCacheable } from "../base/topic-names/topic-name.js";
-import { bodyBytes } from "../state-machine/effects.js";
+import { bodyBytes } from "../state-machine/message.js";
 import type { DeliveryBatch } from "./subscriber.js";
 
 /** The array that every empty `BatchCache` shares, which saves an allocation each. */

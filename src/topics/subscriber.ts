@@ -5,7 +5,7 @@
  * protocol server provides a `SubscriberSink`, which writes batches of messages to the client. When the
  * connection is full, delivery pauses until the server calls `Subscription.resume`.
  */
-import type { StoredMessage } from "../state-machine/effects.js";
+import type { StoredMessage } from "../state-machine/message.js";
 import type { FilterSet } from "./filter-set.js";
 
 /**

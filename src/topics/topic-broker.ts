@@ -14,7 +14,7 @@ import { append, EMPTY } from "../../common/lists.js";
 import type { Cancel, Clock } from "../base/runtime/clock.js";
 import type { DurationHistogram } from "../base/runtime/metrics.js";
 import { SmallSet } from "../base/topic-names/small-set.js";
-import { bodyBytes, type StoredMessage, type TopicRef } from "../state-machine/effects.js";
+import { bodyBytes, type StoredMessage, type TopicRef } from "../state-machine/message.js";
 import { type FanoutShares, fanoutShares, REFERENCE_BYTES } from "./fanout-memory.js";
 import type { FilterSet } from "./filter-set.js";
 import { FlushTimer } from "./flush-timer.js";

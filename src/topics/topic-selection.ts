@@ -1,7 +1,7 @@
 /** Resolves a filter set to the existing topics that it matches, for reads of the store. */
 
 import { isWildcard } from "../base/topic-names/topic-name.js";
-import type { StoredMessage, TopicRef } from "../state-machine/effects.js";
+import type { StoredMessage, TopicRef } from "../state-machine/message.js";
 import type { TopicSelection } from "../store/message-store.js";
 import type { FilterSet } from "./filter-set.js";
 import type { CachedBatch } from "./recent-batches.js";

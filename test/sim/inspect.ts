@@ -1,5 +1,5 @@
 /** Checks that a node's store and state agree with the ledger and the history, after a start or while it runs. */
-import type { StoredMessage } from "../../src/state-machine/effects.js";
+import type { StoredMessage } from "../../src/state-machine/message.js";
 import type { MemberLife } from "./member-life.js";
 import { mayTrim, PLENTY } from "./profile.js";
 import type { Setting } from "./setting.js";

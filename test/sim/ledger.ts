@@ -4,7 +4,8 @@
  */
 
 import { BRIDGE_PUBLISHERS } from "../../src/state-machine/consumers/consumer-view.js";
-import type { Published, StoredMessage, TopicRef } from "../../src/state-machine/effects.js";
+import type { Published } from "../../src/state-machine/effects.js";
+import type { StoredMessage, TopicRef } from "../../src/state-machine/message.js";
 import { readMessageProperties } from "../../src/state-machine/message-properties.js";
 import { Downtime } from "./time/downtime.js";
 import type { World } from "./world.js";

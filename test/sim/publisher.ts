@@ -2,8 +2,10 @@
  * A publisher that submits commands singly or in bursts, with and without idempotency keys. It retries a keyed publish
  * whose outcome is unknown. Every result is checked against the ledger.
  */
-import type { Command, OutgoingMessage } from "../../src/state-machine/command.js";
+
+import type { Command } from "../../src/state-machine/command.js";
 import type { CommandResult, Published } from "../../src/state-machine/effects.js";
+import type { OutgoingMessage } from "../../src/state-machine/message.js";
 import type { Chance } from "./chance.js";
 import { contentTypeOf, payloadOf } from "./ledger.js";
 import type { Life } from "./life.js";

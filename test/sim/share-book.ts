@@ -10,7 +10,8 @@ import type {
   SubscribeCommand,
   UnsubscribeCommand,
 } from "../../src/state-machine/command.js";
-import type { CommandResult, StoredMessage } from "../../src/state-machine/effects.js";
+import type { CommandResult } from "../../src/state-machine/effects.js";
+import type { StoredMessage } from "../../src/state-machine/message.js";
 import type { Ledger } from "./ledger.js";
 import type { Stay } from "./session-book.js";
 import type { World } from "./world.js";

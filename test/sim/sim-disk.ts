@@ -3,7 +3,7 @@
  * each of those writes. The next process gets copies, so that the dead one cannot affect it.
  */
 
-import type { StoredMessage } from "../../src/state-machine/effects.js";
+import type { StoredMessage } from "../../src/state-machine/message.js";
 import { emptyLogImage, type MemoryLogImage } from "../support/memory-log.js";
 import type { MemorySnapshotImage } from "../support/memory-snapshot-store.js";
 import type { MemoryStateImage } from "../support/memory-state-store.js";

@@ -3,7 +3,7 @@
 import type { SnapshotMeta } from "../../cluster/base/types.js";
 import type { LogAppend } from "../../cluster/log/log-store.js";
 import type { SnapshotSink, SnapshotSource } from "../../cluster/log/snapshot-store.js";
-import type { StoredMessage, TopicRef } from "../../src/state-machine/effects.js";
+import type { StoredMessage, TopicRef } from "../../src/state-machine/message.js";
 import type { StoreMark } from "../../src/store/message-store.js";
 import type { RetentionOutcome, RetentionPolicy } from "../../src/store/retention-store.js";
 import type { StateStoreChange } from "../../src/store/state/state-store.js";

@@ -2,7 +2,7 @@
  * An in-memory message store that a test controls. Asynchronous reads complete only when the test calls `land`, and any topic can
  * be trimmed through any position.
  */
-import type { StoredMessage } from "../../src/state-machine/effects.js";
+import type { StoredMessage } from "../../src/state-machine/message.js";
 import type {
   HistoryStartQuery,
   PageStore,

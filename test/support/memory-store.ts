@@ -4,7 +4,7 @@
  */
 
 import { assertInvariant } from "../../src/base/errors.js";
-import type { StoredMessage, TopicRef } from "../../src/state-machine/effects.js";
+import type { StoredMessage, TopicRef } from "../../src/state-machine/message.js";
 import { type DeletedNames, eraseDeadLetterIfDeleted } from "../../src/store/erased-dead-letters.js";
 import type { MemberStore } from "../../src/store/member-store.js";
 import {

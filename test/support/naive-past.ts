@@ -1,5 +1,5 @@
 /** A reference implementation of `ReadableStore.startOfHistory` that scans every message. */
-import type { StoredMessage } from "../../src/state-machine/effects.js";
+import type { StoredMessage } from "../../src/state-machine/message.js";
 import type { HistoryStartQuery, ReadQuery } from "../../src/store/message-store.js";
 
 /** A read query for all stored messages that the history query could select. */

@@ -7,14 +7,9 @@
 import { ERROR_CODES } from "../../base/errors.js";
 import { limits } from "../../base/limits/limits.js";
 import { isReplyTopic } from "../../base/topic-names/topic-name.js";
-import {
-  immediateWrite,
-  type OutgoingMessage,
-  type PublishCommand,
-  replyCommand,
-} from "../../state-machine/command.js";
+import { immediateWrite, type PublishCommand, replyCommand } from "../../state-machine/command.js";
 import type { Failed } from "../../state-machine/effects.js";
-import { createMessage } from "../../state-machine/message.js";
+import { createMessage, type OutgoingMessage } from "../../state-machine/message.js";
 import type { Session } from "../../state-machine/sessions/session-view.js";
 import type { ClientAccess } from "./authentication.js";
 import { type Conditional, conditionalIn, NOT_CONDITIONAL } from "./conditions.js";

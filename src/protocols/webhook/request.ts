@@ -2,7 +2,7 @@
 import { createHash, createHmac } from "node:crypto";
 import { PRESETS, type Preset } from "../../../common/notification-presets.js";
 import type { Push } from "../../services/consumers/sender.js";
-import type { StoredMessage } from "../../state-machine/effects.js";
+import type { StoredMessage } from "../../state-machine/message.js";
 import { isTraceName, traceHeaders } from "../trace.js";
 import { readDestination, SECRET_PREFIX, type WebhookDestination } from "./destination.js";
 

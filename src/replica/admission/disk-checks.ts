@@ -4,7 +4,8 @@
  */
 import { COPIES } from "../../../cluster/disk-pressure.js";
 import { freesDiskSpace, needsDiskSpace } from "../../state-machine/disk-space.js";
-import { bodyBytes, type Failed } from "../../state-machine/effects.js";
+import type { Failed } from "../../state-machine/effects.js";
+import { bodyBytes } from "../../state-machine/message.js";
 import type { Needs, ResourcePool } from "../../state-machine/needs.js";
 import type { Candidate, DiskStatus, Resources } from "./check.js";
 import { THRESHOLDS } from "./thresholds.js";

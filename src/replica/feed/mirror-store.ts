@@ -7,8 +7,8 @@ import type { CallParams } from "../../../cluster/transport/transport.js";
 import { FairQueue } from "../../../common/fair-queue.js";
 import { assertInvariant } from "../../base/errors.js";
 import { isCacheable } from "../../base/topic-names/topic-name.js";
-import type { StoredMessage, TopicRef } from "../../state-machine/effects.js";
 import type { Machine } from "../../state-machine/machine.js";
+import type { StoredMessage, TopicRef } from "../../state-machine/message.js";
 import type {
   HistoryStartQuery,
   ReadPage,

@@ -21,7 +21,7 @@ import { encodeLinkFrame, WireKind } from "../../../cluster/transport/frame-code
 import { ByteReader } from "../../base/codec/byte-reader.js";
 import { ByteWriter } from "../../base/codec/byte-writer.js";
 import type { ClockReport } from "../../commands/log-clock.js";
-import type { StoredMessage, TopicRef } from "../../state-machine/effects.js";
+import type { StoredMessage, TopicRef } from "../../state-machine/message.js";
 import { storedMessage } from "../../state-machine/message.js";
 import { decodeOutgoingMessage, encodeOutgoingMessage } from "../../state-machine/message-codec.js";
 import type { BacklogFloor } from "../../store/messages/trims.js";

@@ -4,7 +4,7 @@
  */
 import type { Identity } from "../../base/access/model.js";
 import type { Consumer } from "../../state-machine/consumers/consumer-view.js";
-import type { StoredMessage } from "../../state-machine/effects.js";
+import type { StoredMessage } from "../../state-machine/message.js";
 import type { PushSender } from "./sender.js";
 
 /**

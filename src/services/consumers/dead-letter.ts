@@ -6,7 +6,7 @@
 import { limits } from "../../base/limits/limits.js";
 import type { BuryCommand } from "../../state-machine/command.js";
 import { type ConsumerJob, EXPIRY, ORIGIN } from "../../state-machine/consumers/consumer-view.js";
-import type { StoredMessage } from "../../state-machine/effects.js";
+import type { StoredMessage } from "../../state-machine/message.js";
 import { copyMessage } from "../../state-machine/message.js";
 import { buildMessageProperties, readMessageProperties } from "../../state-machine/message-properties.js";
 import type { CalendarView } from "../../state-machine/stream/calendar.js";

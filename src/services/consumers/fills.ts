@@ -11,7 +11,7 @@ import {
   deadTopicOf,
   publisherOf,
 } from "../../state-machine/consumers/consumer-view.js";
-import { bodyBytes, type StoredMessage } from "../../state-machine/effects.js";
+import { bodyBytes, type StoredMessage } from "../../state-machine/message.js";
 import type { TopicSelection } from "../../store/message-store.js";
 import { FilterSet } from "../../topics/filter-set.js";
 import { originalOf } from "./dead-letter.js";

@@ -5,7 +5,8 @@
 import { JangadaError, PAUSED } from "../../base/errors.js";
 import { limits } from "../../base/limits/limits.js";
 import type { Consumer } from "../../state-machine/consumers/consumer-view.js";
-import type { Lease, StoredMessage } from "../../state-machine/effects.js";
+import type { Lease } from "../../state-machine/effects.js";
+import type { StoredMessage } from "../../state-machine/message.js";
 import type { ReadPage, ReadQuery } from "../../store/message-store.js";
 import { type Original, originalOf } from "./dead-letter.js";
 import type { ConsumerParts } from "./parts.js";

@@ -2,7 +2,7 @@
 import type { Preset } from "../../../common/notification-presets.js";
 import { ALARMS_PREFIX } from "../../base/topic-names/topic-name.js";
 import { sanitize } from "../../state-machine/alarms/alarm-message.js";
-import type { StoredMessage } from "../../state-machine/effects.js";
+import type { StoredMessage } from "../../state-machine/message.js";
 
 /** The maximum number of entries that a notification lists. The others are only counted. */
 const ENTRIES_MAX = 100;

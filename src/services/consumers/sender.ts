@@ -4,7 +4,7 @@
  */
 import type { PresetName } from "../../../common/notification-presets.js";
 import type { Cancel } from "../../base/runtime/clock.js";
-import type { StoredMessage } from "../../state-machine/effects.js";
+import type { StoredMessage } from "../../state-machine/message.js";
 import type { Dates } from "../../state-machine/stream/calendar.js";
 
 export interface Push {

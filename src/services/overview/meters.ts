@@ -3,7 +3,7 @@
  * ones use no memory or CPU.
  */
 import type { Clock } from "../../base/runtime/clock.js";
-import type { StoredMessage } from "../../state-machine/effects.js";
+import type { StoredMessage } from "../../state-machine/message.js";
 import type { ClientName, Rates } from "./report.js";
 
 /** The sampling interval. Rates are averaged over the current interval and the previous one. */

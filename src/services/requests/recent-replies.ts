@@ -8,7 +8,8 @@
 import { fromLatin1, toLatin1 } from "../../base/codec/owned-copy.js";
 import { limits } from "../../base/limits/limits.js";
 import type { Clock } from "../../base/runtime/clock.js";
-import { bodyBytes, type Reply } from "../../state-machine/effects.js";
+import type { Reply } from "../../state-machine/effects.js";
+import { bodyBytes } from "../../state-machine/message.js";
 
 /** The estimated memory overhead of a cache entry and its topic, excluding the reply itself. */
 const ENTRY_BYTES = 256;

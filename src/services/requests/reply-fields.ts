@@ -5,7 +5,7 @@
 import { FieldScanner } from "../../base/fields/scanner.js";
 import type { FieldPath } from "../../base/fields/syntax.js";
 import { TopicTrie } from "../../base/topic-names/topic-trie.js";
-import type { StoredMessage } from "../../state-machine/effects.js";
+import type { StoredMessage } from "../../state-machine/message.js";
 
 /**
  * The fields extracted from a message's JSON payload. Each key is a field's path (see `fieldNameOf`), and

@@ -7,7 +7,7 @@ import { toLatin1 } from "../../base/codec/owned-copy.js";
 import type { FieldPath } from "../../base/fields/syntax.js";
 import type { Cancel } from "../../base/runtime/clock.js";
 import type { NodeBroker } from "../../replica/broker.js";
-import type { StoredMessage } from "../../state-machine/effects.js";
+import type { StoredMessage } from "../../state-machine/message.js";
 import {
   BACKLOG_PROPERTY,
   DUE_PROPERTY,

@@ -6,7 +6,7 @@
 import type { ReadingTimes } from "../../../common/reading-order.js";
 import { filterMatches } from "../../base/topic-names/topic-name.js";
 import { LATE_READINGS_SINCE, MISSING_FIELDS_SINCE } from "../cluster-version.js";
-import type { StoredMessage } from "../effects.js";
+import type { StoredMessage } from "../message.js";
 import { readingTimesOf } from "../reading-times.js";
 import type { RecordBatch } from "../records/record-batch.js";
 import type { StateRecord } from "../records/records.js";

@@ -19,7 +19,7 @@ import {
   isTopicFilter,
   isWildcard,
 } from "../../base/topic-names/topic-name.js";
-import type { StoredMessage } from "../effects.js";
+import type { StoredMessage } from "../message.js";
 import type { AlarmReading, AlarmSettings } from "./commands.js";
 import { ALARM_LIMITS } from "./commands.js";
 

@@ -1,6 +1,5 @@
 /** Defines the commands that manage consumers and their jobs. Added in cluster version 6. */
-import type { MessageContent } from "../message.js";
-import type { OutgoingMessage } from "../topics/commands.js";
+import type { MessageContent, OutgoingMessage } from "../message.js";
 
 /** The configuration of a consumer. All durations are in milliseconds. */
 export interface ConsumerSettings {

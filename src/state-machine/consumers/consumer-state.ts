@@ -13,8 +13,9 @@ import { ALL_PERMISSIONS, type Permissions } from "../../base/access/permissions
 import type { AccessRules } from "../../base/access/rules.js";
 import { limits } from "../../base/limits/limits.js";
 import { consumerOfDeadTopic, DEAD_PREFIX, filterMatches } from "../../base/topic-names/topic-name.js";
-import { bodyBytes, type Lease, leaseOf, type SessionOwner, type StoredMessage } from "../effects.js";
+import { type Lease, leaseOf, type SessionOwner } from "../effects.js";
 import { COSTS } from "../footprint.js";
+import { bodyBytes, type StoredMessage } from "../message.js";
 import {
   type ConsumerSettings,
   type FillCommand,

@@ -18,10 +18,10 @@ import type { Identity } from "../../base/access/model.js";
 import { ByteReader } from "../../base/codec/byte-reader.js";
 import { ByteWriter } from "../../base/codec/byte-writer.js";
 import { readIdentity, writeIdentity } from "../access/codec.js";
+import type { OutgoingMessage } from "../message.js";
 import { createMessage } from "../message.js";
 import { flagsOfDelivery, readContent, readDelivery, writeContent } from "../message-codec.js";
 import { openRecord, RECORD_VERSION } from "../records/records.js";
-import type { OutgoingMessage } from "../topics/commands.js";
 import { readSchedule, writeSchedule } from "./codec.js";
 import type { DelayCommand, Schedule } from "./commands.js";
 

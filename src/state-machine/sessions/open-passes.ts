@@ -6,7 +6,8 @@
 import { firstIndex } from "../../../common/search.js";
 import { limits } from "../../base/limits/limits.js";
 import { filterMatches } from "../../base/topic-names/topic-name.js";
-import { clientNumberOf, type StoredMessage } from "../effects.js";
+import { clientNumberOf } from "../effects.js";
+import type { StoredMessage } from "../message.js";
 import { passCost } from "./costs.js";
 import type { PassProgress } from "./delivery-progress.js";
 import { CHANGED_PROGRESS, type SessionState } from "./session-state.js";

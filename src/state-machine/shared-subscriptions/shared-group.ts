@@ -2,7 +2,9 @@
  * Holds the members and the backlog of one shared subscription (MQTT 5.0, 4.8.2). Each message is either
  * assigned to one member or waiting in the backlog.
  */
-import type { EffectList, StoredMessage } from "../effects.js";
+
+import type { EffectList } from "../effects.js";
+import type { StoredMessage } from "../message.js";
 import type { RecordBatch } from "../records/record-batch.js";
 import { recordKey } from "../records/records.js";
 import type { SubscriptionOptions } from "../sessions/commands.js";

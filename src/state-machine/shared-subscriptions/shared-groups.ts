@@ -7,9 +7,10 @@
 import { maxMinFairCap } from "../../base/limits/limits.js";
 import { TopicTrie } from "../../base/topic-names/topic-trie.js";
 import { FAIR_QUOTAS_SINCE, SHARED_WINDOWS_SINCE } from "../cluster-version.js";
-import type { EffectList, StoredMessage, TopicRef } from "../effects.js";
+import type { EffectList } from "../effects.js";
 import { COSTS } from "../footprint.js";
 import type { BacklogCursor } from "../holdings.js";
+import type { StoredMessage, TopicRef } from "../message.js";
 import type { RecordBatch } from "../records/record-batch.js";
 import type { SessionProgress, SubscriptionOptions } from "../sessions/commands.js";
 import type { SessionState } from "../sessions/session-state.js";

@@ -11,7 +11,7 @@
  *     downtime   count (stoppedMs lengthMs)...
  */
 import { lowerBound } from "../../../common/search.js";
-import type { StoredMessage } from "../effects.js";
+import type { StoredMessage } from "../message.js";
 import type { RecordBatch } from "../records/record-batch.js";
 import { openRecord, type StateRecord } from "../records/records.js";
 import type { CountDowntimeCommand } from "./commands.js";

@@ -20,12 +20,12 @@ import type { ByteWriter } from "../../base/codec/byte-writer.js";
 import type { CommandCodec, EnvelopeSoFar } from "../../base/codec/command-codec.js";
 import { readPacketId, writePacketId } from "../../base/codec/packet-id.js";
 import { FatalError } from "../../base/errors.js";
+import type { OutgoingMessage } from "../message.js";
 import { decodeOutgoingMessage, encodeOutgoingMessage } from "../message-codec.js";
 import type {
   CreateTopicCommand,
   DeleteTopicCommand,
   EndTopicsCommand,
-  OutgoingMessage,
   PublishCommand,
   UpdateTopicCommand,
 } from "./commands.js";

@@ -1,7 +1,6 @@
 /** Defines the commands that publish messages and manage topics. */
 import type { OutgoingMessage } from "../message.js";
 
-export type { OutgoingMessage } from "../message.js";
 export { NO_PROPERTIES } from "../message-properties.js";
 
 /** A topic's retention limits. An omitted field means the node's default, and 0 is not allowed. */

@@ -4,8 +4,8 @@
  */
 
 import { fromLatin1, ownedCopy, toLatin1 } from "../../base/codec/owned-copy.js";
-import type { StoredMessage, TopicRef } from "../effects.js";
 import { INLINE_BYTES_MAX, type Sized } from "../footprint.js";
+import type { StoredMessage, TopicRef } from "../message.js";
 import { copyMessage } from "../message.js";
 import { NO_PROPERTIES } from "./commands.js";
 import type { RetainedRecord } from "./topic-records.js";

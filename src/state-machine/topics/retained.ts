@@ -6,9 +6,9 @@
 
 import { TopicTrie } from "../../base/topic-names/topic-trie.js";
 import { type Due, DueTimes } from "../due-times.js";
-import { bodyBytes, type StoredMessage } from "../effects.js";
 import { retainedCost, retainedOutside, type Sized, treeCostMax } from "../footprint.js";
 import type { Holdings } from "../holdings.js";
+import { bodyBytes, type StoredMessage } from "../message.js";
 import type { RecordBatch } from "../records/record-batch.js";
 import { recordKey } from "../records/records.js";
 import { RetainedMessage } from "./retained-message.js";

@@ -19,8 +19,8 @@
 
 import type { ByteReader } from "../../base/codec/byte-reader.js";
 import type { ByteWriter } from "../../base/codec/byte-writer.js";
-import type { StoredMessage } from "../effects.js";
 import { hashText } from "../hash.js";
+import type { StoredMessage } from "../message.js";
 import { checkedQos } from "../message-codec.js";
 import {
   isFirstVersion,

@@ -4,8 +4,8 @@
  * names share, because a branch uses four times the memory of a leaf.
  */
 import { filterMatches } from "../../base/topic-names/topic-name.js";
-import type { TopicRef } from "../effects.js";
 import { COSTS } from "../footprint.js";
+import type { TopicRef } from "../message.js";
 
 /** An inner node of the topic tree. Except for the root, it has at least two topics at or below it. */
 class Branch {

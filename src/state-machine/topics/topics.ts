@@ -5,9 +5,9 @@
 
 import { firstIndex, firstIndexFrom } from "../../../common/search.js";
 import { isListedTopic, type TopicPool, topicPoolOf } from "../../base/topic-names/topic-pool.js";
-import type { TopicRef } from "../effects.js";
 import { newTopicCost, topicCost } from "../footprint.js";
 import type { Holdings } from "../holdings.js";
+import type { TopicRef } from "../message.js";
 import type { RecordBatch } from "../records/record-batch.js";
 import { corruptStateError, recordKey, recordNumberOf, type StateRecord } from "../records/records.js";
 import type { RuledTopic } from "../retention/rule-set.js";

@@ -1,6 +1,6 @@
 /** Reads blocks and groups of a segment and verifies their checksums. */
 import { readFully } from "../../../common/disk.js";
-import type { StoredMessage, TopicRef } from "../../state-machine/effects.js";
+import type { StoredMessage, TopicRef } from "../../state-machine/message.js";
 import {
   type BlockEntry,
   decodeBlock,

@@ -20,7 +20,7 @@
 import { crc32 } from "node:zlib";
 import { assertInvariant } from "../../base/errors.js";
 import { NO_PROPERTIES } from "../../state-machine/command.js";
-import type { StoredMessage, TopicRef } from "../../state-machine/effects.js";
+import type { StoredMessage, TopicRef } from "../../state-machine/message.js";
 
 export const GROUP_HEADER_BYTES = 32;
 export const BLOCK_HEADER_BYTES = 56;

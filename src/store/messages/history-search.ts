@@ -6,7 +6,7 @@
  * is halved when it overflows the page, so the number of reads is logarithmic in the distance.
  */
 import { FairQueue } from "../../../common/fair-queue.js";
-import { bodyBytes, type StoredMessage } from "../../state-machine/effects.js";
+import { bodyBytes, type StoredMessage } from "../../state-machine/message.js";
 import type { HistoryStartQuery, ReadPage, ReadQuery, TopicSelection } from "../message-store.js";
 import type { RecentMessages } from "./recent-messages.js";
 import type { SegmentCatalog } from "./segment-catalog.js";

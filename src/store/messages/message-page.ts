@@ -4,7 +4,7 @@
  * As ordinary objects, the messages would live long enough to reach V8's old generation, which is rarely
  * collected. A busy node would then accumulate garbage of several times their size.
  */
-import { bodyBytes, type StoredMessage, type TopicRef } from "../../state-machine/effects.js";
+import { bodyBytes, type StoredMessage, type TopicRef } from "../../state-machine/message.js";
 import { encodedBytesMaxOf } from "./block.js";
 
 /**

@@ -26,7 +26,7 @@
 import { deflateRawSync, inflateRawSync } from "node:zlib";
 import { assertInvariant } from "../../base/errors.js";
 import { NO_PROPERTIES } from "../../state-machine/command.js";
-import type { StoredMessage, TopicRef } from "../../state-machine/effects.js";
+import type { StoredMessage, TopicRef } from "../../state-machine/message.js";
 import {
   BLOCK_HEADER_BYTES,
   type BlockEntry,

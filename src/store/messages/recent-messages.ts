@@ -3,7 +3,7 @@
  * to disk. Positions are contiguous, so a position maps directly to a slot.
  */
 import { assertInvariant } from "../../base/errors.js";
-import { bodyBytes, type StoredMessage, type TopicRef } from "../../state-machine/effects.js";
+import { bodyBytes, type StoredMessage, type TopicRef } from "../../state-machine/message.js";
 import { BODY_BYTES, type MessageField, MessagePage, PAGE_MESSAGES, PREVIOUS } from "./message-page.js";
 
 /**

@@ -3,7 +3,7 @@
  * after they are decompressed. They are stored in typed arrays outside the JavaScript heap, not as objects.
  */
 import type { Scheduler } from "../../../common/scheduler.js";
-import type { StoredMessage } from "../../state-machine/effects.js";
+import type { StoredMessage } from "../../state-machine/message.js";
 import { encodedBytesMaxOf } from "./block.js";
 import { type EncodedRecord, encodePieceRecord } from "./piece.js";
 

@@ -3,7 +3,7 @@
  * and merged by position; many topics are read by scanning whole groups.
  */
 import { JangadaError } from "../../base/errors.js";
-import type { StoredMessage } from "../../state-machine/effects.js";
+import type { StoredMessage } from "../../state-machine/message.js";
 import type { ReadPage, ReadQuery } from "../message-store.js";
 import { type BlockEntry, decodeBlock, decodeBlockEntry, type Scratch } from "./block.js";
 import { openGroup, readBlocks, readSegmentBytes } from "./block-reader.js";

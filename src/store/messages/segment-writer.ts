@@ -7,7 +7,7 @@
  */
 import { writeFully } from "../../../common/disk.js";
 import { assertInvariant, type FatalError } from "../../base/errors.js";
-import type { StoredMessage } from "../../state-machine/effects.js";
+import type { StoredMessage } from "../../state-machine/message.js";
 import type { StoreMark } from "../message-store.js";
 import {
   BLOCK_HEADER_BYTES,

@@ -5,7 +5,7 @@
 import { firstIndex } from "../../../common/search.js";
 import { limits } from "../../base/limits/limits.js";
 import { zoneNamed } from "../../config/zone.js";
-import type { StoredMessage } from "../../state-machine/effects.js";
+import type { StoredMessage } from "../../state-machine/message.js";
 import { dateIn } from "../../state-machine/stream/calendar.js";
 import { LocalTime } from "../series/local-time.js";
 import { type PositionRange, type ScannedPage, type ScanPlan, scanPage } from "../series/scan.js";

@@ -5,7 +5,7 @@
  */
 
 import type { Scheduler } from "../../../common/scheduler.js";
-import type { TopicRef } from "../../state-machine/effects.js";
+import type { TopicRef } from "../../state-machine/message.js";
 import type { TopicSelection } from "../message-store.js";
 import { ORDINARY, type RetentionAccount } from "./account.js";
 import { ENCODED_BYTES_MAX, PAYLOAD_BYTES, QOS, TIMESTAMP } from "./message-page.js";

@@ -6,7 +6,7 @@
  */
 
 import type { Scheduler } from "../../../common/scheduler.js";
-import type { StoredMessage } from "../../state-machine/effects.js";
+import type { StoredMessage } from "../../state-machine/message.js";
 import {
   BLOCK_HEADER_BYTES,
   type BlockEntry,

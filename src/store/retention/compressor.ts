@@ -3,7 +3,7 @@
  * sorts them by topic, and writes them in separately compressed chunks. See piece.ts for the format.
  */
 import type { Scheduler } from "../../../common/scheduler.js";
-import type { StoredMessage } from "../../state-machine/effects.js";
+import type { StoredMessage } from "../../state-machine/message.js";
 import {
   BLOCK_HEADER_BYTES,
   decodeBlock,

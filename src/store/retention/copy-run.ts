@@ -6,7 +6,7 @@
 import type { Pace } from "../../../common/disk.js";
 import { asError } from "../../../common/errors.js";
 import type { Scheduler } from "../../../common/scheduler.js";
-import type { StoredMessage } from "../../state-machine/effects.js";
+import type { StoredMessage } from "../../state-machine/message.js";
 import { type DeletedNames, eraseDeadLetterIfDeleted } from "../erased-dead-letters.js";
 import { decodeBlockEntry } from "../messages/block.js";
 import { openGroup, readSegmentBytes } from "../messages/block-reader.js";

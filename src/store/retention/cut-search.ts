@@ -7,7 +7,7 @@
  * only by what was published since retention last ran.
  */
 import type { Scheduler } from "../../../common/scheduler.js";
-import type { StoredMessage } from "../../state-machine/effects.js";
+import type { StoredMessage } from "../../state-machine/message.js";
 import { type BlockEntry, diskBytesOf } from "../messages/block.js";
 import { messagesAbove } from "../messages/block-reader.js";
 import type { Segment, SegmentCatalog, SegmentHandle } from "../messages/segment-catalog.js";

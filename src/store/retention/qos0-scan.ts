@@ -6,7 +6,7 @@
  * the first one still needed. The segment has to be copied without the QoS 0 messages instead.
  */
 import type { Scheduler } from "../../../common/scheduler.js";
-import { bodyBytes, type StoredMessage } from "../../state-machine/effects.js";
+import { bodyBytes, type StoredMessage } from "../../state-machine/message.js";
 import { decodeBlock, decodeBlockEntry } from "../messages/block.js";
 import { isPiece, MESSAGE_PIECE, openPiece, PieceCursor, peekPieceRecord } from "../messages/piece.js";
 import type { Segment, SegmentHandle } from "../messages/segment-catalog.js";

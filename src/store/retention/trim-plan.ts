@@ -3,7 +3,7 @@
  * message store applies it.
  */
 
-import type { StoredMessage } from "../../state-machine/effects.js";
+import type { StoredMessage } from "../../state-machine/message.js";
 import type { BlockEntry } from "../messages/block.js";
 import { messagesAbove, partAbove } from "../messages/block-reader.js";
 import {

@@ -3,7 +3,7 @@ import type { Scheduler, WorkOwner } from "../../../common/scheduler.js";
 import { meets } from "../../base/fields/field-value.js";
 import { type FieldLookup, FieldScanner, textAt } from "../../base/fields/scanner.js";
 import type { FieldCondition, FieldPath } from "../../base/fields/syntax.js";
-import type { StoredMessage } from "../../state-machine/effects.js";
+import type { StoredMessage } from "../../state-machine/message.js";
 import { timePropertyIn } from "../../state-machine/message-properties.js";
 import type { Dates } from "../../state-machine/stream/calendar.js";
 import type { LocalTime } from "./local-time.js";

@@ -2,7 +2,7 @@
  * Turns a page of a topic's messages into readings, in a form that is cheap to copy between threads. For a
  * long time series this runs as a maintenance task.
  */
-import type { StoredMessage } from "../../state-machine/effects.js";
+import type { StoredMessage } from "../../state-machine/message.js";
 import type { CalendarView } from "../../state-machine/stream/calendar.js";
 import {
   type PageReadings,

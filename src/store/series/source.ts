@@ -1,5 +1,5 @@
 /** Gives a time series query the readings and the stored summaries of one topic. */
-import type { StoredMessage } from "../../state-machine/effects.js";
+import type { StoredMessage } from "../../state-machine/message.js";
 import type { CalendarView } from "../../state-machine/stream/calendar.js";
 import type { ReadingContext, ReadingSelection } from "./readings.js";
 import { type ListedPage, RepeatedHours } from "./repeated-hour.js";

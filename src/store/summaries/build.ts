@@ -4,7 +4,7 @@ import { parseDeviceTime } from "../../../common/device-time.js";
 import { flattenJsonFields, parseNumericValue } from "../../../common/fields.js";
 import { type FieldLookup, FieldScanner } from "../../base/fields/scanner.js";
 import { type FieldPath, parseFieldPath } from "../../base/fields/syntax.js";
-import type { StoredMessage } from "../../state-machine/effects.js";
+import type { StoredMessage } from "../../state-machine/message.js";
 import type { StorePorts } from "../messages/segment-catalog.js";
 import { type BlockList, listedMessages } from "../messages/series-scan.js";
 import { jsonOf } from "../series/notices.js";

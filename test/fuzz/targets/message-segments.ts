@@ -5,7 +5,7 @@
  */
 import { crc32 } from "node:zlib";
 import { FatalError } from "../../../src/base/errors.js";
-import type { StoredMessage } from "../../../src/state-machine/effects.js";
+import type { StoredMessage } from "../../../src/state-machine/message.js";
 import type { MemberStore } from "../../../src/store/member-store.js";
 import type { StoreMark } from "../../../src/store/message-store.js";
 import { encodeSegmentHeader, SEGMENT_HEADER_BYTES } from "../../../src/store/messages/segment-format.js";

@@ -12,7 +12,7 @@ import {
 import { afterEach, beforeEach, describe, expect, it, vi } from "vitest";
 import { JangadaError } from "../../../src/base/errors.js";
 import { systemClock } from "../../../src/base/runtime/clock.js";
-import type { OutgoingMessage } from "../../../src/state-machine/command.js";
+import type { OutgoingMessage } from "../../../src/state-machine/message.js";
 import { FakeBroker } from "../../support/fake-broker.js";
 import { seededRandom } from "../../support/seeded-random.js";
 import { until } from "../../support/until.js";

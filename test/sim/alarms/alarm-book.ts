@@ -6,8 +6,9 @@
 
 import { filterMatches } from "../../../src/base/topic-names/topic-name.js";
 import type { AlarmSettings, Command, Envelope, LastReading } from "../../../src/state-machine/command.js";
-import type { Applied, CommandResult, StoredMessage } from "../../../src/state-machine/effects.js";
+import type { Applied, CommandResult } from "../../../src/state-machine/effects.js";
 import type { Machine } from "../../../src/state-machine/machine.js";
+import type { StoredMessage } from "../../../src/state-machine/message.js";
 import { ALARMS } from "../ledger.js";
 import type { Proposal } from "../order/proposals.js";
 import { PRECISION_MS, type TimeBook } from "../time/time-book.js";

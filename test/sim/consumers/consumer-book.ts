@@ -13,14 +13,9 @@ import {
   SEEK_LATEST,
   type TransactionCommand,
 } from "../../../src/state-machine/command.js";
-import {
-  type Applied,
-  type CommandResult,
-  type Lease,
-  leaseOf,
-  type StoredMessage,
-} from "../../../src/state-machine/effects.js";
+import { type Applied, type CommandResult, type Lease, leaseOf } from "../../../src/state-machine/effects.js";
 import type { Machine } from "../../../src/state-machine/machine.js";
+import type { StoredMessage } from "../../../src/state-machine/message.js";
 import { readMessageProperties } from "../../../src/state-machine/message-properties.js";
 import type { AccessBook } from "../access-book.js";
 import { isDeadLetter, isFromBridge, isFromDeleted } from "../ledger.js";

@@ -6,7 +6,8 @@
 import { filterMatches } from "../../../src/base/topic-names/topic-name.js";
 import type { ConsumerSettings, JobAcknowledgement } from "../../../src/state-machine/command.js";
 import { isBridgeDestination } from "../../../src/state-machine/consumers/consumer-view.js";
-import type { Lease, StoredMessage } from "../../../src/state-machine/effects.js";
+import type { Lease } from "../../../src/state-machine/effects.js";
+import type { StoredMessage } from "../../../src/state-machine/message.js";
 import { readMessageProperties } from "../../../src/state-machine/message-properties.js";
 import { isFromDeleted } from "../ledger.js";
 import type { TimeBook } from "../time/time-book.js";

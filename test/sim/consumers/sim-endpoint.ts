@@ -1,6 +1,6 @@
 /** The webhook endpoint that consumers push to. It accepts or refuses messages, is slow, goes down for a while, or responds with 410. */
 import type { Push, PushOutcome, PushSender } from "../../../src/services/consumers/sender.js";
-import type { StoredMessage } from "../../../src/state-machine/effects.js";
+import type { StoredMessage } from "../../../src/state-machine/message.js";
 import type { Chance } from "../chance.js";
 import type { History } from "../history.js";
 import type { Life } from "../life.js";

@@ -20,7 +20,8 @@ import type {
   RecurCommand,
 } from "../../../src/state-machine/command.js";
 import type { DelayedView } from "../../../src/state-machine/delays/delay-view.js";
-import type { Applied, CommandResult, StoredMessage } from "../../../src/state-machine/effects.js";
+import type { Applied, CommandResult } from "../../../src/state-machine/effects.js";
+import type { StoredMessage } from "../../../src/state-machine/message.js";
 import { readMessageProperties } from "../../../src/state-machine/message-properties.js";
 import type { AccessBook } from "../access-book.js";
 import { identityOf, isDeadLetter } from "../ledger.js";

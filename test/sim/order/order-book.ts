@@ -4,7 +4,8 @@
  * which CONNECT may take over which.
  */
 import type { Envelope } from "../../../src/state-machine/command.js";
-import type { Applied, StoredMessage } from "../../../src/state-machine/effects.js";
+import type { Applied } from "../../../src/state-machine/effects.js";
+import type { StoredMessage } from "../../../src/state-machine/message.js";
 import { identityOf, isDeadLetter, isFromBridge } from "../ledger.js";
 import type { MqttConnection } from "../mqtt-client.js";
 import type { World } from "../world.js";

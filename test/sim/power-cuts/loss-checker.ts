@@ -1,8 +1,8 @@
 /** Records every message that a node makes visible, and checks after each restart which ones it has lost. */
 import type { Durability } from "../../../cluster/log/segment-file.js";
 import { EventIds } from "../../../src/replica/event-id.js";
-import type { StoredMessage } from "../../../src/state-machine/effects.js";
 import type { Machine } from "../../../src/state-machine/machine.js";
+import type { StoredMessage } from "../../../src/state-machine/message.js";
 import type { World } from "../world.js";
 import { JOBS, SHORT_LIVED } from "./traffic.js";
 

@@ -8,7 +8,7 @@ import type { Durability } from "../../../cluster/log/segment-file.js";
 import { type Core, createCore, startCore, stopCore } from "../../../src/node/core.js";
 import type { StorageSpace } from "../../../src/replica/storage.js";
 import { NEWEST_CLUSTER_VERSION } from "../../../src/state-machine/cluster-version.js";
-import type { StoredMessage } from "../../../src/state-machine/effects.js";
+import type { StoredMessage } from "../../../src/state-machine/message.js";
 import { seededRandom } from "../../support/seeded-random.js";
 import type { Chance } from "../chance.js";
 import { DiskFaults } from "../disk-faults.js";

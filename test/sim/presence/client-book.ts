@@ -4,8 +4,9 @@
  * are off, there are none.
  */
 import type { Envelope } from "../../../src/state-machine/command.js";
-import { type Applied, nodeOfProcess, type StoredMessage } from "../../../src/state-machine/effects.js";
+import { type Applied, nodeOfProcess } from "../../../src/state-machine/effects.js";
 import type { Machine } from "../../../src/state-machine/machine.js";
+import type { StoredMessage } from "../../../src/state-machine/message.js";
 import { CLIENTS } from "../ledger.js";
 import type { SessionBook } from "../session-book.js";
 import type { World } from "../world.js";

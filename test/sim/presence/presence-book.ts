@@ -6,7 +6,8 @@
  */
 
 import type { Command, Envelope, HoldPresenceCommand } from "../../../src/state-machine/command.js";
-import type { Applied, CommandResult, StoredMessage } from "../../../src/state-machine/effects.js";
+import type { Applied, CommandResult } from "../../../src/state-machine/effects.js";
+import type { StoredMessage } from "../../../src/state-machine/message.js";
 import type { TimeBook } from "../time/time-book.js";
 import type { World } from "../world.js";
 

@@ -3,11 +3,11 @@
 import { parseMessageVersion } from "../../../src/protocols/version-rules.js";
 import {
   immediateWrite,
-  type OutgoingMessage,
   type TransactionCommand,
   type TransactionCondition,
   type Write,
 } from "../../../src/state-machine/command.js";
+import type { OutgoingMessage } from "../../../src/state-machine/message.js";
 import { FilterSet } from "../../../src/topics/filter-set.js";
 import type { Chance } from "../chance.js";
 import { DELAYED } from "../delays/delay-book.js";

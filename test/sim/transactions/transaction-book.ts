@@ -15,8 +15,8 @@ import {
   type CommandResult,
   DONE,
   type Published,
-  type StoredMessage,
 } from "../../../src/state-machine/effects.js";
+import type { StoredMessage } from "../../../src/state-machine/message.js";
 import { Downtime } from "../time/downtime.js";
 import type { World } from "../world.js";
 

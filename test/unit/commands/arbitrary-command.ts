@@ -7,7 +7,6 @@ import type {
   Command,
   Envelope,
   JobAcknowledgement,
-  OutgoingMessage,
   PublishCommand,
   SessionCommand,
   SessionProgress,
@@ -16,6 +15,7 @@ import type {
   Will,
 } from "../../../src/state-machine/command.js";
 import { ACK_OUTCOMES, ENDPOINT_STATES } from "../../../src/state-machine/command.js";
+import type { OutgoingMessage } from "../../../src/state-machine/message.js";
 import { fatalCodeOf } from "../../support/fatal-code.js";
 import { withSchedules } from "./arbitrary-delays.js";
 

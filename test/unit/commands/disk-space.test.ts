@@ -1,7 +1,8 @@
 /** Which commands are accepted while the disk is full: those that free space or end something. */
 import { describe, expect, test } from "vitest";
-import type { Command, OutgoingMessage, PublishCommand } from "../../../src/state-machine/command.js";
+import type { Command, PublishCommand } from "../../../src/state-machine/command.js";
 import { needsDiskSpace } from "../../../src/state-machine/disk-space.js";
+import type { OutgoingMessage } from "../../../src/state-machine/message.js";
 import { delayOf } from "../state-machine/delay-script.js";
 import { open } from "../state-machine/session-script.js";
 import { publishOf } from "./arbitrary-command.js";

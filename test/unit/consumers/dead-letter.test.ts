@@ -2,7 +2,7 @@ import { expect, it } from "vitest";
 import { limits } from "../../../src/base/limits/limits.js";
 import { letterOf } from "../../../src/services/consumers/dead-letter.js";
 import type { ConsumerJob } from "../../../src/state-machine/consumers/consumer-view.js";
-import type { StoredMessage } from "../../../src/state-machine/effects.js";
+import type { StoredMessage } from "../../../src/state-machine/message.js";
 import {
   buildMessageProperties,
   EMPTY_PROPERTIES,

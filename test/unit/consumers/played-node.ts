@@ -9,7 +9,8 @@ import type { AckRequest, JobDelivery } from "../../../src/services/consumers/co
 import type { RunBridge } from "../../../src/services/consumers/pusher.js";
 import type { Push, PushOutcome } from "../../../src/services/consumers/sender.js";
 import type { Command, ConsumerSettings, PutConsumerCommand } from "../../../src/state-machine/command.js";
-import type { CommandResult, StoredMessage } from "../../../src/state-machine/effects.js";
+import type { CommandResult } from "../../../src/state-machine/effects.js";
+import type { StoredMessage } from "../../../src/state-machine/message.js";
 import { ArrayMessageStore } from "../../support/array-message-store.js";
 import { ManualClock } from "../../support/manual-clock.js";
 import { START_MS } from "../state-machine/driver.js";

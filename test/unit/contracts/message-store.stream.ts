@@ -1,5 +1,5 @@
 /** Generates messages as the state machine does: contiguous positions and offsets, and increasing timestamps. */
-import type { StoredMessage, TopicRef } from "../../../src/state-machine/effects.js";
+import type { StoredMessage, TopicRef } from "../../../src/state-machine/message.js";
 import type { MemberStore } from "../../../src/store/member-store.js";
 import type { MessageStore, ReadPage, ReadQuery, StoreMark } from "../../../src/store/message-store.js";
 import type { RetentionPolicy, RewritePolicy } from "../../../src/store/retention-store.js";

@@ -5,8 +5,8 @@ import { describe, expect, it } from "vitest";
 import { envelopeJson } from "../../../src/protocols/http/message/envelope.js";
 import { BatchBuffer, chunkOf, EMPTY_SHARED_BYTES } from "../../../src/protocols/http/stream/chunked.js";
 import { createStreamFormats } from "../../../src/protocols/http/stream/stream-formats.js";
-import type { StoredMessage } from "../../../src/state-machine/effects.js";
 import { Machine } from "../../../src/state-machine/machine.js";
+import type { StoredMessage } from "../../../src/state-machine/message.js";
 import { FilterSet } from "../../../src/topics/filter-set.js";
 import { anyText } from "../../support/any-text.js";
 

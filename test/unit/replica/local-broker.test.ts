@@ -5,7 +5,7 @@ import { systemScheduler } from "../../../common/scheduler.js";
 import { AccessEvents } from "../../../src/replica/client-events.js";
 import { LocalBroker } from "../../../src/replica/local-broker.js";
 import { topicsOf } from "../../../src/replica/topic-directory.js";
-import type { StoredMessage } from "../../../src/state-machine/effects.js";
+import type { StoredMessage } from "../../../src/state-machine/message.js";
 import { SegmentStore } from "../../../src/store/segment-store.js";
 import { FilterSet } from "../../../src/topics/filter-set.js";
 import { TopicBrokers } from "../../../src/topics/registry.js";

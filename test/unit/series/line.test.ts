@@ -2,7 +2,7 @@
 import fc from "fast-check";
 import { expect, it } from "vitest";
 import { parseCondition } from "../../../src/base/fields/syntax.js";
-import type { StoredMessage } from "../../../src/state-machine/effects.js";
+import type { StoredMessage } from "../../../src/state-machine/message.js";
 import { Grid } from "../../../src/store/series/grid.js";
 import { KINDS } from "../../../src/store/series/points.js";
 import { byTime } from "../../../src/store/series/sums.js";

@@ -1,5 +1,7 @@
 /** Helpers that build delayed publish commands. */
-import type { DelayCommand, OutgoingMessage } from "../../../src/state-machine/command.js";
+
+import type { DelayCommand } from "../../../src/state-machine/command.js";
+import type { OutgoingMessage } from "../../../src/state-machine/message.js";
 import { publishOf } from "../commands/arbitrary-command.js";
 
 /** Due in a second, with its key as its payload, unless `changes` and `message` say otherwise. */

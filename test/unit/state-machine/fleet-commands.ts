@@ -1,11 +1,12 @@
 /** The commands of numbered devices. Device n has session n + 1. */
+
 import {
   type Command,
   NO_PROPERTIES,
-  type OutgoingMessage,
   SESSION_NEVER_EXPIRES,
   type Will,
 } from "../../../src/state-machine/command.js";
+import type { OutgoingMessage } from "../../../src/state-machine/message.js";
 
 const MESSAGE: OutgoingMessage = {
   payload: new Uint8Array(32),

@@ -6,12 +6,12 @@ import {
   type Command,
   type DelayCommand,
   immediateWrite,
-  type OutgoingMessage,
   type PublishCommand,
   type TransactionCommand,
   type Write,
 } from "../../../src/state-machine/command.js";
 import type { Machine } from "../../../src/state-machine/machine.js";
+import type { OutgoingMessage } from "../../../src/state-machine/message.js";
 import type { Chance } from "../../sim/chance.js";
 import { publishOf } from "../commands/arbitrary-command.js";
 import { put } from "../consumers/script.js";

@@ -5,9 +5,10 @@
 import fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import { decodeEnvelope } from "../../../src/commands/decode.js";
-import type { Command, Envelope, OutgoingMessage } from "../../../src/state-machine/command.js";
-import type { CommandResult, StoredMessage } from "../../../src/state-machine/effects.js";
+import type { Command, Envelope } from "../../../src/state-machine/command.js";
+import type { CommandResult } from "../../../src/state-machine/effects.js";
 import { Machine, type StateRecord } from "../../../src/state-machine/machine.js";
+import type { OutgoingMessage, StoredMessage } from "../../../src/state-machine/message.js";
 import { keepChanges, recordsOf } from "../../support/kept-records.js";
 import { encodeEnvelope } from "../commands/arbitrary-command.js";
 import { appended } from "./driver.js";

@@ -4,7 +4,8 @@
  */
 
 import { isWildcard } from "../../../src/base/topic-names/topic-name.js";
-import type { Command, OutgoingMessage, PublishCommand, Will } from "../../../src/state-machine/command.js";
+import type { Command, PublishCommand, Will } from "../../../src/state-machine/command.js";
+import type { OutgoingMessage } from "../../../src/state-machine/message.js";
 import { NaiveSessions, SESSION_CEILINGS } from "./naive-sessions.js";
 
 interface NaiveTopic {

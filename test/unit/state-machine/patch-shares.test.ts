@@ -2,7 +2,7 @@ import { expect, it } from "vitest";
 import { ANONYMOUS_IDENTITY } from "../../../src/base/access/model.js";
 import { NEWEST_CLUSTER_VERSION } from "../../../src/state-machine/cluster-version.js";
 import type { Command } from "../../../src/state-machine/command.js";
-import { bodyBytes } from "../../../src/state-machine/effects.js";
+import { bodyBytes } from "../../../src/state-machine/message.js";
 import { documentOf, patchOf } from "../../support/patches.js";
 import { appended, Driver } from "./driver.js";
 

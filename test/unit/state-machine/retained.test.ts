@@ -1,7 +1,8 @@
 /** Retained messages (MQTT 3.1.1, 3.3.1.3): the last one in log order, or none. */
 import { describe, expect, it } from "vitest";
-import type { Command, OutgoingMessage } from "../../../src/state-machine/command.js";
-import { clientNumberOf, type StoredMessage } from "../../../src/state-machine/effects.js";
+import type { Command } from "../../../src/state-machine/command.js";
+import { clientNumberOf } from "../../../src/state-machine/effects.js";
+import type { OutgoingMessage, StoredMessage } from "../../../src/state-machine/message.js";
 import { publishOf } from "../commands/arbitrary-command.js";
 import { appended, Driver, START_MS } from "./driver.js";
 import { open, subscribe, willOf } from "./session-script.js";

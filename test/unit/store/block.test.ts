@@ -1,6 +1,6 @@
 /** Blocks that earlier versions stored must stay readable. This constant holds their exact bytes. */
 import { describe, expect, it } from "vitest";
-import type { StoredMessage } from "../../../src/state-machine/effects.js";
+import type { StoredMessage } from "../../../src/state-machine/message.js";
 import { decodeBlock, encodeBlock, isIntactBlock, scratch } from "../../../src/store/messages/block.js";
 import { Stream, show, topicOf } from "../contracts/message-store.stream.js";
 

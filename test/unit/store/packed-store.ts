@@ -1,6 +1,6 @@
 /** A store with tiny groups and pieces, so that a few hundred messages cover every layout of a compressed segment. */
 import { expect } from "vitest";
-import type { StoredMessage } from "../../../src/state-machine/effects.js";
+import type { StoredMessage } from "../../../src/state-machine/message.js";
 import type { StoreMark } from "../../../src/store/message-store.js";
 import type { BlockSource, Shortfall } from "../../../src/store/repairs.js";
 import type { RewritePolicy } from "../../../src/store/retention-store.js";

@@ -1,6 +1,6 @@
 /** Stores that have the same messages in different files repair each other. */
 import { describe, expect, it, onTestFinished } from "vitest";
-import type { StoredMessage } from "../../../src/state-machine/effects.js";
+import type { StoredMessage } from "../../../src/state-machine/message.js";
 import type { StoreMark } from "../../../src/store/message-store.js";
 import { type BlockSource, type Shortfall, UNKNOWN_TOPIC } from "../../../src/store/repairs.js";
 import { SegmentStore } from "../../../src/store/segment-store.js";

@@ -1,6 +1,6 @@
 /** A node's fan-out for tests: the real topic brokers on top of fake topics, a fake store and a manual clock. */
 
-import type { StoredMessage, TopicRef } from "../../../src/state-machine/effects.js";
+import type { StoredMessage, TopicRef } from "../../../src/state-machine/message.js";
 import { FilterSet } from "../../../src/topics/filter-set.js";
 import { type FanoutLimits, TopicBrokers } from "../../../src/topics/registry.js";
 import type {

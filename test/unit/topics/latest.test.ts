@@ -1,7 +1,7 @@
 /** Latest-value delivery: what a subscriber gets, when it gets it, and how much work that takes. */
 import fc from "fast-check";
 import { expect, it } from "vitest";
-import type { StoredMessage } from "../../../src/state-machine/effects.js";
+import type { StoredMessage } from "../../../src/state-machine/message.js";
 import type { SubscribeRequest } from "../../../src/topics/subscriber.js";
 import { sample } from "../../support/effort.js";
 import { Bench, CountingEncoder, filterSet, RecordingSink, subscribe } from "./fan-out-bench.js";

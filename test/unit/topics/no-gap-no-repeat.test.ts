@@ -6,7 +6,7 @@
  */
 
 import { expect, test } from "vitest";
-import type { StoredMessage } from "../../../src/state-machine/effects.js";
+import type { StoredMessage } from "../../../src/state-machine/message.js";
 import type { FilterSet } from "../../../src/topics/filter-set.js";
 import type { DeliveryBatch, SubscriberSink, Subscription } from "../../../src/topics/subscriber.js";
 import { sample } from "../../support/effort.js";

@@ -1,5 +1,5 @@
 import { describe, expect, test } from "vitest";
-import type { StoredMessage } from "../../../src/state-machine/effects.js";
+import type { StoredMessage } from "../../../src/state-machine/message.js";
 import { BatchCache, RecentBatches } from "../../../src/topics/recent-batches.js";
 import { DeliveryBatch } from "../../../src/topics/subscriber.js";
 import { collect } from "../../support/garbage.js";

@@ -10,7 +10,7 @@ import { SocketBudget } from "../../../src/protocols/socket-budget.js";
 import { makeDestination } from "../../../src/protocols/webhook/destination.js";
 import { createWebhookSender, type SenderParts } from "../../../src/protocols/webhook/sender.js";
 import type { Push, PushOutcome } from "../../../src/services/consumers/sender.js";
-import type { StoredMessage } from "../../../src/state-machine/effects.js";
+import type { StoredMessage } from "../../../src/state-machine/message.js";
 import { Calendar } from "../../../src/state-machine/stream/calendar.js";
 
 export const MESSAGE: StoredMessage = {

@@ -13,7 +13,7 @@ import type { AlarmRule } from "../../../state-machine/alarms/alarm-rule.js";
 import { Criteria, NO_READING, truncatedCopy } from "../../../state-machine/alarms/criteria.js";
 import { LATE_READINGS_SINCE } from "../../../state-machine/cluster-version.js";
 import type { AlarmSettings, LastReading } from "../../../state-machine/command.js";
-import type { StoredMessage } from "../../../state-machine/effects.js";
+import type { StoredMessage } from "../../../state-machine/message.js";
 import type { HttpContext } from "../context.js";
 import { currentReading } from "../message/current-reading.js";
 

@@ -1,7 +1,7 @@
 /** Finds and reads the page of history that a request asks for, forwards or backwards. */
 import type { ServerResponse } from "node:http";
 import { limits } from "../../../base/limits/limits.js";
-import { bodyBytes, type StoredMessage } from "../../../state-machine/effects.js";
+import { bodyBytes, type StoredMessage } from "../../../state-machine/message.js";
 import type { ReadPage } from "../../../store/message-store.js";
 import { findReplayStart, type ReplayWindow, timeMsOf } from "../../replay-rules.js";
 import type { HttpContext } from "../context.js";

@@ -7,7 +7,7 @@
  */
 import { JangadaError } from "../../../base/errors.js";
 import { limits } from "../../../base/limits/limits.js";
-import { bodyBytes } from "../../../state-machine/effects.js";
+import { bodyBytes } from "../../../state-machine/message.js";
 import type { ReadPage } from "../../../store/message-store.js";
 
 /**

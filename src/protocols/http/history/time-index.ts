@@ -7,7 +7,7 @@ import { LRUCache } from "lru-cache";
 import { systemScheduler } from "../../../../common/scheduler.js";
 import { limits } from "../../../base/limits/limits.js";
 import type { NodeBroker, TopicView } from "../../../replica/broker.js";
-import type { StoredMessage } from "../../../state-machine/effects.js";
+import type { StoredMessage } from "../../../state-machine/message.js";
 import { LocalTime } from "../../../store/series/local-time.js";
 import { ownTimeOf } from "../../../store/series/readings.js";
 

@@ -8,7 +8,7 @@ import { importedTopicOf } from "../../../base/topic-names/imported-topic.js";
 import { prefixRange } from "../../../base/topic-names/prefix-range.js";
 import { filterMatches, isStoredName, isTopicFilter } from "../../../base/topic-names/topic-name.js";
 import { DAY_MS } from "../../../config/units.js";
-import type { StoredMessage } from "../../../state-machine/effects.js";
+import type { StoredMessage } from "../../../state-machine/message.js";
 import { ownTimeOf } from "../../../store/series/readings.js";
 import { identityOf, requestPermissionsOf, submitAsAdmin } from "../context.js";
 import { asBuffer, timestamp } from "../message/envelope.js";

@@ -1,7 +1,7 @@
 /** Finds the message that holds a topic's current value. */
 import { SEARCHED_MESSAGES_MAX, takenAtMs, withoutLate } from "../../../../common/reading-order.js";
 import type { NodeBroker, TopicView } from "../../../replica/broker.js";
-import type { StoredMessage } from "../../../state-machine/effects.js";
+import type { StoredMessage } from "../../../state-machine/message.js";
 import { readingTimesOf } from "../../../state-machine/reading-times.js";
 import { FilterSet } from "../../../topics/filter-set.js";
 

@@ -4,7 +4,7 @@
  */
 import { isUtf8 } from "node:buffer";
 import * as z from "zod";
-import type { StoredMessage, TopicRef } from "../../../state-machine/effects.js";
+import type { StoredMessage, TopicRef } from "../../../state-machine/message.js";
 import type { Dates } from "../../../state-machine/stream/calendar.js";
 import { base64Text, propertiesJson } from "./properties.js";
 

@@ -9,7 +9,7 @@ import { invalid } from "../../../base/errors.js";
 import { limits } from "../../../base/limits/limits.js";
 import { isPrintable } from "../../../base/topic-names/topic-name.js";
 import { NO_PROPERTIES } from "../../../state-machine/command.js";
-import type { StoredMessage } from "../../../state-machine/effects.js";
+import type { StoredMessage } from "../../../state-machine/message.js";
 import {
   buildMessageProperties,
   type MessageProperties,

@@ -13,7 +13,8 @@ import { clientTopicOf, isWildcard } from "../../../base/topic-names/topic-name.
 import { replyTopicOf } from "../../../services/requests/reply-topic.js";
 import type { Caller, RequestOutcome } from "../../../services/requests/requests.js";
 import type { MatchedField } from "../../../services/requests/topic-reply.js";
-import type { OutgoingMessage, PublishCommand } from "../../../state-machine/command.js";
+import type { PublishCommand } from "../../../state-machine/command.js";
+import type { OutgoingMessage } from "../../../state-machine/message.js";
 import { buildMessageProperties, readMessageProperties } from "../../../state-machine/message-properties.js";
 import { accessError, assertMet } from "../access/requirement.js";
 import { type HttpContext, refuse } from "../context.js";

@@ -3,8 +3,8 @@
 import type { Identity } from "../../../base/access/model.js";
 import { invalid, JangadaError } from "../../../base/errors.js";
 import { limits } from "../../../base/limits/limits.js";
-import type { OutgoingMessage, PublishCommand, VersionCondition } from "../../../state-machine/command.js";
-import type { MessageContent } from "../../../state-machine/message.js";
+import type { PublishCommand, VersionCondition } from "../../../state-machine/command.js";
+import type { MessageContent, OutgoingMessage } from "../../../state-machine/message.js";
 import { createMessage } from "../../../state-machine/message.js";
 import { withTrace } from "../../trace.js";
 import type { HttpContext } from "../context.js";

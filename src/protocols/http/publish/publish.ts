@@ -14,13 +14,9 @@ import type { Identity } from "../../../base/access/model.js";
 import { invalid, JangadaError } from "../../../base/errors.js";
 import { limits } from "../../../base/limits/limits.js";
 import { isPrintable } from "../../../base/topic-names/topic-name.js";
-import {
-  type Command,
-  type OutgoingMessage,
-  type PublishCommand,
-  replyCommand,
-} from "../../../state-machine/command.js";
+import { type Command, type PublishCommand, replyCommand } from "../../../state-machine/command.js";
 import type { CommandResult } from "../../../state-machine/effects.js";
+import type { OutgoingMessage } from "../../../state-machine/message.js";
 import { type HttpContext, refuse } from "../context.js";
 import { refuseUnread } from "../linger.js";
 import { propertiesOf } from "../message/properties.js";

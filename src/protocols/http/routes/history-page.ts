@@ -9,7 +9,7 @@ import { JangadaError } from "../../../base/errors.js";
 import { limits } from "../../../base/limits/limits.js";
 import type { Warn } from "../../../config/units.js";
 import type { NodeBroker, TopicView } from "../../../replica/broker.js";
-import type { StoredMessage } from "../../../state-machine/effects.js";
+import type { StoredMessage } from "../../../state-machine/message.js";
 import type { ReadPage } from "../../../store/message-store.js";
 import { FilterSet } from "../../../topics/filter-set.js";
 import { type ReplayWindow, SINCE_RULE, sinceOf, timeMsOf } from "../../replay-rules.js";

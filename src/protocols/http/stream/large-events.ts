@@ -4,7 +4,7 @@
  * retained messages.
  */
 import { limits } from "../../../base/limits/limits.js";
-import type { StoredMessage } from "../../../state-machine/effects.js";
+import type { StoredMessage } from "../../../state-machine/message.js";
 import type { SharedBytes } from "./chunked.js";
 
 interface Known {

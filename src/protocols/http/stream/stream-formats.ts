@@ -8,7 +8,7 @@ import type { IncomingHttpHeaders } from "node:http";
 import { limits } from "../../../base/limits/limits.js";
 import { isEventSource } from "../../../base/runtime/sse-clients.js";
 import type { NodeBroker } from "../../../replica/broker.js";
-import type { StoredMessage } from "../../../state-machine/effects.js";
+import type { StoredMessage } from "../../../state-machine/message.js";
 import type { BatchEncoder } from "../../../topics/subscriber.js";
 import { asBuffer, envelopeJson } from "../message/envelope.js";
 import { isEventName, marksOf } from "../message/marks.js";

@@ -10,7 +10,7 @@ import { takenAtMs } from "../../../../common/reading-order.js";
 import { JangadaError } from "../../../base/errors.js";
 import { isCacheable } from "../../../base/topic-names/topic-name.js";
 import type { NodeBroker, TopicView } from "../../../replica/broker.js";
-import type { StoredMessage } from "../../../state-machine/effects.js";
+import type { StoredMessage } from "../../../state-machine/message.js";
 import { readingTimesOf } from "../../../state-machine/reading-times.js";
 import type { ReadPage } from "../../../store/message-store.js";
 import { FilterSet } from "../../../topics/filter-set.js";

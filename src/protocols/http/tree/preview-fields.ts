@@ -6,7 +6,7 @@ import { flattenJsonFields } from "../../../../common/fields.js";
 import { systemScheduler } from "../../../../common/scheduler.js";
 import { isCacheable } from "../../../base/topic-names/topic-name.js";
 import type { TopicView } from "../../../replica/broker.js";
-import type { StoredMessage } from "../../../state-machine/effects.js";
+import type { StoredMessage } from "../../../state-machine/message.js";
 import { asBuffer } from "../message/envelope.js";
 
 const PAYLOAD_BYTES_MAX = 4_096;

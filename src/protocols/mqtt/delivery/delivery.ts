@@ -31,7 +31,8 @@
 
 import type { ConnectionBacklog } from "../../../services/overview/lags.js";
 import type { SubscriptionOptions } from "../../../state-machine/command.js";
-import type { SharedItem, StoredMessage } from "../../../state-machine/effects.js";
+import type { SharedItem } from "../../../state-machine/effects.js";
+import type { StoredMessage } from "../../../state-machine/message.js";
 import type { Session } from "../../../state-machine/sessions/session-view.js";
 import type { FilterSet } from "../../../topics/filter-set.js";
 import { currentSession, type DeliveryOptions } from "./context.js";

@@ -5,7 +5,7 @@
  */
 import { type LinkProbe, TcpProbe } from "../../../base/runtime/link-probe.js";
 import type { SubscriptionOptions } from "../../../state-machine/command.js";
-import { bodyBytes, type StoredMessage } from "../../../state-machine/effects.js";
+import { bodyBytes, type StoredMessage } from "../../../state-machine/message.js";
 import { FilterSet } from "../../../topics/filter-set.js";
 import { DeliveryBatch, type SubscriberSink, type Subscription } from "../../../topics/subscriber.js";
 import type { DeliveryOptions } from "./context.js";

@@ -3,7 +3,7 @@
  * client has fallen behind. For a persistent session, each message is matched against the filters that the
  * session had when it was published. Other sessions use their connection's filters.
  */
-import type { StoredMessage } from "../../../state-machine/effects.js";
+import type { StoredMessage } from "../../../state-machine/message.js";
 import type { Session } from "../../../state-machine/sessions/session-view.js";
 import { type Filter, FilterSet } from "../../../topics/filter-set.js";
 import type {

@@ -8,7 +8,7 @@
 
 import { append, dropFirst, EMPTY } from "../../../../common/lists.js";
 import { limits } from "../../../base/limits/limits.js";
-import type { StoredMessage } from "../../../state-machine/effects.js";
+import type { StoredMessage } from "../../../state-machine/message.js";
 import type { Match } from "../../../topics/filter-set.js";
 import { encodeAck } from "../packets/acknowledgement.js";
 import { PacketType } from "../packets/protocol.js";

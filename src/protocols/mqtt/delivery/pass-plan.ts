@@ -1,4 +1,4 @@
-import type { StoredMessage } from "../../../state-machine/effects.js";
+import type { StoredMessage } from "../../../state-machine/message.js";
 import type { FilterSet } from "../../../topics/filter-set.js";
 
 /**

@@ -4,7 +4,7 @@
  * the message's stream position.
  */
 import { append, EMPTY } from "../../../../common/lists.js";
-import type { StoredMessage } from "../../../state-machine/effects.js";
+import type { StoredMessage } from "../../../state-machine/message.js";
 import type { FilterSet, Match } from "../../../topics/filter-set.js";
 import type { BatchEncoder } from "../../../topics/subscriber.js";
 import { PACKET_IDS, packetIdOf } from "./packet-id.js";

@@ -2,7 +2,7 @@
  * Encodes one PUBLISH (MQTT 3.1.1 and 5.0, 3.3). Its length is computed first, so that a whole batch fits
  * into one buffer.
  */
-import type { StoredMessage } from "../../../state-machine/effects.js";
+import type { StoredMessage } from "../../../state-machine/message.js";
 import type { Match } from "../../../topics/filter-set.js";
 
 const PUBLISH = 0x30;

@@ -3,7 +3,7 @@
  * fallen behind: messages are read from the store no faster than the client receives them. Delivering newly
  * published messages to other clients has priority.
  */
-import type { StoredMessage } from "../../../state-machine/effects.js";
+import type { StoredMessage } from "../../../state-machine/message.js";
 import { FilterSet } from "../../../topics/filter-set.js";
 import type { DeliveryBatch, SubscriberSink, Subscription } from "../../../topics/subscriber.js";
 import type { DeliveryOptions } from "./context.js";

@@ -5,7 +5,7 @@
 import type { Permissions } from "../../../base/access/permissions.js";
 import { limits } from "../../../base/limits/limits.js";
 import type { OpenExchange } from "../../../state-machine/command.js";
-import type { StoredMessage } from "../../../state-machine/effects.js";
+import type { StoredMessage } from "../../../state-machine/message.js";
 import type { FilterSet, Match } from "../../../topics/filter-set.js";
 import type { DeliveryBatch } from "../../../topics/subscriber.js";
 import type { DeliveryOptions } from "./context.js";

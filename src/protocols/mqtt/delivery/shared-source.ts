@@ -5,7 +5,8 @@
  * subscription that could send nothing keeps its place.
  */
 import { limits } from "../../../base/limits/limits.js";
-import { itemsBeyond, type SharedItem, type StoredMessage } from "../../../state-machine/effects.js";
+import { itemsBeyond, type SharedItem } from "../../../state-machine/effects.js";
+import type { StoredMessage } from "../../../state-machine/message.js";
 import type { Session } from "../../../state-machine/sessions/session-view.js";
 import type { Match } from "../../../topics/filter-set.js";
 import { currentSession, type DeliveryOptions, type Pump } from "./context.js";

@@ -4,7 +4,7 @@
  */
 
 import type { NodeBroker } from "../../../replica/broker.js";
-import type { StoredMessage } from "../../../state-machine/effects.js";
+import type { StoredMessage } from "../../../state-machine/message.js";
 import { copyMessage } from "../../../state-machine/message.js";
 import type { FilterSet, Match } from "../../../topics/filter-set.js";
 import { Property } from "../packets/properties.js";

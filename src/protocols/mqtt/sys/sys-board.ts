@@ -6,7 +6,7 @@
 
 import type { Cancel, Clock } from "../../../base/runtime/clock.js";
 import type { SubscriptionOptions } from "../../../state-machine/command.js";
-import type { StoredMessage } from "../../../state-machine/effects.js";
+import type { StoredMessage } from "../../../state-machine/message.js";
 import { createMessage, transientMessage } from "../../../state-machine/message.js";
 import { FilterSet } from "../../../topics/filter-set.js";
 

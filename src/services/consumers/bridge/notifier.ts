@@ -3,7 +3,7 @@
  * The connection itself (`BridgeLink`) publishes the state at the remote broker.
  */
 
-import type { OutgoingMessage } from "../../../state-machine/command.js";
+import type { OutgoingMessage } from "../../../state-machine/message.js";
 import { createMessage } from "../../../state-machine/message.js";
 import { beforeRetry, type ConsumerParts, submit } from "../parts.js";
 import { type BridgeSettings, notificationTopicOf } from "./bridge-settings.js";

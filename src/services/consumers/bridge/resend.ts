@@ -3,7 +3,7 @@
  * have lost its retained messages too.
  */
 import { type Consumer, publisherOf, unsentFrom } from "../../../state-machine/consumers/consumer-view.js";
-import type { StoredMessage } from "../../../state-machine/effects.js";
+import type { StoredMessage } from "../../../state-machine/message.js";
 import type { ConsumerParts } from "../parts.js";
 import type { TopicMap } from "./mapping.js";
 

@@ -2,8 +2,8 @@
  * Enforces retention rules that reject publishes once their topics reach a byte limit. It adds each publish
  * to the rule's estimated disk usage, and tells whether a new publish must be rejected.
  */
-import type { OutgoingMessage } from "../../command.js";
-import { bodyBytes } from "../../effects.js";
+import type { OutgoingMessage } from "../../message.js";
+import { bodyBytes } from "../../message.js";
 import type { TopicWrite } from "../../needs.js";
 import type { State } from "../../state.js";
 import type { Topic } from "../../topics/topics.js";

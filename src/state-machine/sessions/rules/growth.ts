@@ -3,9 +3,9 @@
 import { OPEN_IDENTITY } from "../../../base/access/model.js";
 import { clientTopicOf } from "../../../base/topic-names/topic-name.js";
 import { willKeyOf } from "../../delays/delays.js";
-import { bodyBytes } from "../../effects.js";
 import type { GrowthRules } from "../../feature.js";
 import { COSTS } from "../../footprint.js";
+import { bodyBytes } from "../../message.js";
 import { type Growth, JITTER_BYTES, Needs } from "../../needs.js";
 import { announcementCost } from "../../presence/costs.js";
 import type { State } from "../../state.js";

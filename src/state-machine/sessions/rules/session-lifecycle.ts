@@ -6,8 +6,8 @@
 import { ADMISSION_SINCE, DEADLINES_SINCE, REVOCATIONS_SINCE } from "../../cluster-version.js";
 import { encodeBody } from "../../delays/delay-records.js";
 import { willKeyOf } from "../../delays/delays.js";
-import { bodyBytes, type DisplacedReason, type EffectList } from "../../effects.js";
-import { createMessage } from "../../message.js";
+import type { DisplacedReason, EffectList } from "../../effects.js";
+import { bodyBytes, createMessage } from "../../message.js";
 import { DUE_BYTES_PER_ENVELOPE_MAX } from "../../needs.js";
 import type { State } from "../../state.js";
 import { applyPublish, type Publishing } from "../../topics/rules/publish.js";

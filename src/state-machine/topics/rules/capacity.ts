@@ -3,7 +3,8 @@
  * the writes afterwards cannot fail, so a command with many writes is never applied in part.
  */
 import { ERROR_CODES } from "../../../base/errors.js";
-import { bodyBytes, type Failed } from "../../effects.js";
+import type { Failed } from "../../effects.js";
+import { bodyBytes } from "../../message.js";
 import type { Needs, TopicWrite } from "../../needs.js";
 import { exceedsBudget } from "../../retention/rules/budgets.js";
 import type { State } from "../../state.js";

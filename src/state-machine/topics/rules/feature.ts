@@ -3,8 +3,8 @@
 import { limits } from "../../../base/limits/limits.js";
 import { SYSTEM_TOPICS } from "../../../base/topic-names/topic-pool.js";
 import { ENDING_TOPICS_SINCE, FAIR_QUOTAS_SINCE, FIRST_CLUSTER_VERSION } from "../../cluster-version.js";
-import type { StoredMessage } from "../../effects.js";
 import { type Feature, FREES_DISK, isAdmin, NO_GROWTH } from "../../feature.js";
+import type { StoredMessage } from "../../message.js";
 import type { State } from "../../state.js";
 import {
   CREATE_TOPIC_CODEC,

@@ -1,12 +1,13 @@
 /** Estimates, for admission control, the resources that publishes and new topics need. */
 
 import { topicPoolOf } from "../../../base/topic-names/topic-pool.js";
-import { bodyBytes } from "../../effects.js";
 import type { GrowthRules } from "../../feature.js";
 import { COSTS, keyCost, newTopicCost } from "../../footprint.js";
+import type { OutgoingMessage } from "../../message.js";
+import { bodyBytes } from "../../message.js";
 import { JITTER_BYTES, type Needs, type TopicWrite } from "../../needs.js";
 import type { State } from "../../state.js";
-import type { CreateTopicCommand, OutgoingMessage, PublishCommand } from "../commands.js";
+import type { CreateTopicCommand, PublishCommand } from "../commands.js";
 import type { Topic } from "../topics.js";
 
 export const PUBLISH_GROWTH: GrowthRules<PublishCommand> = {

@@ -7,7 +7,6 @@ import { assertInvariant } from "../../../base/errors.js";
 import { limits } from "../../../base/limits/limits.js";
 import { HIGHER_LIMITS_SINCE } from "../../cluster-version.js";
 import {
-  bodyBytes,
   type CommandResult,
   clientNumberOf,
   DISPLACED,
@@ -15,12 +14,13 @@ import {
   type EffectList,
   type Published,
 } from "../../effects.js";
-import { storedMessage } from "../../message.js";
+import type { OutgoingMessage } from "../../message.js";
+import { bodyBytes, storedMessage } from "../../message.js";
 import { Needs, type TopicWrite } from "../../needs.js";
 import { chargeBudget } from "../../retention/rules/budgets.js";
 import { CHANGED_PROGRESS } from "../../sessions/session-state.js";
 import { connectedSession, type State } from "../../state.js";
-import type { OutgoingMessage, PublishCommand } from "../commands.js";
+import type { PublishCommand } from "../commands.js";
 import { SESSION_PUBLISHERS_MAX } from "../publisher-ids.js";
 import { type IdempotencyRecord, NO_RETENTION } from "../topic-records.js";
 import type { MutableTopic } from "../topics.js";

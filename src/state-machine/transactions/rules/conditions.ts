@@ -2,7 +2,9 @@
  * Evaluates the preconditions of a transaction: the versions of retained messages and the leases of jobs. It
  * reads only replicated state, including the time, so all nodes get the same result.
  */
-import type { CommandResult, StoredMessage } from "../../effects.js";
+
+import type { CommandResult } from "../../effects.js";
+import type { StoredMessage } from "../../message.js";
 import { tagAt } from "../../records/records.js";
 import type { State } from "../../state.js";
 import type { HeldJob, TransactionCommand, VersionCondition } from "../commands.js";

@@ -2,9 +2,9 @@
 import { isReplyTopic } from "../../../base/topic-names/topic-name.js";
 import type { CommandActor } from "../../access/commands.js";
 import { checkDelay } from "../../delays/rules/growth.js";
-import { bodyBytes } from "../../effects.js";
 import type { GrowthRules } from "../../feature.js";
 import { textCost } from "../../footprint.js";
+import { bodyBytes } from "../../message.js";
 import { JITTER_BYTES, type Needs } from "../../needs.js";
 import type { State } from "../../state.js";
 import { NO_TOPIC_ID } from "../../topics/idempotency.js";

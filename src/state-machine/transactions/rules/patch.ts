@@ -2,8 +2,8 @@
 import { GROWTH_QUOTA, remainingQuota } from "../../../base/limits/limits.js";
 import { ADMISSION_SINCE } from "../../cluster-version.js";
 import type { EffectList, Failed } from "../../effects.js";
+import type { OutgoingMessage } from "../../message.js";
 import type { State } from "../../state.js";
-import type { OutgoingMessage } from "../../topics/commands.js";
 import type { Inheriting } from "../../topics/rules/publish.js";
 import type { ImmediateWrite } from "../commands.js";
 import { JsonFault, mergePatch, type Patch, readPatch } from "../merge-patch.js";

@@ -14,10 +14,10 @@ import {
   type Failed,
   UPGRADE_PENDING,
 } from "../../effects.js";
+import type { OutgoingMessage } from "../../message.js";
 import { Needs } from "../../needs.js";
 import { applyReply } from "../../requests/rules/feature.js";
 import type { State } from "../../state.js";
-import type { OutgoingMessage } from "../../topics/commands.js";
 import { NO_TOPIC_ID } from "../../topics/idempotency.js";
 import { checkCapacity } from "../../topics/rules/capacity.js";
 import { chargedUser } from "../../topics/rules/charged-user.js";

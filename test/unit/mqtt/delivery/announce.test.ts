@@ -2,7 +2,7 @@
 import { beforeEach, expect, it } from "vitest";
 import { limits } from "../../../../src/base/limits/limits.js";
 import { NO_PROPERTIES } from "../../../../src/state-machine/command.js";
-import type { StoredMessage } from "../../../../src/state-machine/effects.js";
+import type { StoredMessage } from "../../../../src/state-machine/message.js";
 import { FilterSet } from "../../../../src/topics/filter-set.js";
 import { Replicated, TestNode } from "./support/node.js";
 import { type ConnectOptions, Peer, TestServer } from "./support/peer.js";

@@ -4,7 +4,7 @@ import { parser as createParser, type IPublishPacket } from "mqtt-packet";
 import { describe, expect, it } from "vitest";
 import { packetIdOf } from "../../../../src/protocols/mqtt/delivery/packet-id.js";
 import { PublishEncoder } from "../../../../src/protocols/mqtt/delivery/publish-encoder.js";
-import type { StoredMessage } from "../../../../src/state-machine/effects.js";
+import type { StoredMessage } from "../../../../src/state-machine/message.js";
 import { type Filter, FilterSet } from "../../../../src/topics/filter-set.js";
 
 const NOW_MS = 1_000;

@@ -7,7 +7,7 @@ import { expect } from "vitest";
 import { filterMatches } from "../../../../../src/base/topic-names/topic-name.js";
 import { PacketRefused } from "../../../../../src/protocols/mqtt/packets/refusal.js";
 import type { SubscriptionOptions } from "../../../../../src/state-machine/command.js";
-import type { StoredMessage } from "../../../../../src/state-machine/effects.js";
+import type { StoredMessage } from "../../../../../src/state-machine/message.js";
 import type { SubscribeCommand } from "../../../../../src/state-machine/sessions/commands.js";
 import { seededRandom } from "../../../../support/seeded-random.js";
 import { Replicated, TestNode } from "./node.js";

@@ -1,8 +1,9 @@
 import type { ErrorCode } from "../../../../../src/base/errors.js";
 import { NEWEST_CLUSTER_VERSION } from "../../../../../src/state-machine/cluster-version.js";
-import type { Command, OutgoingMessage } from "../../../../../src/state-machine/command.js";
+import type { Command } from "../../../../../src/state-machine/command.js";
 import type { CommandResult, SharedItem } from "../../../../../src/state-machine/effects.js";
 import { Machine } from "../../../../../src/state-machine/machine.js";
+import type { OutgoingMessage } from "../../../../../src/state-machine/message.js";
 import type { FanoutLimits } from "../../../../../src/topics/registry.js";
 import { ArrayBroker, adoptBehaviour, type SessionEffect } from "../../../../support/array-broker.js";
 import { ArrayMessageStore } from "../../../../support/array-message-store.js";
