@@ -220,7 +220,7 @@ export const CATALOGUE = {
     };
     // During each cut the follower cannot get the others' views, so it has its own diagnosis, as in a partition.
     const groups = [
-      { at: without(roles, follower), kinds: LINK_KINDS, about: [follower.id] },
+      { at: without(roles, follower), kinds: LINK_KINDS, about: [follower.id], isChanging: true },
       { at: [follower], kinds: LINK_KINDS, isChanging: true },
     ];
     return { groups, repair };

@@ -22,7 +22,7 @@ import { HANDOVERS, type Site } from "./site.js";
 /** Members that reach each other, and what they have to report. */
 export interface Group extends Expected {
   readonly at: readonly ClusterNode[];
-  /** Their problems change faster than `doctor` runs, so it and the metric cannot be compared with an overview. */
+  /** Their problems change faster than `doctor` runs, so it and the metric only have to show one of the `kinds`. */
   readonly isChanging?: boolean;
 }
 
@@ -119,7 +119,9 @@ function runDoctor({ http }: ClusterNode): Promise<{ code: number; output: strin
 }
 
 /** Checks that `doctor` and `jangada_problems` say the same as the member's overview. Returns the exit code. */
-async function checkTools(outcome: Outcome, node: ClusterNode, when: string): Promise<number> {
+async function checkTools(outcome: Outcome, node: ClusterNode, when: string, group?: Group): Promise<number> {
+  const lacksKinds = (tool: string, text: string): string | null =>
+    group?.kinds.some((kind) => text.includes(kind)) ? null : `${tool} shows none of ${group?.kinds}`;
   const check = async (complaintOf: (diagnosis: Diagnosis) => Promise<string | null>): Promise<void> => {
     let complaint: string | null = null;
     const agrees = async (): Promise<boolean> => {
@@ -133,11 +135,13 @@ async function checkTools(outcome: Outcome, node: ClusterNode, when: string): Pr
   await check(async (diagnosis) => {
     const { code, output } = await runDoctor(node);
     exitCode = code;
-    return doctorComplaint(code, output, diagnosis);
+    return group?.isChanging ? lacksKinds("doctor", output) : doctorComplaint(code, output, diagnosis);
   });
   await check(async (diagnosis) => {
     if ("starting" in diagnosis) return null;
     const { status, body } = await get(node.http, "/metrics");
+    if (group?.isChanging)
+      return lacksKinds("jangada_problems", String(body.match(/^jangada_problems.* [1-9]/gm)));
     return status === 200 ? metricComplaint(body, problemsOf(diagnosis)) : `/metrics gives ${status} ${body}`;
   });
   return exitCode;
@@ -198,8 +202,8 @@ export async function runScenario(
     outcome.diagnosis = named.summary;
     if (named.afterMs === null) outcome.report("late", `not named in time: ${named.complaints.join("; ")}`);
     else
-      for (const node of new Set(groups.flatMap(({ at, isChanging }) => (isChanging ? [] : at))))
-        outcome.doctorCodes.push(await checkTools(outcome, node, "during the fault"));
+      for (const [node, group] of new Map(groups.flatMap((it) => it.at.map((node) => [node, it] as const))))
+        outcome.doctorCodes.push(await checkTools(outcome, node, "during the fault", group));
     if (unready !== undefined && (await get(unready.http, "/readyz")).status !== 503)
       outcome.report("wrong_answer", `/readyz of node ${unready.id} does not respond with 503`);
     await fired;
