@@ -17,11 +17,13 @@ const LINK = /^```[\s\S]*?^```|`[^`]+`|(\]\(|<img src=")(?!\w+:)([^)#"]+)/gm;
 
 /** Pages that released programs name, each with its successor. The site keeps a pointer at the old address. */
 const MOVED = {
+  "auto-replace": "cluster",
   charts: "dashboard",
   configuration: "reference/configuration",
   errors: "reference/errors",
   "failed-jobs": "background-work",
   fastify: "frameworks",
+  "feature-guarantees": "guarantees",
   "imported-readings": "importing",
   notifications: "alarms",
   operations: "monitoring",
@@ -29,6 +31,7 @@ const MOVED = {
   packing: "retention",
   presence: "live-pages",
   recovery: "backup",
+  "scheduled-backups": "backup",
   summaries: "history",
   testing: "embedding",
   tickets: "live-pages",

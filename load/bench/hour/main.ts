@@ -10,7 +10,7 @@ import { builtFile, repositoryRoot } from "../../lib/paths.js";
 import { delay, runMain } from "../../lib/support.js";
 import { formatNumber, formatPercent, renderMarkdown } from "../../lib/table.js";
 import { fill } from "./fill.js";
-import { faultsOf, isJudged } from "./judge.js";
+import { faultsOf } from "./judge.js";
 import type { Finish, StartArgs } from "./load/main.js";
 import type { Notes } from "./load/watch.js";
 import {
@@ -144,15 +144,13 @@ async function runHour(plan: Plan, old: string | undefined, out: string): Promis
   await node.child.stop();
 }
 
-/** Writes the report. A full run in the default directory also replaces the manual's chart. */
+/** Writes the report and its chart. */
 function report(out: string): number {
   const run = readRun(out);
   const text = [hourSectionOf(run), ...detailsOf(run).map(renderMarkdown)].join("\n\n");
-  const isForPage = isJudged(run) && out === join(repositoryRoot(), KEPT_DIRECTORY);
-  for (const directory of isForPage ? [out, join(repositoryRoot(), "docs")] : [out])
-    writeFileSync(join(directory, CHART), hourChartOf(run));
+  writeFileSync(join(directory, CHART), hourChartOf(run));
   writeFileSync(join(out, "report.md"), `${text}\n`);
-  console.log(`\n${text}\n\nwritten: ${out}${isForPage ? `, docs/${CHART}` : ""}`);
+  console.log(`\n${text}\n\nwritten: ${out}`);
   const faults = faultsOf(run);
   for (const fault of faults) console.error(fault);
   return faults.length > 0 ? 1 : 0;

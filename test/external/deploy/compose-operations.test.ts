@@ -75,12 +75,12 @@ it.each([
   await type("docker compose up --wait");
 
   await publish("before the backup");
-  for (const command of section("scheduled-backups", "Backups in a container"))
+  for (const command of section("backup", "Backups in a container"))
     await type(command.replace("-T jangada", `-T ${services[0]}`));
   await publish("after the backup");
 
   const backup = `backups/${readdirSync(backups)[0]}`;
-  for (const command of section("scheduled-backups", "Restoring in a container")) {
+  for (const command of section("backup", "Restoring in a container")) {
     for (const service of command.includes(" restore ") ? services : services.slice(0, 1))
       await type(command.replace("-T jangada", `-T ${service}`).replace("FILE", backup));
   }

@@ -226,10 +226,10 @@ describe("a Debian with systemd", () => {
 
   it("keeps the timer's newest backups, and restores all data from one with the manual's commands", async () => {
     expect(await type("systemctl is-active jangada-backup.timer")).toBe("active");
-    const dropIn = /```ini\n([\s\S]*?)```/.exec(readText("docs/scheduled-backups.md"))?.[1] ?? "";
+    const dropIn = /```ini\n([\s\S]*?)```/.exec(readText("docs/backup.md"))?.[1] ?? "";
     const contents = (): Promise<string[]> => Promise.all([history("house/#"), type("jangada user ls")]);
     const before = await contents();
-    await typeAll(section("scheduled-backups", "The systemd timer"));
+    await typeAll(section("backup", "The systemd timer"));
     const [first] = await backups();
     await type(
       `cd ${BACKUPS} && for day in 1 2 3 4 5 6 7; do cp -p ${first} jangada-2020-01-0$day""T00-00-00.000Z.backup; done`,
@@ -240,7 +240,7 @@ describe("a Debian with systemd", () => {
     expect(await type("journalctl -u jangada-backup")).not.toContain("not recorded");
 
     await type("jangada pub house/kitchen later && jangada user add later");
-    const commands = section("scheduled-backups", "Restoring with the .deb");
+    const commands = section("backup", "Restoring with the .deb");
     await typeAll(commands.map((command) => command.replace("FILE", first ?? "")));
     expect(await contents()).toEqual(before);
     expect(await foreignFiles()).toBe("");
@@ -253,7 +253,7 @@ describe("a Debian with systemd", () => {
   });
 
   it("backs up a node whose data is in another directory, with the manual's drop-in", async () => {
-    const dropIn = /```ini\n(\[Unit\].*?)```/s.exec(readText("docs/scheduled-backups.md"))?.[1] ?? "";
+    const dropIn = /```ini\n(\[Unit\].*?)```/s.exec(readText("docs/backup.md"))?.[1] ?? "";
     const nodeFolder = "/etc/systemd/system/jangada.service.d";
     const backupFolder = "/etc/systemd/system/jangada-backup.service.d";
     await type(`systemctl stop jangada && mv ${DATA} /srv/jangada && mkdir ${nodeFolder} ${backupFolder}`);

@@ -13,7 +13,10 @@ import { commandsIn } from "../docs/doc-commands.js";
 import { history, nodeIn, publish, SMALL, said } from "./support.js";
 
 const PORTS = ["1883", "1884", "1885", "7001", "7002", "7003", "8080", "8081", "8082"];
-const COMMANDS = commandsIn(readText("docs/backup.md"));
+/** systemd.test.ts and compose-operations.test.ts in test/external/deploy run the commands for the .deb and Compose. */
+const COMMANDS = commandsIn(readText("docs/backup.md")).filter(
+  ({ text }) => !/^(sudo|docker compose) /.test(text),
+);
 
 class Operator {
   readonly ports = new Map<string, string>();
@@ -26,7 +29,7 @@ class Operator {
     this.typed.add(command);
     const line = command
       .replace(/\b\d{4}\b/g, (port) => this.ports.get(port) ?? port)
-      .replace(/data\/|monday/g, (name) => `${this.#dir}/${name}`)
+      .replace(/data\/|monday|backups/g, (name) => `${this.#dir}/${name}`)
       .replace("$CLUSTER", this.#cluster);
     if (line.startsWith("export CLUSTER=")) this.#cluster = line.slice("export CLUSTER=".length);
     else if (line.startsWith("npx jangada serve")) {
@@ -72,7 +75,7 @@ it("a single node's backup is restored as one node and as three, and one of thos
   const messages = [`${await publish(url, "saved")} saved`];
   const expectAt = async (count: number, nodes: TestNode[]): Promise<void> =>
     expect(await Promise.all(nodes.map((node) => history(node.url)))).toEqual(Array(count).fill(messages));
-  await operator.follow("Taking a backup");
+  await operator.follow("Taking a backup", "Scheduled backups");
   await operator.stopAll();
   await expectAt(1, await operator.follow("Restoring one node"));
   await operator.stopAll();

@@ -52,6 +52,7 @@ const ALWAYS_PACKED = ["README.md", "LICENSE"];
 const FOR_CONTRIBUTORS = [
   "ARCHITECTURE.md",
   "CONTRIBUTING.md",
+  "RELIABILITY.md",
   "docs/internals.md",
   "clients/dashboard/README.md",
 ];
