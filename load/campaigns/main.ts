@@ -41,7 +41,7 @@ const CAMPAIGNS: Readonly<Record<string, Campaign>> = {
   "bridge-comparison": {
     file: "load/campaigns/bridge-comparison/main.js",
     summary: "mosquitto's bridge and ours under the same lines and events; needs mosquitto",
-    short: { test: "test/integration/import/comparison.slow.test.ts" },
+    short: { test: "test/integration/mosquitto-import/comparison.slow.test.ts" },
   },
   linearizable: {
     file: "load/campaigns/linearizable/main.js",

@@ -10,7 +10,7 @@ import type { HttpServerOptions } from "../../src/protocols/http/server/server.j
 import type { MqttServer } from "../../src/protocols/mqtt/server.js";
 import { NO_PROPERTIES } from "../../src/state-machine/command.js";
 import type { OutgoingMessage } from "../../src/state-machine/message.js";
-import { createSimEdge } from "../sim/sim-edge.js";
+import { createSimEdge } from "../sim/nodes/sim-edge.js";
 import { type HttpHost, HttpTestBroker, startHttpHost } from "../support/http-host.js";
 import { seededRandom } from "../support/seeded-random.js";
 import { must } from "./target.js";

@@ -3,7 +3,7 @@ import { readdirSync } from "node:fs";
 import { text } from "node:stream/consumers";
 import { Registry } from "prom-client";
 import { expect, onTestFinished, vi } from "vitest";
-import { asLocalAdministrator, edgeOf, started } from "../integration/edge/stage.js";
+import { asLocalAdministrator, edgeOf, started } from "../integration/edges/stage.js";
 import { ask, startTlsNode } from "../integration/tls/support.js";
 import type { TestNode } from "../support/test-node.js";
 import { readText } from "../tidy/source.js";

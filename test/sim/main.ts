@@ -3,14 +3,14 @@
  * and `--seed S --trace` prints the trace of one. It exits with 1 if an invariant was violated.
  */
 import { runCommand } from "../support/command-line.js";
-import { cpuMsSince } from "./cpu.js";
-import { runCrew } from "./crew.js";
-import { Figures } from "./figures.js";
 import type { Size } from "./profile.js";
-import { type Request, requestOf, SIZES } from "./request.js";
-import { shrink } from "./shrink.js";
+import { cpuMsSince } from "./runner/cpu.js";
+import { runCrew } from "./runner/crew.js";
+import { Figures } from "./runner/figures.js";
+import { type Request, requestOf, SIZES } from "./runner/request.js";
+import { shrink } from "./runner/shrink.js";
+import type { Assignment } from "./runner/worker.js";
 import { run } from "./simulation.js";
-import type { Assignment } from "./worker.js";
 
 /** The cluster sizes of ten consecutive seeds, used when --nodes is not given. */
 const MIX: readonly Size[] = [3, 5, 3, 1, 3, 5, 3, 1, 3, 5];

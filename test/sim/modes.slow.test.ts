@@ -2,10 +2,10 @@
 
 import { expect, test } from "vitest";
 import { sample } from "../support/effort.js";
-import { Chance } from "./chance.js";
 import { profileOf, type Size } from "./profile.js";
+import { SLICE_TIMEOUT_MS, totalFaults, violations } from "./runner/slice.js";
 import { type Mode, type RunResult, run } from "./simulation.js";
-import { SLICE_TIMEOUT_MS, totalFaults, violations } from "./slice.js";
+import { Chance } from "./world/chance.js";
 
 /** The number of crashes varies threefold between seeds, so a few seeds would not be representative. */
 const SEEDS = 10;

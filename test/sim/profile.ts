@@ -1,8 +1,8 @@
 /** The parameters of a run, drawn from its seed: cluster size, pace, workload and fault rates. */
 
 import type { FanoutLimits } from "../../src/topics/registry.js";
-import type { Chance } from "./chance.js";
-import { MISHAPS, type Mishap } from "./lull/mishaps.js";
+import { MISHAPS, type Mishap } from "./idle-periods/mishaps.js";
+import type { Chance } from "./world/chance.js";
 
 export interface Profile {
   readonly voters: readonly string[];

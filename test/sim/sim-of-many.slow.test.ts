@@ -2,7 +2,7 @@
 import { expect, test } from "vitest";
 import { sample } from "../support/effort.js";
 import type { Size } from "./profile.js";
-import { runAll, SLICE_TIMEOUT_MS, total, totalFaults, violations } from "./slice.js";
+import { runAll, SLICE_TIMEOUT_MS, total, totalFaults, violations } from "./runner/slice.js";
 
 const many: readonly (readonly [Size, number])[] = [
   [3, sample(12, 40)],

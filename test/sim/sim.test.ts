@@ -6,8 +6,8 @@
 import { describe, expect, test } from "vitest";
 import { CRASH_POINTS } from "../../cluster/ready-loop.js";
 import { sample } from "../support/effort.js";
+import { runAll, SLICE_TIMEOUT_MS, total, totalFaults, violations } from "./runner/slice.js";
 import { run } from "./simulation.js";
-import { runAll, SLICE_TIMEOUT_MS, total, totalFaults, violations } from "./slice.js";
 
 const SEEDS = sample(45, 100);
 /** The session events that must each occur at least WAYS_MIN times, or the runs prove too little about them. */

@@ -2,7 +2,7 @@
 import { join } from "node:path";
 import { expect, it } from "vitest";
 import { repositoryRoot } from "../../../load/lib/paths.js";
-import { clientAt, edgeOf, started, streamAt } from "../../integration/edge/stage.js";
+import { clientAt, edgeOf, started, streamAt } from "../../integration/edges/stage.js";
 import {
   brokenRules,
   browserForSuite,

@@ -10,7 +10,15 @@ import { StreamClient } from "../../support/stream-client.js";
 import { RSA } from "../../unit/security/provider.js";
 import { jangada } from "../cli/in-process.js";
 import { Admin } from "../clients/closed-node.js";
-import { clientAt, edgeOf, type Settings, secretFile, started, streamAt, subscribed } from "../edge/stage.js";
+import {
+  clientAt,
+  edgeOf,
+  type Settings,
+  secretFile,
+  started,
+  streamAt,
+  subscribed,
+} from "../edges/stage.js";
 import { ask, type Headers } from "../http/access/closed-host.js";
 
 const PLAIN = { audience: "broker", algorithms: ["RS256"], keys: [RSA.jwk], groupsClaim: "groups" };

@@ -11,7 +11,7 @@ import {
   started,
   streamAt,
   subscribed,
-} from "../edge/stage.js";
+} from "../edges/stage.js";
 import { root } from "../tls/certificates.js";
 import { mqttAt } from "../tls/support.js";
 import {

@@ -8,7 +8,7 @@ import type { IClientOptions, MqttClient } from "mqtt";
 import { onTestFinished } from "vitest";
 import type { Authenticate, LoginQuestion } from "../../../src/services/security/login-question.js";
 import { basicAuth, sendJson } from "../../support/http-calls.js";
-import { asLocalAdministrator, clientAt, type Logged, started } from "../edge/stage.js";
+import { asLocalAdministrator, clientAt, type Logged, started } from "../edges/stage.js";
 import { server as certified, middle } from "../tls/certificates.js";
 
 export const PASSWORD = "k7Zq9xW2";

@@ -16,7 +16,7 @@ import {
   started,
   streamAt,
   subscribed,
-} from "../edge/stage.js";
+} from "../edges/stage.js";
 import {
   ANA,
   answerTo,

@@ -1,7 +1,7 @@
 /** Which web pages may take a backup. */
 import { expect, it } from "vitest";
 import { type Account, Admin } from "../clients/closed-node.js";
-import { edgeOf, secretFile, started } from "../edge/stage.js";
+import { edgeOf, secretFile, started } from "../edges/stage.js";
 
 const LISTED = "https://app.example";
 

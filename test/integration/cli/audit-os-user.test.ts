@@ -2,7 +2,7 @@
 import { userInfo } from "node:os";
 import { expect, it } from "vitest";
 import { OS_USER_HEADER } from "../../../src/services/security/local-secret.js";
-import { asLocalAdministrator, started } from "../edge/stage.js";
+import { asLocalAdministrator, started } from "../edges/stage.js";
 import { run } from "./support.js";
 
 it("an audit line names the OS user who ran the command, also under sudo and when adding the first user", async () => {

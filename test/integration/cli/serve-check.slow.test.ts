@@ -11,7 +11,7 @@ import { dryRunNode } from "../../../src/node/check.js";
 import { encodeIdentity } from "../../../src/replica/node-identity.js";
 import { testDirectory } from "../../support/cleanup.js";
 import { startTestNode, type TestNode } from "../../support/test-node.js";
-import { post, type Settings, secretFile, started, threeMembers } from "../edge/stage.js";
+import { post, type Settings, secretFile, started, threeMembers } from "../edges/stage.js";
 import { ask } from "../http/access/closed-host.js";
 import { certify, server } from "../tls/certificates.js";
 import { outcomeOf, run, saying, start } from "./support.js";

@@ -5,7 +5,7 @@ import { eventually } from "../../support/eventually.js";
 import { startJangada } from "../bridge/brokers.js";
 import { connectBridge, sideAt } from "../bridge/support.js";
 import { Api, payloadsOf } from "../consumers/api.js";
-import { asLocalAdministrator, type Settings, started } from "../edge/stage.js";
+import { asLocalAdministrator, type Settings, started } from "../edges/stage.js";
 import { jangada } from "./in-process.js";
 
 async function openNode(settings: Settings = {}) {

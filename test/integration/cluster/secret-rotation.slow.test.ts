@@ -8,7 +8,7 @@ import { delay } from "../../../load/lib/support.js";
 import { LoopbackTestbed } from "../../../load/lib/testbed.js";
 import { JOIN_PROOF_HEADER, joinProof } from "../../../src/services/security/join-proof.js";
 import { testDirectory } from "../../support/cleanup.js";
-import { edgeOf, secretFile } from "../edge/stage.js";
+import { edgeOf, secretFile } from "../edges/stage.js";
 
 const OLD = "o".repeat(32);
 const NEW = "n".repeat(32);

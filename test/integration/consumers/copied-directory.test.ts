@@ -4,7 +4,7 @@ import { expect, it } from "vitest";
 import { examineNode } from "../../../src/cli/doctor/node-examination.js";
 import { testDirectory } from "../../support/cleanup.js";
 import { node as endpoint } from "../cli/support.js";
-import { type Logged, started } from "../edge/stage.js";
+import { type Logged, started } from "../edges/stage.js";
 
 async function change({ url }: Logged, method: string, name: string, settings: object): Promise<void> {
   const headers = { "content-type": "application/json" };

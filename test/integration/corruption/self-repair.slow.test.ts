@@ -15,7 +15,7 @@ import { eventually } from "../../support/eventually.js";
 import { startTestNode, type TestNode } from "../../support/test-node.js";
 import { run } from "../cli/in-process.js";
 import { run as runProcess } from "../cli/support.js";
-import { clientAt } from "../edge/stage.js";
+import { clientAt } from "../edges/stage.js";
 
 /** Each message fills a block, and three fill a file. Noise is not compressed, so a test can find a message's text on disk. */
 const NOISE = noise(20_000);

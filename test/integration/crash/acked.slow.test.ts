@@ -10,7 +10,7 @@ import { publishMessage, sendJson, urlOf } from "../../support/http-calls.js";
 import { connectMqttJs } from "../../support/mqtt-js.js";
 import { StreamClient } from "../../support/stream-client.js";
 import { run } from "../cli/in-process.js";
-import { edgeOf, started } from "../edge/stage.js";
+import { edgeOf, started } from "../edges/stage.js";
 
 const REASON = /acked is for a single node, because/;
 

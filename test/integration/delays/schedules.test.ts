@@ -4,7 +4,7 @@ import { Jangada } from "../../../clients/js/src/index.js";
 import { autoClose } from "../../support/cleanup.js";
 import { startTestNode } from "../../support/test-node.js";
 import { jangada } from "../cli/in-process.js";
-import { clientAt, streamAt } from "../edge/stage.js";
+import { clientAt, streamAt } from "../edges/stage.js";
 import { ask } from "../http/access/closed-host.js";
 
 const HOUR_MS = 3_600_000;

@@ -1,4 +1,4 @@
-/** Tests which undeclared parameters, headers and fields a route rejects or ignores. promises/guards.slow.test.ts covers all routes. */
+/** Tests which undeclared parameters, headers and fields a route rejects or ignores. guarantees/guards.slow.test.ts covers all routes. */
 import { expect, it } from "vitest";
 import { autoClose } from "../../support/cleanup.js";
 import { startHttpHost } from "../../support/http-host.js";

@@ -5,7 +5,7 @@ import { autoClose } from "../../support/cleanup.js";
 import { startHttpHost } from "../../support/http-host.js";
 import { StreamClient } from "../../support/stream-client.js";
 import { publishOf } from "../../unit/commands/arbitrary-command.js";
-import { StagedCluster } from "../promises/staged-cluster.js";
+import { StagedCluster } from "../guarantees/staged-cluster.js";
 
 it.each(["a member", "an edge"])(
   "%s reports a gap for removed messages, also after the empty topic has expired",

@@ -3,7 +3,7 @@ import { expect, it, onTestFinished } from "vitest";
 import { Jangada } from "../../../clients/js/src/index.js";
 import { eventually } from "../../support/eventually.js";
 import { startTestNode } from "../../support/test-node.js";
-import { clientAt } from "../edge/stage.js";
+import { clientAt } from "../edges/stage.js";
 
 it("the topics of raised alarms do not count towards the topic limit", async () => {
   const node = await startTestNode({ topicsMax: 10 });

@@ -5,7 +5,7 @@ import { afterAll, beforeAll, expect, it } from "vitest";
 import { publishMessage, sendJson } from "../../support/http-calls.js";
 import { connectMqttJs } from "../../support/mqtt-js.js";
 import { startTestNode, type TestNode } from "../../support/test-node.js";
-import { edgeOf } from "../edge/stage.js";
+import { edgeOf } from "../edges/stage.js";
 
 let node: TestNode;
 beforeAll(async () => {

@@ -11,7 +11,7 @@ import { NEWEST_CLUSTER_VERSION } from "../../../src/state-machine/cluster-versi
 import { eventually } from "../../support/eventually.js";
 import type { TestNode } from "../../support/test-node.js";
 import { run } from "../cli/support.js";
-import { clientAt, edgeOf, started, threeMembers } from "../edge/stage.js";
+import { clientAt, edgeOf, started, threeMembers } from "../edges/stage.js";
 
 const soon = (check: () => Promise<unknown>) => eventually(check, 200);
 

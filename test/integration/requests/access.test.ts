@@ -1,7 +1,7 @@
 /** Tests the permissions of callers and responders on a node with users. */
 import { expect, it } from "vitest";
 import { basic } from "../../../load/lib/accounts.js";
-import { asLocalAdministrator, post, started } from "../edge/stage.js";
+import { asLocalAdministrator, post, started } from "../edges/stage.js";
 import { call, deviceAt, manage, replyTopicIn, said } from "./stage.js";
 
 const password = "a long enough password";

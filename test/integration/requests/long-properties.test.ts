@@ -1,7 +1,7 @@
 /** Tests that a responder's error reaches the caller, even if it or the other properties are very long. */
 import { expect, it } from "vitest";
 import { Jangada } from "../../../clients/js/src/index.js";
-import { started } from "../edge/stage.js";
+import { started } from "../edges/stage.js";
 import { deviceAt } from "./stage.js";
 
 const TRACE = "    at pump (file:///app/pump.js:1:1) é ".repeat(91);

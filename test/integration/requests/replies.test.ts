@@ -1,7 +1,7 @@
 /** Requests at one node, with real MQTT and HTTP responders. */
 import { describe, expect, it } from "vitest";
 import { until } from "../../support/until.js";
-import { clientAt, post, started, subscribed } from "../edge/stage.js";
+import { clientAt, post, started, subscribed } from "../edges/stage.js";
 import { call, deviceAt, manage, replyTopicIn, said, waitingAt } from "./stage.js";
 
 const KEYED = { headers: { "idempotency-key": "once" } };

@@ -2,7 +2,7 @@
 import type { IClientOptions, IClientPublishOptions, IPublishPacket } from "mqtt";
 import { expect } from "vitest";
 import { until } from "../../support/until.js";
-import { seriesAt } from "../edge/watching.js";
+import { seriesAt } from "../edges/watching.js";
 import { mqttAt } from "../tls/support.js";
 
 type Place = { readonly url: string };

@@ -4,7 +4,7 @@ import { expect, it, onTestFinished } from "vitest";
 import { noise } from "../../../load/lib/noise.js";
 import { eventually } from "../../support/eventually.js";
 import type { TestNode } from "../../support/test-node.js";
-import { clientAt, edgeOf, started } from "../edge/stage.js";
+import { clientAt, edgeOf, started } from "../edges/stage.js";
 
 const SMALL = { messageSegmentBytes: 200_000, retentionBytes: 300_000, sessionBacklogBytes: 300_000 };
 

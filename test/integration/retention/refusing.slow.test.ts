@@ -4,7 +4,7 @@ import { expect, it } from "vitest";
 import { eventually } from "../../support/eventually.js";
 import { connectBridge } from "../bridge/support.js";
 import { Api } from "../consumers/api.js";
-import { clientAt, edgeOf, started } from "../edge/stage.js";
+import { clientAt, edgeOf, started } from "../edges/stage.js";
 import { overviewAt, payloadsOf, publishTo, putRule } from "./support.js";
 
 async function fullNode() {

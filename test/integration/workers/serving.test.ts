@@ -15,7 +15,7 @@ import { readLocalSecret } from "../../../src/services/security/local-secret.js"
 import { autoClose } from "../../support/cleanup.js";
 import { eventually } from "../../support/eventually.js";
 import { postMessage } from "../../support/http-calls.js";
-import { clientAt, edgeOf, secretFile, started, subscribed } from "../edge/stage.js";
+import { clientAt, edgeOf, secretFile, started, subscribed } from "../edges/stage.js";
 import { certify, middle, root, server } from "../tls/certificates.js";
 import { mqttAt } from "../tls/support.js";
 import { type NodeWithWorkers, startWithWorkers } from "./real-node.js";

@@ -6,8 +6,8 @@ import { clientList, clientReport } from "../../../src/services/overview/clients
 import { shapes } from "../../../src/services/overview/report.js";
 import { eventually } from "../../support/eventually.js";
 import { StreamClient } from "../../support/stream-client.js";
-import { edgeOf, started } from "../edge/stage.js";
-import { read, seriesAt, sysAt } from "../edge/watching.js";
+import { edgeOf, started } from "../edges/stage.js";
+import { read, seriesAt, sysAt } from "../edges/watching.js";
 import { type NodeWithWorkers, startWithWorkers } from "./real-node.js";
 
 const IDS = ["a", "b", "c", "d", "e", "f"];

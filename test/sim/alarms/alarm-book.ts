@@ -9,10 +9,10 @@ import type { AlarmSettings, Command, Envelope, LastReading } from "../../../src
 import type { Applied, CommandResult } from "../../../src/state-machine/effects.js";
 import type { Machine } from "../../../src/state-machine/machine.js";
 import type { StoredMessage } from "../../../src/state-machine/message.js";
-import { ALARMS } from "../ledger.js";
+import { ALARMS } from "../checkers/ledger.js";
 import type { Proposal } from "../order/proposals.js";
 import { PRECISION_MS, type TimeBook } from "../time/time-book.js";
-import type { World } from "../world.js";
+import type { World } from "../world/world.js";
 import { Outages } from "./outages.js";
 
 export const SENSORS = "sensors/";

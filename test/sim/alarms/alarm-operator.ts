@@ -4,10 +4,10 @@ import { JangadaError } from "../../../src/base/errors.js";
 import { collectLastReadings } from "../../../src/protocols/http/alarms/last-readings.js";
 import type { HttpContext } from "../../../src/protocols/http/context.js";
 import type { AlarmSettings, Command } from "../../../src/state-machine/command.js";
-import type { Chance } from "../chance.js";
-import type { Life } from "../life.js";
-import type { Setting } from "../setting.js";
-import { SimClock } from "../sim-clock.js";
+import type { Life } from "../nodes/life.js";
+import type { Setting } from "../nodes/setting.js";
+import type { Chance } from "../world/chance.js";
+import { SimClock } from "../world/sim-clock.js";
 import { SENSORS, WAITS_DIFFER_MS } from "./alarm-book.js";
 
 /** "quiet" detects silence. "warm" and "hot" detect a high value, with and without a wait. "either" switches between the kinds. */

@@ -5,9 +5,9 @@
 
 import { filterMatches } from "../../../src/base/topic-names/topic-name.js";
 import { NEWEST_CLUSTER_VERSION } from "../../../src/state-machine/cluster-version.js";
-import type { Chance } from "../chance.js";
-import type { Life } from "../life.js";
-import { MISHAPS, type Stage, strike } from "../lull/mishaps.js";
+import { MISHAPS, type Stage, strike } from "../idle-periods/mishaps.js";
+import type { Life } from "../nodes/life.js";
+import type { Chance } from "../world/chance.js";
 import { alarmOf, WAITS_DIFFER_MS } from "./alarm-book.js";
 import { AlarmOperator, RULES, TOPICS, UNUSED } from "./alarm-operator.js";
 import { HABITS, type Habit, Sensor } from "./sensor.js";

@@ -1,6 +1,6 @@
 /** Records, in simulator time, when the cluster could not accept messages. It observes the processes and disks, never the log. */
-import type { Group } from "../group.js";
-import type { Setting } from "../setting.js";
+import type { Group } from "../nodes/group.js";
+import type { Setting } from "../nodes/setting.js";
 
 /** The kind of an outage. In a "stall", the leader is frozen or every disk is full. */
 type Kind = "no leader" | "stall";

@@ -1,9 +1,9 @@
 /** A device that reports values on its own topic, through any member or edge. It follows each reporting pattern for a while. */
 import { TIME_PROPERTY, withUserProperty } from "../../../src/state-machine/message-properties.js";
-import type { Chance } from "../chance.js";
-import type { Life } from "../life.js";
+import type { Life } from "../nodes/life.js";
+import type { Setting } from "../nodes/setting.js";
 import { publishOf } from "../order/writer.js";
-import type { Setting } from "../setting.js";
+import type { Chance } from "../world/chance.js";
 
 /** "between" lies between the thresholds of every rule with `until`. "erased" deletes the retained message. */
 const VALUES = {

@@ -3,8 +3,8 @@
  * topic are in order, and the last arrival is the newest. `ConsumerBook` checks that all outgoing messages are sent;
  * this class checks that all incoming ones are stored.
  */
-import { type Fact, isFromBridge, type Ledger } from "../ledger.js";
-import type { World } from "../world.js";
+import { type Fact, isFromBridge, type Ledger } from "../checkers/ledger.js";
+import type { World } from "../world/world.js";
 
 /** The messages of one topic that have arrived at one side, identified by their sequence number in publishing order. */
 interface Arrivals {

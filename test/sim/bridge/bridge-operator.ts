@@ -4,10 +4,10 @@ import { writeBridge } from "../../../src/services/consumers/bridge/bridge-setti
 import type { Command, ConsumerSettings } from "../../../src/state-machine/command.js";
 import type { Consumer } from "../../../src/state-machine/consumers/consumer-view.js";
 import { bridgeSettings } from "../../support/bridge-settings.js";
-import type { Chance } from "../chance.js";
 import { putOf } from "../consumers/sim-operator.js";
-import type { Life } from "../life.js";
-import type { Setting } from "../setting.js";
+import type { Life } from "../nodes/life.js";
+import type { Setting } from "../nodes/setting.js";
+import type { Chance } from "../world/chance.js";
 
 export const BRIDGE = "link";
 export const PREFIX = "site/";

@@ -6,10 +6,10 @@
 
 import type { Dialer, LinkMessage } from "../../../src/services/consumers/bridge/link.js";
 import { NO_PROPERTIES } from "../../../src/state-machine/command.js";
-import type { Chance } from "../chance.js";
-import { contentTypeOf, type Fact, payloadOf } from "../ledger.js";
-import type { Life } from "../life.js";
-import type { Setting } from "../setting.js";
+import { contentTypeOf, type Fact, payloadOf } from "../checkers/ledger.js";
+import type { Life } from "../nodes/life.js";
+import type { Setting } from "../nodes/setting.js";
+import type { Chance } from "../world/chance.js";
 import { BridgeBook } from "./bridge-book.js";
 import { BRIDGE, PREFIX } from "./bridge-operator.js";
 import { SimLink } from "./sim-link.js";

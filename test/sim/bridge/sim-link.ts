@@ -6,8 +6,8 @@ import type {
   LinkMessage,
   LinkTerms,
 } from "../../../src/services/consumers/bridge/link.js";
-import { type Fact, identityOf, payloadOf } from "../ledger.js";
-import type { Life } from "../life.js";
+import { type Fact, identityOf, payloadOf } from "../checkers/ledger.js";
+import type { Life } from "../nodes/life.js";
 import { BRIDGE, PREFIX } from "./bridge-operator.js";
 import type { OtherBroker } from "./other-broker.js";
 

@@ -17,10 +17,10 @@ import { type Applied, type CommandResult, type Lease, leaseOf } from "../../../
 import type { Machine } from "../../../src/state-machine/machine.js";
 import type { StoredMessage } from "../../../src/state-machine/message.js";
 import { readMessageProperties } from "../../../src/state-machine/message-properties.js";
-import type { AccessBook } from "../access-book.js";
-import { isDeadLetter, isFromBridge, isFromDeleted } from "../ledger.js";
+import type { AccessBook } from "../access/access-book.js";
+import { isDeadLetter, isFromBridge, isFromDeleted } from "../checkers/ledger.js";
 import type { TimeBook } from "../time/time-book.js";
-import type { World } from "../world.js";
+import type { World } from "../world/world.js";
 import { ConsumerModel, dateIn, type Grant, type Moment, type Work } from "./consumer-model.js";
 
 export class ConsumerBook implements Moment {

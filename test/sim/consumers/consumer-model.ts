@@ -9,9 +9,9 @@ import { isBridgeDestination } from "../../../src/state-machine/consumers/consum
 import type { Lease } from "../../../src/state-machine/effects.js";
 import type { StoredMessage } from "../../../src/state-machine/message.js";
 import { readMessageProperties } from "../../../src/state-machine/message-properties.js";
-import { isFromDeleted } from "../ledger.js";
+import { isFromDeleted } from "../checkers/ledger.js";
 import type { TimeBook } from "../time/time-book.js";
-import type { World } from "../world.js";
+import type { World } from "../world/world.js";
 
 /** One message as a job of one consumer. A seek or a redrive creates a new job for the same message. */
 export interface Work {

@@ -1,11 +1,11 @@
 /** The webhook endpoint that consumers push to. It accepts or refuses messages, is slow, goes down for a while, or responds with 410. */
 import type { Push, PushOutcome, PushSender } from "../../../src/services/consumers/sender.js";
 import type { StoredMessage } from "../../../src/state-machine/message.js";
-import type { Chance } from "../chance.js";
-import type { History } from "../history.js";
-import type { Life } from "../life.js";
+import type { History } from "../checkers/history.js";
+import type { Life } from "../nodes/life.js";
 import type { Profile } from "../profile.js";
-import type { World } from "../world.js";
+import type { Chance } from "../world/chance.js";
+import type { World } from "../world/world.js";
 
 /** Returns whether every worker and endpoint fails on this message. A redriven dead letter has its original's offset. */
 export function alwaysFails({ offset }: StoredMessage): boolean {

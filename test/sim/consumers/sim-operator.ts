@@ -8,11 +8,11 @@ import {
   SEEK_LATEST,
 } from "../../../src/state-machine/command.js";
 import type { Consumer } from "../../../src/state-machine/consumers/consumer-view.js";
-import type { Chance } from "../chance.js";
-import { ALARMS } from "../ledger.js";
-import type { Life } from "../life.js";
-import type { Setting } from "../setting.js";
-import { ALWAYS, PASSING } from "../sim-user.js";
+import { ALWAYS, PASSING } from "../access/sim-user.js";
+import { ALARMS } from "../checkers/ledger.js";
+import type { Life } from "../nodes/life.js";
+import type { Setting } from "../nodes/setting.js";
+import type { Chance } from "../world/chance.js";
 
 const NAMES = ["one", "two", "three"];
 const FILTERS = [["#"], ["#"], ["keep/+"], [PASSING], [ALWAYS, PASSING], ["keep/b/#", "keep/+", "temp/a"]];

@@ -9,13 +9,13 @@ import type { AckRequest, JobDelivery } from "../../../src/services/consumers/co
 import { parseReceipt } from "../../../src/services/consumers/receipt.js";
 import { immediateWrite } from "../../../src/state-machine/command.js";
 import { type Consumer, mayPull } from "../../../src/state-machine/consumers/consumer-view.js";
-import type { Chance } from "../chance.js";
-import type { Life } from "../life.js";
-import { CONSUMER } from "../lull/waiters.js";
+import { CONSUMER } from "../idle-periods/waiters.js";
+import type { Life } from "../nodes/life.js";
+import type { Setting } from "../nodes/setting.js";
 import { publishOf } from "../order/writer.js";
-import type { Setting } from "../setting.js";
 import { transactionOf } from "../transactions/sim-editor.js";
 import { VALUES } from "../transactions/transaction-book.js";
+import type { Chance } from "../world/chance.js";
 import { alwaysFails } from "./sim-endpoint.js";
 
 /** A user whose permissions are granted and revoked during the run. */

@@ -23,11 +23,11 @@ import type { DelayedView } from "../../../src/state-machine/delays/delay-view.j
 import type { Applied, CommandResult } from "../../../src/state-machine/effects.js";
 import type { StoredMessage } from "../../../src/state-machine/message.js";
 import { readMessageProperties } from "../../../src/state-machine/message-properties.js";
-import type { AccessBook } from "../access-book.js";
-import { identityOf, isDeadLetter } from "../ledger.js";
+import type { AccessBook } from "../access/access-book.js";
+import { identityOf, isDeadLetter } from "../checkers/ledger.js";
 import { Downtime } from "../time/downtime.js";
 import type { TimeBook } from "../time/time-book.js";
-import type { World } from "../world.js";
+import type { World } from "../world/world.js";
 
 /** The prefix of every delayed message's id. */
 export const DELAYED = "later-";

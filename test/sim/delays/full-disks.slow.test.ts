@@ -2,8 +2,8 @@
 import { expect, test } from "vitest";
 import { sample } from "../../support/effort.js";
 import { delaying } from "../mutants/mutant.js";
+import { SLICE_TIMEOUT_MS, total, violations } from "../runner/slice.js";
 import { type RunResult, run } from "../simulation.js";
-import { SLICE_TIMEOUT_MS, total, violations } from "../slice.js";
 
 const SEEDS = sample(4, 100);
 const WAYS = [

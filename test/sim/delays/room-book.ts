@@ -3,7 +3,7 @@
 import { ADMISSION_SINCE } from "../../../src/state-machine/cluster-version.js";
 import type { Envelope } from "../../../src/state-machine/command.js";
 import type { Proposal } from "../order/proposals.js";
-import type { World } from "../world.js";
+import type { World } from "../world/world.js";
 
 export class RoomBook {
   readonly #world: World;

@@ -1,11 +1,11 @@
 /** Submits delayed publishes at any node, replaces and cancels them by key, and repeats requests. `DelayBook` checks the log. */
 import { ANONYMOUS_IDENTITY, type Identity } from "../../../src/base/access/model.js";
 import { type DelayCommand, NO_PROPERTIES } from "../../../src/state-machine/command.js";
-import type { Chance } from "../chance.js";
-import { contentTypeOf, payloadOf } from "../ledger.js";
-import type { Life } from "../life.js";
-import type { Setting } from "../setting.js";
-import { ALWAYS, PASSING } from "../sim-user.js";
+import { ALWAYS, PASSING } from "../access/sim-user.js";
+import { contentTypeOf, payloadOf } from "../checkers/ledger.js";
+import type { Life } from "../nodes/life.js";
+import type { Setting } from "../nodes/setting.js";
+import type { Chance } from "../world/chance.js";
 import { DELAYED } from "./delay-book.js";
 import { SimScheduler } from "./sim-scheduler.js";
 

@@ -2,10 +2,10 @@
 
 import { type DelayTiming, timingAt } from "../../../src/protocols/delay-rules.js";
 import { type DelayCommand, NO_PROPERTIES } from "../../../src/state-machine/command.js";
-import type { Chance } from "../chance.js";
-import { contentTypeOf, payloadOf, REPEATED } from "../ledger.js";
-import type { Life } from "../life.js";
-import type { Setting } from "../setting.js";
+import { contentTypeOf, payloadOf, REPEATED } from "../checkers/ledger.js";
+import type { Life } from "../nodes/life.js";
+import type { Setting } from "../nodes/setting.js";
+import type { Chance } from "../world/chance.js";
 import { EVERY_FIXED_SECOND } from "./delay-book.js";
 
 const TOPIC = "timed/jobs";

@@ -73,5 +73,5 @@ export function changedProgram({ edits }: Mutant): ChangedProgram {
     edits.some(({ file }) => file.startsWith("node_modules/")),
   );
   for (const change of edits) apply(base, change);
-  return { directory: join(base, "dist", "test", "sim"), remove: () => removeDirectory(base) };
+  return { directory: join(base, "dist", "test", "sim", "runner"), remove: () => removeDirectory(base) };
 }

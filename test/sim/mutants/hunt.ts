@@ -4,8 +4,8 @@
  */
 import { join } from "node:path";
 import { repositoryRoot } from "../../../load/lib/paths.js";
-import { Worker } from "../crew.js";
-import type { Assignment } from "../worker.js";
+import { Worker } from "../runner/crew.js";
+import type { Assignment } from "../runner/worker.js";
 import type { Mutant } from "./mutant.js";
 
 /** A bug planted at a port, or a changed program. */
@@ -25,7 +25,7 @@ export interface Finding {
 }
 
 /** The built program as it is, wherever this runs from. */
-const SOUND_PROGRAM = join(repositoryRoot(), "dist", "test", "sim");
+const SOUND_PROGRAM = join(repositoryRoot(), "dist", "test", "sim", "runner");
 /** Deaths of the process show no rule broken. */
 const DEATH = /^(its process ended|hangs)/;
 

@@ -6,11 +6,11 @@
 import { availableParallelism } from "node:os";
 import { Options } from "../../../load/lib/options.js";
 import { runMain } from "../../../load/lib/support.js";
-import { PLANTS, type Plant } from "../plants.js";
 import { changedProgram, mismatches } from "./changed-program.js";
 import { type Finding, hunt } from "./hunt.js";
 import type { Mutant } from "./mutant.js";
 import { MUTANTS } from "./mutants.js";
+import { PLANTS, type Plant } from "./plants.js";
 
 /** Far more than a bug needs, because a change of the program moves the seed where it shows. */
 const SEEDS_MAX = 400;

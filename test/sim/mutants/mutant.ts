@@ -2,7 +2,7 @@
  * A bug made by changing a line of the built program: the rule that it breaks, where, and what the simulator is to say of it. A text that
  * is not found exactly once is an error, so that no mutant stops being one when the code changes.
  */
-import { MISHAPS } from "../lull/mishaps.js";
+import { MISHAPS } from "../idle-periods/mishaps.js";
 import { DAY_MS, type EdgesProfile, PLENTY, type Profile, type Size } from "../profile.js";
 import type { RunOptions } from "../simulation.js";
 

@@ -5,11 +5,11 @@
  */
 import type { IConnackPacket, Packet } from "mqtt-packet";
 import { SESSION_NEVER_EXPIRES } from "../../../src/state-machine/command.js";
-import type { Chance } from "../chance.js";
-import type { Life } from "../life.js";
-import { type Level, MqttConnection } from "../mqtt-client.js";
-import { Outbox } from "../outbox.js";
-import type { Setting } from "../setting.js";
+import { type Level, MqttConnection } from "../clients/mqtt-client.js";
+import { Outbox } from "../clients/outbox.js";
+import type { Life } from "../nodes/life.js";
+import type { Setting } from "../nodes/setting.js";
+import type { Chance } from "../world/chance.js";
 
 export class Mover {
   readonly name: string;

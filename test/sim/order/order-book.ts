@@ -6,9 +6,9 @@
 import type { Envelope } from "../../../src/state-machine/command.js";
 import type { Applied } from "../../../src/state-machine/effects.js";
 import type { StoredMessage } from "../../../src/state-machine/message.js";
-import { identityOf, isDeadLetter, isFromBridge } from "../ledger.js";
-import type { MqttConnection } from "../mqtt-client.js";
-import type { World } from "../world.js";
+import { identityOf, isDeadLetter, isFromBridge } from "../checkers/ledger.js";
+import type { MqttConnection } from "../clients/mqtt-client.js";
+import type { World } from "../world/world.js";
 import type { Proposal } from "./proposals.js";
 
 /** Nodes must correctly order two events this far apart. A node that was frozen knows a packet's arrival time less exactly. */

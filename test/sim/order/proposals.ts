@@ -4,8 +4,8 @@ import { decodeEnvelope } from "../../../src/commands/decode.js";
 import type { Serving } from "../../../src/node/serving.js";
 import { DEADLINES_SINCE } from "../../../src/state-machine/cluster-version.js";
 import type { Envelope } from "../../../src/state-machine/command.js";
-import { intercept } from "../life.js";
-import type { World } from "../world.js";
+import { intercept } from "../nodes/life.js";
+import type { World } from "../world/world.js";
 
 export interface Proposal {
   readonly atMs: number;

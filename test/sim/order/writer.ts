@@ -7,10 +7,10 @@ import { limits } from "../../../src/base/limits/limits.js";
 import { DEADLINES_SINCE } from "../../../src/state-machine/cluster-version.js";
 import { type Command, NO_PROPERTIES } from "../../../src/state-machine/command.js";
 import type { CommandResult } from "../../../src/state-machine/effects.js";
-import type { Chance } from "../chance.js";
-import { contentTypeOf, payloadOf } from "../ledger.js";
-import type { Life } from "../life.js";
-import type { Setting } from "../setting.js";
+import { contentTypeOf, payloadOf } from "../checkers/ledger.js";
+import type { Life } from "../nodes/life.js";
+import type { Setting } from "../nodes/setting.js";
+import type { Chance } from "../world/chance.js";
 
 /** The timeout for a frozen node. A write is settled after the submit timeout plus the two seconds needed to detect a stall. */
 const SILENCE_MS = limits.submitTimeoutMs + 2_000;

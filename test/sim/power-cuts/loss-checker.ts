@@ -3,7 +3,7 @@ import type { Durability } from "../../../cluster/log/segment-file.js";
 import { EventIds } from "../../../src/replica/event-id.js";
 import type { Machine } from "../../../src/state-machine/machine.js";
 import type { StoredMessage } from "../../../src/state-machine/message.js";
-import type { World } from "../world.js";
+import type { World } from "../world/world.js";
 import { JOBS, SHORT_LIVED } from "./traffic.js";
 
 const SYNCED_WITHIN_MS = 5_000;

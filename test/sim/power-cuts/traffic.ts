@@ -2,7 +2,7 @@
 import { type Command, NO_PROPERTIES, type PublishCommand } from "../../../src/state-machine/command.js";
 import type { Machine } from "../../../src/state-machine/machine.js";
 import { put } from "../../unit/consumers/script.js";
-import type { Chance } from "../chance.js";
+import type { Chance } from "../world/chance.js";
 
 /** A topic that retention empties continuously. */
 export const SHORT_LIVED = "short-lived";

@@ -7,9 +7,9 @@ import type { Envelope } from "../../../src/state-machine/command.js";
 import { type Applied, nodeOfProcess } from "../../../src/state-machine/effects.js";
 import type { Machine } from "../../../src/state-machine/machine.js";
 import type { StoredMessage } from "../../../src/state-machine/message.js";
-import { CLIENTS } from "../ledger.js";
-import type { SessionBook } from "../session-book.js";
-import type { World } from "../world.js";
+import { CLIENTS } from "../checkers/ledger.js";
+import type { SessionBook } from "../checkers/session-book.js";
+import type { World } from "../world/world.js";
 
 interface Announcement {
   readonly clientId: string;

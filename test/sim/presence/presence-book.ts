@@ -9,7 +9,7 @@ import type { Command, Envelope, HoldPresenceCommand } from "../../../src/state-
 import type { Applied, CommandResult } from "../../../src/state-machine/effects.js";
 import type { StoredMessage } from "../../../src/state-machine/message.js";
 import type { TimeBook } from "../time/time-book.js";
-import type { World } from "../world.js";
+import type { World } from "../world/world.js";
 
 /** Every presence topic begins with this. */
 export const ONLINE = "online/";

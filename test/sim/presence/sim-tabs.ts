@@ -6,9 +6,9 @@
 import { ANONYMOUS_IDENTITY, type Identity } from "../../../src/base/access/model.js";
 import type { Hold } from "../../../src/services/presences.js";
 import { PRESENCE_SINCE } from "../../../src/state-machine/cluster-version.js";
-import type { Chance } from "../chance.js";
-import type { Life } from "../life.js";
-import type { Setting } from "../setting.js";
+import type { Life } from "../nodes/life.js";
+import type { Setting } from "../nodes/setting.js";
+import type { Chance } from "../world/chance.js";
 import { ONLINE, type Tab } from "./presence-book.js";
 
 const TOPICS = ["a", "a", "b", "c"].map((name) => ONLINE + name);

@@ -5,10 +5,11 @@
  * Often the revert comes at the worst moment: some voters lag, and those that are up to date are cut off, so
  * that the lagging ones would have a majority with the copy.
  */
-import type { Chance } from "../chance.js";
-import type { Group } from "../group.js";
-import type { Setting } from "../setting.js";
-import type { SimNode } from "../sim-node.js";
+
+import type { Group } from "../nodes/group.js";
+import type { Setting } from "../nodes/setting.js";
+import type { SimNode } from "../nodes/sim-node.js";
+import type { Chance } from "../world/chance.js";
 
 const VOTERS_MIN = 3;
 const POLL_MS = 2;

@@ -1,6 +1,6 @@
 /** An operator's copy of a simulated node's data directory, and the flag with which the node recognizes it. */
-import { copyOf, type Images } from "../sim-disk.js";
-import type { World } from "../world.js";
+import { copyOf, type Images } from "../disks/sim-disk.js";
+import type { World } from "../world/world.js";
 
 export class DirectoryCopies {
   /** What the operator does with the directory before the node next starts. */

@@ -1,9 +1,9 @@
 /** A machine with `--auto-replace` and an empty directory. It runs the product's `EmptyNode` until it has an id. */
 import { type AssignedIdentity, EmptyNode } from "../../../src/node/empty-node.js";
-import { Scope } from "../event-queue.js";
-import type { Setting } from "../setting.js";
-import { SimClock } from "../sim-clock.js";
-import { configOf, networkOf, simServingPorts } from "../sim-ports.js";
+import type { Setting } from "../nodes/setting.js";
+import { configOf, networkOf, simServingPorts } from "../nodes/sim-ports.js";
+import { Scope } from "../world/event-queue.js";
+import { SimClock } from "../world/sim-clock.js";
 
 /** The longest pause after a refusal, plus the timeout of an attempt to connect. */
 export const REDIAL_TICKS = 50;

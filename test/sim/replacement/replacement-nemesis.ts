@@ -3,11 +3,12 @@
  * faults, each step of a replacement may be followed at once by a crash, a partition, the loss of the new disk
  * or the return of the old one.
  */
-import type { Chance } from "../chance.js";
-import type { Group } from "../group.js";
-import type { Setting } from "../setting.js";
-import { machineOf } from "../sim-network.js";
-import type { SimNode } from "../sim-node.js";
+
+import type { Group } from "../nodes/group.js";
+import type { Setting } from "../nodes/setting.js";
+import type { SimNode } from "../nodes/sim-node.js";
+import type { Chance } from "../world/chance.js";
+import { machineOf } from "../world/sim-network.js";
 import { EmptyProcess, REDIAL_TICKS } from "./empty-process.js";
 
 /** The fraction of the membership faults that are replacements, while the cluster can afford one. */

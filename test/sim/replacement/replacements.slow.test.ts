@@ -1,9 +1,9 @@
 import { expect, test } from "vitest";
 import { sample } from "../../support/effort.js";
-import { FAULT_KINDS } from "../fault-kind.js";
+import { FAULT_KINDS } from "../faults/fault-kind.js";
 import { REPLACING } from "../mutants/replacement-mutants.js";
+import { SLICE_TIMEOUT_MS, totalFaults, violations } from "../runner/slice.js";
 import { type RunResult, run } from "../simulation.js";
-import { SLICE_TIMEOUT_MS, totalFaults, violations } from "../slice.js";
 
 const SEEDS = sample(12, 100);
 const KINDS = FAULT_KINDS.filter((kind) => /replaces itself|during a replacement/.test(kind));

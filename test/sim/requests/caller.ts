@@ -9,11 +9,11 @@ import type { RequestOutcome } from "../../../src/services/requests/requests.js"
 import { REQUESTS_SINCE } from "../../../src/state-machine/cluster-version.js";
 import type { PublishCommand } from "../../../src/state-machine/command.js";
 import { buildMessageProperties, EMPTY_PROPERTIES } from "../../../src/state-machine/message-properties.js";
-import type { Chance } from "../chance.js";
-import { identityOf } from "../ledger.js";
-import { intercept, type Life } from "../life.js";
+import { identityOf } from "../checkers/ledger.js";
+import { intercept, type Life } from "../nodes/life.js";
+import type { Setting } from "../nodes/setting.js";
 import { publishOf } from "../order/writer.js";
-import type { Setting } from "../setting.js";
+import type { Chance } from "../world/chance.js";
 import { Responder } from "./responder.js";
 
 const OPEN_MAX = 4;

@@ -1,10 +1,10 @@
 /** An MQTT 5 device that replies to each request up to twice, at once or late. Every reply names its request. */
 import type { IPublishPacket, Packet } from "mqtt-packet";
-import type { Chance } from "../chance.js";
-import { contentTypeOf } from "../ledger.js";
-import type { Life } from "../life.js";
-import { MqttConnection } from "../mqtt-client.js";
-import type { Setting } from "../setting.js";
+import { contentTypeOf } from "../checkers/ledger.js";
+import { MqttConnection } from "../clients/mqtt-client.js";
+import type { Life } from "../nodes/life.js";
+import type { Setting } from "../nodes/setting.js";
+import type { Chance } from "../world/chance.js";
 
 export class Responder {
   readonly topic: string;

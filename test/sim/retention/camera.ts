@@ -1,8 +1,9 @@
 /** Publishes large pictures, mostly at QoS 0, and now and then a small event at QoS 1 or 2. */
-import type { Chance } from "../chance.js";
-import { contentTypeOf, payloadOf } from "../ledger.js";
-import type { Life } from "../life.js";
-import type { Setting } from "../setting.js";
+
+import { contentTypeOf, payloadOf } from "../checkers/ledger.js";
+import type { Life } from "../nodes/life.js";
+import type { Setting } from "../nodes/setting.js";
+import type { Chance } from "../world/chance.js";
 
 /** Some events share the topic of the pictures. */
 const PICTURES = "keep/camera";

@@ -5,7 +5,7 @@
  */
 import type { Command, Envelope, RetentionRule } from "../../../src/state-machine/command.js";
 import type { Applied, Effect } from "../../../src/state-machine/effects.js";
-import type { World } from "../world.js";
+import type { World } from "../world/world.js";
 
 /** The filters of the simulated rules, most specific first, so that the model needs none of the product's ranking. */
 export const RULE_FILTERS = ["audit/b", "audit/#", "keep/b/#", "keep/+", "+/a", "#"] as const;

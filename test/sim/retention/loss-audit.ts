@@ -9,7 +9,7 @@
  */
 import type { Envelope } from "../../../src/state-machine/command.js";
 import type { Applied } from "../../../src/state-machine/effects.js";
-import type { World } from "../world.js";
+import type { World } from "../world/world.js";
 import { LogModel, type Message, messagesBetween, type Topic } from "./log-model.js";
 import { type Floors, RemovalRules, type Round, type Verdict } from "./removal-rules.js";
 

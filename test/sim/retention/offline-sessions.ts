@@ -1,7 +1,7 @@
 /** Creates persistent sessions that subscribe, disconnect and never return, so that their backlogs only grow. */
 import { SESSION_NEVER_EXPIRES } from "../../../src/state-machine/command.js";
-import type { Life } from "../life.js";
-import type { Setting } from "../setting.js";
+import type { Life } from "../nodes/life.js";
+import type { Setting } from "../nodes/setting.js";
 import { OFFLINE_PREFIX } from "./log-model.js";
 
 const FILTERS = ["keep/camera/#", "keep/camera/#", "keep/#"];

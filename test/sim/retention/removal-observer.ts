@@ -5,10 +5,10 @@
 import type { Clock } from "../../../src/base/runtime/clock.js";
 import { COMPRESSION_SINCE } from "../../../src/state-machine/cluster-version.js";
 import type { Machine } from "../../../src/state-machine/machine.js";
-import { intercept } from "../life.js";
-import type { MemberLife } from "../member-life.js";
+import { intercept } from "../nodes/life.js";
+import type { MemberLife } from "../nodes/member-life.js";
+import type { Setting } from "../nodes/setting.js";
 import { retentionSettingsOf } from "../profile.js";
-import type { Setting } from "../setting.js";
 import type { Cursor } from "./log-model.js";
 import type { Floors, Progress, Round } from "./removal-rules.js";
 

@@ -2,11 +2,11 @@
 
 import { JangadaError } from "../../../src/base/errors.js";
 import type { RetentionChange } from "../../../src/state-machine/command.js";
-import type { Chance } from "../chance.js";
-import { contentTypeOf, payloadOf } from "../ledger.js";
-import type { Life } from "../life.js";
-import { MemberLife } from "../member-life.js";
-import type { Setting } from "../setting.js";
+import { contentTypeOf, payloadOf } from "../checkers/ledger.js";
+import type { Life } from "../nodes/life.js";
+import { MemberLife } from "../nodes/member-life.js";
+import type { Setting } from "../nodes/setting.js";
+import type { Chance } from "../world/chance.js";
 import { RULE_FILTERS } from "./log-model.js";
 
 /** The average number of actions during the fault phase. */

@@ -1,8 +1,9 @@
 /** The faults of one member's clocks. Its monotonic clock stays right, because durations follow it when it leads. */
-import type { Chance } from "../chance.js";
-import { wrongClock } from "../sim-clock.js";
-import type { SimNode } from "../sim-node.js";
-import type { World } from "../world.js";
+
+import type { SimNode } from "../nodes/sim-node.js";
+import type { Chance } from "../world/chance.js";
+import { wrongClock } from "../world/sim-clock.js";
+import type { World } from "../world/world.js";
 import type { TimeBook } from "./time-book.js";
 
 /** The jump sizes. A run can wait for a date that moves by seconds, and gives up on one that moves by an hour. */

@@ -7,10 +7,10 @@
 import type { Command, Envelope } from "../../../src/state-machine/command.js";
 import type { Applied, CommandResult } from "../../../src/state-machine/effects.js";
 import type { CalendarView } from "../../../src/state-machine/stream/calendar.js";
-import { identityOf } from "../ledger.js";
+import { identityOf } from "../checkers/ledger.js";
 import type { Proposal } from "../order/proposals.js";
-import { EPOCH_MS } from "../sim-clock.js";
-import type { World } from "../world.js";
+import { EPOCH_MS } from "../world/sim-clock.js";
+import type { World } from "../world/world.js";
 import { Downtime } from "./downtime.js";
 
 /** Clocks that differ by less than this count as equal. */

@@ -7,10 +7,10 @@
 import { NEWEST_CLUSTER_VERSION } from "../../../src/state-machine/cluster-version.js";
 import type { Command } from "../../../src/state-machine/command.js";
 import type { CommandResult } from "../../../src/state-machine/effects.js";
-import type { Life } from "../life.js";
-import type { Stage } from "../lull/mishaps.js";
+import type { Stage } from "../idle-periods/mishaps.js";
+import type { Life } from "../nodes/life.js";
 import { publishOf } from "../order/writer.js";
-import { EPOCH_MS } from "../sim-clock.js";
+import { EPOCH_MS } from "../world/sim-clock.js";
 import { PRECISION_MS } from "./time-book.js";
 
 const [HOUR_MS, DAY_MS] = [3_600_000, 86_400_000];

@@ -9,12 +9,12 @@ import {
 } from "../../../src/state-machine/command.js";
 import type { OutgoingMessage } from "../../../src/state-machine/message.js";
 import { FilterSet } from "../../../src/topics/filter-set.js";
-import type { Chance } from "../chance.js";
 import { DELAYED } from "../delays/delay-book.js";
-import type { Life } from "../life.js";
+import type { Life } from "../nodes/life.js";
+import type { Setting } from "../nodes/setting.js";
 import { publishOf } from "../order/writer.js";
 import { mqttFilterOf } from "../profile.js";
-import type { Setting } from "../setting.js";
+import type { Chance } from "../world/chance.js";
 import { VALUES } from "./transaction-book.js";
 
 /** The average number of actions during the fault phase. */

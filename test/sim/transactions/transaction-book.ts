@@ -18,7 +18,7 @@ import {
 } from "../../../src/state-machine/effects.js";
 import type { StoredMessage } from "../../../src/state-machine/message.js";
 import { Downtime } from "../time/downtime.js";
-import type { World } from "../world.js";
+import type { World } from "../world/world.js";
 
 export const VALUES = "values/";
 

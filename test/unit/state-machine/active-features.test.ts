@@ -4,7 +4,7 @@ import { ActiveFeatures } from "../../../src/state-machine/active-features.js";
 import type { Command } from "../../../src/state-machine/command.js";
 import { Consumers } from "../../../src/state-machine/consumers/consumers.js";
 import { FEATURES } from "../../../src/state-machine/features.js";
-import { Chance } from "../../sim/chance.js";
+import { Chance } from "../../sim/world/chance.js";
 import { sample } from "../../support/effort.js";
 import { publishOf } from "../commands/arbitrary-command.js";
 import { put, started } from "../consumers/script.js";

@@ -9,7 +9,7 @@ import type { Applied } from "../../../src/state-machine/effects.js";
 import { COSTS } from "../../../src/state-machine/footprint.js";
 import type { Machine } from "../../../src/state-machine/machine.js";
 import { bodyBytes } from "../../../src/state-machine/message.js";
-import { Chance } from "../../sim/chance.js";
+import { Chance } from "../../sim/world/chance.js";
 import { sample } from "../../support/effort.js";
 import { anyCommand, encodeEnvelope, envelopeOf } from "../commands/arbitrary-command.js";
 import { put, started } from "../consumers/script.js";

@@ -5,7 +5,7 @@ import { decodeEnvelope } from "../../../src/commands/decode.js";
 import { ALARM_LIMITS } from "../../../src/state-machine/alarms/commands.js";
 import { ALARMS_SINCE } from "../../../src/state-machine/cluster-version.js";
 import type { AlarmSettings, Command, LastReading } from "../../../src/state-machine/command.js";
-import { Chance } from "../../sim/chance.js";
+import { Chance } from "../../sim/world/chance.js";
 import { sample } from "../../support/effort.js";
 import { encodeEnvelope, envelopeOf, publishOf } from "../commands/arbitrary-command.js";
 import { put } from "../consumers/script.js";

@@ -12,7 +12,7 @@ import {
 } from "../../../src/state-machine/command.js";
 import type { Machine } from "../../../src/state-machine/machine.js";
 import type { OutgoingMessage } from "../../../src/state-machine/message.js";
-import type { Chance } from "../../sim/chance.js";
+import type { Chance } from "../../sim/world/chance.js";
 import { publishOf } from "../commands/arbitrary-command.js";
 import { put } from "../consumers/script.js";
 import { delayOf } from "./delay-script.js";

@@ -3,7 +3,7 @@ import { describe, expect, it } from "vitest";
 import type { MemberStore } from "../../../src/store/member-store.js";
 import type { TopicSelection } from "../../../src/store/message-store.js";
 import { COMPRESSION_SIZES } from "../../../src/store/retention/compressor.js";
-import { Chance } from "../../sim/chance.js";
+import { Chance } from "../../sim/world/chance.js";
 import { sample } from "../../support/effort.js";
 import { formatsWith } from "../../support/formats.js";
 import { FOREVER, policy, query, readAll, Stream, show } from "../contracts/message-store.stream.js";

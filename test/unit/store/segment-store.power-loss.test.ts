@@ -1,10 +1,10 @@
 /** The store on a file system that keeps only the synced names and bytes after a power loss, as POSIX allows. */
 import { expect, test } from "vitest";
 import { SegmentStore } from "../../../src/store/segment-store.js";
-import { Chance } from "../../sim/chance.js";
-import { MountedDisk } from "../../sim/sim-file-ports.js";
-import { SimFiles } from "../../sim/sim-files.js";
-import { soundMount } from "../../sim/sound-mount.js";
+import { MountedDisk } from "../../sim/disks/sim-file-ports.js";
+import { SimFiles } from "../../sim/disks/sim-files.js";
+import { soundMount } from "../../sim/disks/sound-mount.js";
+import { Chance } from "../../sim/world/chance.js";
 import { EMPTY_MARK, Stream, topicOf } from "../contracts/message-store.stream.js";
 
 function storeOn(files: SimFiles, chance: Chance): SegmentStore {

@@ -1,10 +1,10 @@
 /** A rewrite that seals, compresses, merges and drops segments meets a fault at each of its disk calls. */
 import { expect, it } from "vitest";
 import { SegmentStore } from "../../../src/store/segment-store.js";
-import { Chance } from "../../sim/chance.js";
-import { MountedDisk } from "../../sim/sim-file-ports.js";
-import { SimFiles, systemError } from "../../sim/sim-files.js";
-import { soundMount } from "../../sim/sound-mount.js";
+import { MountedDisk } from "../../sim/disks/sim-file-ports.js";
+import { SimFiles, systemError } from "../../sim/disks/sim-files.js";
+import { soundMount } from "../../sim/disks/sound-mount.js";
+import { Chance } from "../../sim/world/chance.js";
 import { formatsWith } from "../../support/formats.js";
 import {
   EMPTY_MARK,

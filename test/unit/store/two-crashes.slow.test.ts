@@ -7,10 +7,10 @@
 import { describe, expect, it } from "vitest";
 import type { StoreMark } from "../../../src/store/message-store.js";
 import { SegmentStore } from "../../../src/store/segment-store.js";
-import { Chance } from "../../sim/chance.js";
-import { MountedDisk } from "../../sim/sim-file-ports.js";
-import { SimFiles } from "../../sim/sim-files.js";
-import { soundMount } from "../../sim/sound-mount.js";
+import { MountedDisk } from "../../sim/disks/sim-file-ports.js";
+import { SimFiles } from "../../sim/disks/sim-files.js";
+import { soundMount } from "../../sim/disks/sound-mount.js";
+import { Chance } from "../../sim/world/chance.js";
 import { sample } from "../../support/effort.js";
 import { EMPTY_MARK, policy, readAll, Stream, show, topicOf } from "../contracts/message-store.stream.js";
 

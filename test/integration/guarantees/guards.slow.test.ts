@@ -1,0 +1,171 @@
+/** Tests that every route obeys or rejects preconditions, range limits and dry runs, over HTTP/1.1, HTTP/2 and an edge. */
+import { once } from "node:events";
+import { type AddressInfo, createServer } from "node:net";
+import { expect, it, onTestFinished } from "vitest";
+import { startHttpHost } from "../../support/http-host.js";
+import { Api } from "../consumers/api.js";
+import { clientAt, edgeOf, secretFile, threeMembers } from "../edges/stage.js";
+import { as, ask, type Headers, PASSWORD } from "../http/access/closed-host.js";
+import { deviceAt } from "../requests/stage.js";
+import { middle, server } from "../tls/certificates.js";
+import { ask2, sessionAt } from "../tls/http2-client.js";
+import { CHANGES, type Change } from "./guard-table.js";
+
+interface Operation {
+  readonly method: string;
+  readonly path: string;
+  readonly operationId: string;
+  readonly parameters?: readonly { readonly name: string; readonly in: string }[];
+}
+
+interface Guard {
+  readonly name: string;
+  readonly value: string;
+  readonly isHeader?: boolean;
+}
+
+const FALSE_GUARDS: readonly Guard[] = [
+  { name: "If-Match", value: '"1-0-zzzz"', isHeader: true },
+  { name: "If-None-Match", value: "*", isHeader: true },
+  { name: "If-Unmodified-Since", value: "Thu, 01 Jan 1970 00:00:00 GMT", isHeader: true },
+  { name: "before", value: "1970-01-02T00:00:00Z" },
+  { name: "since", value: "2999-01-01T00:00:00Z" },
+  { name: "dryRun", value: "true" },
+];
+
+type Send = (
+  line: string,
+  headers: Headers,
+  body: unknown,
+) => Promise<{ status: number; json: { detail?: unknown } }>;
+
+interface Place {
+  readonly send: Send;
+  state(): Promise<unknown>;
+}
+
+const LISTS = [
+  ...["/topics", "/retained?topic=%23", "/delayed", "/consumers", "/sessions"].map(
+    (path) => `${path}${path.includes("?") ? "&" : "?"}limit=1000`,
+  ),
+  ...["/retention", "/alarms", "/presence/clients", "/access", "/cluster"],
+];
+/** Fields to ignore when comparing state, because they change with time or with background maintenance. */
+const MOVING =
+  /^(?:rates?|lag|.*Index|alive|catchUp|edges|term|leaderId|role|usedBytes|.*[rR]eachMs|oldest.*|idle.*|.*PerSecond)$/;
+
+async function stateAt(api: Api): Promise<unknown> {
+  const lists = await Promise.all(LISTS.map((path) => api.do(`GET ${path}`)));
+  return JSON.parse(JSON.stringify(lists), (key, value) => (MOVING.test(key) ? undefined : value));
+}
+
+async function leaderAt(api: Api): Promise<unknown> {
+  return [(await api.do("GET /cluster")).leaderId, await stateAt(api)];
+}
+
+/** Returns the operations that change state. `POST /stream` is left out, because it only reads. */
+async function changingOperations(api: Api): Promise<Operation[]> {
+  const paths: Record<string, Record<string, Operation>> = (await api.do("GET /openapi.json")).paths;
+  return Object.entries(paths)
+    .flatMap(([path, methods]) =>
+      Object.entries(methods).map(([method, it]) => ({ ...it, method: method.toUpperCase(), path })),
+    )
+    .filter(({ method, operationId }) => method !== "GET" && operationId !== "postStream");
+}
+
+function sent({ send }: Place, operation: Operation, change: Change, guard?: Guard): ReturnType<Send> {
+  const { method, path, parameters = [] } = operation;
+  const { given = {}, body } = change;
+  const query = new URLSearchParams({ _: "1700000000000" });
+  for (const { name, in: where } of parameters)
+    if (where === "query" && name in given) query.set(name, given[name] ?? "");
+  if (guard !== undefined && !guard.isHeader) query.set(guard.name, guard.value);
+  const filled = path.replace(/\{(\w+)\}/g, (_, name: string) => encodeURIComponent(given[name] ?? ""));
+  return send(`${method} ${filled}?${query}`, guard?.isHeader ? { [guard.name]: guard.value } : {}, body);
+}
+
+async function tryGuards(place: Place, operation: Operation, change: Change): Promise<void> {
+  const where = `${operation.method} ${operation.path}`;
+  const before = await place.state();
+  for (const guard of FALSE_GUARDS) {
+    const { status, json } = await sent(place, operation, change, guard);
+    const isDeclared = operation.parameters?.some(({ name }) => name === guard.name);
+    const obeyed = guard.isHeader ? 412 : 200;
+    expect.soft(status, `${where} with ${guard.name}`).toBe(isDeclared ? obeyed : 400);
+    if (!isDeclared)
+      expect.soft(String(json.detail).toLowerCase(), where).toContain(guard.name.toLowerCase());
+  }
+  expect.soft(await place.state(), `${where} with guards`).toEqual(before);
+  const { status, json } = await sent(place, operation, change);
+  expect.soft(status, `${where} without a guard: ${json.detail}`).toBeLessThan(300);
+  if (status < 300 && !change.leavesNoTrace)
+    await expect.poll(place.state, { message: `${where} without a guard` }).not.toEqual(before);
+  await change.after?.();
+}
+
+/** Starts a host with fake damage, because a real node with healthy peers would repair itself and have nothing to discard. */
+async function damagedPlace(): Promise<Place> {
+  const givenUp: string[] = [];
+  const host = await startHttpHost({
+    damage: {
+      damagedFiles: 1,
+      report: () => ({ nodeId: "1", files: [], checking: false, checkedAt: null, repairedAt: null }),
+      check: () => undefined,
+      giveUp: async (path) => ({ messages: givenUp.push(path), holes: [] }),
+    },
+  });
+  onTestFinished(() => host.close());
+  return { send: (...request) => ask(host.url, ...request), state: async () => [...givenUp] };
+}
+
+async function silentAddress(): Promise<string> {
+  const silent = createServer((socket) => socket.destroy()).listen(0, "127.0.0.1");
+  onTestFinished(() => void silent.close());
+  await once(silent, "listening");
+  return `127.0.0.1:${(silent.address() as AddressInfo).port}`;
+}
+
+/** Starts three members with users, an edge, and a device that replies to requests. */
+async function stage() {
+  const shared = { clusterSecretFile: secretFile() };
+  const tls = { tlsCert: secretFile(server.key + server.cert + middle.cert), httpsPort: 0, mqttsPort: 0 };
+  const [member] = await threeMembers({ ...shared, ...tls });
+  if (member === undefined) throw new Error("no member");
+  const edge = await edgeOf([member], shared);
+  const root = as("root");
+  const api = new Api(member.url, root);
+  await expect.poll(async () => (await api.ask("GET /topics")).status).toBe(200);
+  await api.do("POST /access/users", { name: "root", password: PASSWORD, groups: ["@admins"] });
+  const login = { username: "root", password: PASSWORD };
+  (await deviceAt(member, login, "echo/#")).echo();
+  const session = await sessionAt(member.node.tls?.https ?? "");
+  const ways = {
+    "HTTP/1.1": (line, headers, body) => ask(member.url, line, { ...root, ...headers }, body),
+    "an edge": (line, headers, body) => ask(edge.url, line, { ...root, ...headers }, body),
+    async "HTTP/2"(line, headers, body) {
+      const { status, text } = await ask2(session, line, { ...root, ...headers }, JSON.stringify(body));
+      return { status, json: status < 400 ? {} : JSON.parse(text) };
+    },
+  } satisfies Record<string, Send>;
+  return { api, ways, connect: (clientId: string) => clientAt(member, { ...login, clientId }) };
+}
+
+it.each(["HTTP/1.1", "HTTP/2", "an edge"] as const)(
+  "over %s, no write route changes anything under a failing precondition or a dry run, and each succeeds without one",
+  async (way) => {
+    const [{ api, ways, connect }, damaged, silent] = await Promise.all([
+      stage(),
+      damagedPlace(),
+      silentAddress(),
+    ]);
+    const operations = await changingOperations(api);
+    const rowOf = ({ operationId }: Operation): string => operationId.replace(/InQuery$/, "");
+    expect([...new Set(operations.map(rowOf))].sort()).toEqual(Object.keys(CHANGES).sort());
+    for (const [nth, operation] of operations.entries()) {
+      const row = rowOf(operation);
+      const change = await CHANGES[row]?.({ api, name: `n${nth}n`, silent, connect });
+      const state = () => (row === "transferLeadership" ? leaderAt(api) : stateAt(api));
+      await tryGuards(row === "giveUpDamage" ? damaged : { send: ways[way], state }, operation, change ?? {});
+    }
+  },
+);

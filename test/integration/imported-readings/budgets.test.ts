@@ -1,0 +1,46 @@
+/** A user cannot use up the budget for imported readings. */
+import { expect, it } from "vitest";
+import type { Jangada } from "../../../clients/js/src/index.js";
+import { noise } from "../../../load/lib/noise.js";
+import { eventually } from "../../support/eventually.js";
+import { started } from "../edges/stage.js";
+import { clientOf, minutes } from "./support.js";
+
+async function withImportBudget(bytes: number): Promise<{ root: Jangada; ana: Jangada }> {
+  const node = await started();
+  const password = "a long password";
+  const root = clientOf(node, { user: "root", password });
+  await eventually(() => root.retention.set("$imported/#", { bytes, whenFull: "refuse" }));
+  for (const user of ["root", "ana"]) await root.users.set(user, { password });
+  for (const action of ["read", "write"] as const) await root.grants.add("ana", action, "#");
+  return { root, ana: clientOf(node, { user: "ana", password }) };
+}
+
+/** Imports 10 kB into a topic. */
+function importInto({ imports }: Jangada, topic: string): Promise<unknown> {
+  return imports.add(topic, minutes(0, 1, Buffer.from(noise(7_500)).toString("base64")));
+}
+
+it("a user's imports stop at the budget of their prefix, while other imports and publishes continue", async () => {
+  const { root, ana } = await withImportBudget(200_000);
+  await root.retention.set("ana/#", { bytes: 25_000 });
+  await importInto(root, "other");
+  for (const n of [1, 2, 3]) await importInto(ana, `ana/${n}`);
+  await expect(importInto(ana, "ana/4")).rejects.toMatchObject({
+    code: "retention_full",
+    message: expect.stringContaining("ana/#"),
+  });
+  expect(await importInto(ana, "ana/3")).toMatchObject({ readings: 0 });
+  await ana.publish("ana/1", "live");
+  await importInto(ana, "elsewhere");
+  await importInto(root, "ana/4");
+  for (const n of [1, 2]) await root.imports.delete(`ana/${n}`);
+  expect(await importInto(ana, "ana/5")).toMatchObject({ readings: 1 });
+});
+
+it("a user without a budget leaves a tenth of the import budget to administrators", async () => {
+  const { root, ana } = await withImportBudget(100_000);
+  for (let n = 0; n < 9; n += 1) await importInto(ana, `ana/${n}`);
+  await expect(importInto(ana, "ana/9")).rejects.toMatchObject({ code: "retention_full" });
+  expect(await importInto(root, "other")).toMatchObject({ readings: 1 });
+});

@@ -1,0 +1,88 @@
+/** A user that floods a node with one kind of command in one turn. Another user's command follows, and must not be refused for it. */
+import { ANONYMOUS_IDENTITY, type Identity } from "../../../src/base/access/model.js";
+import { type Command, immediateWrite } from "../../../src/state-machine/command.js";
+import { DELAYED } from "../delays/delay-book.js";
+import type { Life } from "../nodes/life.js";
+import type { Setting } from "../nodes/setting.js";
+import { publishOf } from "../order/writer.js";
+import { mqttFilterOf } from "../profile.js";
+import { transactionOf } from "../transactions/sim-editor.js";
+import { VALUES } from "../transactions/transaction-book.js";
+import type { Chance } from "../world/chance.js";
+
+const GLUTTON = "glutton";
+const LATER = "glutton/later";
+/** The number of commands in a flood, which is several times the smallest queue of any profile. */
+const FLOOD = 24;
+const FLOOD_CHANCE = 0.05;
+
+export class SimGlutton {
+  readonly #setting: Setting;
+  readonly #chance: Chance;
+  #number = 0;
+
+  constructor(setting: Setting) {
+    this.#setting = setting;
+    this.#chance = setting.world.chance.stream(GLUTTON);
+  }
+
+  /** Floods the node with probability FLOOD_CHANCE. */
+  visit(life: Life): void {
+    const { world, profile } = this.#setting;
+    const { saturated } = life.broker;
+    const { access } = life.broker.state;
+    if (!profile.hasTransactions || !access.usesLoginService || !this.#chance.of(FLOOD_CHANCE)) return;
+    const [name, make] = this.#chance.pick(Object.entries(this.#floods()));
+    world.tell(GLUTTON, `floods n${life.id} with ${name}`);
+    const loginOf = (user: string): Identity => {
+      const grants = { read: ["#"], write: ["#"] };
+      return { ...ANONYMOUS_IDENTITY, by: "service", user, revision: access.revision, grants };
+    };
+    for (let left = FLOOD; left > 0; left -= 1)
+      life.submit(make(this.#id()), () => undefined, loginOf(GLUTTON));
+    // The second user has a new name each time, so that it has nothing in the queue.
+    life.submit(
+      { kind: "cancel-delay", topic: LATER, key: "none" },
+      (result) =>
+        world.check(
+          saturated || result.kind !== "failed" || result.code !== "overloaded",
+          () => `a modest user is refused at node ${life.id}, behind another's flood of ${name}`,
+        ),
+      loginOf(`modest-${this.#id()}`),
+    );
+  }
+
+  #floods(): Record<string, (id: string) => Command> {
+    const value = (id: string) => publishOf(`${VALUES}glutton`, id);
+    const delay = (id: string) => {
+      const wait = {
+        key: id,
+        delayMs: this.#chance.whole(1, 3_000),
+        atMs: 0,
+        expirySeconds: null,
+        clientId: "",
+      };
+      return { ...publishOf(LATER, DELAYED + id), kind: "delay", ...wait } as const;
+    };
+    const patch = (id: string): Command => {
+      const { messages, ...publish } = publishOf(`${VALUES}document`, id);
+      const payload = Buffer.from(JSON.stringify({ [`field ${this.#number % FLOOD}`]: id }));
+      const message = { ...messages[0]!, payload, contentType: "application/json" };
+      return transactionOf({ writes: [immediateWrite({ ...publish, messages: [message] }, null, 10_000)] });
+    };
+    return {
+      publishes: (id) => publishOf("glutton/now", id),
+      delays: delay,
+      cancellations: (key) => ({ kind: "cancel-delay", topic: LATER, key }),
+      replies: (id) => ({ kind: "reply", topic: `$reply/${id}`, message: value(id).messages[0]! }),
+      transactions: (id) => transactionOf({ writes: [immediateWrite(value(id), null), delay(this.#id())] }),
+      // A patch's result has no message id, so patches are used only when no MQTT client subscribes to "#".
+      ...(mqttFilterOf(this.#setting.profile, "#") !== "#" && { patches: patch }),
+    };
+  }
+
+  #id(): string {
+    this.#number += 1;
+    return `${GLUTTON}-${this.#number}`;
+  }
+}

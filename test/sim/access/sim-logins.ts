@@ -1,0 +1,24 @@
+/** The identities of the simulated users. A guest's comes from a login service, whose grants differ between connections. */
+import { ANONYMOUS_IDENTITY, type Identity } from "../../../src/base/access/model.js";
+
+/** The topic that the login service grants to guests. No stored grant gives it to a guest by name. */
+const ANSWERED_TOPIC = "keep/b";
+
+export function isGuest(user: string): boolean {
+  return user.startsWith("guest");
+}
+
+/** Returns the topics that a guest may read. They depend on the connection number, with which the password ends. */
+export function guestReads(user: string, password: string): readonly string[] {
+  return isGuest(user) && /[0-24-68]$/.test(password) ? [ANSWERED_TOPIC] : [];
+}
+
+export function guestWrites(user: string): readonly string[] {
+  return isGuest(user) ? [ANSWERED_TOPIC] : [];
+}
+
+export function simLogin(user: string, password: string, revision: number): Identity {
+  if (!isGuest(user)) return { ...ANONYMOUS_IDENTITY, by: "password", user, revision };
+  const grants = { read: guestReads(user, password), write: guestWrites(user) };
+  return { ...ANONYMOUS_IDENTITY, by: "service", user, revision, grants };
+}

@@ -1,0 +1,147 @@
+/**
+ * Checks each packet that a client receives against its subscriptions. The client's sessions can end, and nothing from
+ * one session may arrive in the next.
+ */
+import type { IPublishPacket } from "mqtt-packet";
+import { filterMatches } from "../../../src/base/topic-names/topic-name.js";
+import { PACKET_IDS } from "../../../src/protocols/mqtt/delivery/packet-id.js";
+import type { Level } from "../clients/mqtt-client.js";
+import type { Setting } from "../nodes/setting.js";
+import { Interest } from "./interest.js";
+import { type Fact, identityOf, payloadOf } from "./ledger.js";
+import type { Stay } from "./session-book.js";
+
+export interface InboxOptions {
+  readonly name: string;
+  readonly setting: Setting;
+  readonly level: Level;
+  readonly filter: string;
+  readonly qos: 1 | 2;
+  /** The key of the client's shared subscription, or `null` for none. */
+  readonly key: string | null;
+}
+
+export class Inbox {
+  interest: Interest;
+  readonly #options: InboxOptions;
+  /** The QoS 2 packet identifiers that await PUBREL, with their message ids (MQTT 5.0, 4.3.3), and all that this session has seen. */
+  readonly #incoming = new Map<number, string>();
+  readonly #known = new Set<number>();
+
+  constructor(options: InboxOptions) {
+    this.#options = options;
+    this.interest = this.#newInterest();
+  }
+
+  /** The id of a message that awaits PUBREL, or `null` if there is none. */
+  get unreleased(): string | null {
+    const [id] = this.#incoming.values();
+    return id ?? null;
+  }
+
+  /** Resets all state for a new session. */
+  begin(): void {
+    this.interest = this.#newInterest();
+    this.#incoming.clear();
+    this.#known.clear();
+  }
+
+  /** Checks and handles a PUBREL. */
+  released(messageId: number): void {
+    const { name, setting } = this.#options;
+    const isKnown = this.#known.has(messageId) || this.#mayBeTakenBack(messageId);
+    setting.world.check(isKnown, () => `${name} gets PUBREL for ${messageId}, which this session never had`);
+    this.#incoming.delete(messageId);
+  }
+
+  /** Returns whether an unknown PUBREL is legitimate: the server sends one for an expired or replaced message that the client may have. */
+  #mayBeTakenBack(messageId: number): boolean {
+    const { ledger, profile } = this.#options.setting;
+    // Spare identifiers are allocated from the top of the range, and may stand for any message.
+    const isDerived = messageId <= ledger.head && profile.packetIds === PACKET_IDS;
+    return (isDerived ? ledger.facts.slice(messageId - 1, messageId) : ledger.facts).some(
+      (fact) => fact.expiresAtMs > 0 || (fact.retain && ledger.retainedUntil(fact) < ledger.head),
+    );
+  }
+
+  /** Checks a PUBLISH that arrives on a committed connection. */
+  published(packet: IPublishPacket, stay: Stay): void {
+    const { name, setting, level, filter, qos: most } = this.#options;
+    const { world } = setting;
+    const { qos, dup, retain, topic, messageId = 0 } = packet;
+    const fact = this.#factOf(packet);
+    const what = `${topic} "${String(packet.payload)}"`;
+    world.counts.deliveries += 1;
+    if (fact === undefined) {
+      // Without a content type, a short payload does not identify one message.
+      const isNameless = level === 4 && qos < 2 && !packet.payload.includes(".");
+      world.check(isNameless, () => `${name} gets ${what}, which nobody has seen`);
+      return;
+    }
+    const { id, position } = fact;
+    world.tell(
+      name,
+      `gets ${id} at ${position}, QoS ${qos}${dup ? " again" : ""}${retain ? ", retained" : ""} as ${messageId}`,
+    );
+    const isIt = fact.topic === topic && Buffer.compare(payloadOf(id, fact.bytes), bytesOf(packet)) === 0;
+    world.check(isIt, () => `${name} gets ${what} as ${id}`);
+    world.check(filterMatches(filter, topic), () => `${name} gets ${topic} unasked`);
+    world.check(qos === Math.min(fact.qos, most), () => `${name} gets ${id} at QoS ${qos}`);
+    const present = this.#incoming.get(messageId);
+    if (qos === 2 && present !== undefined) {
+      const isSame = present === id;
+      world.check(isSame, () => `${name} gets ${id} as ${messageId}, which stands for ${present}`);
+    } else this.#took(fact, packet, stay);
+    if (qos < 2) return;
+    this.#incoming.set(messageId, id);
+    this.#known.add(messageId);
+  }
+
+  /** Looks up the message in the ledger. MQTT 3.1.1 has no content type, so there the payload identifies it. */
+  #factOf(packet: IPublishPacket): Fact | undefined {
+    const { properties, payload } = packet;
+    const { ledger } = this.#options.setting;
+    if (this.#options.level === 4) {
+      const fact = ledger.find(String(payload).replace(/\.+$/, ""));
+      return fact?.bytes === payload.length && isNamedByPayload(fact) ? fact : undefined;
+    }
+    const contentType = String(properties?.contentType ?? "");
+    return ledger.find(identityOf({ contentType, payload: bytesOf(packet) }));
+  }
+
+  #took(fact: Fact, { qos, dup, retain }: IPublishPacket, stay: Stay): void {
+    const { name, setting, key } = this.#options;
+    const { world, history } = setting;
+    if (key === null) {
+      if (retain) this.interest.tookRetained(fact, dup);
+      else this.interest.tookLive(fact, qos, dup);
+      return;
+    }
+    world.counts["messages of shares"] += 1;
+    world.check(!retain, () => `${name} gets ${fact.id} by its share as retained`);
+    const { shares } = history.book;
+    if (qos > 0) shares.takes(key, { client: name, stay, qos }, fact.position);
+    else shares.takesAtZero(key, name, fact.position);
+  }
+
+  #newInterest(): Interest {
+    const { name, setting, filter, level } = this.#options;
+    const { world, ledger } = setting;
+    return new Interest({
+      name,
+      world,
+      ledger,
+      filter,
+      isKnown: level === 4 ? isNamedByPayload : () => true,
+    });
+  }
+}
+
+/** Returns whether the payload has the whole id. `Publisher` truncates it in short payloads; MQTT clients, the only QoS 2 users, do not. */
+function isNamedByPayload({ id, bytes, qos }: Fact): boolean {
+  return bytes > id.length || qos === 2;
+}
+
+function bytesOf({ payload }: IPublishPacket): Buffer {
+  return typeof payload === "string" ? Buffer.from(payload, "latin1") : payload;
+}

@@ -1,0 +1,95 @@
+/** Checks that a node's store and state agree with the ledger and the history, after a start or while it runs. */
+import type { StoredMessage } from "../../../src/state-machine/message.js";
+import type { MemberLife } from "../nodes/member-life.js";
+import type { Setting } from "../nodes/setting.js";
+import { mayTrim, PLENTY } from "../profile.js";
+
+async function messagesOf(life: MemberLife, through: number): Promise<StoredMessage[]> {
+  const messages: StoredMessage[] = [];
+  for (const { id } of life.replica.machine.topics.all()) {
+    for (let after = 0; after < through; ) {
+      const query = { topics: { ids: [id] }, after, through, messagesMax: 100, bytesMax: 1 << 20 };
+      const page = life.store.readRecent(query) ?? (await life.store.read(query));
+      messages.push(...page.messages);
+      after = page.next;
+    }
+  }
+  return messages;
+}
+
+/** Checks that each message is stored once, at its first observed position, and that each missing one was trimmed or deleted. */
+async function checkStore({ world, ledger, profile }: Setting, id: string, life: MemberLife): Promise<void> {
+  const through = life.store.lastPosition;
+  const there = new Set<number>();
+  const { restores } = life;
+  const messages = await messagesOf(life, through);
+  // A snapshot was installed during the read, so the result mixes two states.
+  if (life.restores !== restores || restores % 2 === 1) return;
+  life.removals.check();
+  for (const message of messages) {
+    const { position } = message;
+    world.check(!there.has(position), () => `node ${id} keeps position ${position} twice`);
+    there.add(position);
+    ledger.observe(`the store of node ${id}`, message);
+  }
+  for (const { position, topicId, qos, id: messageId } of ledger.facts) {
+    if (position > through) break;
+    // A deleted topic's message may be gone before this node has reapplied the entry that deleted it.
+    if (there.has(position) || ledger.isDeleted(topicId)) continue;
+    // `LossAudit` has already checked the trim floors and the ends of topics.
+    const topics = { ids: [topicId] };
+    if (ledger.hasEnded(topicId) || position <= life.store.trimmedThrough(topics, 0, 0)) continue;
+    // A repair gives up the damaged messages that all other members have removed. A full backlog drops its QoS 0
+    // messages. Readers must be notified of both gaps.
+    const mayBeGivenUp = mayTrim(profile) && (profile.files?.corruptionMs ?? 0) > 0;
+    const mayBeDropped = qos === 0 && profile.sessionBacklogBytes < PLENTY;
+    const isInGap = life.store.trimmedThrough(topics, position - 1, position, qos > 0) >= position;
+    world.check(
+      isInGap && (mayBeGivenUp || mayBeDropped),
+      () => `node ${id} has lost ${messageId} at position ${position}`,
+    );
+  }
+}
+
+/** Checks that a node that has applied every entry has the same state as the reference machine, which never crashes. */
+function checkState({ world, ledger, history }: Setting, id: string, life: MemberLife): void {
+  const { machine } = life.replica;
+  if (machine.appliedIndex !== history.lastIndex) {
+    const isBehind = machine.appliedIndex < history.lastIndex && !life.isAlone;
+    world.check(
+      isBehind,
+      () => `node ${id} serves at entry ${machine.appliedIndex}, ${history.lastIndex} were applied`,
+    );
+    return;
+  }
+  world.check(
+    machine.stateHash() === history.machine.stateHash(),
+    () => `node ${id} has another state at entry ${machine.appliedIndex} than the history gives`,
+  );
+  world.check(
+    life.store.lastPosition === ledger.head,
+    () => `node ${id} ends at position ${life.store.lastPosition}, ${ledger.head} were seen`,
+  );
+  const expected = ledger.retained();
+  const retained = machine.retained.matching(["#"], life.broker.nowMs());
+  for (const { topic, position } of retained) {
+    const due = expected.get(topic.name);
+    world.check(
+      due === position,
+      () => `node ${id} retains ${position} of ${topic.name}, ${due} is the last`,
+    );
+    expected.delete(topic.name);
+  }
+  for (const [topic, position] of expected) {
+    const mayExpire = (ledger.at(position)?.expiresAtMs ?? 0) > 0;
+    world.check(mayExpire, () => `node ${id} does not retain ${position} of ${topic}`);
+  }
+}
+
+export async function inspect(setting: Setting, id: string, life: MemberLife): Promise<void> {
+  await checkStore(setting, id, life);
+  if (!life.scope.alive || life.restores % 2 === 1) return;
+  checkState(setting, id, life);
+  const hash = life.replica.machine.stateHash();
+  setting.world.tell(`n${id}`, `inspected: applied ${life.replica.appliedIndex}, state ${hash}`);
+}

@@ -1,0 +1,27 @@
+/** The factories for a process's stores, which a planted bug replaces without touching the product's code. */
+
+import type { LogStore } from "../../../cluster/log/log-store.js";
+import type { SnapshotStore } from "../../../cluster/log/snapshot-store.js";
+import type { MemberStore } from "../../../src/store/member-store.js";
+import type { StateStore } from "../../../src/store/state/state-store.js";
+import { FileMessages, fileLog, fileSnapshots } from "./file-stores.js";
+import type { SimDisk } from "./sim-disk.js";
+import { SimLog, SimMessageStore, SimSnapshotStore, SimStateStore } from "./sim-stores.js";
+
+export interface Seams {
+  /** Production stores ("files"), in-memory stores ("twins"), or the seed's choice ("either"). Most bugs are planted in memory. */
+  readonly stores: "either" | "files" | "twins";
+  log(disk: SimDisk): LogStore;
+  stateStore(disk: SimDisk): StateStore;
+  messageStore(disk: SimDisk): MemberStore;
+  snapshots(disk: SimDisk): SnapshotStore;
+}
+
+/** The stores without any planted bug. */
+export const SOUND: Seams = {
+  stores: "either",
+  log: (disk) => (disk.base === null ? new SimLog(disk) : fileLog(disk.base)),
+  stateStore: (disk) => new SimStateStore(disk),
+  messageStore: (disk) => (disk.base === null ? new SimMessageStore(disk) : new FileMessages(disk.base)),
+  snapshots: (disk) => (disk.base === null ? new SimSnapshotStore(disk) : fileSnapshots(disk.base)),
+};

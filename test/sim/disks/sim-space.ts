@@ -1,0 +1,84 @@
+/**
+ * The free disk space that a node's core sees. If the profile says so, the disk fills up and the member pauses. Then
+ * the space either returns, or is enough only for a snapshot that replaces the member's own messages.
+ */
+import type { FreeSpaceThreshold } from "../../../cluster/disk-pressure.js";
+import type { StorageSpace } from "../../../src/replica/storage.js";
+import { needsDiskSpace } from "../../../src/state-machine/disk-space.js";
+import type { MemberLife } from "../nodes/member-life.js";
+import type { Setting } from "../nodes/setting.js";
+import type { Chance } from "../world/chance.js";
+
+const PLENTY = 1 << 30;
+/** The fraction of processes whose disk is low on space even while it is not full. */
+const TIGHT_CHANCE = 0.3;
+
+export class SimSpace {
+  readonly #setting: Setting;
+  readonly #chance: Chance;
+  readonly #id: string;
+  readonly #restart: () => void;
+  #phase: "ample" | "full" | "cramped" = "ample";
+  #fullSinceMs = 0;
+
+  constructor(setting: Setting, id: string, restart: () => void) {
+    this.#setting = setting;
+    this.#chance = setting.world.chance.stream(`room ${id}`);
+    this.#id = id;
+    this.#restart = restart;
+    setting.history.room.watch(id, () => (this.#isFull ? this.#fullSinceMs : null));
+    if (setting.profile.hasFullDisks) this.#next();
+  }
+
+  get #isFull(): boolean {
+    const { world, profile } = this.#setting;
+    return this.#phase !== "ample" && world.nowMs < profile.hostileMs;
+  }
+
+  /** Returns a process's view of the disk. Simulated clients cannot be evicted, so only one that has not served discards its messages. */
+  of(life: MemberLife): StorageSpace {
+    const { world } = this.#setting;
+    const isFull = (): boolean => this.#isFull;
+    const isCramped = (): boolean => this.#phase === "cramped";
+    const hasRoom = (floor: FreeSpaceThreshold): boolean =>
+      !isFull() || floor === "last" || (isCramped() && life.replica.needsSnapshot);
+    // When space is low, every snapshot that frees anything is taken, and a checkpoint is written every period.
+    const isTight = this.#chance.of(TIGHT_CHANCE);
+    let hasServed = false;
+    return {
+      disk: () => {
+        hasServed ||= life.isServing;
+        const isUsed = life.isServing || life.raft.isLeader;
+        world.check(
+          !(isUsed && life.replica.needsSnapshot),
+          () => `node ${this.#id} leads or serves without its messages`,
+        );
+        return { state: isFull() ? "full" : "ok", freeBytes: 0, totalBytes: 0 };
+      },
+      bytesAbove: (floor) => (hasRoom(floor) ? PLENTY : -1),
+      tightLogBytes: () => (isFull() ? this.#setting.profile.snapshotLogBytes / 4 : null),
+      snapshotBytes: () => life.store.bytes(),
+      sheddableBytes: () => (isCramped() && !hasServed && !life.isServing ? PLENTY : 0),
+      freeBytes: () => PLENTY,
+      freeSpace: () => ({ spareBytes: PLENTY, sharedBytes: 0 }),
+      leftBytes: () => (isTight || isFull() ? PLENTY : null),
+      refuses: (command) => isFull() && needsDiskSpace(command),
+      start: async () => undefined,
+      stop: async () => undefined,
+    };
+  }
+
+  #next(): void {
+    const { world, profile } = this.#setting;
+    const meanTicks = { ample: 100, full: 30, cramped: 60 }[this.#phase];
+    world.after(this.#chance.around(meanTicks * profile.tickMs), () => {
+      if (world.nowMs >= profile.hostileMs) return;
+      if (this.#phase === "ample") this.#fullSinceMs = world.nowMs;
+      if (this.#phase === "ample") this.#phase = "full";
+      else this.#phase = this.#phase === "full" && this.#chance.of(0.7) ? "cramped" : "ample";
+      world.tell(`n${this.#id}`, `its disk is ${this.#phase}`);
+      if (this.#phase === "cramped") this.#restart();
+      this.#next();
+    });
+  }
+}

@@ -1,0 +1,20 @@
+/** Tests that the disk contents after a crash can be computed whatever the dead process was waiting for. */
+import { expect, test } from "vitest";
+import { Chance } from "../world/chance.js";
+import { emptyImages, SimDisk } from "./sim-disk.js";
+import { SimStateStore } from "./sim-stores.js";
+
+test("a state replacement whose chunks were still being read at the crash leaves nothing on disk", async () => {
+  const disk = new SimDisk(emptyImages(), async () => undefined);
+  const never = new Promise<never>(() => undefined);
+  const chunks = async function* (): AsyncGenerator<{ key: string; value: Uint8Array }[]> {
+    yield [{ key: "a", value: new Uint8Array(1) }];
+    await never;
+  };
+  void new SimStateStore(disk).replace(chunks());
+  await new Promise((resolve) => setImmediate(resolve));
+  for (let seed = 1; seed <= 8; seed += 1) {
+    const { state } = await disk.afterCrash(new Chance(seed), false);
+    expect(state.entries.size).toBe(0);
+  }
+});

@@ -1,0 +1,17 @@
+/** A simulated disk without faults or latency, for tests of what a power loss leaves. */
+
+import { DiskFaults } from "../faults/disk-faults.js";
+import type { Chance } from "../world/chance.js";
+import { Scope } from "../world/event-queue.js";
+import type { Mount } from "./sim-file-ports.js";
+import type { SimFiles } from "./sim-files.js";
+
+export function soundMount(files: SimFiles, chance: Chance): Mount {
+  const none = async (): Promise<void> => undefined;
+  const faults = new DiskFaults(
+    () => 0,
+    chance,
+    () => undefined,
+  );
+  return { files, faults, scope: new Scope(), wait: none, sleep: none, unit: chance.unit };
+}

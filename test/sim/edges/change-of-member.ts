@@ -1,0 +1,54 @@
+/**
+ * Checks the guarantee that an edge's clients notice a switch to another member only as a pause. After the faults, a
+ * client connects to an edge, and the edge loses its member once. The client must stay connected for longer than the
+ * leader waits for an edge.
+ */
+
+import { Guest } from "../idle-periods/guest.js";
+import type { Group } from "../nodes/group.js";
+import type { Setting } from "../nodes/setting.js";
+import type { Chance } from "../world/chance.js";
+import type { EdgeLife } from "./edge-life.js";
+
+const TOPIC = "keep/a";
+const PATIENCE_MS = 10_000;
+/** How many heartbeats to watch. An edge waits 6 for a silent member; the leader waits 10 after an edge's last report, valid for 3. */
+const WATCHED_BEATS = 16;
+
+export async function changesMember(setting: Setting, group: Group, edge: EdgeLife): Promise<void> {
+  const { world, history } = setting;
+  const chance = world.chance.stream("change of member");
+  const visitor = new Guest(world, chance, edge, { clientId: "visitor" });
+  visitor.subscribe(TOPIC);
+  // The subscription may be refused: the command queue may be full, or a cluster that is about to get users has no grants yet.
+  if (await visitor.hears("suback")) {
+    const { incarnation } = edge;
+    const how = takeMember(setting, group, edge, chance);
+    world.tell(edge.id, `loses its member: ${how}`);
+    await world.runUntil(world.nowMs + WATCHED_BEATS * edge.cluster.ports.limits.feed.beatMs);
+    const stays = !visitor.isSentAway && history.edges.admitted.get(edge.id) === incarnation;
+    world.check(stays, () => `a client of ${edge.id} does not stay connected when ${how}`);
+    await world.runUntil(world.nowMs + PATIENCE_MS, () => edge.broker.readiness().ready);
+    visitor.publish(TOPIC, "visit-1");
+    world.check(await visitor.hears("visit-1"), () => `a client of ${edge.id} is not served after ${how}`);
+    world.counts["clients kept through a change of member"] += 1;
+  }
+  visitor.connection.end();
+}
+
+function takeMember({ history, profile }: Setting, group: Group, { link }: EdgeLife, chance: Chance): string {
+  const member = group.nodes.find(({ life }) => life === link?.atMember.process);
+  if (link === null || member === undefined) return "it has none";
+  // An edge has one address for each founder, so it knows no second member of a cluster that began with one.
+  if (history.voters.size >= 3 && chance.of(0.6) && profile.voters.length >= 3) {
+    member.crash("under its edge");
+    return "its member dies";
+  }
+  if (chance.of(0.5)) {
+    link.reset();
+    return "its link is reset";
+  }
+  link.atEdge.isMute = true;
+  link.atMember.isMute = true;
+  return "its link falls silent";
+}

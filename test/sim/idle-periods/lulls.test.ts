@@ -1,0 +1,38 @@
+/** Simulation runs with idle periods, each followed by one fault. Four in ten long runs of `npm run sim` have them. */
+import { expect, test } from "vitest";
+import { sample } from "../../support/effort.js";
+import { withLulls } from "../mutants/mutant.js";
+import { SLICE_TIMEOUT_MS, total, totalFaults, violations } from "../runner/slice.js";
+import { type RunResult, run } from "../simulation.js";
+
+const SEEDS = sample(2, 30);
+const WAYS = [
+  "connections given up",
+  "writes given up",
+  "late batches",
+  "durations timed",
+  "waiting clients served",
+] as const;
+const FAULTS = ["unnoticed restart", "long cut", "wall clock jump"] as const;
+
+test("after a fault in an idle cluster, writes stay in order, no timer ends early, and waiting clients are served", {
+  timeout: SLICE_TIMEOUT_MS,
+}, async () => {
+  const results: RunResult[] = [];
+  const unseen = (): string[] => [
+    ...WAYS.filter((way) => total(results, way) === 0),
+    ...FAULTS.filter((kind) => totalFaults(results, kind) === 0),
+  ];
+  // Any product change alters what a seed does, so keep running seeds until each expected case has occurred.
+  for (let seed = 1; seed <= SEEDS || (seed <= 8 * SEEDS && unseen().length > 0); seed += 1)
+    results.push(
+      await run({
+        length: "short",
+        seed,
+        nodes: 3,
+        ...withLulls({ quietMs: [5_000] }, { hasEdges: seed % 3 === 0 }),
+      }),
+    );
+  expect(violations(results)).toEqual([]);
+  expect(unseen()).toEqual([]);
+});

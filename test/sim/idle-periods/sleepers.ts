@@ -1,0 +1,84 @@
+/** Clients that start every kind of timer (expiry, delay, grace period) at one process. `TimeBook` checks when the timers end. */
+import { ANONYMOUS_IDENTITY } from "../../../src/base/access/model.js";
+import type { Hold } from "../../../src/services/presences.js";
+import { DELAYED } from "../delays/delay-book.js";
+import type { Life } from "../nodes/life.js";
+import type { Setting } from "../nodes/setting.js";
+import { ONLINE } from "../presence/presence-book.js";
+import { PRECISION_MS } from "../time/time-book.js";
+import type { Chance } from "../world/chance.js";
+import { Guest } from "./guest.js";
+
+const SECONDS = [2, 3, 12, 25];
+export const SLEEP_MS_MAX = 1_000 * Math.max(...SECONDS);
+
+export class Sleepers {
+  readonly #name: string;
+  readonly #setting: Setting;
+  readonly #luck: Chance;
+  readonly #guest: Guest;
+  readonly #closeTab: () => void;
+
+  /** Connects a client whose session and will outlast its connection, and opens a tab. */
+  constructor(name: string, setting: Setting, place: Life, luck: Chance) {
+    this.#name = name;
+    this.#setting = setting;
+    this.#luck = luck;
+    this.#guest = new Guest(setting.world, luck, place, {
+      clientId: name,
+      properties: { sessionExpiryInterval: luck.pick(SECONDS) },
+      will: {
+        topic: "keep/b",
+        payload: Buffer.from(`${name}-w1`),
+        properties: { willDelayInterval: luck.pick(SECONDS) },
+      },
+    });
+    this.#closeTab = setting.profile.tabs > 0 ? this.#openTab(place) : () => undefined;
+  }
+
+  async arrive(): Promise<void> {
+    await this.#guest.hears("connack");
+  }
+
+  /** Publishes a delayed message and an expiring retained one, and disconnects. Checks that no node expires the second early. */
+  leave(nodes: () => readonly Life[]): void {
+    const { world, history, ledger } = this.#setting;
+    const [id, topic] = [`${this.#name}-brief`, `lull/${this.#name}`];
+    const seconds = this.#luck.pick(SECONDS);
+    history.time.expires(id, 1_000 * seconds);
+    this.#guest.publish(topic, id, { retain: true, properties: { messageExpiryInterval: seconds } });
+    this.#guest.publish(`$delayed/${this.#luck.pick(SECONDS)}/keep/b`, DELAYED + this.#name);
+    this.#guest.connection.end(true);
+    this.#closeTab();
+    world.after(1_000 * seconds - PRECISION_MS, () => {
+      const expiresAtMs = ledger.find(id)?.expiresAtMs;
+      if (expiresAtMs === undefined || !history.time.isTrue) return;
+      for (const life of nodes()) {
+        const earlyMs = life.broker.nowMs() - expiresAtMs + PRECISION_MS;
+        world.check(
+          earlyMs <= PRECISION_MS,
+          () => `time: the life of the message ${id} ends ${earlyMs} ms early at ${life.id}`,
+        );
+      }
+    });
+  }
+
+  #openTab({ presences, scope }: Life): () => void {
+    const { world, history } = this.#setting;
+    const name = this.#name;
+    const tab = { name, topic: ONLINE + name, user: "", graceMs: 1_000 * this.#luck.pick(SECONDS) };
+    const ended = (): void => world.fail(`presence: ${name} is ended, and has lost no right`);
+    history.presences.opens(tab);
+    const hold: Hold = presences.hold({
+      ...tab,
+      info: name,
+      identity: ANONYMOUS_IDENTITY,
+      clientId: "",
+      ended,
+    });
+    return () => {
+      history.presences.closes(tab);
+      world.after(0, () => hold.release(), scope);
+    };
+  }
+}

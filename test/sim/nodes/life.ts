@@ -1,0 +1,60 @@
+/** A `Life` is one process of a member, edge or worker, from start to exit, as clients see it. What it does after exit is ignored. */
+import type { Duplex } from "node:stream";
+import type { Identity } from "../../../src/base/access/model.js";
+import type { Serving } from "../../../src/node/serving.js";
+import type { ClusterControl } from "../../../src/replica/cluster-control.js";
+import type { LocalBroker } from "../../../src/replica/local-broker.js";
+import type { Replica } from "../../../src/replica/replica.js";
+import type { Done } from "../../../src/replica/submitter.js";
+import type { ConsumerPort } from "../../../src/services/consumers/consumers.js";
+import type { PresenceService } from "../../../src/services/presences.js";
+import type { Requests } from "../../../src/services/requests/requests.js";
+import type { Command } from "../../../src/state-machine/command.js";
+import type { MessageStore } from "../../../src/store/message-store.js";
+import type { Scope } from "../world/event-queue.js";
+import { Crashed } from "../world/world.js";
+import type { Setting } from "./setting.js";
+
+export interface Life {
+  readonly id: string;
+  readonly scope: Scope;
+  readonly replica: Pick<Replica, "machine">;
+  readonly store: Pick<MessageStore, "lastPosition" | "trimmedThrough">;
+  readonly cluster: Pick<ClusterControl, "readBarrier">;
+  readonly broker: LocalBroker;
+  readonly consumers: ConsumerPort;
+  readonly presences: PresenceService;
+  readonly requests: Requests;
+  /** Whether clients may use the process. */
+  readonly isServing: boolean;
+  /** Whether it is the only member of its cluster, so that it never lags and is never partitioned. */
+  readonly isAlone: boolean;
+  /** Returns whether an injected fault explains the error. */
+  explains(error: unknown): boolean;
+  /** Accepts the connection of an MQTT client. */
+  attach(stream: Duplex): void;
+  submit(command: Command, done: Done, identity?: Identity): void;
+}
+
+/** Records every message and every end of a topic in the ledger, before a subscriber can receive it. */
+export function watchEffects({ ledger, profile }: Setting, { id, scope }: Life, { listener }: Serving): void {
+  const who = `node ${id}`;
+  intercept(listener, "onEffect", (onEffect) => (effect) => {
+    if (!scope.alive) throw new Crashed();
+    if (effect.kind === "append") for (const message of effect.messages) ledger.observe(who, message);
+    else if (effect.kind === "topic-deleted") ledger.deleted(effect.topic);
+    else if (effect.kind === "topic-ended") ledger.ended(effect.topic, profile.topicEmptyMs);
+    onEffect(effect);
+  });
+}
+
+type Method = (...args: never[]) => unknown;
+
+/** Replaces an object's method with the result of `wrap`, so that the product needs no hooks for the simulator. */
+export function intercept<Name extends string, Target extends Record<Name, Method>>(
+  object: Target,
+  name: Name,
+  wrap: (original: Target[Name]) => Target[Name],
+): void {
+  Object.assign(object, { [name]: wrap(object[name].bind(object) as Target[Name]) });
+}

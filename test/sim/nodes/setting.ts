@@ -1,0 +1,64 @@
+/** The context that all nodes of a run share, and the context that one process gets from its node. */
+import type { CrashPoint } from "../../../cluster/ready-loop.js";
+import type { Random } from "../../../src/base/runtime/random.js";
+import type { CorePorts } from "../../../src/node/ports.js";
+import type { JoinTicket, NewMember } from "../../../src/replica/cluster-control.js";
+import type { OtherBroker } from "../bridge/other-broker.js";
+import type { History } from "../checkers/history.js";
+import type { Ledger } from "../checkers/ledger.js";
+import type { SimEndpoint } from "../consumers/sim-endpoint.js";
+import type { Seams } from "../disks/seams.js";
+import type { SimDisk } from "../disks/sim-disk.js";
+import type { Strokes } from "../faults/strokes.js";
+import type { Profile } from "../profile.js";
+import type { Scope } from "../world/event-queue.js";
+import type { SimClock } from "../world/sim-clock.js";
+import type { SimNetwork } from "../world/sim-network.js";
+import type { World } from "../world/world.js";
+
+/** The context that all processes of a run share. */
+export interface Setting {
+  readonly world: World;
+  readonly profile: Profile;
+  readonly seams: Seams;
+  readonly network: SimNetwork;
+  readonly history: History;
+  readonly ledger: Ledger;
+  readonly endpoint: SimEndpoint;
+  readonly otherBroker: OtherBroker;
+  readonly strokes: Strokes;
+}
+
+/** Scales the pause `ms` of publishers and readers, which is longer after the fault phase. */
+export function calmly({ world, profile }: Setting, ms: number): number {
+  return world.isCalm ? profile.calmFactor * ms : ms;
+}
+
+/** How a node entered the cluster. */
+export type Arrival = "founds" | "joins as voter" | "joins as learner";
+
+/** The context that a process gets from its simulated node. */
+export interface Host {
+  readonly id: string;
+  readonly setting: Setting;
+  readonly scope: Scope;
+  readonly clock: SimClock;
+  readonly disk: SimDisk;
+  readonly directory: CorePorts["directory"];
+  readonly arrival: Arrival;
+  readonly random: Random;
+  /** A persistent number that is higher than that of every earlier process of the node. */
+  readonly incarnation: number;
+  /** The newest cluster version that this build supports. */
+  readonly behaviour: number;
+  /** Sends the join request to members until one accepts it. */
+  readonly join: (member: NewMember) => Promise<JoinTicket>;
+  /** Called at each named crash point. It may crash the process. */
+  readonly onCrashPoint: (point: CrashPoint) => void;
+  /** Called when the process stops because the node may no longer be a member. */
+  readonly onExpelled: (code: string) => void;
+  /** Returns whether an injected disk fault explains the error, so that the process may log it or stop. */
+  readonly explains: (error: unknown) => boolean;
+  /** Called when the process stops because of a disk fault. */
+  readonly onDiskFailed: (error: Error) => void;
+}

@@ -1,0 +1,103 @@
+/** The MQTT server of a process: the production code without a listener, serving the streams of simulated clients. */
+
+import assert from "node:assert";
+import type { Identity } from "../../../src/base/access/model.js";
+import type { Clock } from "../../../src/base/runtime/clock.js";
+import { silentLogger } from "../../../src/base/runtime/logger.js";
+import type { ProtocolMetrics } from "../../../src/base/runtime/metrics.js";
+import type { Random } from "../../../src/base/runtime/random.js";
+import { BufferBudget } from "../../../src/protocols/buffer-budget.js";
+import { createMqttServer, type MqttServer } from "../../../src/protocols/mqtt/server.js";
+import { SocketBudget } from "../../../src/protocols/socket-budget.js";
+import type { NodeBroker } from "../../../src/replica/broker.js";
+import type { PresenceService } from "../../../src/services/presences.js";
+import type { Authenticator } from "../../../src/services/security/credentials.js";
+import { Gate } from "../../../src/services/security/gate.js";
+import { SESSION_NEVER_EXPIRES } from "../../../src/state-machine/command.js";
+import { simLogin } from "../access/sim-logins.js";
+import type { Host } from "./setting.js";
+
+const UNCOUNTED = { inc: () => undefined, total: 0 };
+const SILENT_EDGE: ProtocolMetrics = {
+  messagesIn: UNCOUNTED,
+  bytesIn: UNCOUNTED,
+  messagesOut: UNCOUNTED,
+  bytesOut: UNCOUNTED,
+  connections: UNCOUNTED,
+  refused: () => undefined,
+  dropped: () => undefined,
+  droppedTotal: () => 0,
+};
+
+export interface SimEdgeOptions {
+  readonly broker: NodeBroker;
+  /** Not needed if the cluster has no users. */
+  readonly authenticator?: Authenticator;
+  /** Not needed where no client asks for a presence. */
+  readonly presences?: Pick<PresenceService, "hold">;
+  readonly clock: Clock;
+  readonly random: Random;
+  readonly packetIds?: number;
+  /** Called when the server logs an error, which no client action may cause. */
+  readonly onError: (text: string, error: unknown) => void;
+}
+
+export function createSimEdge({
+  broker,
+  presences = { hold: () => assert.fail("this edge was given no presences") },
+  authenticator = NO_LOGINS,
+  clock,
+  random,
+  packetIds = 65_535,
+  onError,
+}: SimEdgeOptions): MqttServer {
+  const error = (facts: object, text: string): void =>
+    "err" in facts
+      ? onError(`${text}: ${String(facts.err)}`, facts.err)
+      : onError(`${text}: ${JSON.stringify(facts)}`, null);
+  return createMqttServer({
+    gate: new Gate({ broker, authenticator, clock, startsOpen: true }),
+    broker,
+    presences,
+    metrics: SILENT_EDGE,
+    logger: { ...silentLogger, error },
+    clock,
+    random,
+    packetIds,
+    host: "",
+    port: null,
+    payloadBytesMax: 1 << 20,
+    connectionsMax: 1_000,
+    autoCreate: true,
+    buffers: new BufferBudget({ monotonicMs: () => 0 }, Number.POSITIVE_INFINITY),
+    sockets: new SocketBudget(1_000),
+    sessionExpirySecondsMax: SESSION_NEVER_EXPIRES,
+    keepAliveSecondsMax: 65_535,
+    denySubscribe: [],
+    sys: { intervalMs: 0, version: "0.0.0" },
+  });
+}
+
+function unused(): never {
+  throw new Error("the simulator has no such login");
+}
+
+const NO_LOGINS: Authenticator = { verify: unused, hash: unused, cookieOf: unused };
+
+/** Accepts any password, at once or after a delay like a slow hash. The server must notice if the user is blocked meanwhile. */
+export function createSimAuthenticator(
+  { id, incarnation, clock, setting }: Pick<Host, "id" | "incarnation" | "clock" | "setting">,
+  broker: NodeBroker,
+): Authenticator {
+  const chance = setting.world.chance.stream(`logins ${id} ${incarnation}`);
+  return {
+    ...NO_LOGINS,
+    verify(credentials): Identity | Promise<Identity> {
+      const { user, password } = credentials.kind === "password" ? credentials : unused();
+      const identity = simLogin(user, Buffer.from(password).toString(), broker.state.access.revision);
+      return chance.of(0.7)
+        ? identity
+        : clock.sleep(chance.around(setting.profile.whimMs)).then(() => identity);
+    },
+  };
+}

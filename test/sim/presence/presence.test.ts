@@ -1,0 +1,41 @@
+/** Simulation runs with browser tabs that hold presences, and with `$clients/`, in addition to the usual faults. */
+import { expect, test } from "vitest";
+import { sample } from "../../support/effort.js";
+import { withTabs } from "../mutants/mutant.js";
+import type { Profile, Size } from "../profile.js";
+import { SLICE_TIMEOUT_MS, total, violations } from "../runner/slice.js";
+import { type RunResult, run } from "../simulation.js";
+
+const SEEDS = sample(4, 60);
+const WAYS = [
+  "presences ended",
+  "further holders",
+  "back within the grace",
+  "holds lost with their node",
+  "held again by a node taken for dead",
+  "tabs ended by a revocation",
+  "clients announced",
+] as const;
+
+/** With few faults, a tab lasts until its permission is revoked, or through a partition in which its node is declared dead. */
+const KINDS: readonly (readonly [Size, Partial<Profile>])[] = [
+  [1, { announcesClients: true, roamers: 2, hostileMs: 1_500 }],
+  [1, { announcesClients: true, hasUsers: true, strokeMs: 2_000, hostileMs: 2_000 }],
+  [3, { publishers: 1, thinkMs: 200, strokeMs: 2_000, goneAfterMs: 20, hostileMs: 4_000 }],
+  [3, { announcesClients: true, roamers: 1, hostileMs: 1_000 }],
+];
+
+test("under faults, no presence outlives its connections, and $clients/ agrees with the sessions", {
+  timeout: SLICE_TIMEOUT_MS,
+}, async () => {
+  const results: RunResult[] = [];
+  const unseen = (): string[] => WAYS.filter((way) => total(results, way) === 0);
+  // Any product change alters what a seed does, so keep running seeds until each case in WAYS has occurred.
+  for (let seed = 1; seed <= SEEDS || (seed <= 8 * SEEDS && unseen().length > 0); seed += 1) {
+    const [nodes, more] = KINDS[seed % KINDS.length]!;
+    const conditions = withTabs(more);
+    results.push(await run({ length: "short", seed, nodes, ...conditions }));
+  }
+  expect(violations(results)).toEqual([]);
+  expect(unseen()).toEqual([]);
+});

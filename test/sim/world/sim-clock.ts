@@ -1,0 +1,71 @@
+/** The clock of one process. Its timers are simulation events, and are dropped when the process ends. */
+
+import { Scheduler } from "../../../common/scheduler.js";
+import type { Cancel, Clock } from "../../../src/base/runtime/clock.js";
+import type { Chance } from "./chance.js";
+import type { Scope } from "./event-queue.js";
+import type { World } from "./world.js";
+
+/** The true date at the start of a run. */
+export const EPOCH_MS = 1_750_000_000_000;
+const HOUR_MS = 3_600_000;
+
+/** Draws the error of a wall clock after a step. It may be 0, which corrects the clock. */
+export function wrongClock(luck: Chance): number {
+  return luck.pick([0, -HOUR_MS, HOUR_MS, -10_000, luck.whole(-5_000, 5_000)]);
+}
+
+export class SimClock implements Clock {
+  /** How far the uptime has jumped ahead of the monotonic clock. */
+  uptimeOffsetMs = 0;
+  /** Each scheduler turn takes 1 ms, so that entries are applied during most checkpoints. */
+  readonly scheduler: Scheduler = new Scheduler({
+    monotonicMs: () => this.monotonicMs(),
+    soon: (task) => this.after(1, task),
+  });
+  readonly #world: World;
+  readonly #scope: Scope;
+  readonly #wallOffsetMs: () => number;
+
+  /** `wallOffsetMs` returns the error of the wall clock. */
+  constructor(world: World, scope: Scope, wallOffsetMs: () => number) {
+    this.#world = world;
+    this.#scope = scope;
+    this.#wallOffsetMs = wallOffsetMs;
+  }
+
+  nowMs(): number {
+    return Math.floor(EPOCH_MS + this.#world.nowMs + this.#wallOffsetMs());
+  }
+
+  monotonicMs(): number {
+    return this.#world.nowMs;
+  }
+
+  after(delayMs: number, task: () => void): Cancel {
+    return this.#world.after(delayMs, task, this.#scope);
+  }
+
+  every(periodMs: number, task: () => void): Cancel {
+    let cancel: Cancel = () => undefined;
+    const again = (): void => {
+      cancel = this.after(periodMs, () => {
+        again();
+        task();
+      });
+    };
+    again();
+    return () => cancel();
+  }
+
+  soon(task: () => void): Cancel {
+    return this.after(0, task);
+  }
+
+  /** Sleeps in simulator time. Never resolves if the process ends meanwhile. */
+  sleep(ms: number): Promise<void> {
+    return new Promise((resolve) => {
+      this.after(ms, resolve);
+    });
+  }
+}

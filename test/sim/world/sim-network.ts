@@ -1,0 +1,161 @@
+/**
+ * The network between the nodes, with delay, loss, duplication, and one-way or two-way partitions. Each direction is
+ * ordered like TCP, except that Raft frames may be reordered, which Raft tolerates. The network also detects two
+ * leaders in one term, because appends and heartbeats carry their term.
+ */
+
+import type { NodeId } from "../../../cluster/base/types.js";
+import { decodeRaftMessage, encodeRaftMessage } from "../../../cluster/transport/message-codec.js";
+import type { PeerFrame } from "../../../cluster/transport/transport.js";
+import type { Chance } from "./chance.js";
+import type { Scope } from "./event-queue.js";
+import { type Door, SimTransport } from "./sim-transport.js";
+import type { World } from "./world.js";
+
+/** etcd's type numbers of the messages that only leaders send: appends and heartbeats. */
+const LEADERS_WORDS: ReadonlySet<number> = new Set([3, 8]);
+
+/** Returns a node's machine. A member that has replaced itself runs on the machine of its first id. */
+export function machineOf(id: NodeId): string {
+  return id.length > 3 && /^\d+$/.test(id) ? String(Number(id) % 1_000) : id;
+}
+
+export function addressOf(id: NodeId): string {
+  return `sim:${machineOf(id)}`;
+}
+
+function wayOf(from: NodeId, to: NodeId): string {
+  return `${machineOf(from)}>${machineOf(to)}`;
+}
+
+export class SimNetwork {
+  readonly world: World;
+  readonly chance: Chance;
+  readonly tickMs: number;
+  readonly #encode: boolean;
+  readonly #up = new Map<NodeId, SimTransport>();
+  readonly #cut = new Set<string>();
+  /** The arrival time of the newest frame in each direction. Later frames do not arrive before it. */
+  readonly #busyUntilMs = new Map<string, number>();
+  readonly #leaderOf = new Map<number, NodeId>();
+  /** Called when a leader sends its first message of a term, before that has arrived anywhere. */
+  onLeader: (id: NodeId) => void = () => undefined;
+  /** Called when a leader first sends a new commit index, before that has arrived anywhere. */
+  onCommit: (id: NodeId) => void = () => undefined;
+  #commit = 0;
+  lossChance = 0;
+  twiceChance = 0;
+  /** The probability that a Raft frame is delayed, so that later ones overtake it. */
+  overtakenChance = 0;
+  delayMs = 1;
+
+  /** `tickMs` is the Raft tick. The links' timeouts are multiples of it. */
+  constructor(world: World, encode: boolean, tickMs: number) {
+    this.world = world;
+    this.tickMs = tickMs;
+    this.chance = world.chance.stream("network");
+    this.#encode = encode;
+  }
+
+  join(id: NodeId, scope: Scope, door: Door): SimTransport {
+    return new SimTransport(this, id, scope, door);
+  }
+
+  cut(from: NodeId, to: NodeId): void {
+    this.#cut.add(wayOf(from, to));
+  }
+
+  /** Blocks both directions between the node and these peers. */
+  isolate(id: NodeId, peers: readonly { readonly id: NodeId }[]): void {
+    for (const peer of peers) {
+      this.cut(id, peer.id);
+      this.cut(peer.id, id);
+    }
+  }
+
+  mend(from: NodeId, to: NodeId): void {
+    this.#cut.delete(wayOf(from, to));
+  }
+
+  /** Removes all partitions, loss, duplication and extra delay. */
+  heal(): void {
+    this.#cut.clear();
+    this.lossChance = 0;
+    this.twiceChance = 0;
+    this.overtakenChance = 0;
+    this.delayMs = 1;
+  }
+
+  /** Records that `id` acts as the leader of a term, and checks that no other node has. */
+  leads(term: number, id: NodeId): void {
+    const known = this.#leaderOf.get(term);
+    if (known === undefined) {
+      this.#leaderOf.set(term, id);
+      this.world.tell(`n${id}`, `leads term ${term}`);
+      this.onLeader(id);
+    } else this.world.check(known === id, () => `term ${term} has two leaders, ${known} and ${id}`);
+  }
+
+  started(transport: SimTransport): void {
+    this.#up.set(machineOf(transport.id), transport);
+  }
+
+  stopped(transport: SimTransport): void {
+    if (this.#up.get(machineOf(transport.id)) === transport) this.#up.delete(machineOf(transport.id));
+  }
+
+  /** Returns whether the direction from `from` to `to` is not partitioned. */
+  isOpen(from: NodeId, to: NodeId): boolean {
+    return !this.#cut.has(wayOf(from, to));
+  }
+
+  /** Delivers a frame over an established link, subject to the current network faults. */
+  carry(from: SimTransport, to: SimTransport, frame: PeerFrame): void {
+    if (frame.kind === "raft" && LEADERS_WORDS.has(frame.message.kind)) {
+      const { term, commit } = frame.message;
+      if (commit > this.#commit) this.onCommit(from.id);
+      this.#commit = Math.max(this.#commit, commit);
+      this.leads(term, from.id);
+    }
+    const times = this.chance.of(this.twiceChance) ? 2 : 1;
+    if (times > 1) this.world.fault("frame twice");
+    for (let i = 0; i < times; i += 1) {
+      const onWire = this.#onWire(frame);
+      const isOvertaken = frame.kind === "raft" && this.chance.of(this.overtakenChance);
+      const arrived = (target: SimTransport): void => {
+        if (target === to) target.arrived(from, onWire);
+      };
+      if (isOvertaken) this.#detour(from.id, to.id, arrived);
+      else this.travel(from.id, to.id, arrived);
+    }
+  }
+
+  /** Sends a packet to the process that runs on the target's machine, with the current loss and delay. */
+  travel(from: NodeId, to: NodeId, arrived: (target: SimTransport) => void): void {
+    const target = this.#up.get(machineOf(to));
+    if (target === undefined || !target.scope.alive) return;
+    if (this.chance.of(this.lossChance)) {
+      this.world.fault("frame lost");
+      return;
+    }
+    const way = wayOf(from, to);
+    const asap = this.world.nowMs + this.chance.around(this.delayMs);
+    const arrivalMs = Math.max(asap, this.#busyUntilMs.get(way) ?? 0);
+    this.#busyUntilMs.set(way, arrivalMs);
+    const arrive = (): void => {
+      if (!this.#cut.has(way)) arrived(target);
+    };
+    this.world.after(arrivalMs - this.world.nowMs, arrive, target.scope);
+  }
+
+  /** Delays a frame, so that some later ones arrive before it. */
+  #detour(from: NodeId, to: NodeId, arrived: (target: SimTransport) => void): void {
+    this.world.fault("frame overtaken");
+    this.world.after(this.chance.between(0, 2 * this.tickMs), () => this.travel(from, to, arrived));
+  }
+
+  #onWire(frame: PeerFrame): PeerFrame {
+    if (!this.#encode || frame.kind !== "raft") return frame;
+    return { ...frame, message: decodeRaftMessage(encodeRaftMessage(frame.message)) };
+  }
+}
