@@ -1,0 +1,58 @@
+/** Checks that `.ci/run` or `.ci/full` runs every test file, so that none can break unnoticed. */
+import { readdirSync } from "node:fs";
+import { join, relative } from "node:path";
+import { expect, it, onTestFinished } from "vitest";
+import { createVitest } from "vitest/node";
+import { repositoryRoot } from "../../load/lib/paths.js";
+import { readText } from "./source.js";
+
+const TEST_FILE = /\.(?:test|spec|recipe|snippet)\.[cm]?[jt]sx?$/;
+
+interface Run {
+  readonly suite: string;
+  /** Parts of paths. A run without any takes all files of its suite. */
+  readonly filters: readonly string[];
+}
+
+/** Returns the suites that a script runs in the parts which it lists as its default. */
+function runsOf(script: string): Run[] {
+  const text = readText(script);
+  const listed = /^(?:all_parts=\(([^)]*)\)|run_parts (\w.*))$/m.exec(text);
+  const parts = (listed?.[1] ?? listed?.[2] ?? "").split(/\s+/);
+  const bodies = parts.map(
+    (part) =>
+      new RegExp(`^part_${part.replaceAll("-", "_")}\\(\\) \\{$(.*?)^\\}`, "ms").exec(text)?.[1] ?? "",
+  );
+  const { scripts } = JSON.parse(readText("package.json"));
+  const ofNpmTest = [...scripts.test.matchAll(/--project (\w+)/g)].map(([, suite]) => `suite ${suite}`);
+  const commands = bodies.join("\n").replaceAll(/npm test --$/gm, ofNpmTest.join("\n"));
+  // A run that selects no test by name only reports that its files were skipped.
+  return [...commands.matchAll(/^[^#\n]*\bsuite (\w+)(?!.*'\^\$')(.*)$/gm)].map(
+    ([, suite = "", rest = ""]) => ({
+      suite,
+      filters: rest.replace(/--\w+ ('.*'|\S+)/g, "").match(/\S+/g) ?? [],
+    }),
+  );
+}
+
+it("every test file belongs to a suite that .ci/run or .ci/full runs", async () => {
+  const root = repositoryRoot();
+  const vitest = await createVitest("test", { root, watch: false });
+  onTestFinished(() => vitest.close());
+  const runs = [".ci/run", ".ci/full"].flatMap(runsOf);
+  const covered = (await vitest.globTestSpecifications()).flatMap(({ moduleId, project }) => {
+    const path = relative(root, moduleId);
+    const takes = ({ suite, filters }: Run) =>
+      suite === project.name && (filters.length === 0 || filters.some((part) => path.includes(part)));
+    return runs.some(takes) ? [path] : [];
+  });
+  const files = ["test", "clients", "load", "src", "cluster", "common", "build", "packaging"]
+    .flatMap((folder) =>
+      readdirSync(join(root, folder), { recursive: true, encoding: "utf8" }).map((name) =>
+        join(folder, name),
+      ),
+    )
+    .filter((path) => TEST_FILE.test(path) && !path.includes("node_modules"));
+  expect(files.length).toBeGreaterThan(500);
+  expect(files.filter((path) => !covered.includes(path))).toEqual([]);
+});
