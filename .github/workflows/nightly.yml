@@ -16,7 +16,7 @@ permissions:
 jobs:
   full:
     runs-on: ubuntu-24.04
-    timeout-minutes: 150
+    timeout-minutes: 300
     # The scripts install Debian's packages. Some campaigns mount loop devices and create memory cgroups.
     container:
       image: node:24-bookworm
