@@ -11,7 +11,7 @@ const CUT_OFF = "this node is cut off from its cluster or far behind it: use ano
 /** The error that aborts startup when shutdown is requested before the node serves clients. */
 export class StoppedEarly extends Error {
   constructor() {
-    super("told to stop before it served");
+    super("the node was stopped before it finished starting");
     this.name = "StoppedEarly";
   }
 }
@@ -135,7 +135,7 @@ export class Lifecycle {
   waiting(): string {
     const seconds = Math.round(this.runningMs / 1_000);
     const prefix = `waiting since ${this.#since} (${seconds} s) for`;
-    if (this.#isPaused) return `${prefix} room on its disk`;
+    if (this.#isPaused) return `${prefix} free space on its disk`;
     // Members that reject this node look absent, so the usual advice about a lost quorum would mislead.
     if (this.rejection !== null) return `${prefix} its cluster, but ${this.rejection.message}`;
     return `${prefix} ${this.awaited()}`;

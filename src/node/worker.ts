@@ -115,7 +115,8 @@ function handleMessage(message: ToWorker, handle: unknown): void {
     arrivals?.giveAllBack();
     askToStop();
   } else if (message.kind === "start") {
-    const leave = (): void => tell({ kind: "failed", reason: "it was told to stop" }, () => process.exit(0));
+    const leave = (): void =>
+      tell({ kind: "failed", reason: "it received a stop signal" }, () => process.exit(0));
     run(deserializeFromIpc(message.start)).then(leave, (error) =>
       error instanceof StoppedEarly ? leave() : fail(error),
     );

@@ -165,7 +165,7 @@ export class DiskWatch {
       logger.error({ code: "disk_full", freeBytes, path }, "the disk is almost full: writes are refused");
     } else if (this.#full && freeBytes > this.#bounds.resume) {
       this.#full = false;
-      logger.info({ freeBytes, path }, "there is room on the disk again: writes are accepted");
+      logger.info({ freeBytes, path }, "the disk has free space again: writes are accepted");
     }
   }
 

@@ -98,8 +98,8 @@ export class DueMessageGate {
     if (isWaiting)
       logger.warn(
         { code: "disk_full" },
-        "delayed messages, wills, alarms or ends of presences are due, and wait for room on the disk; delete topics, or cancel messages with jangada delayed clear",
+        "delayed messages, wills, alarms or ends of presences are due, and wait for free disk space; delete topics, or cancel messages with jangada delayed clear",
       );
-    else if (isLeader()) logger.info({}, "nothing that is due waits for room any more");
+    else if (isLeader()) logger.info({}, "no due message waits for free disk space any more");
   }
 }

@@ -203,7 +203,7 @@ export class NodeLiveness {
     submit({ kind: "node-down", node, incarnation }, ({ kind }) => {
       this.#ending.delete(node);
       if (kind === "failed") return;
-      logger.info({ node }, "a node does not answer, so the cluster treats its clients as disconnected");
+      logger.info({ node }, "a node does not respond, so the cluster treats its clients as disconnected");
       onDeclaredDown?.(node);
     });
   }

@@ -135,7 +135,10 @@ export async function createStorage(
       : new MaintenanceThread({
           program: threadProgram("maintenance"),
           onDied: ({ message: reason }) =>
-            logger.warn({ reason }, "the thread that packs and checks files has ended; its work is repeated"),
+            logger.warn(
+              { reason },
+              "the thread that compresses and checks files has ended; its work is repeated",
+            ),
         }).run,
   });
   const snapshots = new FileSnapshotStore({ dir: directory.snapshotDir, group, disk });
@@ -205,7 +208,7 @@ export function spaceOf(
     shed() {
       logger.warn(
         { bytes: store.bytes() },
-        "this member deletes its copy of the messages, to make room for a snapshot from the leader",
+        "this member deletes its copy of the messages, to free space for a snapshot from the leader",
       );
       return replica.shed();
     },
@@ -215,7 +218,7 @@ export function spaceOf(
       if (isPaused)
         logger.error(
           { code: "disk_full", ...facts },
-          "the disk has no room for new entries of the Raft log: this member pauses until there is room",
+          "the disk has no free space for new entries of the Raft log: this member pauses until space is freed",
         );
       else logger.info(facts, "this member has caught up and serves again");
       lifecycle.pausedIs(isPaused);

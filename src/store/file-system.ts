@@ -95,7 +95,7 @@ export async function fileSystemWarnings(directory: string): Promise<readonly st
     if (!(await trySyncDirectory(scratch)))
       warnings.push("cannot sync directories: a power cut may lose new files with acknowledged messages");
     await link(file, join(scratch, "link")).catch(() =>
-      warnings.push("has no hard links: each snapshot copies all messages, which takes time and room"),
+      warnings.push("has no hard links: each snapshot copies all messages, which takes time and disk space"),
     );
     return warnings.map((warning) => `the file system ${warning}; a local disk avoids this`);
   } finally {

@@ -78,7 +78,7 @@ export interface HttpResponse {
 /** The timeout error for a server that sent nothing for `silenceMsMax`. */
 export class SilenceError extends Error {
   constructor(ms: number) {
-    super(`no answer within ${Math.round(ms) / 1_000} s`);
+    super(`no response within ${Math.round(ms) / 1_000} s`);
   }
 }
 

@@ -25,7 +25,8 @@ export async function* examineFilesAt(base: URL): AsyncGenerator<Finding> {
     }
     const { nodeId, files, checkedAt } = report;
     for (const file of files) yield bad(`${damageText(file, nodeId)} ${DAMAGE_ADVICE[file.state]}`);
-    if (nodeId !== begun.nodeId) yield bad("several nodes answer at this address: check each at its own");
+    if (nodeId !== begun.nodeId)
+      yield bad("several nodes respond at this address: check each node at its own address");
     else if (checkedAt === begun.checkedAt || checkedAt === null)
       yield bad(`node ${nodeId} could not finish reading its files: its log says why`);
     else if (files.length === 0) yield good(`node ${nodeId} has read all its files, and they are sound`);

@@ -91,7 +91,7 @@ const files: Examination = async (config) => {
   const most = openFilesMax();
   if (most === Number.POSITIVE_INFINITY) return [];
   const sockets = socketsWithin(most, config);
-  const text = `${most} open files: room for ${sockets} connections`;
+  const text = `${most} open files: enough for ${sockets} connections`;
   const isEnough = sockets >= NEARLY_ALL * config.connectionsMax;
   return [
     isEnough
@@ -194,7 +194,7 @@ const clock: Examination = async ({ dataDir }) => {
   const now = new Date();
   const text = `the clock says ${now.toISOString()}`;
   const isBehind = written - now.getTime() > CLOCK_MS_MAX;
-  return [isBehind ? bad(`${text}, but ${dataDir} was written later: set it right`) : good(text)];
+  return [isBehind ? bad(`${text}, but ${dataDir} was written later: correct the clock`) : good(text)];
 };
 
 /** All checks of the local machine, in the order in which their findings are printed. */

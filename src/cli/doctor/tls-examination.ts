@@ -188,7 +188,7 @@ async function handshakeAt(endpoint: Endpoint, trust: ClientTls["options"]): Pro
     rejectUnauthorized: false,
     checkServerIdentity: () => undefined,
   });
-  const timer = setTimeout(() => socket.destroy(new Error("no answer")), HANDSHAKE_MS_MAX);
+  const timer = setTimeout(() => socket.destroy(new Error("no response")), HANDSHAKE_MS_MAX);
   try {
     await once(socket, "secureConnect");
     const leaf = socket.getPeerCertificate(true);

@@ -105,7 +105,7 @@ async function connect(
     if (!isTransientFailure(failure)) throw failure;
     app.log.warn(
       { url: nodes.map(String) },
-      "the broker does not answer; the app starts, and will try again",
+      "the broker does not respond; the app starts, and will try again",
     );
   });
   return client;

@@ -264,7 +264,7 @@ export class Workers implements Pick<ProtocolServer, "stopAccepting" | "stop"> {
       const { child } = slot;
       const isRunning = child.isServing || child.phase === "stopping";
       slot.disconnectedChecks = isRunning && !isFed(child.name) ? slot.disconnectedChecks + 1 : 0;
-      if (slot.disconnectedChecks > DISCONNECTED_CHECKS_MAX) child.kill("it did not answer, and was killed");
+      if (slot.disconnectedChecks > DISCONNECTED_CHECKS_MAX) child.kill("it did not respond, and was killed");
     }
   }
 }

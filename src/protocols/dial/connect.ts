@@ -63,7 +63,7 @@ export class ConnectionAttempt {
     this.#endMs = this.#parts.clock.monotonicMs() + this.#timeoutMs;
     const host = hostnameOf(this.#url);
     const found = allowedAddresses(host, this.#parts);
-    const addresses = await this.#step(found, this.#leftMs(), "the name server gave no answer");
+    const addresses = await this.#step(found, this.#leftMs(), "the name server did not respond");
     const socket = await this.#dialAny(interleaved(addresses), port);
     if (tls === null) return socket;
     // The SNI server name must not be an IP address or end in a dot (RFC 6066, 3).

@@ -95,7 +95,7 @@ const DROPPED = /^(ECONNRESET|EPIPE)$/;
 
 const CAUSES: readonly (readonly [code: RegExp, cause: string])[] = [
   [/^(ENOTFOUND|ENODATA)$/, "its name has no address"],
-  [/^EAI_/, "the name server gave no answer"],
+  [/^EAI_/, "the name server did not respond"],
   [/^ECONNREFUSED$/, "the connection was refused"],
   [/^E(HOST|NET)UNREACH$/, "there is no route to it"],
   [DROPPED, "the connection was closed without a response"],

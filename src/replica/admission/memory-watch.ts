@@ -204,7 +204,7 @@ export class MemoryWatch {
       logger.error({ code: "memory_full", ...fullest, advice }, ERROR_CODES.memory_full);
     } else if (this.#hasWarned && usedRatioOf(fullest) < recoveredRatio) {
       this.#hasWarned = false;
-      logger.info({ ...fullest }, "there is room in memory again");
+      logger.info({ ...fullest }, "there is enough free memory again");
     }
   }
 }

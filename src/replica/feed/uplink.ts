@@ -125,7 +125,7 @@ export class Uplink {
   get trouble(): string | null {
     if (this.#status !== null) return null;
     return this.#options.members
-      .map((member) => `${member}: ${this.#troubles.get(member) ?? "no answer yet"}`)
+      .map((member) => `${member}: ${this.#troubles.get(member) ?? "no response yet"}`)
       .join("; ");
   }
 

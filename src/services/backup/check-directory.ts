@@ -131,7 +131,7 @@ async function messageFaults(dir: string, mark: StoreMark | null): Promise<strin
     const checkIndex = async (): Promise<void> => {
       const path = join(dir, storeFileName(number, "idx"));
       const index = await unlessDamaged(SealedIndex.verified(disk, path));
-      if (index === null) throw storeCorrupt(path, "the index is missing or does not check");
+      if (index === null) throw storeCorrupt(path, "the index is missing or has a wrong checksum");
       bytes = index.header.segmentBytes;
       await index.close();
     };

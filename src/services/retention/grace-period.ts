@@ -317,7 +317,7 @@ export class GracePeriod {
     this.#excess = excess ?? this.#excess;
     const { notice } = this;
     if (needsFreeSpace() || this.#note.spentMs >= GRACE_PERIOD_MS) {
-      const reason = needsFreeSpace() ? "the disk is short of room" : "its day is over";
+      const reason = needsFreeSpace() ? "the disk is low on free space" : "the grace period has ended";
       if (notice !== null)
         logger.warn(notice, `the removal of many messages is postponed no longer, because ${reason}`);
       this.#settle();

@@ -124,9 +124,9 @@ export function diskWarning({ node, neededBytes, capacityBytes }: Overbooked): s
 }
 
 export const POSTPONED_REMEDY =
-  "If that is a mistake, put the setting or the clock right, and the messages stay. To remove them now, run `jangada retention apply`.";
+  "If that is a mistake, correct the setting or the clock, and the messages stay. To remove them now, run `jangada retention apply`.";
 
 export function postponedText(subject: string, { messages, bytes, leftMs, cause }: PostponedRemoval): string {
   const lost = `${formatNumber(messages)} ${messages === 1 ? "message" : "messages"} (${formatBytes(bytes)})`;
-  return `${subject} will remove ${lost} after running for another ${formatSpan(leftMs)}, or sooner if it needs the room: ${cause}.`;
+  return `${subject} will remove ${lost} after running for another ${formatSpan(leftMs)}, or sooner if it needs the disk space: ${cause}.`;
 }

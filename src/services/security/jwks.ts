@@ -101,7 +101,7 @@ export class Jwks {
     const { url, clock, onFailure } = this.#options;
     const late = new AbortController();
     const cancel = clock.after(jwksTimeoutMs, () =>
-      late.abort(new Error(`no answer within ${jwksTimeoutMs / 1_000} s`)),
+      late.abort(new Error(`no response within ${jwksTimeoutMs / 1_000} s`)),
     );
     try {
       const result = await download(new URL(url), late.signal);
@@ -145,7 +145,7 @@ export class Jwks {
     this.#replace(keys);
     if (problem !== null) onFailure(`${problem}; the issuer's tokens are refused`);
     else if (listed.length > issuerKeysMax)
-      onFailure(`the answer has more than ${issuerKeysMax} keys; the further ones are not used`);
+      onFailure(`the response has more than ${issuerKeysMax} keys; the further ones are not used`);
   }
 
   /**
@@ -194,7 +194,7 @@ async function download(url: URL, signal: AbortSignal): Promise<Buffer | number>
     );
   }
   const body = await readBody(response, jwksBytesMax);
-  if (body === null) throw new Error(`the answer has more than ${jwksBytesMax} bytes`);
+  if (body === null) throw new Error(`the response has more than ${jwksBytesMax} bytes`);
   // Decompress the body if needed: static file hosts serve precompressed files even without
   // `Accept-Encoding`.
   const coding = response.headers["content-encoding"] ?? "";
@@ -211,7 +211,7 @@ function keysOfBody(body: Buffer): unknown[] {
   try {
     parsed = JSON.parse(new TextDecoder().decode(body));
   } catch {
-    throw new Error("the answer is not JSON");
+    throw new Error("the response is not JSON");
   }
   const keys = isRecord(parsed) ? parsed["keys"] : null;
   if (!Array.isArray(keys)) throw new Error('the answer has no list of "keys"');

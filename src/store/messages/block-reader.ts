@@ -127,7 +127,7 @@ function endsEarly(handle: BlockFile, end: number): Error {
 }
 
 function doesNotCheck(handle: BlockFile, { offset }: BlockEntry): Error {
-  return storeCorrupt(handle.path, `the block at byte ${offset} does not check`);
+  return storeCorrupt(handle.path, `the block at byte ${offset} has a wrong checksum`);
 }
 
 function checked(handle: BlockFile, bytes: Buffer | undefined, block: BlockEntry): Scratch {
@@ -177,7 +177,7 @@ export function openGroup(
     // reader would silently skip such a block. This happens only if the file was replaced and the index is
     // stale.
     if (!isIntact || isPiece(from.view.getUint32(block + 8, true)) !== handle.index.isCompressed) {
-      throw storeCorrupt(handle.path, `the block at byte ${offset + block} does not check`);
+      throw storeCorrupt(handle.path, `the block at byte ${offset + block} has a wrong checksum`);
     }
     blocks.push(block);
     block += from.view.getUint32(block, true);

@@ -43,7 +43,7 @@ export async function checkStoreFile(
 
 async function checkIndex(disk: Disk, path: string): Promise<void> {
   const index = await SealedIndex.open(disk, path);
-  if (index === null) throw storeCorrupt(path, "the index is missing or does not check");
+  if (index === null) throw storeCorrupt(path, "the index is missing or has a wrong checksum");
   try {
     await index.verify();
   } finally {

@@ -406,7 +406,7 @@ export class SegmentCatalog implements StorePorts {
   async #openFiles(number: number): Promise<SegmentHandle> {
     const index = await SealedIndex.open(this.disk, this.path(number, "idx"));
     if (index === null)
-      throw storeCorrupt(this.path(number, "idx"), "the index is missing or does not check");
+      throw storeCorrupt(this.path(number, "idx"), "the index is missing or has a wrong checksum");
     const path = this.path(number, "seg");
     const file = await this.disk.open(path, "read").catch(async (error: unknown) => {
       await index.close();

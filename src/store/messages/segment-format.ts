@@ -87,7 +87,7 @@ export function decodeSegmentHeader(bytes: Buffer, path: string, number: number)
     );
   }
   if (!whole || bytes.readUInt32LE(12) !== GROUP || bytes.readDoubleLE(16) !== number) {
-    throw storeCorrupt(path, "the segment's header does not check");
+    throw storeCorrupt(path, "the segment's header has a wrong checksum");
   }
   return { number, basePosition: bytes.readDoubleLE(24), isCompressed: version === COMPRESSED_VERSION };
 }

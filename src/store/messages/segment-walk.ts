@@ -161,7 +161,7 @@ export async function walkGroups(
       }
       const follows = lastPosition === null || head.firstPosition === lastPosition + 1;
       if (!follows || !isIntactGroup(chunk, at, head)) {
-        throw storeCorrupt(path, `the group at byte ${offset + at} does not check`);
+        throw storeCorrupt(path, `the group at byte ${offset + at} has a wrong checksum`);
       }
       onGroup(chunk, at, offset + at, head);
       lastPosition = head.lastPosition;

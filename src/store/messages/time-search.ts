@@ -80,7 +80,7 @@ export async function positionBefore(
 async function checkedStart(segment: Segment, handle: SegmentHandle): ReturnType<typeof startOf> {
   const start = await startOf(handle, 0);
   if (start.position > segment.basePosition && start.position <= segment.lastPosition) return start;
-  throw storeCorrupt(handle.path, "the first block does not check");
+  throw storeCorrupt(handle.path, "the first block has a wrong checksum");
 }
 
 /**

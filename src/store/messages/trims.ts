@@ -156,7 +156,7 @@ export function decodeTrims(bytes: Buffer, path: string): Trims {
     (version !== 1 && version !== 2 && version !== 3 && version !== 4) ||
     crc32(bytes.subarray(12)) !== bytes.readUInt32LE(8)
   ) {
-    throw storeCorrupt(path, "the list of trimmed topics does not check");
+    throw storeCorrupt(path, "the list of trimmed topics has a wrong checksum");
   }
   const topics = bytes.readUInt32LE(12);
   const drops = bytes.readUInt32LE(16);

@@ -207,7 +207,7 @@ class RecoveredMessages {
   async addBlocks({ buffer, byteOffset, length }: Uint8Array, scheduler: Scheduler): Promise<void> {
     const from = scratch(Buffer.from(buffer, byteOffset, length));
     for (let at = 0; at < length; ) {
-      if (!isIntactBlock(from, at, length)) throw new Error("a block does not check");
+      if (!isIntactBlock(from, at, length)) throw new Error("a block has a wrong checksum");
       const entry = decodeBlockEntry(from, at, at);
       if (!isPiece(entry.topicId)) {
         decodeBlock(from, at, { id: entry.topicId, name: "" }, this.after, this.through, (message) =>

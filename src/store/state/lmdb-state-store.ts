@@ -292,7 +292,7 @@ export class LmdbStateStore implements StateStore {
         const crc = storedCrc(value);
         if (crc === null || crc32(value, crc32(key)) !== CRC_RESIDUE) {
           const name = JSON.stringify(KEY_DECODER.decode(key));
-          throw storeCorrupt(this.#path, `the value of ${name} does not check`);
+          throw storeCorrupt(this.#path, `the value of ${name} has a wrong checksum`);
         }
         sum.add(crc);
         yield entry;

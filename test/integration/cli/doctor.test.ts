@@ -79,7 +79,7 @@ it("doctor reports a clock that is earlier than the modification time of node.js
   const inAnHour = Date.now() / 1_000 + 3_600;
   utimesSync(identity, inAnHour, inAnHour);
   const { stdout } = await run(["doctor", ...(await flags()), "--data-dir", dataDir]);
-  expect(stdout.toString()).toMatch(/^bad the clock says .*, but .* was written later: set it right$/m);
+  expect(stdout.toString()).toMatch(/^bad the clock says .*, but .* was written later: correct the clock$/m);
 });
 
 it("doctor rejects a misspelled serve flag with a suggestion and exits with 2", async () => {

@@ -47,6 +47,8 @@ it("a single node keeps serving when a new cluster lists it by mistake", async (
   const stopAsked = vi
     .waitUntil(() => cluster.warnings.includes("a node was refused at the peer port"), 60_000)
     .then(() => undefined);
-  await expect(startNode(config, { logger: silentLogger, stopAsked })).rejects.toThrow("told to stop");
+  await expect(startNode(config, { logger: silentLogger, stopAsked })).rejects.toThrow(
+    "stopped before it finished starting",
+  );
   expect(await publishTo(single.url, "a", "b")).toBe("stored");
 });

@@ -190,7 +190,7 @@ describe("a remote broker", () => {
     const { app, url } = await serve({ url: `http://127.0.0.1:${options.httpPort}` }, streaming("a"));
     expect((await (await StreamClient.open(url)).ended()).text).toMatch(ONLY_RETRY);
     const warnings = app.logged.filter(({ level }) => level >= 40).map(({ msg }) => msg);
-    expect(warnings).toEqual([expect.stringMatching(/does not answer/), "streams wait for the broker"]);
+    expect(warnings).toEqual([expect.stringMatching(/does not respond/), "streams wait for the broker"]);
     const first = await started(options);
     const reader = await read(url);
     await first.close();

@@ -43,7 +43,7 @@ it("on a full disk a node starts and accepts deletions, and due messages wait un
   expect((await ask("DELETE", "/topics/large")).status).toBe(204);
   expect(await get("/metrics")).toContain("\njangada_delayed_messages 3\n");
   expect((await ask("DELETE", "/delayed?topic=later&key=two")).status).toBe(204);
-  await expect.poll(() => node.child.tail).toContain("wait for room on the disk");
+  await expect.poll(() => node.child.tail).toContain("wait for free disk space");
 
   rmSync(marker);
   await expect.poll(() => get("/metrics")).toContain("\njangada_delayed_messages 0\n");

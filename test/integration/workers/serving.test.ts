@@ -196,7 +196,7 @@ describe("a node with two workers", () => {
     expect(node.workerPids().filter((pid) => !before.includes(pid))).toHaveLength(2);
     await client.publishAsync("wills/none", "zz", { qos: 1 });
     await eventually(() => expect([...wills].sort()).toEqual([...names, "zz"]));
-    expect(count(node, /a node does not answer/)).toBe(0);
+    expect(count(node, /a node does not respond/)).toBe(0);
   });
 
   it("stops gracefully on Ctrl-C, which signals all its processes", async () => {

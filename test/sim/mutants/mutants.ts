@@ -201,7 +201,8 @@ const DISKS: readonly Mutant[] = [
     rule: "ARCHITECTURE: a checkpoint makes the messages durable, then commits",
     nodes: 1,
     edits: edit(`${STORE}/messages/segment-writer.js`, "await this.#catalog.active?.handle.file.sync();", ""),
-    shows: /were made durable|was made durable|does not check|no group begins|the segment is|are damaged/,
+    shows:
+      /were made durable|was made durable|has a wrong checksum|no group begins|the segment is|are damaged/,
   },
   {
     name: "disks: a new segment of messages has no durable name",
@@ -244,7 +245,7 @@ const DISKS: readonly Mutant[] = [
         "async #salvagedActive(error) { throw error;",
       ),
     ],
-    shows: /it ends at position|no group begins|cut short|does not check/,
+    shows: /it ends at position|no group begins|cut short|has a wrong checksum/,
   },
 ];
 

@@ -217,6 +217,6 @@ describe("a member's rejection", () => {
     await edge.pass(LIMITS.beatMs);
     expect(edge.failures).toMatchObject(stops ? [{ code, message: "one: the remedy" }] : []);
     expect(edge.dialled).toEqual(stops ? ["one"] : ["one", "two"]);
-    if (!stops) expect(edge.uplink.trouble).toBe("one: the remedy; two: no answer yet");
+    if (!stops) expect(edge.uplink.trouble).toBe("one: the remedy; two: no response yet");
   });
 });

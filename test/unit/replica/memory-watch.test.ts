@@ -110,7 +110,10 @@ describe("a node near its memory limit", () => {
     fillTo(0.5);
     answerTo(publish("b"));
     answerTo(publish("c"));
-    expect(lines).toEqual([expect.stringContaining("the memory is full"), "there is room in memory again"]);
+    expect(lines).toEqual([
+      expect.stringContaining("the memory is full"),
+      "there is enough free memory again",
+    ]);
   });
 
   it.each([1, 3])(

@@ -265,7 +265,7 @@ describe("a JWKS URL", () => {
       "more than 1048576 bytes",
       (response) => response.end(Buffer.alloc(authenticationLimits.jwksBytesMax + 1)),
     ],
-    ["no answer within 5 s", (_, stage) => stage.clock.advance(authenticationLimits.jwksTimeoutMs)],
+    ["no response within 5 s", (_, stage) => stage.clock.advance(authenticationLimits.jwksTimeoutMs)],
   ])("that fails causes a warning that mentions: %s", async (reason, answer) => {
     const { stage, show } = await start(answer);
     expect(await show(oldToken)).toMatch(/^not_ready/);

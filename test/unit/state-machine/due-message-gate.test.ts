@@ -163,7 +163,7 @@ describe("the leader's lacksCapacity flag", () => {
     expect([room.nextDueMs(), room.nextDueMs(), lines]).toEqual([
       0,
       0,
-      [expect.stringContaining("wait for room")],
+      [expect.stringContaining("wait for free disk space")],
     ]);
     disk.freeBytes = 1e9;
     expect([room.nextDueMs(), lines.length]).toEqual([driver.timeMs, 2]);

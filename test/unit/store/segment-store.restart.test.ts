@@ -112,11 +112,11 @@ describe("damage", () => {
     [
       "a bit of the mark's segment is flipped",
       "store_corrupt",
-      /does not check/,
+      /has a wrong checksum/,
       (disk, mark) => flip(mark.segment, mark.bytes - 3)(disk, mark),
     ],
-    ["a segment's header is flipped", "store_corrupt", /header does not check/, flip(1, 20)],
-    ["a segment's format is flipped", "store_corrupt", /header does not check/, flip(1, 8)],
+    ["a segment's header is flipped", "store_corrupt", /header has a wrong checksum/, flip(1, 20)],
+    ["a segment's format is flipped", "store_corrupt", /header has a wrong checksum/, flip(1, 8)],
     ["a file is not a segment", "store_corrupt", /not a message segment/, flip(1, 0)],
     [
       "a segment has a newer format",

@@ -100,6 +100,6 @@ async function close(run: ImportRun): Promise<void> {
   const body = { name: ADMINISTRATOR, password: null };
   if (!run.isDry) await noteClosed(run.base, await addUser(run.base, body));
   await run.did(
-    `${run.isDry ? "would add" : "added"} the administrator ${ADMINISTRATOR}, because rights count only once there is a user; jangada user passwd ${ADMINISTRATOR} gives it a password`,
+    `${run.isDry ? "would add" : "added"} the administrator ${ADMINISTRATOR}, because permissions apply only once there is a user; jangada user passwd ${ADMINISTRATOR} gives it a password`,
   );
 }

@@ -28,17 +28,17 @@ const OF_HTTP: readonly (readonly [RegExp, VerdictKind, string])[] = [
   [
     /^http_aclcheck_uri$/,
     "dropped",
-    "a node does not ask about each message; put the user's rights into the login's answer as grants, with the right read or write",
+    "a node does not ask about each message; put the user's permissions into the login service's response as grants of read or write",
   ],
   [
     /^http_superuser_uri$/,
     "dropped",
-    "a login service makes no administrator; answer a superuser's login with the grants read and write on #, and read on $SYS/#",
+    "a login service makes no administrator; respond to a superuser's login with the grants read and write on #, and read on $SYS/#",
   ],
   [
     /^http_(params_mode|response_mode|method)$/,
     "dropped",
-    "a node always sends a POST with JSON, and needs JSON as the answer",
+    "a node always sends a POST with JSON, and needs JSON as the response",
   ],
   [/^http_timeout$/, "differs", "give it as --login-timeout, with a unit"],
   [
@@ -76,10 +76,10 @@ export function addBackendVerdicts(loader: ConfLine, options: Section): boolean 
 
 function remedyFor(backend: string): string {
   if (backend === "http")
-    return `the users of the HTTP backend cannot log in until you start the node with --login-url, and the service there takes a POST with the JSON {user, password, clientId} and answers ${EXPECTED_RESPONSE}; ${MANUAL}`;
+    return `the users of the HTTP backend cannot log in until you start the node with --login-url, and the service there takes a POST with the JSON {user, password, clientId} and responds with ${EXPECTED_RESPONSE}; ${MANUAL}`;
   if (backend === "jwt")
     return "the tokens of the JWT backend log in once you add their key with jangada issuer add, or let --login-url check them";
   if (backend === "files")
     return "the files backend is not read; jangada access import --acl FILE takes its ACL, and jangada user add its users";
-  return `a node loads no plugins and reads no database; to keep the users there, let --login-url ask a small service that looks them up and answers ${EXPECTED_RESPONSE}; ${MANUAL}`;
+  return `a node loads no plugins and reads no database; to keep the users there, let --login-url ask a small service that looks them up and responds with ${EXPECTED_RESPONSE}; ${MANUAL}`;
 }

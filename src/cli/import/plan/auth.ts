@@ -187,7 +187,7 @@ function takeClientCertificates(conf: Conf, guard: ListenerAuth, draft: Draft): 
   else
     (bySubject?.isTrue ? bySubject : required).addVerdict(
       "differs",
-      "the certificate's CN is the user here; grant the rights to these names or to @users with jangada grant",
+      "the certificate's CN is the user here; grant the permissions to these names or to @users with jangada grant",
     );
 }
 
@@ -257,7 +257,7 @@ function takeAcl(conf: Conf, guards: readonly ListenerAuth[], draft: Draft): Rul
         );
         line.addVerdict(
           "opener",
-          `the clients of port ${listener.port} get the rights of ${path}; check them with jangada access why`,
+          `the clients of port ${listener.port} get the permissions of ${path}; check them with jangada access why`,
         );
       } else if (file !== undefined) line.addVerdict("carried", `the rules of ${path}, as grants`);
     }
@@ -285,7 +285,7 @@ function sayOfPlugin(line: ConfLine, options: Section): void {
   else if (!addBackendVerdicts(line, options))
     line.addVerdict(
       "dropped",
-      "a node loads no plugins, and the import grants nothing that this one may have forbidden; make its users with jangada user add or jangada issuer add, and their rights with jangada grant, or let --login-url ask a service of your own",
+      "a node loads no plugins, and the import grants nothing that this one may have forbidden; make its users with jangada user add or jangada issuer add, and their permissions with jangada grant, or let --login-url ask a service of your own",
     );
   const isLost = line.verdicts[0]?.kind === "dropped";
   for (const option of options.lines.filter(({ hasVerdict }) => !hasVerdict))

@@ -257,7 +257,7 @@ function fillPorts(taken: readonly Listener[], draft: Draft): void {
     draft.addVerdict(
       undefined,
       "opener",
-      `${web} ${draft.settings.get(web)} on ${first.host} serves the dashboard, HTTP and WebSocket, with the same logins and rights as MQTT; use a firewall if the network should not reach it`,
+      `${web} ${draft.settings.get(web)} on ${first.host} serves the dashboard, HTTP and WebSocket, with the same users and permissions as MQTT; use a firewall if the network should not reach it`,
     );
 }
 

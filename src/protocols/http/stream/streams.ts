@@ -43,7 +43,7 @@ const STREAM_HEADERS = Object.freeze({
 
 const REVOKED: DisconnectReason = {
   code: "not_authorized",
-  detail: "the login has ended, or a right that this stream needs was revoked",
+  detail: "the credentials are no longer valid, or a permission that this stream needs was revoked",
 };
 const EXPIRED: DisconnectReason = { code: "login_expired", detail: "the login has expired" };
 const FAILED: DisconnectReason = { code: "internal", detail: "the stream failed" };

@@ -125,7 +125,7 @@ export class LoginServiceClient {
       this.#log.warn(
         warning.replace(/".*": /, ""),
         { warning: shown },
-        "the login service's answer looks wrong",
+        "the login service's response looks wrong",
       );
     };
     const accepted = parseServiceIdentity(response, nowMs, warn);
