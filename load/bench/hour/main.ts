@@ -148,7 +148,7 @@ async function runHour(plan: Plan, old: string | undefined, out: string): Promis
 function report(out: string): number {
   const run = readRun(out);
   const text = [hourSectionOf(run), ...detailsOf(run).map(renderMarkdown)].join("\n\n");
-  writeFileSync(join(directory, CHART), hourChartOf(run));
+  writeFileSync(join(out, CHART), hourChartOf(run));
   writeFileSync(join(out, "report.md"), `${text}\n`);
   console.log(`\n${text}\n\nwritten: ${out}`);
   const faults = faultsOf(run);
