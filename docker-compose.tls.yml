@@ -1,4 +1,4 @@
-# TLS and logins for the cluster; needs Compose 2.24.4 or newer. docs/tls.md has the steps.
+# TLS and logins for the cluster; needs Compose 2.24.4 or newer. docs/security/tls.md has the steps.
 #
 #     docker compose -f docker-compose.cluster.yml -f docker-compose.tls.yml up
 #

@@ -15,28 +15,28 @@ const PICTURE = /\.(png|svg)$/;
 /** Code comes first, so that what looks like a link within it is left alone. */
 const LINK = /^```[\s\S]*?^```|`[^`]+`|(\]\(|<img src=")(?!\w+:)([^)#"]+)/gm;
 
-/** Pages that released programs name, each with its successor. The site keeps a pointer at the old address. */
-const MOVED = {
-  "auto-replace": "cluster",
-  charts: "dashboard",
-  configuration: "reference/configuration",
-  errors: "reference/errors",
-  "failed-jobs": "background-work",
-  fastify: "frameworks",
-  "feature-guarantees": "guarantees",
-  "imported-readings": "importing",
-  notifications: "alarms",
-  operations: "monitoring",
+/** Pages that earlier releases had and that were merged into others, each with its successor. */
+const MERGED = {
+  "auto-replace": "operations/cluster",
+  charts: "start/dashboard",
+  "failed-jobs": "backends/background-work",
+  fastify: "web/frameworks",
+  "feature-guarantees": "protocols/guarantees",
+  "imported-readings": "devices/importing",
+  internals: "internals/replication",
+  "internals-features": "internals/features",
+  notifications: "devices/alarms",
+  operations: "operations/monitoring",
   packaging: "../CONTRIBUTING",
-  packing: "retention",
-  presence: "live-pages",
-  recovery: "backup",
-  "scheduled-backups": "backup",
-  summaries: "history",
-  testing: "embedding",
-  tickets: "live-pages",
-  "tls-recipes": "tls",
-  "upgrades-before-1.0": "upgrades",
+  packing: "storage/retention",
+  presence: "web/live-pages",
+  recovery: "storage/backup",
+  "scheduled-backups": "storage/backup",
+  summaries: "devices/history",
+  testing: "web/embedding",
+  tickets: "web/live-pages",
+  "tls-recipes": "security/tls",
+  "upgrades-before-1.0": "operations/upgrades",
 };
 const files = new Set(["README.md"]);
 
@@ -90,9 +90,19 @@ rmSync(PAGES, { recursive: true });
 // An example's HTML would run on the site, or take the place of one of its pages.
 for (const file of files)
   if (!isFolder(file) && !file.endsWith(".html")) cpSync(join(ROOT, file), join(OUT, file));
-for (const [name, successor] of Object.entries(MOVED)) {
+// Released programs print addresses without the page's folder, so the site keeps a pointer at each.
+const moved = [...files].flatMap((file) => {
+  const [, path, name] = /^docs\/(\w+\/([\w-]+))\.md$/.exec(file) ?? [];
+  return path === undefined ? [] : [[name, path]];
+});
+for (const [name, successor] of [...moved, ...Object.entries(MERGED)]) {
   write(join(OUT, `docs/${name}.md`), `This page has moved to [${successor}.md](${successor}.md).\n`);
-  write(join(OUT, `docs/${name}.html`), `<meta http-equiv="refresh" content="0; url=${successor}.html">\n`);
+  // The script keeps the anchor, which a refresh would drop.
+  write(
+    join(OUT, `docs/${name}.html`),
+    `<script>location.replace("${successor}.html" + location.hash)</script>\n` +
+      `<noscript><meta http-equiv="refresh" content="0; url=${successor}.html"></noscript>\n`,
+  );
 }
 const lists = SECTIONS.map(({ title, pages }) => {
   const lines = pages.map(({ title, file, about }) => `- [${title}](${base}${file}): ${about}\n`);

@@ -19,7 +19,7 @@ export function checkLeaderMessage(state: EngineState, message: PeerMessage): Pe
     "log_diverged",
     `node ${message.to} has committed log entries from ${conflict} to ${state.commit} that the leader, node ${message.from}, lacks. ` +
       "Another member has probably been reverted to a disk snapshot, and this data directory may hold the only copy of acknowledged messages. " +
-      "Copy it before you start this node again. To keep its data, stop all members and run jangada recover on it (docs/backup.md). " +
+      "Copy it before you start this node again. To keep its data, stop all members and run jangada recover on it (docs/storage/backup.md). " +
       `To keep the others' data, run "jangada cluster remove ${message.to}" at another member, and start with --join, a new --node-id and an empty --data-dir`,
   );
 }

@@ -77,7 +77,7 @@ export function assertNotWindows(): void {
   if (process.platform === "win32")
     throw new ClusterError(
       "disk_failed",
-      "a data directory cannot be locked or written durably on Windows; run Jangada in WSL (docs/install.md)",
+      "a data directory cannot be locked or written durably on Windows; run Jangada in WSL (docs/start/install.md)",
     );
 }
 

@@ -1,5 +1,5 @@
 /**
- * The steps that the k6 scenarios share. Their variables are in docs/measuring.md. Stock k6 returns a response only
+ * The steps that the k6 scenarios share. Their variables are in docs/operations/measuring.md. Stock k6 returns a response only
  * once it has ended, so a run deletes its topic to end the streams, and checks each stream afterwards.
  */
 import { check, fail, sleep } from "k6";

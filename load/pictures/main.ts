@@ -97,8 +97,8 @@ async function writeReadmePicture(page: Page, house: House): Promise<void> {
   const picture = await smallPng(page, await page.screenshot());
   if (picture.length > README_BYTES_MAX)
     throw new Error(`the picture has ${picture.length} bytes, and may have ${README_BYTES_MAX}`);
-  writeFileSync(join(repositoryRoot(), "docs", "dashboard.png"), picture);
-  console.log(`wrote docs/dashboard.png, ${picture.length} bytes`);
+  writeFileSync(join(repositoryRoot(), "docs", "start", "dashboard.png"), picture);
+  console.log(`wrote docs/start/dashboard.png, ${picture.length} bytes`);
 }
 
 runMain(async () => {

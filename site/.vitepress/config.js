@@ -24,7 +24,7 @@ const miniSearch = {
     /** A guide answers a question better than the reference, and that better than a page for contributors. */
     boostDocument: (id) => {
       if (
-        /\/(internals|formats|adding-a-command|campaigns|packaging|src\/|ARCHITECTURE|CONTRIBUTING|CHANGELOG|RELIABILITY|RESULTS)/.test(
+        /\/(internals|contributing|packaging|src\/|ARCHITECTURE|CONTRIBUTING|CHANGELOG|RELIABILITY|RESULTS)/.test(
           id,
         )
       )
@@ -66,7 +66,7 @@ export default defineConfig({
   themeConfig: {
     nav: [
       { text: "Manual", link: "/docs/" },
-      { text: "Troubleshooting", link: "/docs/troubleshooting" },
+      { text: "Troubleshooting", link: "/docs/operations/troubleshooting" },
     ],
     sidebar: SECTIONS.map(({ title, pages }, at) => ({
       text: title,

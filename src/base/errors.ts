@@ -41,7 +41,7 @@ export const REQUEST_ERRORS = {
     reasons: ["TopicNameInvalid"],
     text: "the topic name is not valid: 1 to 1024 bytes of UTF-8 without control characters, '+' or '#', at most 128 levels, not beginning with '$'",
     manual:
-      "In a URL path, percent-encode the topic name. [A bridge's state topic](mqtt.md#bridges) may begin with `$`; `$dead/` and `$alarms/` can only be read.",
+      "In a URL path, percent-encode the topic name. [A bridge's state topic](protocols/mqtt.md#bridges) may begin with `$`; `$dead/` and `$alarms/` can only be read.",
   },
   invalid_filter: {
     status: 400,
@@ -68,7 +68,7 @@ export const REQUEST_ERRORS = {
     status: 401,
     reasons: ["NotAuthorized"],
     text: "this node requires authentication: give a user name and password, or a token",
-    manual: "See [access](access.md). MQTT 3.1.1 gets CONNACK 5.",
+    manual: "See [access](security/access.md). MQTT 3.1.1 gets CONNACK 5.",
   },
   login_failed: {
     status: 401,
@@ -98,7 +98,7 @@ export const REQUEST_ERRORS = {
     status: 503,
     resend: "recoverable",
     text: "not every member is known to run a release that can do this, or an edge runs an older one; upgrade or start the others, then retry",
-    manual: "See [upgrades](upgrades.md).",
+    manual: "See [upgrades](operations/upgrades.md).",
   },
   quota_exceeded: {
     status: 429,
@@ -196,7 +196,7 @@ export const REQUEST_ERRORS = {
     status: 412,
     reasons: ["ImplementationSpecificError"],
     text: "the retained message does not meet the condition, so nothing was changed; read it again before you retry",
-    manual: "See [conditions](transactions.md).",
+    manual: "See [conditions](backends/transactions.md).",
   },
   lease_lost: {
     status: 412,
@@ -248,7 +248,8 @@ export const REQUEST_ERRORS = {
     status: 507,
     reasons: ["QuotaExceeded"],
     text: "the node has reached its limit of topics; delete topics or raise --max-topics",
-    manual: "This error also occurs when a user reaches the [per-user quota](storage.md#per-user-quotas).",
+    manual:
+      "This error also occurs when a user reaches the [per-user quota](storage/storage.md#per-user-quotas).",
   },
   too_many_connections: {
     status: 503,
@@ -279,7 +280,7 @@ export const REQUEST_ERRORS = {
     reasons: ["QuotaExceeded"],
     resend: "recoverable",
     text: "the budget of the topic's retention rule is full, and the rule refuses new messages; `jangada retention why TOPIC` names it: raise its bytes, or delete some of its topics",
-    manual: "See [retention](retention.md#rejecting-messages-when-a-budget-is-full).",
+    manual: "See [retention](storage/retention.md#rejecting-messages-when-a-budget-is-full).",
   },
   idempotency_conflict: {
     status: 409,
@@ -321,7 +322,7 @@ export const REQUEST_ERRORS = {
     status: 409,
     text: "the damaged messages were not given up; see jangada damage ls",
     manual:
-      "[Giving up](damage.md#discarding-unrecoverable-messages) is refused if `--yes` is missing, a member that may have a copy has not responded, or the damage has changed.",
+      "[Giving up](storage/damage.md#discarding-unrecoverable-messages) is refused if `--yes` is missing, a member that may have a copy has not responded, or the damage has changed.",
   },
   transfer_failed: {
     status: 504,
@@ -335,7 +336,7 @@ export const REQUEST_ERRORS = {
     redirects: true,
     text: "the cluster has no leader now; retry after the Retry-After seconds",
     manual:
-      "An election is under way, or [a majority is down](outages.md#a-majority-is-down). If the request changed the members, check `jangada cluster status` first.",
+      "An election is under way, or [a majority is down](operations/outages.md#a-majority-is-down). If the request changed the members, check `jangada cluster status` first.",
   },
   outcome_unknown: {
     status: 504,
@@ -343,7 +344,7 @@ export const REQUEST_ERRORS = {
     resend: "unanswerable",
     text: "this node does not know whether the request was committed; ask again with the same Idempotency-Key",
     manual:
-      "Without a key, check the history. The node waits 10 s for the commit, and the message [cannot overtake](guarantees.md#write-ordering-after-timeouts-and-reconnects) a later one.",
+      "Without a key, check the history. The node waits 10 s for the commit, and the message [cannot overtake](protocols/guarantees.md#write-ordering-after-timeouts-and-reconnects) a later one.",
   },
   not_ready: {
     status: 503,
@@ -352,7 +353,7 @@ export const REQUEST_ERRORS = {
     redirects: true,
     text: "the node cannot serve yet; retry after the Retry-After seconds",
     manual:
-      "The node may be waiting for a leader, a response from its [login service](logins.md#when-the-service-fails), or the repair of [damaged messages](damage.md) that the client requested.",
+      "The node may be waiting for a leader, a response from its [login service](security/logins.md#when-the-service-fails), or the repair of [damaged messages](storage/damage.md) that the client requested.",
   },
   overloaded: {
     status: 503,
@@ -368,7 +369,7 @@ export const REQUEST_ERRORS = {
     resend: "recoverable",
     text: "the disk is full; writes are refused until there is free space",
     manual:
-      "This node's disk or those of a majority are [nearly full](storage.md#disk-space), or the user has reached the [per-user quota](storage.md#per-user-quotas). Free disk space, delete topics or shorten their retention. If this member is paused, do that through another one. If it has stopped, start it again.",
+      "This node's disk or those of a majority are [nearly full](storage/storage.md#disk-space), or the user has reached the [per-user quota](storage/storage.md#per-user-quotas). Free disk space, delete topics or shorten their retention. If this member is paused, do that through another one. If it has stopped, start it again.",
   },
   memory_full: {
     status: 507,
@@ -376,7 +377,7 @@ export const REQUEST_ERRORS = {
     resend: "recoverable",
     text: "the memory is full: new topics, retained and delayed messages, sessions and subscriptions are refused; delete some, or give the node more memory",
     manual:
-      "`detail` says what is using [the memory](storage.md#memory). This error also occurs when a user reaches the [per-user quota](storage.md#per-user-quotas).",
+      "`detail` says what is using [the memory](storage/storage.md#memory). This error also occurs when a user reaches the [per-user quota](storage/storage.md#per-user-quotas).",
   },
   shutting_down: {
     status: 503,

@@ -1,6 +1,6 @@
 /**
  * The entry point of `jangada/server`, which runs a node in a worker thread of the calling process. See
- * docs/embedding.md.
+ * docs/web/embedding.md.
  */
 import { EventEmitter } from "node:events";
 import { Jangada } from "jangada";

@@ -194,7 +194,7 @@ export class EmptyNode {
       return (
         `the leader to replace node ${config.nodeId}, which has lost its data.${others} ` +
         "A majority of the voters must be running with their data, and the leader must be newer than 1.0.0 and reach this node at its old peer address. " +
-        "If the majority is lost for good, see jangada recover in docs/backup.md" +
+        "If the majority is lost for good, see jangada recover in docs/storage/backup.md" +
         (this.#isWiped ? `. To start a new cluster instead, stop all nodes and delete ${marker.path}` : "")
       );
     }

@@ -325,7 +325,7 @@ export function awaitedMembers(
   const leader = peers.filter(({ id }) => id === leaderId);
   if (leader.length > 0) return `the leader, ${named(leader)}, to bring this node up to date`;
   if (silent.length > 0)
-    return `${named(silent)} (the cluster needs a majority of its voters; if that is lost for good, see jangada recover in docs/backup.md)`;
+    return `${named(silent)} (the cluster needs a majority of its voters; if that is lost for good, see jangada recover in docs/storage/backup.md)`;
   if (leaderId !== "" || peers.length === 0) return "its own log to be applied";
   return `a leader among this node and ${named(peers)} (each must be able to connect to the others)`;
 }

@@ -53,7 +53,7 @@ export async function handleCopiedDirectory(parts: CopiedDirectoryParts): Promis
  */
 export function awaitedByCopy(awaitedVoters: readonly NodeId[] | null, peers: readonly PeerView[]): string {
   const reason = "this node's data directory is a copy, which may lack acknowledged messages";
-  const remedy = "if they are lost for good, see jangada recover in docs/backup.md";
+  const remedy = "if they are lost for good, see jangada recover in docs/storage/backup.md";
   if (awaitedVoters === null)
     return `a leader to bring this node up to date: ${reason}. The members with the newest data must be running; ${remedy}`;
   const names = awaitedVoters.map((id) => {

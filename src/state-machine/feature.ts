@@ -1,7 +1,7 @@
 /**
  * Defines the interface that each feature of the state machine implements; features.ts lists them all. Fields
  * that every command must specify have no default, so that forgetting one is a compile error. See
- * docs/adding-a-command.md for an example.
+ * docs/contributing/adding-a-command.md for an example.
  */
 
 import type { Identity } from "../base/access/model.js";

@@ -389,7 +389,7 @@ function beyondBytes(messages: readonly StoredMessage[], policy: RetentionPolicy
   });
 }
 
-/** Returns the messages that are evicted from a pool of `capacity` bytes (docs/retention.md), oldest first. */
+/** Returns the messages that are evicted from a pool of `capacity` bytes (docs/storage/retention.md), oldest first. */
 function evicted(messages: readonly StoredMessage[], capacity: number): StoredMessage[] {
   const sizes = new Map<number, number>();
   const resize = ({ topic, payload }: StoredMessage, sign: 1 | -1): void =>

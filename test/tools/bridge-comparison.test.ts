@@ -53,7 +53,7 @@ it("the same seed generates the same script, and a round contains every fault", 
   expect(script.flatMap(({ fault }) => fault ?? []).sort()).toEqual([...FAULTS].sort());
 });
 
-it("every allowed difference is documented in docs/mosquitto.md", () => {
-  const page = readFileSync("docs/mosquitto.md", "utf8");
+it("every allowed difference is documented in docs/devices/mosquitto.md", () => {
+  const page = readFileSync("docs/devices/mosquitto.md", "utf8");
   for (const name of Object.keys(BETTER)) expect(page).toContain(`| \`${name}\` |`);
 });

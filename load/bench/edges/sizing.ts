@@ -10,7 +10,7 @@ export interface Spread {
   readonly idle: number;
 }
 
-/** The components of a message's CPU time, in microseconds. docs/edges.md explains them. */
+/** The components of a message's CPU time, in microseconds. docs/operations/edges.md explains them. */
 export type Costs = Readonly<Record<"log" | "feed" | "apply" | "serve", number>>;
 
 const MICROSECONDS = 1e6;

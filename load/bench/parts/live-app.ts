@@ -44,10 +44,10 @@ async function startWithRedis(group: Group): Promise<Site> {
 export const liveApp: Part = {
   title: "The live app",
   columns: { rate: "requests/s", ...LATENCY, serverCpu: "server CPU", memory: "memory" },
-  note: "[One app, three ways](../docs/comparison.md#the-same-app-with-nodejs-redis-and-jangada). The app shares its core with its broker. The workload and proof are the same as for HTTP publishes.",
+  note: "[One app, three ways](../docs/start/comparison.md#the-same-app-with-nodejs-redis-and-jangada). The app shares its core with its broker. The workload and proof are the same as for HTTP publishes.",
   page: {
     title: "The live app",
-    text: `[One small web app](../docs/comparison.md#the-same-app-with-nodejs-redis-and-jangada) sends every posted message to
+    text: `[One small web app](../docs/start/comparison.md#the-same-app-with-nodejs-redis-and-jangada) sends every posted message to
 all connected browsers: through Jangada, through Redis pub/sub, or from Node.js alone. 50 clients post as fast as it
 responds. The app and its broker share one core, and the load generator has another.`,
     columns: { rate: "posts/s", p99: "p99 response time" },

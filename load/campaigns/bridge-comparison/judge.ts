@@ -15,7 +15,7 @@ export interface Seen {
   readonly retained: Readonly<Record<string, string>>;
 }
 
-/** The only differences that pass. docs/mosquitto.md has a row for each. */
+/** The only differences that pass. docs/devices/mosquitto.md has a row for each. */
 export const BETTER = {
   repeats: "mosquitto repeats a retained message that the end already has",
   outdated: "mosquitto leaves or brings back a retained value that was replaced or deleted",

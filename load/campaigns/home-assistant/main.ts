@@ -1,6 +1,6 @@
 /**
  * `npm run campaign home-assistant -- [--python python3] [--devices 200] [--protocols 5,3.1.1] [--only restart,kill-leader,...]`:
- * the real core of Home Assistant at three nodes, set up by the commands and settings of docs/home.md. After each step,
+ * the real core of Home Assistant at three nodes, set up by the commands and settings of docs/devices/home.md. After each step,
  * every entity must show the true state of its device.
  */
 import type { ClusterNode } from "../../lib/cluster-node.js";

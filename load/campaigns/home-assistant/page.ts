@@ -1,11 +1,11 @@
-/** docs/home.md as a reader uses it: its commands in a shell, the fields of its form, and its YAML. */
+/** docs/devices/home.md as a reader uses it: its commands in a shell, the fields of its form, and its YAML. */
 import { execFile } from "node:child_process";
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { promisify } from "node:util";
 import { builtFile, repositoryRoot } from "../../lib/paths.js";
 
-const PAGE = "docs/home.md";
+const PAGE = "docs/devices/home.md";
 const COMMAND_TIMEOUT_MS = 60_000;
 
 export class Page {

@@ -22,7 +22,7 @@ const TIMEOUT_MS = 10_000;
 const ATTEMPTS = 5;
 const PAUSE_MS = 2_000;
 
-const see = (heading) => `See "${heading}" in docs/kubernetes.md`;
+const see = (heading) => `See "${heading}" in docs/operations/kubernetes.md`;
 const namesOf = (members) => members.map(({ name }) => name).join(", ");
 
 /** The default agent would use the proxy of NODE_USE_ENV_PROXY. */

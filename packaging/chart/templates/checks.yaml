@@ -35,7 +35,7 @@
 {{- $existing = max $running (add1 $ordinal) -}}
 {{- /* While the pod exists, the upgrade check can ask the cluster whether its node was removed. */ -}}
 {{- if and (ge $ordinal $members) (not (and (lt $ordinal $running) (dig "upgradeCheck" true $.Values.AsMap))) -}}
-{{- fail (printf "members is %d, but the claim %s exists, so the others may need that member for a majority. Keep the former number, or follow \"Changing the number of members\" in docs/kubernetes.md" $members $claim.metadata.name) -}}
+{{- fail (printf "members is %d, but the claim %s exists, so the others may need that member for a majority. Keep the former number, or follow \"Changing the number of members\" in docs/operations/kubernetes.md" $members $claim.metadata.name) -}}
 {{- end -}}
 {{- end -}}
 {{- end -}}

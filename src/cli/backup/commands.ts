@@ -93,7 +93,7 @@ export const recover: CliCommand = {
   details:
     () => `Stop all remaining nodes, and run recover --dry-run for each. Recover only the node whose log is the
 newest, and then start it as before. Writes that had reached only the lost nodes are gone. Read
-docs/backup.md first.
+docs/storage/backup.md first.
 
 ${optionsHelp(recoverOptions)}`,
   async run(argv) {

@@ -1,6 +1,6 @@
 /**
  * Runs a node from startup to exit. Logs when it is ready and why it exits, and handles the signals listed in
- * docs/monitoring.md.
+ * docs/operations/monitoring.md.
  */
 
 import { closeSync } from "node:fs";

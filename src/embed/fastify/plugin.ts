@@ -1,6 +1,6 @@
 /**
  * The `jangada/fastify` plugin. It adds a broker and a client to an app, and provides route handlers that
- * stream topics. See docs/frameworks.md.
+ * stream topics. See docs/web/frameworks.md.
  */
 import type { FastifyInstance, FastifyPluginAsync, FastifyReply, FastifyRequest } from "fastify";
 import { Jangada } from "jangada";

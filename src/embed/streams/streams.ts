@@ -1,6 +1,6 @@
 /**
  * The entry point of `jangada/streams`, with which an app streams topics to its own clients as Server-Sent
- * Events. See docs/frameworks.md.
+ * Events. See docs/web/frameworks.md.
  */
 import type { IncomingMessage, ServerResponse } from "node:http";
 import type { Http2ServerRequest, Http2ServerResponse } from "node:http2";

@@ -1,6 +1,6 @@
 /**
  * Plans which messages to evict when a set of topics exceeds its shared disk limit. The oldest messages go
- * first, but topics that use a large part of the limit go before the others; see docs/retention.md.
+ * first, but topics that use a large part of the limit go before the others; see docs/storage/retention.md.
  */
 import type { Scheduler } from "../../../common/scheduler.js";
 import type { Segment, SegmentCatalog } from "../messages/segment-catalog.js";

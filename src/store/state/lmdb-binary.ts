@@ -9,7 +9,7 @@ import { FatalError } from "../../base/errors.js";
 /** The glibc version that LMDB's Linux binaries require. A test checks it against the binaries. */
 export const GLIBC_MIN = "2.34";
 
-const CONTAINER = "run Jangada in its container image (docs/install.md)";
+const CONTAINER = "run Jangada in its container image (docs/start/install.md)";
 
 /** Loads LMDB's native module. Throws `FatalError` `lmdb_unavailable` if that fails. */
 export function loadLmdb(): void {

@@ -21,7 +21,8 @@ const TABS = 20;
 
 /** The manual's script for tickets. `newUrl` is an expression that stands in for the app's back end. */
 function followScript(newUrl: string): string {
-  const script = /### Renewing a ticket\n.*?```js\n(.*?)```/s.exec(readText("docs/live-pages.md"))?.[1] ?? "";
+  const script =
+    /### Renewing a ticket\n.*?```js\n(.*?)```/s.exec(readText("docs/web/live-pages.md"))?.[1] ?? "";
   return `window.followed = [];
     const console = { log: (payload) => followed.push(payload) };
     const fetch = async () => Response.json({ url: await ${newUrl} });

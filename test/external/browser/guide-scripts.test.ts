@@ -1,4 +1,4 @@
-/** Runs the short scripts of docs/live-pages.md and docs/live-pages.md in Chromium. */
+/** Runs the short scripts of docs/web/live-pages.md and docs/web/live-pages.md in Chromium. */
 import { expect, it, onTestFinished } from "vitest";
 import { autoClose } from "../../support/cleanup.js";
 import { startTestNode } from "../../support/test-node.js";
@@ -18,7 +18,7 @@ it("the guides' scripts for presence, named events, streamed responses and histo
   /** Runs the script under a heading. `seen` can then read its variables, and `heard` holds its stream's data. */
   const run = async (heading: string): Promise<void> => {
     const [, code] = new RegExp(`^#+ ${heading}$.*?^\`\`\`js$(.*?)^\`\`\`$`, "ms").exec(
-      readText("docs/live-pages.md"),
+      readText("docs/web/live-pages.md"),
     )!;
     await page.goto(origin);
     await page.evaluate(`(async (node, heard) => {

@@ -1,4 +1,4 @@
-/** Runs the app and the commands of docs/live-pages.md. guide-scripts.test.ts runs the page's shorter scripts. */
+/** Runs the app and the commands of docs/web/live-pages.md. guide-scripts.test.ts runs the page's shorter scripts. */
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import type { Page } from "playwright-core";
@@ -8,7 +8,7 @@ import { Shell } from "../../integration/docs/shell.js";
 import { readText } from "../../tidy/source.js";
 import { browserForTest, newPage, PATIENCE } from "./support.js";
 
-const GUIDE = readText("docs/live-pages.md");
+const GUIDE = readText("docs/web/live-pages.md");
 const APP = "A page with notifications and presence";
 const PRIVATE = "Adding authentication";
 

@@ -1,4 +1,4 @@
-/** Runs the commands of docs/tls.md with real clients, changing only the ports. Each test builds on the previous. */
+/** Runs the commands of docs/security/tls.md with real clients, changing only the ports. Each test builds on the previous. */
 import { execFile } from "node:child_process";
 import { symlinkSync, writeFileSync } from "node:fs";
 import { join, resolve } from "node:path";
@@ -15,7 +15,7 @@ import { browserForTest } from "./support.js";
 const cwd = temporaryDirectory("tls-page");
 const nodes: Child[] = [];
 const env: Record<string, string> = { JANGADA_MQTT_PORT: "0", JANGADA_HTTP_PORT: "0" };
-let manual = readText("docs/tls.md").replaceAll(
+let manual = readText("docs/security/tls.md").replaceAll(
   "npx jangada",
   `${quoted(process.execPath)} ${quoted(PROGRAM)}`,
 );

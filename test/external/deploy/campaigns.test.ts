@@ -1,4 +1,4 @@
-/** Runs the short campaigns and benchmarks of docs/campaigns.md. Each must exit with 0 and print a result. */
+/** Runs the short campaigns and benchmarks of docs/contributing/campaigns.md. Each must exit with 0 and print a result. */
 import { expect, it } from "vitest";
 import { run } from "../../../load/campaigns/compose/engine.js";
 import { commandsOf } from "../../integration/docs/doc-commands.js";
@@ -7,7 +7,7 @@ import { readText } from "../../tidy/source.js";
 const COMMAND_MS_MAX = 1_200_000;
 
 const commands = ["Campaigns", "Suites that need other programs", "Benchmarks"].flatMap((section) =>
-  commandsOf(readText("docs/campaigns.md"), section),
+  commandsOf(readText("docs/contributing/campaigns.md"), section),
 );
 
 it.each(commands.filter((command) => command !== "npm run suite deploy"))("%s", async (command) => {

@@ -75,12 +75,12 @@ it.each([
   await type("docker compose up --wait");
 
   await publish("before the backup");
-  for (const command of section("backup", "Backups in a container"))
+  for (const command of section("storage/backup", "Backups in a container"))
     await type(command.replace("-T jangada", `-T ${services[0]}`));
   await publish("after the backup");
 
   const backup = `backups/${readdirSync(backups)[0]}`;
-  for (const command of section("backup", "Restoring in a container")) {
+  for (const command of section("storage/backup", "Restoring in a container")) {
     for (const service of command.includes(" restore ") ? services : services.slice(0, 1))
       await type(command.replace("-T jangada", `-T ${service}`).replace("FILE", backup));
   }
@@ -149,7 +149,7 @@ describe("recovery from quorum loss", () => {
 
 it("rotates the cluster secret, and accepts a publish after each restart", async () => {
   const { type, edit, publish, payloads } = await createProject(CLUSTER);
-  const [createSecret = "", ...restarts] = section("secret-rotation", "With Compose");
+  const [createSecret = "", ...restarts] = section("operations/secret-rotation", "With Compose");
   const oldSecret = "/run/jangada/cluster-secret";
   const newSecret = "/run/jangada/cluster-secret-2";
   const only = (secret: string) => `JANGADA_CLUSTER_SECRET_FILE: ${secret}`;

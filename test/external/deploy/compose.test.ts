@@ -1,5 +1,5 @@
 /**
- * Runs the Compose commands of docker/README.md and docs/monitoring.md, with a project name and ports of their own. It reads the Compose
+ * Runs the Compose commands of docker/README.md and docs/operations/monitoring.md, with a project name and ports of their own. It reads the Compose
  * file's image variables. Without a Grafana image, set GRAFANA_IMAGE to any other image, and set WITHOUT_GRAFANA.
  */
 import { afterAll, afterEach, beforeAll, beforeEach, expect, it } from "vitest";

@@ -28,9 +28,12 @@ export async function clear(...commands: readonly (readonly string[])[]): Promis
   for (const command of commands) await docker(...command).catch(() => undefined);
 }
 
-/** Returns the commands of "Health checks and Prometheus metrics" in docs/monitoring.md that start with `program`. */
+/** Returns the commands of "Health checks and Prometheus metrics" in docs/operations/monitoring.md that start with `program`. */
 export function watching(program: string): readonly string[] {
-  const commands = commandsOf(readText("docs/monitoring.md"), "Health checks and Prometheus metrics");
+  const commands = commandsOf(
+    readText("docs/operations/monitoring.md"),
+    "Health checks and Prometheus metrics",
+  );
   return commands.filter((command) => command.startsWith(`${program} `));
 }
 

@@ -1,5 +1,5 @@
 /**
- * Runs the Home Assistant recipe of docs/alarms.md against the real core. It needs a `python` that has Home
+ * Runs the Home Assistant recipe of docs/devices/alarms.md against the real core. It needs a `python` that has Home
  * Assistant, which `.ci/full home-assistant` installs.
  */
 import { writeFileSync } from "node:fs";
@@ -13,7 +13,7 @@ import { commandsIn } from "../../integration/docs/doc-commands.js";
 import { Shell } from "../../integration/docs/shell.js";
 import { readText } from "../../tidy/source.js";
 
-const PAGE = readText("docs/alarms.md");
+const PAGE = readText("docs/devices/alarms.md");
 const DRIVER = join(repositoryRoot(), "load/campaigns/home-assistant/rest_api.py");
 const TIMEOUT_MS = 120_000;
 

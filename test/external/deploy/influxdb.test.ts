@@ -1,5 +1,5 @@
 /**
- * Fills a real InfluxDB, runs the commands of docs/influxdb.md, and compares the results of both programs. It
+ * Fills a real InfluxDB, runs the commands of docs/devices/influxdb.md, and compares the results of both programs. It
  * needs `influxd` 1.x and `influx_inspect`, which `.ci/full influxdb` installs.
  */
 import { readdirSync, readFileSync, writeFileSync } from "node:fs";
@@ -110,7 +110,7 @@ it("imports an export with the same monthly sums, and exports it again", async (
       .trim()
       .split("\n")
       .map((line) => JSON.parse(line));
-  const commands = commandsIn(readText("docs/influxdb.md")).map(({ text }) =>
+  const commands = commandsIn(readText("docs/devices/influxdb.md")).map(({ text }) =>
     text.replaceAll("/var/lib/influxdb", influx.directory),
   );
   await shell.type(commands);

@@ -1,4 +1,4 @@
-/** Runs the k6 commands of docs/measuring.md briefly, against a node that requires authentication. */
+/** Runs the k6 commands of docs/operations/measuring.md briefly, against a node that requires authentication. */
 import { exec } from "node:child_process";
 import { afterAll, beforeAll, expect, it } from "vitest";
 import { Group } from "../../../load/bench/contestants.js";
@@ -7,7 +7,7 @@ import { findProgram } from "../../../load/lib/paths.js";
 import { commandsOf } from "../../integration/docs/doc-commands.js";
 import { readText } from "../../tidy/source.js";
 
-const commands = commandsOf(readText("docs/measuring.md"), "Load testing with k6");
+const commands = commandsOf(readText("docs/operations/measuring.md"), "Load testing with k6");
 const [publish = "", streams = ""] = commands;
 const SMALL = { DURATION: "1", GRACE: "2", STREAMS: "3", RATE: "5", PUBLISHERS: "6", P99_MS: "20000" };
 const group = new Group();

@@ -58,7 +58,7 @@ afterAll(async () => {
 
 describe("the cluster of the recipe", () => {
   it("starts with the manual's commands, with each node on its own machine", async () => {
-    const commands = commandsOf(readText("docs/kubernetes.md"), "Without Helm");
+    const commands = commandsOf(readText("docs/operations/kubernetes.md"), "Without Helm");
     expect(commands).toHaveLength(2);
     for (const command of commands) await type(command);
     await settled();
@@ -89,7 +89,7 @@ describe("the cluster of the recipe", () => {
   });
 
   it("serves through edges that the autoscaler starts, and recovers when they are killed", async () => {
-    const commands = commandsOf(readText("docs/kubernetes.md"), "Autoscaling edges");
+    const commands = commandsOf(readText("docs/operations/kubernetes.md"), "Autoscaling edges");
     expect(commands).toHaveLength(2);
     for (const command of commands) await type(command);
     const ready = ["--for=jsonpath={.status.readyReplicas}=3", "--timeout=5m", "deployment/jangada-edges"];
@@ -103,7 +103,8 @@ describe("the cluster of the recipe", () => {
   });
 
   it("gives a pod that lost its disk a new node id, which it keeps when all pods are killed", async () => {
-    for (const command of commandsOf(readText("docs/kubernetes.md"), "A disk is lost")) await type(command);
+    for (const command of commandsOf(readText("docs/operations/kubernetes.md"), "A disk is lost"))
+      await type(command);
     await settled();
     await kubectl("delete", "pods", "--selector=app=jangada", "--force", "--grace-period=0");
     await settled();

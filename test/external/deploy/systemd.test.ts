@@ -82,7 +82,7 @@ async function typeAll(commands: readonly string[]): Promise<string[]> {
 const section = (page: string, title: string): readonly string[] =>
   commandsOf(readText(`docs/${page}.md`), title);
 const install = async (): Promise<string> =>
-  (await typeAll(section("install", "On Debian or Ubuntu").slice(0, 1))).join();
+  (await typeAll(section("start/install", "On Debian or Ubuntu").slice(0, 1))).join();
 const printedCommands = (text: string): string[] =>
   commandsIn(text.replaceAll("\r", "")).map((command) => command.text);
 const curl = (...args: string[]): Promise<string> =>
@@ -193,7 +193,7 @@ describe("a Debian with systemd", () => {
     const said = await install();
     expect(said).toContain("Jangada is running.");
     const commands = printedCommands(said.slice(said.indexOf("Jangada is running.")));
-    expect(commands).toEqual(section("install", "On Debian or Ubuntu").slice(1));
+    expect(commands).toEqual(section("start/install", "On Debian or Ubuntu").slice(1));
     const [admin = "", sensor = ""] = await typeAll(commands);
     await expectDeviceServed(admin, sensor);
     expect(await type(`stat --format %U /proc/${await property("MainPID")}`)).toBe("jangada");
@@ -206,7 +206,7 @@ describe("a Debian with systemd", () => {
   });
 
   it("shows its state and its log", async () => {
-    const [status, log] = await typeAll(section("deploying", "systemd"));
+    const [status, log] = await typeAll(section("operations/deploying", "systemd"));
     expect(status).toContain("leader");
     expect(log).toContain('"msg":"ready"');
   });
@@ -226,10 +226,10 @@ describe("a Debian with systemd", () => {
 
   it("keeps the timer's newest backups, and restores all data from one with the manual's commands", async () => {
     expect(await type("systemctl is-active jangada-backup.timer")).toBe("active");
-    const dropIn = /```ini\n([\s\S]*?)```/.exec(readText("docs/backup.md"))?.[1] ?? "";
+    const dropIn = /```ini\n([\s\S]*?)```/.exec(readText("docs/storage/backup.md"))?.[1] ?? "";
     const contents = (): Promise<string[]> => Promise.all([history("house/#"), type("jangada user ls")]);
     const before = await contents();
-    await typeAll(section("backup", "The systemd timer"));
+    await typeAll(section("storage/backup", "The systemd timer"));
     const [first] = await backups();
     await type(
       `cd ${BACKUPS} && for day in 1 2 3 4 5 6 7; do cp -p ${first} jangada-2020-01-0$day""T00-00-00.000Z.backup; done`,
@@ -240,7 +240,7 @@ describe("a Debian with systemd", () => {
     expect(await type("journalctl -u jangada-backup")).not.toContain("not recorded");
 
     await type("jangada pub house/kitchen later && jangada user add later");
-    const commands = section("backup", "Restoring with the .deb");
+    const commands = section("storage/backup", "Restoring with the .deb");
     await typeAll(commands.map((command) => command.replace("FILE", first ?? "")));
     expect(await contents()).toEqual(before);
     expect(await foreignFiles()).toBe("");
@@ -253,7 +253,7 @@ describe("a Debian with systemd", () => {
   });
 
   it("backs up a node whose data is in another directory, with the manual's drop-in", async () => {
-    const dropIn = /```ini\n(\[Unit\].*?)```/s.exec(readText("docs/backup.md"))?.[1] ?? "";
+    const dropIn = /```ini\n(\[Unit\].*?)```/s.exec(readText("docs/storage/backup.md"))?.[1] ?? "";
     const nodeFolder = "/etc/systemd/system/jangada.service.d";
     const backupFolder = "/etc/systemd/system/jangada-backup.service.d";
     await type(`systemctl stop jangada && mv ${DATA} /srv/jangada && mkdir ${nodeFolder} ${backupFolder}`);
@@ -310,7 +310,7 @@ describe("a Debian with systemd", () => {
 
   it("passes the startup check with the certificate and the group of the manual's drop-in", async () => {
     await type("ln -s /usr/share/doc/jangada/docs .");
-    const commands = section("tls", "systemd").slice(0, -1);
+    const commands = section("security/tls", "systemd").slice(0, -1);
     await typeAll(commands.map((command) => command.replace("npx ", "")));
     await ready();
     const folder = "/etc/systemd/system/jangada.service.d";
@@ -372,10 +372,10 @@ describe.each(["", "auto-replace: true"])(
     useMachine(systemdTree);
 
     it("becomes a member of a new cluster", async () => {
-      const settings = /```yaml\n([\s\S]*?)```/.exec(readText("docs/deploying.md"))?.[1] ?? "";
+      const settings = /```yaml\n([\s\S]*?)```/.exec(readText("docs/operations/deploying.md"))?.[1] ?? "";
       writeFileSync(join(machine.root, "etc/jangada.yaml"), settings + more);
       await type("umask 077 && od -An -tx1 -N32 /dev/urandom | tr -d ' \\n' > cluster.secret");
-      await typeAll(section("deploying", "A cluster under systemd"));
+      await typeAll(section("operations/deploying", "A cluster under systemd"));
       expect(await property("StatusText")).toMatch(/^waiting for .*node 2/);
       for (const id of [2, 3]) {
         await machine.inNetwork("ip", "address", "add", `10.0.0.${id}/32`, "dev", "lo");
@@ -434,7 +434,7 @@ describe("a machine that runs the last release, installed as its manual describe
 
   it("switches to the package with the printed commands, and keeps its settings, messages, retained values and sessions", async () => {
     const commands = printedCommands(await install());
-    expect(commands).toEqual(section("upgrades", "From a service in /opt/jangada"));
+    expect(commands).toEqual(section("operations/upgrades", "From a service in /opt/jangada"));
     await typeAll(commands);
     await ready();
     expect(await type(`readlink /proc/${await property("MainPID")}/exe`)).toBe(
@@ -457,7 +457,7 @@ describe("a machine with the .deb of 1.0.0", () => {
     await type("mv jangada_*.deb new.deb");
     cpSync(await releasedDeb(), join(machine.root, "root/old.deb"));
     await type("dpkg --install old.deb && jangada pub a before");
-    const commands = section("upgrades", "Rolling back the .deb").map((command) =>
+    const commands = section("operations/upgrades", "Rolling back the .deb").map((command) =>
       command.replace(`jangada_${version}_amd64`, "new").replace("jangada_1.0.0_amd64", "old"),
     );
     const rollback = commands.findIndex((command) => command.includes("new.deb")) + 1;
@@ -480,7 +480,7 @@ describe("a Linux without the .deb", () => {
     await copyProgram(".", "usr/local/lib/node_modules/jangada");
     await type("ln -s ../lib/node_modules/jangada/dist/jangada.js /usr/local/bin/jangada");
     cpSync("docs/recipes", join(machine.root, "root/docs/recipes"), { recursive: true });
-    await typeAll(section("deploying", "Without the .deb"));
+    await typeAll(section("operations/deploying", "Without the .deb"));
     await ready();
     expect(await type(`jangada cluster status --data-dir ${DATA}`)).toContain("leader");
     expect(await foreignFiles()).toBe("");

@@ -1,4 +1,4 @@
-/** Clients are generated from a node's /openapi.json by the commands of docs/clients.md. Only the port is changed. */
+/** Clients are generated from a node's /openapi.json by the commands of docs/web/clients.md. Only the port is changed. */
 import { cp, readdir, writeFile } from "node:fs/promises";
 import { join } from "node:path";
 import { expect, it, type TestContext } from "vitest";
@@ -22,7 +22,7 @@ async function generateAndRun(language: string, tour: string, context: TestConte
     expect(await ended, said()).toBe(0);
     return said();
   };
-  const page = readText("docs/clients.md").replaceAll("http://127.0.0.1:8080", node.url);
+  const page = readText("docs/web/clients.md").replaceAll("http://127.0.0.1:8080", node.url);
   const section = page.slice(page.indexOf(`### In ${language}\n`));
   const [code = "", commands = ""] = [...section.matchAll(/^```\w+\n(.*?)^```/gms)].map((match) => match[1]);
   await writeFile(join(directory, /`(.+?)`/.exec(section)![1]!), code);

@@ -1,4 +1,4 @@
-/** The package in other projects' frameworks and tools. The apps are those of docs/frameworks.md. */
+/** The package in other projects' frameworks and tools. The apps are those of docs/web/frameworks.md. */
 import { cpSync, mkdirSync, readFileSync, writeFileSync } from "node:fs";
 import { createRequire } from "node:module";
 import { dirname, join } from "node:path";
@@ -24,8 +24,8 @@ const HOSTS = {
   "react-dom": "19.3.1",
 };
 const QUIET = { NEXT_TELEMETRY_DISABLED: "1", YARN_ENABLE_TELEMETRY: "0", NO_UPDATE_NOTIFIER: "1" };
-const [INTRODUCTION = "", ...SECTIONS] = readText("docs/frameworks.md").split("\n## ");
-const HELLO = /```js\n(.*?)```/s.exec(readText("docs/embedding.md"))![1]!;
+const [INTRODUCTION = "", ...SECTIONS] = readText("docs/web/frameworks.md").split("\n## ");
+const HELLO = /```js\n(.*?)```/s.exec(readText("docs/web/embedding.md"))![1]!;
 
 const project = emptyFolder();
 const bin = (name: string): string => join(project, "node_modules", ".bin", name);
@@ -184,7 +184,7 @@ it("the page of the Express app shows only its user's note", async () => {
   const browser = await browserForTest();
   const { page } = await newPage(browser);
   await Promise.all([page.waitForResponse("**/events"), page.goto(`http://127.0.0.1:${port}/`)]);
-  for (const { text } of commandsIn(readText("docs/frameworks.md")))
+  for (const { text } of commandsIn(readText("docs/web/frameworks.md")))
     await sh(folder, text.replace("3000", String(port)));
   await expect.poll(() => page.locator("p").allTextContents()).toEqual(["For Ana"]);
 });

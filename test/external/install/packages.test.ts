@@ -1,4 +1,4 @@
-/** The server and the client, installed in empty folders as docs/install.md describes. */
+/** The server and the client, installed in empty folders as docs/start/install.md describes. */
 
 import { readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
@@ -53,7 +53,7 @@ describe("the server", () => {
   it("exports the JavaScript client from the package jangada", async () => {
     const project = await projectWith(server);
     const url = await serve(project, "npx --no -- jangada");
-    const line = /^import .*$/m.exec(readText("docs/install.md"))?.[0] ?? "";
+    const line = /^import .*$/m.exec(readText("docs/start/install.md"))?.[0] ?? "";
     expect(line).toContain('from "jangada"');
     writeFileSync(join(project, "app.ts"), APP.replace(/^import .*$/m, line).replace("URL", url));
     await sh(project, `${tool("tsc")} --strict --target es2022 --module nodenext app.ts >&2`);

@@ -27,27 +27,27 @@ const QUESTIONS = [
   ["how do I replace a member?", "cluster.html#.*replacing"],
   ["I forgot my password", "troubleshooting.html#i-forgot"],
   ["why is my stream silent behind nginx?", "troubleshooting.html#my-event-stream|deploying.html#behind"],
-  ["how do I take a backup?", "docs/backup.html"],
+  ["how do I take a backup?", "docs/storage/backup.html"],
   ["what happens when the disk is full?", "(troubleshooting|storage).html#.*(disk|space)"],
   ["how do I send private notifications in Express?", "frameworks.html"],
   ["how do I get an alarm when a sensor is silent?", "alarms.html"],
   ["how long are messages kept?", "retention.html"],
   ["how do I back up", "backup.html#(taking|backups)"],
-  ["how to enable https", "docs/tls.html"],
+  ["how to enable https", "docs/security/tls.html"],
   ["run in docker", "/docker/"],
   ["messages missing after reconnect", "troubleshooting.html#messages-are-missing-after"],
-  ["persistent session", "docs/mqtt.html#.*persistent-session"],
-  ["mTLS", "docs/tls.html"],
+  ["persistent session", "docs/protocols/mqtt.html#.*persistent-session"],
+  ["mTLS", "docs/security/tls.html"],
   ["compare-and-swap", "transactions.html"],
   ["high availability", "cluster.html"],
   ["rolling upgrade", "upgrades.html"],
   ["time series", "history.html"],
-  ["last will", "docs/mqtt.html#.*last-will"],
-  ["TTL", "docs/(mqtt|http).html#.*ttl"],
-  ["deduplication", "docs/(http|guarantees).html#.*deduplication"],
+  ["last will", "docs/protocols/mqtt.html#.*last-will"],
+  ["TTL", "docs/protocols/(mqtt|http).html#.*ttl"],
+  ["deduplication", "docs/protocols/(http|guarantees).html#.*deduplication"],
   ["backpressure", "storage.html#.*backpressure"],
   ["throughput", "measuring.html|RESULTS.html|#throughput"],
-  ["SSE", "docs/(live-pages|http).html"],
+  ["SSE", "docs/(web/live-pages|protocols/http).html"],
 ];
 
 it("searching for a common question finds the expected page among the first three hits", async () => {
@@ -76,8 +76,8 @@ it.each([
     await page.emulateMedia({ colorScheme });
     for (const path of [
       "index",
-      "docs/concepts",
-      "docs/home",
+      "docs/start/concepts",
+      "docs/devices/home",
       "docs/reference/errors",
       "docs/reference/limits",
     ]) {
@@ -93,9 +93,19 @@ it.each([
 it("the site has every page that llms.txt lists or that a released version refers to", () => {
   const listed = readText(`${BUILT}/llms.txt`).match(/(?<=\]\()[^)]+/g) ?? [];
   expect(listed).toContain("/docs/reference/routes.md");
-  const named =
-    "access backup configuration embedding errors fastify frameworks install logins monitoring operations recovery"
-      .split(" ")
-      .flatMap((name) => [`docs/${name}.md`, `docs/${name}.html`]);
+  const named = [
+    "access adding-a-command backup configuration embedding errors fastify frameworks imported-readings install",
+    "kubernetes logins monitoring operations recovery retention upgrades upgrades-before-1.0",
+  ]
+    .join(" ")
+    .split(" ")
+    .flatMap((name) => [`docs/${name}.md`, `docs/${name}.html`]);
   expect([...listed, ...named].filter((path) => !existsSync(join(BUILT, path)))).toEqual([]);
+});
+
+it("an address from an earlier release leads to the same heading in the page's folder", async () => {
+  const { page } = await newPage(browser());
+  await page.goto(`${SITE}/docs/backup.html#recovering`, { waitUntil: "commit" });
+  await page.waitForURL(`${SITE}/docs/storage/backup.html#recovering`);
+  expect(await page.locator("#recovering").count()).toBe(1);
 });

@@ -153,7 +153,7 @@ describe("while all nodes are down", () => {
     });
     readers.set("strict", readInNode(`http://${strict.address}${STREAM}`));
     const script =
-      /```js\n(import \{ followStream[\s\S]*?)```/.exec(readText("docs/deploying.md"))?.[1] ?? "";
+      /```js\n(import \{ followStream[\s\S]*?)```/.exec(readText("docs/operations/deploying.md"))?.[1] ?? "";
     withScript = await readWithScript(browser, `http://${strict.address}`, script);
     await untilEach(({ texts }) => texts.includes("before"));
     await Promise.all(cluster.nodes.map((node) => node.kill()));
@@ -183,7 +183,7 @@ describe("while all nodes are down", () => {
     expect({ texts, isOver }).toEqual({ texts: ["before", "after"], isOver: false });
   });
 
-  it("behind a proxy that responds with 502, an EventSource gives up, but the followStream example of docs/deploying.md reconnects", async () => {
+  it("behind a proxy that responds with 502, an EventSource gives up, but the followStream example of docs/operations/deploying.md reconnects", async () => {
     expect(await readers.get("strict")!.state()).toMatchObject({ texts: ["before"], isOver: true });
     const texts = async (): Promise<readonly string[]> => (await withScript.state()).texts;
     await expect.poll(texts, { timeout: PATIENCE_MS }).toEqual(["after"]);

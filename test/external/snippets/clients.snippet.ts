@@ -1,4 +1,4 @@
-/** The examples of docs/clients.md, installed and run by the page's own commands, each against a node of its own. Only the ports are changed. */
+/** The examples of docs/web/clients.md, installed and run by the page's own commands, each against a node of its own. Only the ports are changed. */
 import { mkdir, writeFile } from "node:fs/promises";
 import { dirname, join } from "node:path";
 import { expect, it, vi } from "vitest";
@@ -13,7 +13,7 @@ const NOT_RUN = "ESP32";
 /** This timeout is long because other examples compile at the same time. */
 const PATIENCE = { timeout: 90_000 };
 
-const sections = readText("docs/clients.md").split(/^## /m).slice(1);
+const sections = readText("docs/web/clients.md").split(/^## /m).slice(1);
 const titleOf = (section: string): string => section.slice(0, section.indexOf("\n"));
 
 /** Parses a section of the page: a file name, the file's code, an install command and a run command. */
@@ -44,7 +44,7 @@ it("every example is run, or the page says that it is not", () => {
   ];
   const examples = sections.map(titleOf).filter((title) => !otherSections.includes(title));
   expect(examples.sort()).toEqual([...PROGRAMS, WEB_PAGE, NOT_RUN].sort());
-  expect(readText("docs/clients.md")).toContain(`${NOT_RUN}, which is not run`);
+  expect(readText("docs/web/clients.md")).toContain(`${NOT_RUN}, which is not run`);
 });
 
 it.concurrent.for(PROGRAMS)("%s publishes and subscribes", async (title, context) => {

@@ -1,4 +1,4 @@
-/** Runs the commands of docs/clients.md as a reader would. */
+/** Runs the commands of docs/web/clients.md as a reader would. */
 import { spawn } from "node:child_process";
 import { once } from "node:events";
 import { mkdtemp, rm } from "node:fs/promises";

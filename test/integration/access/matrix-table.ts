@@ -1,4 +1,4 @@
-/** The expected results of the permission matrix. They are written by hand from docs/access.md, not derived from the code. */
+/** The expected results of the permission matrix. They are written by hand from docs/security/access.md, not derived from the code. */
 
 export const ACTS = [
   "connect",

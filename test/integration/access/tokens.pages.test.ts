@@ -1,4 +1,4 @@
-/** The commands and the script of docs/tokens.md, with the built program. */
+/** The commands and the script of docs/security/tokens.md, with the built program. */
 import { execFile } from "node:child_process";
 import { symlinkSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
@@ -10,13 +10,13 @@ import { startTestNode } from "../../support/test-node.js";
 import { readText } from "../../tidy/source.js";
 import { commandsIn } from "../docs/doc-commands.js";
 
-it("the commands of docs/tokens.md work as they are written", async ({ skip, onTestFinished }) => {
+it("the commands of docs/security/tokens.md work as they are written", async ({ skip, onTestFinished }) => {
   if (findProgram("openssl") === null) skip("openssl is not installed here");
   const cwd = temporaryDirectory("tokens");
   onTestFinished(() => removeDirectory(cwd));
   const node = await startTestNode({ dataDir: join(cwd, "data") });
   onTestFinished(() => node.close());
-  const page = readText("docs/tokens.md");
+  const page = readText("docs/security/tokens.md");
   writeFileSync(join(cwd, "token.mjs"), /```js\n(.*?)```/s.exec(page)![1]!);
   symlinkSync(join(repositoryRoot(), "node_modules"), join(cwd, "node_modules"));
   const env = {

@@ -1,4 +1,4 @@
-/** Runs the commands of docs/backup.md in order, on free ports. Only the commands with pipes run as separate processes. */
+/** Runs the commands of docs/storage/backup.md in order, on free ports. Only the commands with pipes run as separate processes. */
 import { exec } from "node:child_process";
 import { promisify } from "node:util";
 import { expect, it } from "vitest";
@@ -14,7 +14,7 @@ import { history, nodeIn, publish, SMALL, said } from "./support.js";
 
 const PORTS = ["1883", "1884", "1885", "7001", "7002", "7003", "8080", "8081", "8082"];
 /** systemd.test.ts and compose-operations.test.ts in test/external/deploy run the commands for the .deb and Compose. */
-const COMMANDS = commandsIn(readText("docs/backup.md")).filter(
+const COMMANDS = commandsIn(readText("docs/storage/backup.md")).filter(
   ({ text }) => !/^(sudo|docker compose) /.test(text),
 );
 

@@ -86,6 +86,6 @@ describe("an LMDB binary", () => {
     expect(`2.${newest(/GLIBC_2\.(\d+)/g)}`).toBe(GLIBC_MIN);
     // GLIBCXX_3.4.29 came with GCC 11.
     expect(newest(/GLIBCXX_3\.4\.(\d+)/g)).toBe(29);
-    expect(readText("docs/install.md")).toContain(`glibc ${GLIBC_MIN} and the libstdc++ of GCC 11`);
+    expect(readText("docs/start/install.md")).toContain(`glibc ${GLIBC_MIN} and the libstdc++ of GCC 11`);
   });
 });

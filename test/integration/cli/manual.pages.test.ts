@@ -1,4 +1,4 @@
-/** Runs the commands of docs/cli.md, in order, against a real node. */
+/** Runs the commands of docs/operations/cli.md, in order, against a real node. */
 import { exec } from "node:child_process";
 import { promisify } from "node:util";
 import { expect, it, onTestFinished } from "vitest";
@@ -9,10 +9,10 @@ import { commandsIn } from "../docs/doc-commands.js";
 import { emptyFolder } from "./pseudo-terminal.js";
 import { PROGRAM } from "./support.js";
 
-it("all commands in docs/cli.md succeed", async () => {
+it("all commands in docs/operations/cli.md succeed", async () => {
   const { url, close } = await startTestNode();
   onTestFinished(close);
-  const lines = commandsIn(readText("docs/cli.md")).map(({ text }) =>
+  const lines = commandsIn(readText("docs/operations/cli.md")).map(({ text }) =>
     text
       .replaceAll("npx jangada", `${quoted(process.execPath)} ${quoted(PROGRAM)}`)
       .replace("http://127.0.0.1:8080", url),

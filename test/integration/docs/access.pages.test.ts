@@ -1,4 +1,4 @@
-/** Runs the commands of docs/access.md in order, in one shell, against a real node. */
+/** Runs the commands of docs/security/access.md in order, in one shell, against a real node. */
 import { execFile, execFileSync, spawnSync } from "node:child_process";
 import { mkdirSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
@@ -12,12 +12,12 @@ import { emptyFolder } from "../cli/pseudo-terminal.js";
 import { PROGRAM } from "../cli/support.js";
 import { commandsIn } from "./doc-commands.js";
 
-const PAGE = readText("docs/access.md");
-const OF_MOSQUITTO = commandsIn(readText("docs/mosquitto.md")).filter(({ text }) =>
+const PAGE = readText("docs/security/access.md");
+const OF_MOSQUITTO = commandsIn(readText("docs/devices/mosquitto.md")).filter(({ text }) =>
   text.includes("access import"),
 );
 
-it("the commands of docs/access.md work as documented", { timeout: 120_000 }, async (context) => {
+it("the commands of docs/security/access.md work as documented", { timeout: 120_000 }, async (context) => {
   for (const program of ["mosquitto_pub", "mosquitto_passwd", "curl"])
     if (spawnSync(program, ["--help"]).error) context.skip(`${program} is not installed here`);
   const cwd = emptyFolder();

@@ -1,4 +1,4 @@
-/** The commands of docs/alarms.md in one shell. A mock stands in for Home Assistant. */
+/** The commands of docs/devices/alarms.md in one shell. A mock stands in for Home Assistant. */
 import { expect, it } from "vitest";
 import { parse } from "yaml";
 import { type Call, receiver } from "../../support/endpoints.js";
@@ -6,7 +6,7 @@ import { readText } from "../../tidy/source.js";
 import { commandsIn, textUnder } from "./doc-commands.js";
 import { Shell } from "./shell.js";
 
-const PAGE = readText("docs/alarms.md");
+const PAGE = readText("docs/devices/alarms.md");
 const script = parse(/```yaml\n(.*?)```/s.exec(PAGE)![1]!);
 
 /** For each service path, renders the notification that a request would produce. */
@@ -17,7 +17,7 @@ const SERVICES: Record<string, (call: Call, json: Record<string, string>) => str
       : undefined,
 };
 
-it("the commands of docs/alarms.md work, and markup in a topic name is neutralized in the notification", {
+it("the commands of docs/devices/alarms.md work, and markup in a topic name is neutralized in the notification", {
   timeout: 120_000,
 }, async () => {
   const [shell, mock] = [await Shell.open(), await receiver()];

@@ -1,4 +1,4 @@
-/** Runs the commands of docs/bridges.md in order against a real node, with a second node as the remote broker. */
+/** Runs the commands of docs/devices/bridges.md in order against a real node, with a second node as the remote broker. */
 import { execFile } from "node:child_process";
 import { promisify } from "node:util";
 import { expect, it, onTestFinished } from "vitest";
@@ -11,9 +11,9 @@ import { emptyFolder, needs } from "../cli/pseudo-terminal.js";
 import { PROGRAM } from "../cli/support.js";
 import { commandsIn } from "./doc-commands.js";
 
-const COMMANDS = commandsIn(readText("docs/bridges.md"));
+const COMMANDS = commandsIn(readText("docs/devices/bridges.md"));
 
-it("the commands of docs/bridges.md work as documented", { timeout: 120_000 }, async (context) => {
+it("the commands of docs/devices/bridges.md work as documented", { timeout: 120_000 }, async (context) => {
   needs(context, "curl");
   const other = await startJangada();
   const { url, mqttPort, close } = await startTestNode();

@@ -1,9 +1,10 @@
 /** Runs every command in the README and the docs in page order, or lists the other test that covers it. */
-import { existsSync, readdirSync } from "node:fs";
+import { existsSync } from "node:fs";
 import { EventSource } from "eventsource";
 import { describe, expect, it, onTestFinished } from "vitest";
 import { readText } from "../../tidy/source.js";
 import { begins, commandsIn, commandsSaid, type DocCommand } from "./doc-commands.js";
+import { WRITTEN_PAGES } from "./manual-pages.js";
 import { translated } from "./pretend-network.js";
 import { Terminal } from "./terminal.js";
 
@@ -13,9 +14,7 @@ const ALL_PAGES = [
   "docker/README.md",
   "clients/js/README.md",
   "clients/chat/README.md",
-  ...readdirSync("docs")
-    .filter((name) => name.endsWith(".md"))
-    .map((name) => `docs/${name}`),
+  ...WRITTEN_PAGES,
 ];
 
 /** A page whose commands have a test of their own names it: `<!-- tested by test/NAME.test.ts -->`. */
@@ -105,7 +104,7 @@ describe("the documented commands", () => {
       onTestFinished(() => terminal.close());
       if (begins === "with one node") await terminal.type(["npx jangada serve"]);
       if (begins === "with three machines")
-        await terminal.type(textsOf("docs/cluster.md", ["On several machines"]));
+        await terminal.type(textsOf("docs/operations/cluster.md", ["On several machines"]));
       await terminal.type(commands.flatMap(typed));
     },
   );

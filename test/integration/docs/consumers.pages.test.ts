@@ -1,4 +1,4 @@
-/** Runs the commands of docs/background-work.md in order, in one shell, and its Python worker, against a real node. */
+/** Runs the commands of docs/backends/background-work.md in order, in one shell, and its Python worker, against a real node. */
 import { type ChildProcessWithoutNullStreams, spawn } from "node:child_process";
 import { expect, it, onTestFinished } from "vitest";
 import { Jangada } from "../../../clients/js/src/index.js";
@@ -10,10 +10,12 @@ import { addConsumer, askConsumer } from "../clients/consumer-admin.js";
 import { commandsIn } from "./doc-commands.js";
 import { Shell } from "./shell.js";
 
-const PAGE = readText("docs/background-work.md");
+const PAGE = readText("docs/backends/background-work.md");
 const DOCUMENTED_URL = "http://127.0.0.1:8080";
 
-it("the commands of docs/background-work.md work as documented", { timeout: 120_000 }, async (context) => {
+it("the commands of docs/backends/background-work.md work as documented", {
+  timeout: 120_000,
+}, async (context) => {
   needs(context, "curl");
   const shell = await Shell.open();
   const printed = await shell.type(commandsIn(PAGE).map(({ text }) => text));

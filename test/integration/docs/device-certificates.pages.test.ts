@@ -1,4 +1,4 @@
-/** The HAProxy configuration in docs/deploying.md that requires device certificates. It runs if HAProxy is installed. */
+/** The HAProxy configuration in docs/operations/deploying.md that requires device certificates. It runs if HAProxy is installed. */
 import { execFileSync } from "node:child_process";
 import { appendFileSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
@@ -51,7 +51,8 @@ it("HAProxy accepts a device certificate from its CA, and refuses a self-signed 
   // HAProxy needs the certificate and the key in one file.
   appendFileSync(at("broker.pem"), readFileSync(at("broker.key")));
 
-  const frontend = /```\n(frontend mqtts[\s\S]*?)```/.exec(readText("docs/deploying.md"))?.[1] ?? "";
+  const frontend =
+    /```\n(frontend mqtts[\s\S]*?)```/.exec(readText("docs/operations/deploying.md"))?.[1] ?? "";
   const port = await freePort();
   const settings = frontend
     .replace("bind :8883", `bind 127.0.0.1:${port}`)

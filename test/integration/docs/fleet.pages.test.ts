@@ -1,11 +1,11 @@
-/** The commands of docs/fleet.md in their order, with mosquitto's clients as the devices. */
+/** The commands of docs/devices/fleet.md in their order, with mosquitto's clients as the devices. */
 import { expect, it } from "vitest";
 import { findProgram } from "../../../load/lib/paths.js";
 import { readText } from "../../tidy/source.js";
 import { commandsIn, commandsOf } from "./doc-commands.js";
 import { Shell } from "./shell.js";
 
-const PAGE = readText("docs/fleet.md");
+const PAGE = readText("docs/devices/fleet.md");
 
 /** Each section with commands, and what they print. */
 const SECTIONS: readonly (readonly [string, RegExp])[] = [
@@ -18,7 +18,7 @@ const SECTIONS: readonly (readonly [string, RegExp])[] = [
   ["Device certificates (mTLS)", /dev-18\.pem/],
 ];
 
-it("the commands of docs/fleet.md work as documented", { timeout: 120_000 }, async (context) => {
+it("the commands of docs/devices/fleet.md work as documented", { timeout: 120_000 }, async (context) => {
   if (findProgram("mosquitto_pub") === null) context.skip("mosquitto_pub is not installed here");
   expect([...new Set(commandsIn(PAGE).map(({ section }) => section))]).toEqual(
     SECTIONS.map(([name]) => name),

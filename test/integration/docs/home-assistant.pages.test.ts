@@ -1,5 +1,5 @@
 /**
- * The commands of docs/home.md beside a real node, with an MQTT client in Home Assistant's place.
+ * The commands of docs/devices/home.md beside a real node, with an MQTT client in Home Assistant's place.
  * `npm run campaign home-assistant` runs them with Home Assistant itself.
  */
 import { expect, it, onTestFinished, vi } from "vitest";
@@ -41,7 +41,7 @@ const DEVICES = {
   },
 };
 
-it("the commands of docs/home.md work as documented", { timeout: 240_000 }, async () => {
+it("the commands of docs/devices/home.md work as documented", { timeout: 240_000 }, async () => {
   const { url, mqttPort, dataDir, close } = await startTestNode();
   onTestFinished(close);
   const logIn = (username = "", password = "") =>

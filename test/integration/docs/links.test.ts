@@ -1,23 +1,20 @@
 /** Links in the docs point to files, headings and scripts that exist, and the manual's index links to every page. */
+import { execFileSync } from "node:child_process";
 import { existsSync, readdirSync } from "node:fs";
 import { dirname, join } from "node:path";
 import { expect, it } from "vitest";
 import { readText } from "../../tidy/source.js";
+import { pagesUnder, REFERENCE_PAGES, WRITTEN_PAGES } from "./manual-pages.js";
 
 const pagesIn = (directory: string): string[] =>
   readdirSync(directory).flatMap((name) => (name.endsWith(".md") ? [join(directory, name)] : []));
 
 const PAGES = [
-  ".",
-  "docs",
-  "docs/reference",
-  "docker",
-  "clients/js",
-  "clients/chat",
-  "clients/dashboard",
-  "clients/examples",
-].flatMap(pagesIn);
-const GENERATED = pagesIn("docs/reference");
+  ...[".", "docker", "clients/js", "clients/chat", "clients/dashboard", "clients/examples"].flatMap(pagesIn),
+  ...WRITTEN_PAGES,
+  ...REFERENCE_PAGES,
+];
+const INTERNALS = pagesUnder("docs/internals");
 
 const proseOf = (page: string): string => readText(page).replace(/^```[\s\S]*?^```/gm, "");
 
@@ -38,12 +35,24 @@ function anchorsOf(page: string): string[] {
   return headings.map((heading) => heading.replace(/[^\w -]/g, "").replaceAll(" ", "-"));
 }
 
+const isBroken = ({ file, anchor }: { file: string; anchor: string }): boolean =>
+  !existsSync(file) || (anchor !== "" && !anchorsOf(file).includes(anchor));
+
 it("every link points to an existing file and heading", () => {
   const links = PAGES.flatMap((page) => linksOf(page).map((link) => ({ page, ...link })));
-  const broken = links.filter(
-    ({ file, anchor }) => !existsSync(file) || (anchor !== "" && !anchorsOf(file).includes(anchor)),
+  expect(links.filter(isBroken)).toEqual([]);
+});
+
+/** A path from the repository's root to a page. After a word and a slash, it is part of another project's URL. */
+const PAGE_PATH = /(?<!\w\/?)(docs\/[\w./-]+\.md)(?:#([\w-]+))?/g;
+
+it("every page and heading that an error, a help text, a comment or any other file names exists", () => {
+  const lines = execFileSync("git", ["grep", "-I", "docs/.*\\.md"], { encoding: "utf8" }).split("\n");
+  const named = lines.flatMap((line) =>
+    [...line.matchAll(PAGE_PATH)].map(([, file = "", anchor = ""]) => ({ line, file, anchor })),
   );
-  expect(broken).toEqual([]);
+  expect(named.filter(({ line }) => line.startsWith("src/")).length).toBeGreaterThan(5);
+  expect(named.filter(isBroken)).toEqual([]);
 });
 
 /** npm packs these whatever `files` says. */
@@ -53,7 +62,7 @@ const FOR_CONTRIBUTORS = [
   "ARCHITECTURE.md",
   "CONTRIBUTING.md",
   "RELIABILITY.md",
-  "docs/internals.md",
+  ...INTERNALS,
   "clients/dashboard/README.md",
 ];
 
@@ -62,7 +71,7 @@ it("the installed manual links only to files that the package has", () => {
   const patterns = entries.map((entry) => entry.replaceAll(".", "\\.").replaceAll("*", "[^/]*"));
   const packed = new RegExp(`^(${patterns.join("|")})(/|$)`);
   const pages = PAGES.filter((page) => packed.test(page) && !FOR_CONTRIBUTORS.includes(page));
-  expect(pages).toEqual(expect.arrayContaining(["docs/live-pages.md", "clients/examples/README.md"]));
+  expect(pages).toEqual(expect.arrayContaining(["docs/web/live-pages.md", "clients/examples/README.md"]));
   const links = pages.flatMap((page) => linksOf(page).map(({ file }) => ({ page, file })));
   expect(links.filter(({ file }) => !packed.test(file))).toEqual([]);
 });
@@ -74,7 +83,7 @@ it("every script that a page names exists", () => {
   expect(named.filter((name) => !scripts.includes(name))).toEqual([]);
 });
 
-it.each(PAGES.filter((page) => !GENERATED.includes(page)))(
+it.each(PAGES.filter((page) => !REFERENCE_PAGES.includes(page)))(
   "%s has no prose line over 120 characters",
   (page) => {
     // Table rows and commands cannot be wrapped.
@@ -82,15 +91,13 @@ it.each(PAGES.filter((page) => !GENERATED.includes(page)))(
   },
 );
 
-it.each(["ARCHITECTURE.md", "docs/internals.md", "docs/formats.md"])(
-  "every path that %s names exists",
-  (page) => {
-    const code = [...proseOf(page).matchAll(/`([^`]+)`/g)].map(([, text = ""]) => text);
-    const paths = code.filter((text) => /^[\w.-]+(\/\S*|\.[jt]sx?)$/.test(text));
-    expect(paths.length).toBeGreaterThan(5);
-    expect(paths.filter((path) => !existsSync(path))).toEqual([]);
-  },
-);
+it.each(["ARCHITECTURE.md", ...INTERNALS])("every path that %s names exists", (page) => {
+  const code = [...proseOf(page).matchAll(/`([^`]+)`/g)].map(([, text = ""]) => text);
+  const paths = code.filter((text) => /^[\w.-]+(\/\S*|\.[jt]sx?)$/.test(text));
+  expect(paths.length).toBeGreaterThan(5);
+  // The examples of topic filters begin with rooms/.
+  expect(paths.filter((path) => !existsSync(path) && !path.startsWith("rooms/"))).toEqual([]);
+});
 
 it("README has its first command on the first screen", () => {
   const lines = readText("README.md").trimEnd().split("\n");
@@ -101,6 +108,6 @@ it("the README links to the manual's index, which links to every page", () => {
   const filesOf = (page: string): string[] => linksOf(page).map(({ file }) => file);
   expect(filesOf("README.md")).toContain("docs/README.md");
   expect(["docs/README.md", ...filesOf("docs/README.md")]).toEqual(
-    expect.arrayContaining([...pagesIn("docs"), ...GENERATED]),
+    expect.arrayContaining([...WRITTEN_PAGES, ...REFERENCE_PAGES]),
   );
 });

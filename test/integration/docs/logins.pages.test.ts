@@ -1,4 +1,4 @@
-/** The service and the commands of docs/logins.md. They need curl and mosquitto's clients. */
+/** The service and the commands of docs/security/logins.md. They need curl and mosquitto's clients. */
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { expect, it } from "vitest";
@@ -6,11 +6,11 @@ import { readText } from "../../tidy/source.js";
 import { commandsIn } from "./doc-commands.js";
 import { Shell } from "./shell.js";
 
-const page = readText("docs/logins.md");
+const page = readText("docs/security/logins.md");
 const service = /```js\n(.*?)```/s.exec(page)![1]!;
 const commands = commandsIn(page).map(({ text }) => text);
 
-it("the commands of docs/logins.md work as documented", { timeout: 120_000 }, async () => {
+it("the commands of docs/security/logins.md work as documented", { timeout: 120_000 }, async () => {
   const shell = await Shell.open();
   writeFileSync(join(shell.folder, "logins.mjs"), shell.localised(service));
   expect(await shell.type(commands)).toContain('"open"');

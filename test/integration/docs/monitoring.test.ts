@@ -29,7 +29,7 @@ const known = new Set(
 const metricsIn = (source: string): string[] => source.match(/\b(?:jangada|nodejs|process)_[a-z]\w*/g) ?? [];
 
 const alerts = readText("docker/alerts.yml");
-const kindTable = /^\| area \| kinds \|$.*?^$/ms.exec(readText("docs/monitoring.md"))![0];
+const kindTable = /^\| area \| kinds \|$.*?^$/ms.exec(readText("docs/operations/monitoring.md"))![0];
 const listedKinds = [...kindTable.matchAll(/`(\w+)`/g)].map(([, kind]) => kind!);
 const dashboard = readText("docker/grafana/dashboards/jangada.json");
 
@@ -69,7 +69,7 @@ it("the Grafana dashboard does not depend on the job and node labels of our own 
 });
 
 it("the monitoring page explains each alert, and names the metric for free space", () => {
-  const page = readText("docs/monitoring.md");
+  const page = readText("docs/operations/monitoring.md");
   const { groups } = parse(alerts) as { groups: { rules: { alert?: string }[] }[] };
   const explained = [...page.matchAll(/^\| `(Jangada\w+)` /gm)].map(([, name]) => name);
   expect(explained).toEqual(groups.flatMap(({ rules }) => rules.flatMap(({ alert }) => alert ?? [])));

@@ -1,4 +1,4 @@
-/** The commands for notifications in docs/alarms.md, in one shell, with a mock in place of each service. */
+/** The commands for notifications in docs/devices/alarms.md, in one shell, with a mock in place of each service. */
 import { expect, it } from "vitest";
 import { PRESET_NAMES } from "../../../common/notification-presets.js";
 import { notificationService } from "../../support/notification-services.js";
@@ -6,17 +6,19 @@ import { readText } from "../../tidy/source.js";
 import { commandsIn, textUnder } from "./doc-commands.js";
 import { Shell } from "./shell.js";
 
-it("the notification commands of docs/alarms.md work, and each service gets an alarm", {
+it("the notification commands of docs/devices/alarms.md work, and each service gets an alarm", {
   timeout: 120_000,
 }, async () => {
   const shell = await Shell.open();
   const services = await Promise.all(PRESET_NAMES.map(notificationService));
-  const commands = commandsIn(textUnder(readText("docs/alarms.md"), "Notifications")).map(({ text }) => {
-    const service = services[PRESET_NAMES.findIndex((name) => text.includes(`--preset ${name}`))];
-    return text
-      .replace(/--to \S+/, () => `--to ${service!.address}`)
-      .replace("YOUR-CHAT", () => service!.chat);
-  });
+  const commands = commandsIn(textUnder(readText("docs/devices/alarms.md"), "Notifications")).map(
+    ({ text }) => {
+      const service = services[PRESET_NAMES.findIndex((name) => text.includes(`--preset ${name}`))];
+      return text
+        .replace(/--to \S+/, () => `--to ${service!.address}`)
+        .replace("YOUR-CHAT", () => service!.chat);
+    },
+  );
   const added = commands.findLastIndex((text) => text.includes("--to")) + 1;
   await shell.type(["npx jangada serve", ...commands.slice(0, added)]);
   await shell.type(["npx jangada alarm set leak cellar --when '= 1'", "npx jangada pub cellar 1"]);

@@ -26,7 +26,7 @@ function outerAddresses(): readonly string[] {
 
 /** Returns the documented commands for one reverse proxy, nginx or Caddy. */
 const inFront = (program: string): readonly string[] =>
-  commandsOf(readText("docs/deploying.md"), "Behind nginx or Caddy").filter((text) =>
+  commandsOf(readText("docs/operations/deploying.md"), "Behind nginx or Caddy").filter((text) =>
     text.startsWith(program),
   );
 
@@ -39,8 +39,8 @@ describe.each(["nginx", "caddy"])("behind %s", (program) => {
     async (context) => {
       needs(program, context);
       terminal = await Terminal.open();
-      const nodes = commandsOf(readText("docs/cluster.md"), "Three nodes on one machine").filter((text) =>
-        /^export|jangada serve/.test(text),
+      const nodes = commandsOf(readText("docs/operations/cluster.md"), "Three nodes on one machine").filter(
+        (text) => /^export|jangada serve/.test(text),
       );
       expect(nodes).toHaveLength(4);
       await terminal.type([...nodes, ...inFront(program).slice(0, 1)]);
@@ -90,7 +90,7 @@ describe("a mosquitto at a remote site", () => {
       needs("mosquitto", context);
       terminal = await Terminal.open();
       const [bridge, listen, say, ...more] = commandsOf(
-        readText("docs/deploying.md"),
+        readText("docs/operations/deploying.md"),
         "A mosquitto at a remote site",
       );
       expect(more).toEqual([]);

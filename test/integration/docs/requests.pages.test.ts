@@ -1,12 +1,12 @@
-/** The commands of docs/requests.md in one shell. They need mosquitto's clients. */
+/** The commands of docs/devices/requests.md in one shell. They need mosquitto's clients. */
 import { expect, it } from "vitest";
 import { readText } from "../../tidy/source.js";
 import { commandsIn } from "./doc-commands.js";
 import { Shell } from "./shell.js";
 
-it("the commands of docs/requests.md work as documented", { timeout: 120_000 }, async () => {
+it("the commands of docs/devices/requests.md work as documented", { timeout: 120_000 }, async () => {
   const shell = await Shell.open();
-  const commands = commandsIn(readText("docs/requests.md")).map(({ text }) => text);
+  const commands = commandsIn(readText("docs/devices/requests.md")).map(({ text }) => text);
   const printed = await shell.type(["npx jangada serve", ...commands]);
   expect(printed).toContain("rebooting");
   expect(printed).toContain('{"id":41,"result":true}');

@@ -1,4 +1,4 @@
-/** The commands of docs/schedules.md in one shell, in their order. */
+/** The commands of docs/backends/schedules.md in one shell, in their order. */
 import { expect, it } from "vitest";
 import { findProgram } from "../../../load/lib/paths.js";
 import { readText } from "../../tidy/source.js";
@@ -7,14 +7,16 @@ import { ask } from "../http/access/closed-host.js";
 import { commandsIn } from "./doc-commands.js";
 import { Shell } from "./shell.js";
 
-it("the commands of docs/schedules.md leave two delayed messages and only the nightly schedule", {
+it("the commands of docs/backends/schedules.md leave two delayed messages and only the nightly schedule", {
   timeout: 120_000,
 }, async (context) => {
   needs(context, "curl");
   if (findProgram("mosquitto_pub") === null) context.skip("mosquitto_pub is not installed here");
   const shell = await Shell.open();
   await shell.type(["npx jangada serve"]);
-  const printed = await shell.type(commandsIn(readText("docs/schedules.md")).map(({ text }) => text));
+  const printed = await shell.type(
+    commandsIn(readText("docs/backends/schedules.md")).map(({ text }) => text),
+  );
   expect(printed).toMatch(/\nlamp\/off\thall\t.*\ncancelled hall of lamp\/off\n.*"key":"hall".*"count":1/s);
   const waiting = await shell.type(["npx jangada delayed ls lamp/off"]);
   expect(waiting).toMatch(/^lamp\/off\t.*\nlamp\/off\thall\t.*\n$/);

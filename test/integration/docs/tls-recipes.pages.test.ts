@@ -1,4 +1,4 @@
-/** Runs nodes with the variables and HAProxy files of docs/tls.md. Paths and ports differ, and all hosts are loopback. */
+/** Runs nodes with the variables and HAProxy files of docs/security/tls.md. Paths and ports differ, and all hosts are loopback. */
 import { execFile } from "node:child_process";
 import { copyFileSync, existsSync, mkdirSync, readFileSync, symlinkSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
@@ -27,7 +27,7 @@ import { PROGRAM } from "../cli/support.js";
 type Variables = Readonly<Record<string, string>>;
 
 const run = promisify(execFile);
-const PAGE = readText("docs/tls.md");
+const PAGE = readText("docs/security/tls.md");
 const cwd = temporaryDirectory("tls-recipes");
 const at = (file: string): string => join(cwd, file);
 const read = (file: string): string => readFileSync(at(file), "utf8");

@@ -1,4 +1,4 @@
-/** The commands of docs/transactions.md. */
+/** The commands of docs/backends/transactions.md. */
 import { expect, it } from "vitest";
 import { autoClose } from "../../support/cleanup.js";
 import { readText } from "../../tidy/source.js";
@@ -6,10 +6,10 @@ import { ask } from "../http/access/closed-host.js";
 import { commandsIn } from "./doc-commands.js";
 import { Terminal } from "./terminal.js";
 
-it("the commands of docs/transactions.md leave the documented retained values", async () => {
+it("the commands of docs/backends/transactions.md leave the documented retained values", async () => {
   const terminal = await autoClose(Terminal.open());
   await terminal.type(["npx jangada serve"]);
-  const lines = commandsIn(readText("docs/transactions.md")).map(({ text }) => text);
+  const lines = commandsIn(readText("docs/backends/transactions.md")).map(({ text }) => text);
   const ofMqtt = lines.splice(lines.findIndex((line) => line.startsWith("mosquitto_")));
   // The non-MQTT commands share one shell, because they set a variable and one spans several lines.
   await terminal.type([["set -e", ...lines].join("\n"), ...ofMqtt]);

@@ -1,4 +1,4 @@
-/** The receiver of docs/webhooks.md as a process, called by the node's own sender. */
+/** The receiver of docs/backends/webhooks.md as a process, called by the node's own sender. */
 import { spawn } from "node:child_process";
 import { once } from "node:events";
 import { expect, it, onTestFinished } from "vitest";
@@ -9,7 +9,7 @@ import { readText } from "../../tidy/source.js";
 import { MESSAGE, testSender } from "../../unit/webhook/support.js";
 import { saying } from "../cli/support.js";
 
-const PROGRAM = /^```js\n([\s\S]*?)^```/m.exec(readText("docs/webhooks.md"))?.[1] ?? "";
+const PROGRAM = /^```js\n([\s\S]*?)^```/m.exec(readText("docs/backends/webhooks.md"))?.[1] ?? "";
 const WORK = "console.log(topic, payload.toString(), id);";
 
 async function startReceiver(body: "record" | "payload", work: string = WORK) {

@@ -1,11 +1,11 @@
-/** The commands of docs/webhooks.md in one shell, in their order. */
+/** The commands of docs/backends/webhooks.md in one shell, in their order. */
 import { expect, it } from "vitest";
 import { readText } from "../../tidy/source.js";
 import { commandsIn } from "./doc-commands.js";
 import { Shell } from "./shell.js";
 
-it("the commands of docs/webhooks.md work as documented", { timeout: 120_000 }, async () => {
+it("the commands of docs/backends/webhooks.md work as documented", { timeout: 120_000 }, async () => {
   const shell = await Shell.open();
-  const printed = await shell.type(commandsIn(readText("docs/webhooks.md")).map(({ text }) => text));
+  const printed = await shell.type(commandsIn(readText("docs/backends/webhooks.md")).map(({ text }) => text));
   expect(printed.match(/whsec_\S{20,}/g)).toHaveLength(2);
 });

@@ -1,4 +1,4 @@
-/** Runs the Fastify app of docs/frameworks.md in its own project, with a page that stays open while the app restarts. */
+/** Runs the Fastify app of docs/web/frameworks.md in its own project, with a page that stays open while the app restarts. */
 import { spawn } from "node:child_process";
 import { once } from "node:events";
 import { mkdirSync, symlinkSync, writeFileSync } from "node:fs";
@@ -11,7 +11,7 @@ import { readText } from "../../tidy/source.js";
 import { textUnder } from "../docs/doc-commands.js";
 import { seenUpTo } from "./fastify-app.js";
 
-const PAGE = readText("docs/frameworks.md");
+const PAGE = readText("docs/web/frameworks.md");
 const blocksOf = (text: string): string[] =>
   [...text.matchAll(/^```js\n(.*?)^```/gms)].map(([, code]) => code!);
 

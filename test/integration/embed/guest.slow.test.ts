@@ -217,9 +217,9 @@ it("a node and its workers ignore node --watch messages on their IPC channel", a
   expect((await fetch(`http://${http}/topics/a/messages`, { method: "POST", body: "b" })).status).toBe(201);
 });
 
-it("the programs in docs/embedding.md work", async () => {
+it("the programs in docs/web/embedding.md work", async () => {
   const [first, withOptions, cluster] = Array.from(
-    readText("docs/embedding.md").matchAll(/```js\n(.*?)```/gs),
+    readText("docs/web/embedding.md").matchAll(/```js\n(.*?)```/gs),
     ([, code]) => code!,
   );
   const program = (code = "") =>

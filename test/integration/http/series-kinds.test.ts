@@ -199,7 +199,7 @@ async function asInfinity(recipe: string, interval: string): Promise<Record<stri
 }
 
 it("the requests in the manual's Grafana recipe return the expected rows", async () => {
-  const manual = readFileSync(new URL("../../../docs/history.md", import.meta.url), "utf8");
+  const manual = readFileSync(new URL("../../../docs/devices/history.md", import.meta.url), "utf8");
   const [rooms = "", meter = ""] = manual.match(/^\/series.*__timeFrom.*$/gm) ?? [];
   await report("dev/7/telemetry", [0, { temperature: 21 }]);
   await report("dev/8/telemetry", [0, { temperature: 18 }]);

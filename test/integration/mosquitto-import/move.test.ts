@@ -1,4 +1,4 @@
-/** Runs the five commands of docs/mosquitto.md, which migrate a running mosquitto to a node, and then rolls back. */
+/** Runs the five commands of docs/devices/mosquitto.md, which migrate a running mosquitto to a node, and then rolls back. */
 import { execFile } from "node:child_process";
 import { readFileSync } from "node:fs";
 import { promisify } from "node:util";
@@ -73,7 +73,7 @@ it("the documented steps migrate a mosquitto with TLS, passwords, an ACL, retain
   skip,
 }) => {
   const program = mosquittoOr(skip);
-  const commands = commandsOf(readText("docs/mosquitto.md"), "Migration steps");
+  const commands = commandsOf(readText("docs/devices/mosquitto.md"), "Migration steps");
   expect(commands).toHaveLength(5);
   const [dryRun, first, stop, serve, last] = commands;
   const plain = await freePort(3);

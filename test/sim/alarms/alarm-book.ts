@@ -1,5 +1,5 @@
 /**
- * Checks alarms against docs/alarms.md, with a model that shares no code with the product. State changes that a message
+ * Checks alarms against docs/devices/alarms.md, with a model that shares no code with the product. State changes that a message
  * or command causes at once are queued, and must be published in that order. Any other alarm message must raise an
  * alarm whose wait has elapsed in simulator time.
  */

@@ -185,7 +185,7 @@ export class SimSubscriber {
       const floor = store.trimmedThrough({ ids: [id] });
       this.#floors.set(id, Math.max(floor, this.#floors.get(id) ?? 0));
     }
-    // If damage also destroyed the index, the node does not know the topics of the messages that it gave up (docs/damage.md).
+    // If damage also destroyed the index, the node does not know the topics of the messages that it gave up (docs/storage/damage.md).
     const isOfAnyTopic = store.trimmedThrough({ ids: [UNKNOWN_TOPIC] }) >= resumedAt;
     world.check(
       isOfAnyTopic ||

@@ -2,7 +2,7 @@
 import { CHANGING_MEMBERS, type Conditions, edit, type Mutant } from "./mutant.js";
 
 const COPY_GUARD = "dist/cluster/copy-guard.js";
-const RULE = "docs/cluster.md: a copy does not vote until the others show that this is safe";
+const RULE = "docs/operations/cluster.md: a copy does not vote until the others show that this is safe";
 const LOST_ENTRIES = /has committed log entries|applies another entry/;
 
 /** Short ticks and few other faults, so that several reverts fit into the time of the faults. */

@@ -36,7 +36,7 @@ const OLDEST_FIRST = edit(EVICTION, "[...PASSES]", "PASSES.slice(-1)");
 export const LOSSES: readonly Mutant[] = [
   {
     name: "losses: the node's limit evicts the oldest messages of all topics",
-    rule: "docs/retention.md: large topics lose first",
+    rule: "docs/storage/retention.md: large topics lose first",
     nodes: 1,
     conditions: FULL_NODE,
     edits: OLDEST_FIRST,
@@ -44,7 +44,7 @@ export const LOSSES: readonly Mutant[] = [
   },
   {
     name: "losses: a budget evicts the oldest messages of all topics",
-    rule: "docs/retention.md: large topics lose first",
+    rule: "docs/storage/retention.md: large topics lose first",
     nodes: 1,
     conditions: FULL_BUDGETS,
     edits: OLDEST_FIRST,
@@ -52,7 +52,7 @@ export const LOSSES: readonly Mutant[] = [
   },
   {
     name: "losses: eviction takes the newest messages of a large topic",
-    rule: "docs/retention.md: the newest eighth is never evicted",
+    rule: "docs/storage/retention.md: the newest eighth is never evicted",
     nodes: 1,
     conditions: withCamera({ retentionBytes: 3_000 }),
     edits: edit(EVICTION, " || lastPosition >= step.exemptFrom", ""),
@@ -60,7 +60,7 @@ export const LOSSES: readonly Mutant[] = [
   },
   {
     name: "losses: QoS 0 messages count in a persistent session's backlog",
-    rule: "docs/retention.md: a backlog holds only what will be delivered",
+    rule: "docs/storage/retention.md: a backlog holds only what will be delivered",
     nodes: 1,
     conditions: withBacklog(5_000),
     edits: edit("dist/src/store/retention/held-cuts.js", "ratioOf?.(id) ?? 0", "0"),

@@ -494,7 +494,7 @@ const SHARES: readonly Mutant[] = [
 const ACCESS: readonly Mutant[] = [
   {
     name: "access: the edges are not told of a revocation",
-    rule: "docs/access.md: a revocation has a position in the stream",
+    rule: "docs/security/access.md: a revocation has a position in the stream",
     nodes: 3,
     edits: edit("dist/src/replica/replica.js", "this.accessEvents.notice(machine.access);", ""),
     conditions: USERS,
@@ -502,7 +502,7 @@ const ACCESS: readonly Mutant[] = [
   },
   {
     name: "access: a member that lost the right keeps its share",
-    rule: "docs/access.md: a revocation ends the subscriptions that it forbids",
+    rule: "docs/security/access.md: a revocation ends the subscriptions that it forbids",
     nodes: 3,
     edits: edit(`${MACHINE}/sessions/rules/subscription-commands.js`, "change.toggleShare(it);", ";"),
     conditions: USERS,
@@ -518,7 +518,7 @@ const ACCESS: readonly Mutant[] = [
   },
   {
     name: "access: a will is not checked when it is published",
-    rule: "docs/access.md: a will needs the right when it is published",
+    rule: "docs/security/access.md: a will needs the right when it is published",
     nodes: 3,
     edits: edit(`${MACHINE}/sessions/rules/session-lifecycle.js`, ".mayWrite(will.topic, clientId)", ""),
     conditions: USERS,

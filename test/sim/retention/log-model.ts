@@ -1,6 +1,6 @@
 /**
  * What the committed log says about retention: the messages of each topic, and the rules and the topics' own
- * settings at each entry. Like the rest of the model, it follows docs/retention.md and imports only types from
+ * settings at each entry. Like the rest of the model, it follows docs/storage/retention.md and imports only types from
  * the product.
  */
 import type { Command, Envelope, RetentionRule } from "../../../src/state-machine/command.js";

@@ -1,5 +1,5 @@
 /**
- * Decides which rule of docs/retention.md allows a round of retention to remove a message.
+ * Decides which rule of docs/storage/retention.md allows a round of retention to remove a message.
  *
  * The model does not know the layout of the files, and entries are applied while a round runs. It therefore
  * works with upper and lower bounds, and objects only if the removal is wrong for all values between them.
@@ -19,7 +19,7 @@ import {
 
 /** An upper bound for a message's size on disk beyond its payload and properties, even alone in a file. */
 const OVERHEAD_BYTES_MAX = 500;
-/** These five are the figures of docs/retention.md#eviction. */
+/** These five are the figures of docs/storage/retention.md#eviction. */
 const PASS_SHARES = [1 / 4, 1 / 32, 0];
 const SECOND_PASS_SHARE_MIN = 1 / 3;
 const EXEMPT_SHARE = 1 / 8;

@@ -10,8 +10,8 @@ import {
 import { mqttAddressOf } from "../../../clients/dashboard/src/command-lines.js";
 import { repositoryRoot } from "../../../load/lib/paths.js";
 
-it("the device types have exactly the grants in docs/home.md", () => {
-  const page = readFileSync(join(repositoryRoot(), "docs/home.md"), "utf8");
+it("the device types have exactly the grants in docs/devices/home.md", () => {
+  const page = readFileSync(join(repositoryRoot(), "docs/devices/home.md"), "utf8");
   const documented = page.replaceAll("'", "").match(/(?<=^ {4}npx jangada grant ).*/gm);
   const offered = Object.entries<DeviceType>(DEVICE_TYPES).flatMap(([user, type]) =>
     grantsOf(type, true).map((grant) => [type.group ?? user, ...grant].join(" ")),

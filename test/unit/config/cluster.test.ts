@@ -218,11 +218,11 @@ describe("combinations of cluster flags", () => {
   });
 });
 
-describe("docs/cluster.md", () => {
-  const text = readFileSync(new URL("../../../docs/cluster.md", import.meta.url), "utf8").replaceAll(
-    "\\\n",
-    " ",
-  );
+describe("docs/operations/cluster.md", () => {
+  const text = readFileSync(
+    new URL("../../../docs/operations/cluster.md", import.meta.url),
+    "utf8",
+  ).replaceAll("\\\n", " ");
   const founders = /CLUSTER=(\S+)/.exec(text)?.[1] ?? "";
   const commands = [...text.matchAll(/npx jangada serve (.+)/g)].map(([, flags = ""]) =>
     flags.replace("$CLUSTER", founders).trim(),

@@ -87,7 +87,7 @@ describe("systemd", () => {
   it("has flags and variables that are valid together with the manual's settings file", () => {
     const argv = /^ExecStart=jangada serve (.*)$/m.exec(unit)?.[1]?.split(" ") ?? [];
     const variables = [...unit.matchAll(/\b(JANGADA_\w+)=(\S+)/g)].map(([, name, value]) => [name, value]);
-    const file = /```yaml\n([\s\S]*?)```/.exec(readText("docs/deploying.md"))?.[1] ?? "";
+    const file = /```yaml\n([\s\S]*?)```/.exec(readText("docs/operations/deploying.md"))?.[1] ?? "";
     expect(parse(file)).toMatchObject({ "node-id": 1 });
     const config = loadConfig({ argv, environment: Object.fromEntries(variables), readFile: () => file });
     expect(config).toMatchObject({

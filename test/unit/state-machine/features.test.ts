@@ -50,7 +50,7 @@ it.each<[string, Coded]>([
   expect(() => codeTable(codecs)).toThrow(/the code/);
 });
 
-it("the examples in docs/adding-a-command.md match the source code of delays and consumers", () => {
+it("the examples in docs/contributing/adding-a-command.md match the source code of delays and consumers", () => {
   const root = new URL("../../../", import.meta.url);
   const folder = new URL("src/state-machine/", root);
   const flat = (text: string): string => text.replace(/\s+/g, " ");
@@ -58,7 +58,7 @@ it("the examples in docs/adding-a-command.md match the source code of delays and
     .filter((name) => /^(delays|consumers)\/.*\.ts$/.test(name))
     .map((name) => flat(readFileSync(new URL(name, folder), "utf8")))
     .join("");
-  const page = readFileSync(new URL("docs/adding-a-command.md", root), "utf8");
+  const page = readFileSync(new URL("docs/contributing/adding-a-command.md", root), "utf8");
   const blocks = Array.from(page.matchAll(/^```ts\n(.*?)\n```/gms), ([, block = ""]) => flat(block));
   expect(blocks).toHaveLength(5);
   expect(blocks.filter((block) => !code.includes(block))).toEqual([]);

@@ -1,4 +1,4 @@
-/** Which topics lose messages when a byte limit or a budget is full (docs/retention.md, "Eviction"). */
+/** Which topics lose messages when a byte limit or a budget is full (docs/storage/retention.md, "Eviction"). */
 import { createCipheriv } from "node:crypto";
 import fc from "fast-check";
 import { describe, expect, it } from "vitest";

@@ -1,4 +1,4 @@
-/** The types of device that the dashboard can add. A test keeps their grants equal to those of home.md. */
+/** The types of device that the dashboard can add. A test keeps their grants equal to those of docs/devices/home.md. */
 import type { MqttAddress } from "../command-lines.js";
 
 type DeviceGrant = readonly [permissions: "read" | "write" | "read,write", filter: string];

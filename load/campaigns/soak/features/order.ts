@@ -18,7 +18,7 @@ const PAUSE_MS = 500;
 const ACK_TIMEOUT_MS = 1_000;
 /** How long a device stays at another node before it tries its own again. */
 const AWAY_MS = 4_000;
-/** A 504 that took this long has settled its write. Any other unknown outcome needs `SETTLED_MS` (docs/guarantees.md). */
+/** A 504 that took this long has settled its write. Any other unknown outcome needs `SETTLED_MS` (docs/protocols/guarantees.md). */
 const DEADLINE_MS = 10_000;
 const SETTLED_MS = 12_000;
 

@@ -11,7 +11,7 @@ import { PLUGIN_OPTION } from "../conf/options.js";
 
 const EXPECTED_RESPONSE =
   '{"user": NAME, "grants": [{"right": "read", "filter": FILTER}]} to accept a client, and status 403 to refuse it';
-const MANUAL = "docs/logins.md has an example";
+const MANUAL = "docs/security/logins.md has an example";
 
 /**
  * The import report's advice for the `auth_opt_http_*` options of mosquitto's authentication plugins. Each

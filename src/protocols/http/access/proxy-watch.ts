@@ -14,7 +14,7 @@ import type { Gate } from "../../../services/security/gate.js";
  */
 const PROXIED =
   "a proxy seems to pass requests on to this node, which has no users, so each of its visitors is an administrator and reads every topic. " +
-  "Stream from your app with jangada/streams instead (docs/frameworks.md), or add a user (docs/access.md)";
+  "Stream from your app with jangada/streams instead (docs/web/frameworks.md), or add a user (docs/security/access.md)";
 
 const PROXY_HEADERS = [
   "forwarded",

@@ -1,4 +1,4 @@
-/** The routes that add, list, read and remove imported readings. See docs/importing.md. */
+/** The routes that add, list, read and remove imported readings. See docs/devices/importing.md. */
 import * as z from "zod";
 import { EARLIEST_MS } from "../../../../common/device-time.js";
 import { systemScheduler } from "../../../../common/scheduler.js";

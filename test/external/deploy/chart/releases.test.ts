@@ -1,5 +1,5 @@
 /**
- * Installs and operates the chart with the commands of docs/kubernetes.md. Helm, the API server and the
+ * Installs and operates the chart with the commands of docs/operations/kubernetes.md. Helm, the API server and the
  * controllers are real, and kubelet.ts runs the pods. The releases run side by side, and within one of them each
  * test continues from the one before. kubernetes.test.ts has the commands from "Without Helm" on.
  */
@@ -19,7 +19,7 @@ import { ControlPlane } from "./control-plane.js";
 import type { IpFamily } from "./network.js";
 import { Release } from "./release.js";
 
-const PAGE = readText("docs/kubernetes.md");
+const PAGE = readText("docs/operations/kubernetes.md");
 const [FIRST_VALUES, TLS_VALUES, MONITOR_VALUES, CLAIM, BACKUP_VALUES] = [
   ...PAGE.matchAll(/```yaml\n([^`]*)```/g),
 ].map(([, text]) => parse(text!));
