@@ -43,7 +43,7 @@ module.exports = {
       ),
     ),
     rule("every-folder-is-a-layer", { path: PRODUCT, pathNot: under(LAYERS) }, {}),
-    rule("no-circle-of-files", { path: PRODUCT }, { circular: true }),
+    rule("no-circle-of-files", { path: "^(src|cluster|common|clients|load)/" }, { circular: true }),
 
     rule(
       "the-core-knows-no-extras",

@@ -131,7 +131,7 @@ export const THRESHOLDS = {
   backpressure: {
     /**
      * The servers stop reading from publishers when uncommitted commands reach this fraction of their limit
-     * on count, size or memory.
+     * on count or memory.
      */
     startRatio: 0.5,
     /**

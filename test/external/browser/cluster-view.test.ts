@@ -65,3 +65,9 @@ it("links an SSE client in a ranking and in a problem to its page", async () => 
     await ui.shows("main", "room/#");
   }
 });
+
+it("the Cluster tab says how many more members may fail", async () => {
+  const ui = await start();
+  await ui.visit("cluster");
+  await ui.shows(".tolerance", "No member may fail: node 1 is the only voter.");
+});
