@@ -37,7 +37,7 @@ async function stage(adminGroup: string | undefined, settings: Settings = {}) {
   return { node, admin, trust, manages, cookieOf };
 }
 
-test("only the configured group of the configured issuer makes an administrator, and the audit log names the user", async () => {
+test("a token makes its user an administrator only if it has the configured issuer and admin group", async () => {
   const { node, admin, trust, manages } = await stage("ops");
   await trust({}, "other");
   await admin.ask("PATCH", "/access/users?name=joined", { groups: ["@ops", "@admins"], blocked: true });
@@ -66,7 +66,7 @@ test("only the configured group of the configured issuer makes an administrator,
   expect(await manages(ana)).toBe("login_failed");
 });
 
-test("a token's group called admins grants nothing until it is set as adminGroup", async () => {
+test("a token's group named admins grants nothing until the issuer's adminGroup is set to that name", async () => {
   const { trust, manages } = await stage(undefined);
   const ana = await bearer({ groups: ["admins"] });
   expect(await manages(ana)).toBe("not_authorized");
@@ -75,7 +75,7 @@ test("a token's group called admins grants nothing until it is set as adminGroup
   expect(await manages(await bearer({ groups: ["ops"] }))).toBe("not_authorized");
 });
 
-test("a misconfigured admin group is refused, or explained to the user and in the log", async () => {
+test("an invalid adminGroup setting is refused, and a token whose group does not match gets an explanation", async () => {
   const { node, admin, trust } = await stage("ops");
   for (const [slip, words] of [
     [{ adminGroup: "ops", groupsClaim: undefined }, "needs a groups claim"],
@@ -95,7 +95,7 @@ test("a misconfigured admin group is refused, or explained to the user and in th
 });
 
 test.each(["the option is removed", "the token expires"])(
-  "cookies, tickets, streams and connections end when %s, also with 200 groups and at an edge",
+  "when %s, an administrator who logged in with a group token loses every open stream, connection and cookie",
   async (end) => {
     const clusterSecretFile = secretFile();
     const { node, trust, manages, cookieOf } = await stage("ops", { clusterSecretFile });
@@ -153,7 +153,7 @@ test("the CLI sets the admin group, includes it in the access export, and warns 
   expect((await ana("issuer ls")).out).toBe("idp\tbroker\tRS256\tstored keys\tadministrators: @ops\n");
   writeFileSync(rules, (await ana("access export")).out);
 
-  // The only administrator removes her own permission, and the local admin secret restores it.
+  // The only administrator removes her own permission here. The local admin secret is then used to restore it.
   expect((await ana(add)).notes).toContain("@ops are no longer administrators");
   await expect(ana("user ls")).rejects.toMatchObject({ code: "not_authorized" });
   expect((await local(`access apply ${quoted(rules)}`)).out).toContain("@ops are administrators");

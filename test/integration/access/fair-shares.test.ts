@@ -38,7 +38,7 @@ it.each([
   ["one topic", 1],
   ["many topics, each smaller than the jobs", 100],
 ])(
-  "retention trims the largest backlog and spares another user's jobs when that backlog is in %s",
+  "when one user's backlog in %s exceeds the limit, retention trims it and keeps another user's jobs",
   async (_, topics) => {
     const small = { messageSegmentBytes: 100_000, retentionBytes: 300_000, sessionBacklogBytes: 400_000 };
     const first = await started(small);
@@ -66,7 +66,7 @@ it.each([
   },
 );
 
-it("delayed messages and filters fill only their user's memory quota, and the suggested remedy frees it", async () => {
+it("a user who fills their memory quota with delayed messages or subscriptions does not block another user", async () => {
   const directory = temporaryDirectory("fair");
   const place = await new LoopbackTestbed(directory).place(1);
   const node = new ClusterNode(1, place, [], ["--max-old-space-size=72", "--max-semi-space-size=1"]);
@@ -144,7 +144,7 @@ it("delayed messages can be cancelled by filter and by user, within the caller's
   expect((await root.do("GET /delayed")).delayed).toMatchObject([{ topic: "billing/a", user: "root" }]);
 });
 
-it("a public topic does not make a user's jobs public, and `workers` controls who may pull", async () => {
+it("a consumer of a public topic refuses pulls from other users, unless its `workers` setting lists them", async () => {
   const { url } = await started();
   const { root, greedy, billing } = await usersAt(url);
   const visitor = new Api(url);
@@ -169,7 +169,7 @@ it("a public topic does not make a user's jobs public, and `workers` controls wh
   });
   expect(await pulls()).toEqual([401, 200, 200, 200]);
 
-  // A recreated user with the same name is not a worker, and while `workers` is set a grant does not make it one.
+  // A user who is deleted and recreated is no longer in `workers`, and a read permission alone does not allow pulling.
   await root.do("DELETE /access/users?name=greedy");
   await root.do("POST /access/users", { name: "greedy", password: PASSWORD });
   await root.do("POST /access/grants", { to: "greedy", rights: ["read"], filter: "prices" });

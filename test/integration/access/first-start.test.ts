@@ -1,4 +1,4 @@
-/** A node that listens on a network address and has no users, and its local admin secret. */
+/** Tests who may use a node that listens on a network address and has no users yet, and the local admin secret that it writes. */
 import { existsSync, mkdirSync, statSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import mqtt from "mqtt";

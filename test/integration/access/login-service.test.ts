@@ -34,7 +34,7 @@ import {
 } from "./login-stage.js";
 
 describe("an authenticate function", () => {
-  it("turns authentication on, and its grants apply to every protocol, cookies and tickets", async () => {
+  it("turns authentication on, and the permissions that it returns apply to every protocol", async () => {
     const { node, asked } = await withFunction({ allowAnonymous: true });
     expect([await connack(node, {}), (await post(node, "home/ana/a", "x")).status]).toEqual([
       NOT_AUTHORIZED,
@@ -97,7 +97,7 @@ describe("an authenticate function", () => {
     expect(asked.map(({ protocol }) => protocol)).toEqual(["mqtt", "http"]);
   });
 
-  it("receives a non-UTF-8 password, a password without a name, and a name without a password as a token", async () => {
+  it("receives unusual credentials, such as a password that is not UTF-8 or has no user name", async () => {
     const { node, asked } = await withFunction();
     await connack(node, { username: "ana", password: Buffer.from([0x61, 0xff]) });
     expect(asked[0]).toMatchObject({ password: "a\ufffd", passwordBase64: "Yf8=" });
@@ -106,7 +106,7 @@ describe("an authenticate function", () => {
     expect(asked.at(-1)).toMatchObject({ user: "", password: "", token: "key-of-rui" });
   });
 
-  it("receives no cluster secret, cannot override a local user and cannot create an administrator", async () => {
+  it("is not asked about local users or the node's own secrets, and cannot make a user an administrator", async () => {
     const { node, asked } = await withFunction({}, ({ password }) => ({
       user: password,
       groups: ["@admins"],
@@ -144,7 +144,7 @@ describe("an authenticate function", () => {
     expect(await expired).toBeGreaterThanOrEqual(0x80);
   });
 
-  it("is called again on a busy HTTP connection, and before a persistent session resumes", async () => {
+  it("is asked again after its cached result expires, so a user that it now rejects loses access", async () => {
     let answer: ReturnType<Authenticate> = {
       user: "ana",
       grants: [
@@ -171,7 +171,7 @@ describe("an authenticate function", () => {
     await expect.poll(() => got).toEqual(["home/ana/a"]);
   });
 
-  it("may return too many grants for a cookie, and the user can still get a ticket", async () => {
+  it("that returns too many permissions to fit in a cookie makes POST /login fail, but stream tickets still work", async () => {
     const grants = Array.from(
       { length: 200 },
       (_, nth) => ({ right: "read", filter: `${nth}/${"x".repeat(40)}` }) as const,
@@ -212,7 +212,7 @@ describe("an authenticate function", () => {
 });
 
 describe("--login-url", () => {
-  it("when the service fails, new clients are refused, connected ones continue, and the overview shows the problem", async () => {
+  it("while the login service fails, new clients are refused and connected clients continue", async () => {
     const service = await mock();
     const node = await started({ loginUrl: service.url, loginTimeoutMs: 1_500 });
     const client = await clientAt(node, ANA);
@@ -265,7 +265,7 @@ describe("--login-url", () => {
     expect(JSON.stringify(node.lines)).not.toContain("hidden");
   });
 
-  it("a request is retried when the service closes a keep-alive connection, and 401 or null means refused", async () => {
+  it("a login request is retried when the service closes a keep-alive connection", async () => {
     const used = new WeakSet();
     const service = await mock((question, response, request) => {
       if (used.has(request.socket)) return response.destroy();
@@ -301,7 +301,7 @@ describe("--login-url", () => {
     await expect(started({ ...right, loginSecretFile: secretFile("a\nb") })).rejects.toThrow(/one word/);
   });
 
-  it("works at an edge, and turns authentication on at a member that has no login service", async () => {
+  it("setting the flag on an edge turns authentication on for its member too", async () => {
     const [{ url: loginUrl }, clusterSecretFile] = [await mock(), secretFile()];
     const member = await started({ clusterSecretFile });
     await expect(edgeOf([member], { loginUrl })).rejects.toThrow(/--cluster-secret-file/);

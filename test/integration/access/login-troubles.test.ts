@@ -51,7 +51,7 @@ const publishOf = (payload: string): Packet => ({
   retain: false,
 });
 
-it("a PUBLISH pipelined after CONNECT takes effect only if the service accepts the client", async () => {
+it("a PUBLISH sent right after CONNECT takes effect only if the login service accepts the client", async () => {
   const { node } = await withFunction({}, async (question) =>
     question.password === "fail" ? JSON.parse("") : answerTo(question),
   );
@@ -63,7 +63,7 @@ it("a PUBLISH pipelined after CONNECT takes effect only if the service accepts t
   await expect.poll(() => got).toEqual(["right"]);
 });
 
-it("a client that publishes and disconnects before the service responds has its message delivered, and is not listed", async () => {
+it("a message is delivered even if its publisher disconnects before the login service responds", async () => {
   let hasLeft: Promise<unknown> = Promise.resolve();
   const { node } = await withFunction({}, (question) => hasLeft.then(() => delay(200, answerTo(question))));
   const got = await subscribed(await clientAt(node, ANA), "#");
@@ -72,7 +72,7 @@ it("a client that publishes and disconnects before the service responds has its 
   await expect.poll(async () => (await send(node, "GET /clients")).text()).not.toContain("hasty");
 });
 
-it("a refused or unverified CONNECT does not take over from the client with the same id", async () => {
+it("a CONNECT that the login service has not accepted does not disconnect the client with the same id", async () => {
   const { node } = await withFunction({}, (question) =>
     question.password === "fail" ? JSON.parse("") : answerTo(question),
   );
@@ -83,7 +83,7 @@ it("a refused or unverified CONNECT does not take over from the client with the 
   expect(client.connected).toBe(true);
 });
 
-it("a late acceptance of an earlier CONNECT does not take over from the newer connection", async () => {
+it("when the login service accepts an earlier CONNECT late, a newer connection with the same id stays connected", async () => {
   let answerLate = (): void => undefined;
   const { node, asked } = await withFunction({ loginTimeoutMs: 20_000 }, async (question) => {
     if (question.password === "slow")
@@ -98,7 +98,7 @@ it("a late acceptance of an earlier CONNECT does not take over from the newer co
     will: { topic: "home/ana/a", payload: "will" },
   });
   await expect.poll(() => asked).toHaveLength(1);
-  // The cluster does not order CONNECTs that are less than half a second apart.
+  // Wait a second, because the cluster cannot tell which of two CONNECTs is newer if they are less than half a second apart.
   const askedMs = performance.now();
   await expect.poll(() => performance.now() - askedMs).toBeGreaterThan(1_000);
   const client = await clientAt(node, { ...ANA, clientId: "c" });
@@ -109,7 +109,7 @@ it("a late acceptance of an earlier CONNECT does not take over from the newer co
   await expect.poll(() => got).toEqual(["still here"]);
 });
 
-it("a connection storm while the service hangs does not stall connected clients, streams or local users", async () => {
+it("a connection storm while the login service hangs does not stall clients that are already connected", async () => {
   const service = await mock();
   const node = await started({
     loginUrl: service.url,
@@ -139,7 +139,7 @@ it("a connection storm while the service hangs does not stall connected clients,
   expect(new Set(await Promise.all(crowd))).toEqual(new Set([0]));
 });
 
-it("the wills of clients waiting for a hung service use bounded memory, and other clients can still connect", async () => {
+it("while the login service hangs, the will messages of waiting clients use a bounded amount of memory", async () => {
   let answer = () => {};
   const answered = new Promise<void>((resolve) => {
     answer = resolve;
@@ -162,7 +162,7 @@ it("the wills of clients waiting for a hung service use bounded memory, and othe
   expect([await small, await connack(node, { ...ANA, clientId: "later", will })]).toEqual([0, 0]);
 });
 
-it("an edge uses a service that starts late without a restart, and the member's overview shows the outage", async () => {
+it("an edge that starts before its login service accepts clients once the service is up, without a restart", async () => {
   const [port, clusterSecretFile] = [await freePort(), secretFile()];
   const member = await started({ clusterSecretFile });
   const edge = await edgeOf([member], { loginUrl: `http://127.0.0.1:${port}/`, clusterSecretFile });
@@ -173,7 +173,7 @@ it("an edge uses a service that starts late without a restart, and the member's 
   await expect.poll(() => problemsOf(member)).toMatchObject([{ severity: "warning" }]);
 });
 
-it("a request that the service never responds to times out, freeing its concurrency slot and connection", async () => {
+it("a request that the login service never responds to times out, and frees its concurrency slot", async () => {
   let isClosed = false;
   const service = await mock((_question, response) =>
     response.on("close", () => {
@@ -187,7 +187,7 @@ it("a request that the service never responds to times out, freeing its concurre
   await expect.poll(() => connack(node, ANA)).toBe(0);
 });
 
-it("the service can publish to the node while it handles a login", async () => {
+it("the login service can publish to the node while it handles a login", async () => {
   const service = await mock(async (question, ...rest) => {
     if (question.user === "ana") await post(node, "home/service/seen", "ana", basic("service"));
     usual(question, ...rest);
@@ -198,11 +198,11 @@ it("the service can publish to the node while it handles a login", async () => {
   await expect.poll(() => got).toEqual(["ana"]);
 });
 
-it("unusual passwords and an application's own JWT reach the service unchanged, and are not logged", async () => {
+it("unusual passwords and an application's own JWT reach the login service unchanged, and are not logged", async () => {
   const secrets: string[] = [];
   const service = await mock(({ password, token }, response) => {
     secrets.push(password || token);
-    // In chunks, with a byte order mark and without a content type.
+    // The response is deliberately awkward: it comes in chunks, starts with a byte order mark, and has no content type.
     response.write('\ufeff{"user":');
     response.end('17,"groups":null}');
   });
@@ -220,7 +220,7 @@ it("unusual passwords and an application's own JWT reach the service unchanged, 
   expect(JSON.stringify(node.lines)).not.toMatch(new RegExp(`w0rD|sénha|${jwt}`));
 });
 
-it("an unknown placeholder in the service's grants is logged once, and access why mentions the service", async () => {
+it("an unknown placeholder in a permission from the login service is logged only once", async () => {
   const { node } = await withFunction({}, ({ user }) => ({
     user,
     grants: [{ right: "read", filter: "t/%g/#" }],

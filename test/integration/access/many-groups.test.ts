@@ -16,7 +16,7 @@ await admin.ask("PUT", "/access/issuers?name=idp", issuer);
 
 async function member(count: number) {
   const ids = Array.from({ length: count }, () => randomUUID());
-  // `aio` stands for the other claims of such a token.
+  // The `aio` claim pads the token to the size of a real one from Microsoft Entra.
   const token = await RSA.sign({ sub: randomUUID(), groups: ids, aio: randomBytes(450).toString("hex") });
   const bearer = { authorization: `Bearer ${token}` };
   const answer = await ask(admin.url, "POST /login", bearer);
@@ -28,7 +28,7 @@ const publish = async (topic: string, headers: Headers): Promise<number> =>
   (await ask(admin.url, `POST /topic/messages?topic=${topic}`, headers, `"to ${topic}"`)).status;
 
 test.each([75, 200])(
-  "with %i group ids, the cookie has the token's permissions, including those granted later",
+  "with %i group ids in a token, its login cookie has the same permissions as the token",
   async (count) => {
     const { first, last, bearer, answer, cookie } = await member(count);
     expect(answer.status).toBe(200);
@@ -66,7 +66,7 @@ test("a browser that has a large cookie can log in again and log out", async () 
   expect((await ask(admin.url, "GET /topics", cookie)).status).toBe(401);
 });
 
-test("a cookie whose group digests are missing or come from another cookie gets a 401", async () => {
+test("a login cookie gets a 401 if its hashes of the user's groups are missing or copied from another cookie", async () => {
   const [one, other] = [await member(200), await member(200)];
   const [body, signature, digests] = one.cookie.cookie.split(".");
   expect(digests).toBeDefined();
@@ -77,7 +77,7 @@ test("a cookie whose group digests are missing or come from another cookie gets 
     expect((await ask(admin.url, "GET /topics", { cookie: parts.join(".") })).status).toBe(401);
 });
 
-test("with the token as MQTT password, a persistent session gets messages granted to its groups while offline", async () => {
+test("a persistent session that logged in with a token gets the messages that its groups may read, even from while it was offline", async () => {
   const { first, last, token, bearer } = await member(200);
   await admin.grant(first, "kept/a", ["read", "write"]);
   const options = {

@@ -25,13 +25,13 @@ export interface Cell {
   readonly proof: Proof;
   /** The HTTP status of a refusal: 403 with valid credentials, otherwise 401. */
   readonly refusal: number;
-  /** A prefix among the client's topics that no other cell uses. */
+  /** An unused topic prefix that the client may access. Each check in the permission matrix gets its own. */
   readonly fresh: string;
-  /** A prefix among the client's topics whose `/a` and `/z` have retained messages. */
+  /** A topic prefix that the client may access. Its subtopics `/a` and `/z` already have retained messages. */
   readonly kept: string;
 }
 
-/** A string instead of a probe explains why the protocol does not have that action. */
+/** The probe for each action of one protocol. If the protocol lacks an action, the entry is a string that says why. */
 type Probes = Readonly<Record<Act, ((cell: Cell) => Promise<boolean>) | string>>;
 
 export const pairOf = (prefix: string): string[] => [`${prefix}/a`, `${prefix}/z`];
@@ -82,7 +82,7 @@ function mqttProbes(transport: Transport): Probes {
     will: connected(
       async (device, { stage, node, proof, fresh }) => {
         await device.drop();
-        // The will is published or dropped before the next connection with this id is accepted.
+        // Reconnect with the same client id: the node publishes or drops the will before it accepts this connection.
         await (await Device.open(node, proof, { clientId: fresh }, transport)).drop();
         return stage.has(`${fresh}/a`);
       },
@@ -158,7 +158,7 @@ export function follow({ node, proof }: Cell, prefix: string, query = ""): Promi
   return StreamClient.open(urlOf(node, `/stream?topic=${prefix}/%23${query}`), headersOf(proof), node.http2);
 }
 
-/** The text of a stream up to its sentinel; "" for a refusal. */
+/** Reads a stream until the final `/z` message arrives and returns its text, or "" if the stream is refused. */
 async function streamed(cell: Cell, prefix: string, query = ""): Promise<string> {
   const stream = await follow(cell, prefix, query).catch(({ message }: Error) => message);
   if (typeof stream === "string") {
@@ -191,7 +191,7 @@ const SSE: Probes = {
 
 export const TRANSPORTS: readonly Transport[] = ["3.1.1", "5.0", "WebSocket"];
 
-/** These also run over HTTP/2. */
+/** The probes for the HTTP-based protocols. They are listed separately because they also run over HTTP/2. */
 export const HTTP_PROBES: readonly (readonly [string, Probes])[] = [
   ["HTTP", HTTP],
   ["SSE", SSE],

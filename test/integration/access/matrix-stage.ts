@@ -14,7 +14,7 @@ import { PATIENCE_MS } from "../../support/until.js";
 export interface Ports {
   readonly http: Address;
   readonly mqtt: Address;
-  /** Sends requests over HTTP/2, to `http` as a TLS port. */
+  /** If set, requests use this HTTP/2 `fetch`, and the `http` address is treated as a TLS port. */
   readonly http2?: typeof fetch;
 }
 
@@ -153,7 +153,7 @@ export class Device {
       ...(options.clean === false ? { properties: { sessionExpiryInterval: 600 } } : {}),
       ...options,
     });
-    // Refusals are read from the packets.
+    // Ignore error events, because the test reads refusals from the packets' reason codes.
     this.client.on("error", () => undefined);
     this.client.on("message", (topic) => this.topics.push(topic));
     this.closed = new Promise((resolve) => this.client.once("close", () => resolve()));

@@ -31,7 +31,7 @@ function table(text: string): ReadonlyMap<string, ReadonlySet<string>> {
   );
 }
 
-/** The client "nobody" is anonymous and uses a grant to `@everyone`. The last three have grants, but invalid credentials. */
+/** The permissions before the revocation. "nobody" is anonymous, and the last three clients have invalid credentials. */
 export const BEFORE = table(`
            connect publish retain will subscribe share retained replay history list manage $SYS metrics
   nobody      x       x      x     x       x       x      x       x       x     x     .     .      .
@@ -59,7 +59,7 @@ export const AFTER = table(`
   foreign     .       .      .     .       .       .      .       .       .     .     .     .      .
 `);
 
-/** The required action (of a list, any one), the status that a permitted client gets, and a query and body that change no permission. */
+/** What a route needs and returns: the action (any one of a list), the status when permitted, and a harmless query and body. */
 export type RouteRow = readonly [
   act: Act | readonly Act[] | { readonly all: readonly Act[] } | "public",
   status: number,
@@ -72,7 +72,7 @@ export function permits(acts: ReadonlySet<string>, rule: Exclude<RouteRow[0], "p
   return [rule].flat().some((act) => acts.has(act));
 }
 
-/** By route in /openapi.json. TOPIC is a client's topic with a retained message, and {name} its consumer. For DELETE, neither exists. */
+/** The access rule of each route. TOPIC and {name} stand for the client's own topic and consumer, or for missing ones in a DELETE. */
 export const ROUTES: Readonly<Record<string, RouteRow>> = {
   "GET /healthz": ["public", 200],
   "GET /readyz": ["public", 200],

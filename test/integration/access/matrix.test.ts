@@ -80,7 +80,7 @@ function holds(table: typeof BEFORE, id: number): void {
 
 function holdsOver(table: typeof BEFORE, id: number, isHttp2: boolean): void {
   test.each(isHttp2 ? HTTP_PROBES : PROBES)(
-    "each client can do exactly the permitted actions over %s",
+    "over %s, each client can perform exactly the actions that its permissions allow",
     async (_, probes) => {
       await Promise.all(
         CLIENTS.map(async (name) => {
@@ -100,7 +100,7 @@ function holdsOver(table: typeof BEFORE, id: number, isHttp2: boolean): void {
     ["/stream?", ["publish"]],
     ["/stream?topic=TOPIC&", ["publish", "subscribe"]],
     ["/topics/TOPIC/stream?", ["publish", "subscribe"]],
-  ])("a presence on %s needs the permissions %j", async (path, acts) => {
+  ])("announcing online presence through %s needs the permissions %j", async (path, acts) => {
     await Promise.all(
       CLIENTS.map(async (name) => {
         const { node, proof, refusal, kept, fresh } = cellOf(name, id);
@@ -114,7 +114,7 @@ function holdsOver(table: typeof BEFORE, id: number, isHttp2: boolean): void {
     );
   });
 
-  test("every route accepts or refuses each client as the table says", async () => {
+  test("every HTTP route accepts or refuses each client as the permission table specifies", async () => {
     await Promise.all(
       CLIENTS.map(async (name) => {
         const { node, proof, refusal, kept, fresh } = cellOf(name, id, isHttp2);
@@ -166,7 +166,7 @@ describe("every entry point has an access rule", () => {
       const socket = connect(stage.cluster.node(1).mqtt);
       socket.write(Buffer.concat([login, Buffer.from(hex, "hex")]));
       const answer = await buffer(socket);
-      // Expect at most one refusing CONNACK. A packet that clients must not send may close the connection before it.
+      // The node sends either a refusing CONNACK or nothing, because a forbidden packet may close the connection first.
       if (answer.length > 0)
         expect([answer[0], answer[1], answer[3]! >= 0x80]).toEqual([0x20, answer.length - 2, true]);
       expect(await stage.has("nobody/p")).toBe(false);
@@ -178,7 +178,7 @@ describe.each(sample([1], NODES))("before the revocation, at node %i", (id) => h
 
 describe("before the revocation, at an edge", () => holdsOver(BEFORE, EDGE, false));
 
-/** Opens a subscription, a shared subscription and a stream. Each resolves with a function that checks it after the revocation. */
+/** Opens a client's subscriptions and streams. Each promise gives a function that checks that reader after the revocation. */
 function readersOf(name: string, id: number): Promise<() => Promise<void>>[] {
   const cell = cellOf(name, id);
   const prefix = `${name}/held`;

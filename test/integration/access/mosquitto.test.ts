@@ -90,7 +90,7 @@ async function deliveries(port: number, protocolVersion: 4 | 5): Promise<Record<
   return { refused, ...Object.fromEntries(clients.map(({ name, heard }) => [name, heard])) };
 }
 
-it("with imported password and ACL files, 49 publishes reach the same subscribers as on mosquitto", async ({
+it("with imported password and ACL files, messages reach the same subscribers as on mosquitto", async ({
   skip,
 }) => {
   const program = (name: string): string => findProgram(name) ?? skip(`${name} is not installed here`);

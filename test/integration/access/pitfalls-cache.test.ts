@@ -11,7 +11,7 @@ const GROUPS = [[], ["@g"], ["@g", "@h"], ["@g,@h"], ["@g@h"]];
 const TOPICS = ["a", "A", "b", "B", "a/b", "ab", "a:b", "a/+", "#"];
 const RIGHTS = ["read", "write"] as const;
 
-/** Has enough filters that results are cached by topic. */
+/** The initial access rules. They contain enough filters to make the permission check cache its results by topic. */
 const BASE: readonly AccessChange[] = [
   { op: "set-issuer", name: "idp", settings: "{}" },
   ...RIGHTS.flatMap((right) =>

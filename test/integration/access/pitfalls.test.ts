@@ -40,7 +40,7 @@ test("a user cannot take over another user's session, whether it is connected or
   await (await Device.open(node(3), alice, session)).through("mail/2");
 });
 
-test("wildcards and slashes in a client id do not widen a %c grant", async () => {
+test("a permission with the client id placeholder %c is not widened by wildcards or slashes in the id", async () => {
   const fleet = await userWith("fleet", "d/%c/#", "e/%c", "sentinel");
   const ids = ["", "+", "#", "a/b", "a"];
   const devices = await Promise.all(ids.map((clientId) => Device.open(node(1), fleet, { clientId })));
@@ -51,7 +51,7 @@ test("wildcards and slashes in a client id do not widen a %c grant", async () =>
     expect(await device.through("sentinel"), `id "${ids[at]}"`).toEqual([...own, "sentinel"]);
     expect(await device.publish("d/a/b/x")).toBe(own.length > 0 ? 0 : NOT_AUTHORIZED);
   }
-  // Over MQTT the node replaces an empty client id, so only an HTTP request really has none.
+  // An empty client id can be tested only over HTTP, because over MQTT the node assigns an id.
   expect((await ask(node(1), fleet, "GET /topic/messages?topic=d//x")).status).toBe(403);
 });
 
@@ -67,7 +67,7 @@ test("an offline session's subscriptions deliver nothing from a topic whose perm
   await stage.revoke("traveller", "read", "news/paid");
   await stage.publish(["news/paid", "news/free"]);
   const back = await Device.open(node(2), traveller, session);
-  // The sentinel arrives twice: through the ordinary subscription and through the shared one.
+  // The last message, news/free, arrives twice: through the ordinary subscription and through the shared one.
   await vi.waitUntil(() => back.topics.filter((topic) => topic === "news/free").length === 2, PATIENT);
   expect(back.topics).toEqual(["news/free", "news/free"]);
 });
@@ -102,10 +102,13 @@ test.each([
   ["a wrong aud", tokenOf({ sub: "app", aud: "another service" }), 401, 0x86],
   ["no aud", tokenOf({ sub: "app", aud: undefined }), 401, 0x86],
   ["the name of a user with a password", tokenOf({ sub: "root" }), 401, 0x86],
-])("a token is accepted only if it passes every check: %s", async (_, token, status, code) => {
-  expect((await ask(node(1), token, "GET /node")).status).toBe(status);
-  expect(await new Device(node(1), token).connected).toBe(code);
-});
+])(
+  "a JWT is accepted only if all of its claims and its signature are valid: %s",
+  async (_, token, status, code) => {
+    expect((await ask(node(1), token, "GET /node")).status).toBe(status);
+    expect(await new Device(node(1), token).connected).toBe(code);
+  },
+);
 
 async function cookieOf(name: string): Promise<string> {
   const { password } = await userWith(name, "page");
@@ -141,7 +144,7 @@ test.each([
   ["a truncated user line", { acl: "user torn\ntopic a\nuse", anonymous: true }],
   ["a user line without its name", { acl: "user\ntopic #", anonymous: true }],
   ["a truncated deny line", { acl: "topic #\ntopic deny", anonymous: true }],
-])("an invalid import gets a 400, changes nothing and leaves authentication on: %s", async (_, files) => {
+])("an invalid access import gets a 400 and changes nothing: %s", async (_, files) => {
   const before = await stage.do("GET /access");
   const { status } = await ask(node(1), stage.root.account, "POST /access/import", files);
   expect(await stage.do("GET /access")).toBe(before);
@@ -149,7 +152,7 @@ test.each([
   expect(await new Device(node(1), null).connected).toBe(NOT_AUTHORIZED);
 });
 
-test("when a client's node is killed, its will is dropped if the permission was revoked", async () => {
+test("when a client's node is killed, the client's will is not published if its write permission was revoked", async () => {
   const mortal = await userWith("mortal", "will/revoked", "will/kept");
   const willOf = (topic: string): IClientOptions => ({ will: { topic, payload: Buffer.from("gone") } });
   for (const topic of ["will/revoked", "will/kept"]) await Device.open(node(3), mortal, willOf(topic));
@@ -157,7 +160,7 @@ test("when a client's node is killed, its will is dropped if the permission was 
   await watcher.subscribe("will/#");
   await stage.revoke("mortal", "write", "will/revoked");
   await stage.cluster.node(3).kill();
-  // One log entry closes all connections of the dead node, so both wills have been handled by then.
+  // One log entry closes all of the dead node's connections, so when this will arrives, the other will has been handled too.
   await watcher.through("will/kept");
   await stage.publish(["will/sentinel"]);
   expect(await watcher.through("will/sentinel")).toEqual(["will/kept", "will/sentinel"]);

@@ -7,7 +7,7 @@ import { EC, RSA, startProvider } from "../../unit/security/provider.js";
 import { Admin } from "../clients/closed-node.js";
 import { mqttAt, startTlsNode } from "../tls/support.js";
 
-test("removing a key from the JWKS ends the connections, streams and cookies of its tokens, and no others", async () => {
+test("removing a key from the JWKS disconnects only the clients whose tokens were signed with that key", async () => {
   const { node, close } = await startTlsNode();
   onTestFinished(close);
   const provider = await startProvider([RSA]);

@@ -1,4 +1,4 @@
-/** The format of a backup: its golden file, and every way to damage one. */
+/** Tests the backup file format against a stored reference backup, and checks that every kind of damage is detected. */
 import { Readable } from "node:stream";
 import { expect, it } from "vitest";
 import { BackupReader, BackupWriter } from "../../../src/services/backup/backup-file.js";
@@ -37,7 +37,7 @@ async function outcome(...chunks: Uint8Array[]): Promise<string> {
     );
 }
 
-it("detects every flipped bit, every truncation, an appended byte and a missing frame", async () => {
+it("reading a backup file detects any flipped bit, truncation, appended byte or missing frame", async () => {
   const file = await written(["state.bin", "state.bin"]);
   expect(await outcome(...Array.from(file, (byte) => Uint8Array.of(byte)))).toBe("intact");
   const frame = file.indexOf("data") - 5;
@@ -53,17 +53,17 @@ it("detects every flipped bit, every truncation, an appended byte and a missing 
 });
 
 it.each(["../node.json", "/000000000001.seg", "..\\000000000001.seg", "000000000001.seg\n", "", "state.bin"])(
-  "rejects an additional file named %j, even with a valid checksum",
+  "a backup that contains an unexpected file named %j is rejected, even with a valid checksum",
   async (name) => {
     expect(await outcome(await written(["state.bin", "000000000002.seg", name]))).toBe("backup_damaged");
   },
 );
 
-it("distinguishes a newer format from damage", async () => {
+it("a backup in a newer format is reported as newer, not as damaged", async () => {
   expect(await outcome(await written(["state.bin"], { ...HEADER, version: 2 }))).toBe("data_version");
 });
 
-it("writes the golden file's contents as the same bytes", async () => {
+it("reading the reference backup and writing it again gives identical bytes", async () => {
   const golden = readGolden("backup-v1.txt").get("backup")!;
   const chunks: Uint8Array[] = [];
   const reader = new BackupReader(Readable.from([golden]));

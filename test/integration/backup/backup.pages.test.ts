@@ -13,7 +13,7 @@ import { commandsIn } from "../docs/doc-commands.js";
 import { history, nodeIn, publish, SMALL, said } from "./support.js";
 
 const PORTS = ["1883", "1884", "1885", "7001", "7002", "7003", "8080", "8081", "8082"];
-/** systemd.test.ts and compose-operations.test.ts in test/external/deploy run the commands for the .deb and Compose. */
+/** The page's commands, except those for the .deb and Docker Compose, which tests in test/external/deploy run. */
 const COMMANDS = commandsIn(readText("docs/storage/backup.md")).filter(
   ({ text }) => !/^(sudo|docker compose) /.test(text),
 );
@@ -52,7 +52,7 @@ class Operator {
     }
   }
 
-  /** Returns the nodes that are running afterwards. */
+  /** Runs the commands of these sections of the page, and returns the nodes that are running afterwards. */
   async follow(...sections: string[]): Promise<TestNode[]> {
     for (const { section, text } of COMMANDS) if (sections.includes(section)) await this.type(text);
     return await Promise.all(this.#starts);
@@ -67,7 +67,7 @@ class Operator {
   }
 }
 
-it("a single node's backup is restored as one node and as three, and one of those is recovered and grows to three again", async () => {
+it("the documented commands back up a node, restore it as one or three nodes, and recover a cluster from one survivor", async () => {
   const operator = new Operator();
   for (const port of PORTS) operator.ports.set(port, String(await freePort()));
   await operator.type("npx jangada serve --data-dir data/first");

@@ -28,7 +28,7 @@ async function records(node: TestNode, topic: string): Promise<Pulled["messages"
   return (await ask<Pulled>(node, `GET /topic/messages?topic=${encodeURIComponent(topic)}`)).messages;
 }
 
-/** A way to replace a node. Call it before anything is stored; the function that it returns stops the original and starts the replacement. */
+/** Prepares one way of replacing a node, before anything is stored. The returned function stops the node and starts its replacement. */
 type Way = (original: TestNode, dir: string) => Promise<() => Promise<TestNode>>;
 
 const restored: Way = async (original, dir) => async () => {
@@ -65,48 +65,45 @@ async function begin(way: Way): Promise<{ original: TestNode; replace: () => Pro
 
 const WAYS = Object.entries({ restored, recovered, copied });
 
-it.each(WAYS)(
-  "a %s node calls a webhook only after it is resumed, with the old secret and ids",
-  async (_, way) => {
-    const { original, replace } = await begin(way);
-    const calls: { headers: Record<string, string>; body: string }[] = [];
-    let hangs = false;
-    const endpoint = await standIn(({ headers, body }, response) => {
-      calls.push({ headers: headers as Record<string, string>, body: String(body) });
-      if (!hangs) response.end();
-    });
-    const settings = { filters: ["orders"], to: endpoint.url, ackWaitSeconds: 600 };
-    const { secret } = await ask<{ secret: string }>(original, "PUT /consumers/crm", settings);
-    await ask(original, "POST /topics/orders/messages", 1);
-    await expect.poll(() => ask(original, "GET /consumers/crm")).toMatchObject({ done: 1 });
-    hangs = true;
-    for (const order of [2, 3]) await ask(original, "POST /topics/orders/messages", order);
-    await expect.poll(() => calls.length).toBe(2);
-    const open = calls.splice(0)[1]!;
+it.each(WAYS)("a %s node calls no webhook until the operator resumes the webhook", async (_, way) => {
+  const { original, replace } = await begin(way);
+  const calls: { headers: Record<string, string>; body: string }[] = [];
+  let hangs = false;
+  const endpoint = await standIn(({ headers, body }, response) => {
+    calls.push({ headers: headers as Record<string, string>, body: String(body) });
+    if (!hangs) response.end();
+  });
+  const settings = { filters: ["orders"], to: endpoint.url, ackWaitSeconds: 600 };
+  const { secret } = await ask<{ secret: string }>(original, "PUT /consumers/crm", settings);
+  await ask(original, "POST /topics/orders/messages", 1);
+  await expect.poll(() => ask(original, "GET /consumers/crm")).toMatchObject({ done: 1 });
+  hangs = true;
+  for (const order of [2, 3]) await ask(original, "POST /topics/orders/messages", order);
+  await expect.poll(() => calls.length).toBe(2);
+  const open = calls.splice(0)[1]!;
 
-    const node = await replace();
-    hangs = false;
-    await ask(node, "POST /topics/orders/messages", 4);
-    // Another consumer's webhook call shows that the node has had time to call the paused one.
-    const witness = await standIn((_, response) => void response.end());
-    await ask(node, "PUT /consumers/witness", { filters: ["orders"], to: witness.url, from: "earliest" });
-    await expect.poll(() => ask(node, "GET /consumers/witness")).toMatchObject({ done: 4 });
-    expect(calls).toEqual([]);
-    const lastError = { message: expect.stringContaining("resume the consumer") };
-    expect(await ask(node, "GET /consumers/crm")).toMatchObject({
-      state: "paused",
-      lag: 3,
-      open: 0,
-      lastError,
-    });
+  const node = await replace();
+  hangs = false;
+  await ask(node, "POST /topics/orders/messages", 4);
+  // Wait for another consumer's webhook call. By then the node would also have called the paused webhook, if it were going to.
+  const witness = await standIn((_, response) => void response.end());
+  await ask(node, "PUT /consumers/witness", { filters: ["orders"], to: witness.url, from: "earliest" });
+  await expect.poll(() => ask(node, "GET /consumers/witness")).toMatchObject({ done: 4 });
+  expect(calls).toEqual([]);
+  const lastError = { message: expect.stringContaining("resume the consumer") };
+  expect(await ask(node, "GET /consumers/crm")).toMatchObject({
+    state: "paused",
+    lag: 3,
+    open: 0,
+    lastError,
+  });
 
-    await ask(node, "PATCH /consumers/crm", { paused: false });
-    await expect.poll(() => ask(node, "GET /consumers/crm")).toMatchObject({ done: 4, lag: 0 });
-    const verified = calls.map(({ body, headers }) => new Webhook(secret).verify(body, headers));
-    expect(verified).toMatchObject([{ payload: "2" }, { payload: "3" }, { payload: "4" }]);
-    expect(calls[0]!.headers["webhook-id"]).toBe(open.headers["webhook-id"]);
-  },
-);
+  await ask(node, "PATCH /consumers/crm", { paused: false });
+  await expect.poll(() => ask(node, "GET /consumers/crm")).toMatchObject({ done: 4, lag: 0 });
+  const verified = calls.map(({ body, headers }) => new Webhook(secret).verify(body, headers));
+  expect(verified).toMatchObject([{ payload: "2" }, { payload: "3" }, { payload: "4" }]);
+  expect(calls[0]!.headers["webhook-id"]).toBe(open.headers["webhook-id"]);
+});
 
 it.each(WAYS)(
   "a %s node keeps its pull consumers' leases, dead letters and delayed messages",
@@ -125,7 +122,7 @@ it.each(WAYS)(
     expect((await pull(original, "max=1")).jobs).toEqual(["job 4, attempt 1"]);
 
     const node = await replace();
-    // Startup renews the lease of job 4, for the duration that is configured at that time.
+    // At startup the node renews the lease of job 4 for only one second, so wait until that lease expires.
     await expect.poll(() => ask(node, "GET /consumers/jobs")).toMatchObject({ open: 1 });
     await ask(node, "PATCH /consumers/jobs", { ackWaitSeconds: 600 });
     expect(await ask(node, "POST /consumers/jobs/ack", { done: [held] })).toEqual({ stale: [held] });
@@ -153,7 +150,7 @@ it.each(WAYS)(
 );
 
 it.each(WAYS)(
-  "a %s node clears a raised alarm without repeating it, and raises an alarm for a silence that began earlier",
+  "a %s node keeps the state of its alarms, so a raised alarm is not raised a second time",
   async (_, way) => {
     const { original, replace } = await begin(way);
     await expect.poll(() => ask(original, "PUT /alarms/hot", { filter: "t", when: "> 8" })).toBeDefined();

@@ -12,7 +12,7 @@ vi.mock(import("../../../src/store/file-system.js"), async (original) => {
   return { ...real, diskSpace: async (path: string) => (path === disk.path ? disk : real.diskSpace(path)) };
 });
 
-it("a backup stops before it fills the disk, and leaves the earlier ones", async () => {
+it("a backup stops before it fills the disk, and keeps the earlier backup files", async () => {
   const folder = testDirectory("backups");
   const { dataDir, url } = await nodeIn(testDirectory("data"));
   const local = `--data-dir ${dataDir}`;
@@ -28,7 +28,7 @@ it("a backup stops before it fills the disk, and leaves the earlier ones", async
   await expectRefused(`${folder} --keep 1 ${remote}`);
   await expectRefused(`${folder}/one.backup ${local}`);
 
-  // There is space for the backup, but not for the node's data to grow by the same amount.
+  // The backup fits, but would leave less free space than the node needs to grow by the backup's size.
   disk.freeBytes = 4 * 2 ** 30 + statSync(join(folder, before[0]!)).size + 16;
   await expectRefused(`${folder} --keep 1 ${local}`);
   expect(await said(`backup ${folder} --keep 1 ${remote}`)).toContain("deleted");

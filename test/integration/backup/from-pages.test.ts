@@ -13,7 +13,7 @@ async function statusOf(url: string, headers: Record<string, string>): Promise<n
   return response.status;
 }
 
-it("only an administrator on the node's own page gets a backup, at a member and at an edge", async () => {
+it("a web page can download a backup only if it is the node's own page and its user is an administrator", async () => {
   const config = { corsOrigins: [LISTED], clusterSecretFile: secretFile() };
   const member = await started(config);
   expect(await statusOf(member.url, { origin: member.url })).toBe(403);

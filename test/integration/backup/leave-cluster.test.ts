@@ -1,4 +1,4 @@
-/** Packet identifiers and revisions that the old cluster used after a backup must not affect the restored one. */
+/** After a backup, the old cluster goes on issuing packet identifiers and cookies. Tests that these do not affect the restored one. */
 import { expect, it } from "vitest";
 import { ANONYMOUS_IDENTITY } from "../../../src/base/access/model.js";
 import { Driver } from "../../unit/state-machine/driver.js";
@@ -14,7 +14,7 @@ function leave(driver: Driver): void {
   driver.restart();
 }
 
-it("a QoS 2 message is stored although its packet identifier was in use at the time of the backup", () => {
+it("after a restore, a new QoS 2 message is stored even if it reuses a packet identifier from the backup", () => {
   const driver = new Driver();
   const publish = (): string => {
     driver.apply(open("device"));

@@ -6,7 +6,7 @@ import { readText } from "../../tidy/source.js";
 import { run } from "../cli/in-process.js";
 import { node, problem } from "../cli/support.js";
 
-/** The two messages in which a node advises a local read, taken from its source so that they stay current. */
+/** The two error messages in which a node suggests a local read. They are read from the source code so that they stay current. */
 const DETAILS = ["cluster/reads.ts", "cluster/member-reports.ts"].map(
   (file) => /"([^"]*consistency=local)"/.exec(readText(file))?.[1] ?? "",
 );
@@ -29,12 +29,12 @@ it.each([
   "sessions rm a",
   "topics create a",
   "user ls",
-])("jangada %s has no --local, so it only advises a retry", async (line) => {
+])("without a leader, jangada %s advises only a retry, because it has no --local flag", async (line) => {
   for (const detail of DETAILS) expect((await withoutLeader(line, detail)).stderr).toMatch(/; retry\n$/);
 });
 
 it.each(["cluster status", "sessions ls", "sessions show a", "topics ls", "topics show a"])(
-  "jangada %s advises --local, and reads locally with it",
+  "without a leader, jangada %s suggests --local, and that flag makes it read locally",
   async (line) => {
     for (const detail of DETAILS)
       expect((await withoutLeader(line, detail)).stderr).toMatch(/; retry, or ask with --local\n$/);

@@ -47,7 +47,7 @@ function survivor(): string {
   return copy;
 }
 
-it("changes nothing until it is confirmed, then keeps the whole log", async () => {
+it("jangada recover changes nothing until it is confirmed, and then keeps the whole log", async () => {
   const data = survivor();
   const recover = (more = "") => said(`recover --data-dir ${data} ${more}`);
   writeFileSync(`${data}/reserve`, "room");
@@ -65,7 +65,7 @@ it("changes nothing until it is confirmed, then keeps the whole log", async () =
   expect(existsSync(`${data}/typo`)).toBe(false);
 });
 
-it("can be repeated after an interruption at each step, and the node refuses to start until then", async () => {
+it("after an interrupted jangada recover, the node refuses to start until the command is repeated", async () => {
   const data = survivor();
   const { append } = SegmentLog.prototype;
   const { unlink } = nodeDisk;

@@ -19,7 +19,7 @@ import { history, nodeIn, publish, SMALL, said } from "./support.js";
 const GOLDEN = readGolden("backup-v1.txt").get("backup")!;
 const BASE = { ...defaultConfig(), ...SMALL, mqttPort: 0, httpPort: 0 };
 
-it("a restore keeps event ids, idempotency keys and shared subscriptions, and reports a gap to a reader that was ahead, even if the old node's clock was in the future", async () => {
+it("a restored node keeps the backup's event ids and sessions, and reports a gap to a subscriber that had read past the backup", async () => {
   const dir = emptyFolder();
   await (await openDataDirectory(`${dir}/old`, "1", 0, Date.now() * 2)).unlock();
   const old = await nodeIn(`${dir}/old`);
@@ -60,12 +60,12 @@ it("a restore keeps event ids, idempotency keys and shared subscriptions, and re
   await back.endAsync();
 });
 
-it("the advice after a restore names a retention age that keeps the backup's messages", () => {
+it("the hint printed after a restore suggests a --retention-age long enough to keep the backup's messages", () => {
   expect(retentionAdvice(-5)).toMatch(/ 0h old.*older than 24h.*--retention-age 2d /s);
   expect(retentionAdvice(100 * 3_600_000)).toMatch(/100h old.*ALL messages.*--retention-age 6d /s);
 });
 
-it("the golden file is restored with its user after a damaged copy has failed, but never over existing data", async () => {
+it("after a damaged backup fails to restore, an intact one can be restored into the same directory", async () => {
   const dir = emptyFolder();
   const restore = () => said(`restore ${dir}/b --data-dir ${dir}/new`);
   writeFileSync(`${dir}/b`, GOLDEN.subarray(0, -1));
@@ -87,7 +87,7 @@ it("the golden file is restored with its user after a damaged copy has failed, b
   expect(retained).toMatchObject({ id: "1-0-mffp", payload: "hello" });
 });
 
-it("an initial member with a restored backup and one without reject each other, and neither serves", async () => {
+it("a new cluster does not start if only one of its two members was restored from the backup", async () => {
   const dir = emptyFolder();
   writeFileSync(`${dir}/b`, GOLDEN);
   await said(`restore ${dir}/b --data-dir ${dir}/1`);
@@ -103,7 +103,7 @@ it("an initial member with a restored backup and one without reject each other, 
   await Promise.all(starts.map((start) => expect(start).rejects.toThrow("before it served")));
 });
 
-it("a node without users audits backups, refuses them to web pages, and requires authentication once they contain the cookie key", async () => {
+it("on a node without users, a backup requires authentication once it would contain the cookie signing key", async () => {
   const dir = emptyFolder();
   const info = vi.fn();
   const node = await startNode(
@@ -139,7 +139,7 @@ it("a failed backup keeps the earlier file, and leaves no partial one", async ()
 it.each([
   ["installs a snapshot", { machine: new Machine() }],
   ["sheds its messages", { needsSnapshot: true }],
-])("a backup fails if the node %s meanwhile", async (_, change) => {
+])("a backup fails if the node %s while the backup is running", async (_, change) => {
   const release = vi.fn();
   const write = async (): Promise<void> => {
     Object.assign(replica, change);

@@ -25,7 +25,7 @@ async function lastBackupAt({ url }: TestNode): Promise<number | null> {
   return atMs;
 }
 
-it("the timer's command keeps seven backups, and the newest restores all data", async () => {
+it("the backup command of the systemd recipe keeps seven backups, and the newest restores all data", async () => {
   const folder = join(testDirectory("backups"), "new");
   const node = await nodeIn(testDirectory("data"));
   const unit = readText("docs/recipes/jangada-backup.service");
@@ -51,7 +51,7 @@ it("the timer's command keeps seven backups, and the newest restores all data", 
     );
 });
 
-it("deletes only its own cluster's dated backups and abandoned partial files", async () => {
+it("backup --keep deletes only its own cluster's dated backups and abandoned partial files", async () => {
   const folder = testDirectory("backups");
   const node = await nodeIn(testDirectory("data"));
   await publish(node.url, "monday");
@@ -85,7 +85,7 @@ it("deletes only its own cluster's dated backups and abandoned partial files", a
   expect(namesIn(folder)).toHaveLength(kept.length + 3);
 });
 
-it("neither deletes nor confirms after a damaged download, and works with a 1.0.0 node", async () => {
+it("backup --keep deletes no older backup when the download is truncated", async () => {
   const folder = testDirectory("backups");
   await backUp(folder, (await nodeIn(testDirectory("data"))).url);
   const before = namesIn(folder);
@@ -107,7 +107,7 @@ it("neither deletes nor confirms after a damaged download, and works with a 1.0.
   expect(namesIn(folder)).toEqual([expect.not.stringContaining(before[0]!)]);
 });
 
-it("rejects --keep without a directory, and --keep 0", async () => {
+it("backup rejects --keep without a directory, and --keep 0", async () => {
   const folder = testDirectory("backups");
   const { url, seen } = await standIn((_, response) => response.end());
   writeFileSync(join(folder, "file"), "");
@@ -121,7 +121,7 @@ it("rejects --keep without a directory, and --keep 0", async () => {
   expect(seen).toEqual([]);
 });
 
-it("keeps the time of the last backup across a restart, unless it is in the future or damaged", async () => {
+it("a node remembers the time of its last backup across a restart, unless the stored time is damaged or in the future", async () => {
   const dataDir = testDirectory("data");
   let node = await nodeIn(dataDir);
   await (await fetch(`${node.url}/backup`, { method: "POST" })).arrayBuffer();
@@ -137,7 +137,7 @@ it("keeps the time of the last backup across a restart, unless it is in the futu
   }
 });
 
-it("a backup through an edge is known to every member, including one that was down", async () => {
+it("after a backup through an edge, every member reports the backup's time, even one that was down", async () => {
   const members = await Promise.all(
     ["1", "2", "3"].map(async (id) => ({ id, port: await freePort(), dataDir: testDirectory("data") })),
   );
@@ -156,7 +156,7 @@ it("a backup through an edge is known to every member, including one that was do
   await expect.poll(() => lastBackupAt(returned)).toBe(atMs);
 });
 
-it("reads the last-backup.json of release 1.1.0", async () => {
+it("a node reads the time of its last backup from a last-backup.json written by release 1.1.0", async () => {
   const dataDir = testDirectory("data");
   await (await nodeIn(dataDir)).stop();
   writeFileSync(join(dataDir, "groups/0/last-backup.json"), '{"atMs":1700000000000}');

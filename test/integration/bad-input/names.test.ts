@@ -56,7 +56,7 @@ describe.each([
     await expect.poll(clientIds).toEqual([]);
   });
 
-  it("does not bypass --deny-subscribe or attract messages of other topics", async () => {
+  it("as a client id and user name neither bypasses --deny-subscribe nor receives messages of other topics", async () => {
     const client = await connected(name, name);
     client.send(subscribePacket(1, 1, "secret/#", "own/+"));
     await client.expect("90 04 00 01 80 01");
@@ -76,7 +76,7 @@ describe("control characters", () => {
     ["escape", "\u001b[2J"],
     ["a C1 control", "a\u0085b"],
     ["DEL", "a\u007f"],
-  ])("in a client id (%s) get the CONNACK code for a rejected identifier", async (_name, id) => {
+  ])("in a client id (%s) cause CONNACK code 2, identifier rejected", async (_name, id) => {
     const client = await RawClient.open(node.mqttPort);
     client.send(packet(0x10, text("MQTT"), bytes("04 02 00 00"), text(id)));
     await client.expect("20 02 00 02");

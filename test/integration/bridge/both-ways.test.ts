@@ -107,7 +107,7 @@ describe.for([
     }
   });
 
-  it("each mapping has its own prefixes and direction", async (context) => {
+  it("each topic mapping of a bridge applies its own prefixes and direction", async (context) => {
     const to = await start(context);
     const name = `map${++bridges}`;
     const [near, far] = [await here(`${name}/#`), await sideAt(to, "#")];

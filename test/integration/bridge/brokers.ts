@@ -31,7 +31,7 @@ export async function startJangada(): Promise<string> {
   return `mqtt://127.0.0.1:${node.mqttPort}`;
 }
 
-/** Starts mosquitto with `lines` after its listener; they refer to `files` as `DIR/NAME`. Returns `127.0.0.1:PORT`, or skips. */
+/** Starts mosquitto with these config lines and returns its address, or skips the test. The lines refer to `files` as `DIR/NAME`. */
 export async function startMosquitto(
   { skip }: TestContext,
   lines = "allow_anonymous true",

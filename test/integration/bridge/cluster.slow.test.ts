@@ -12,7 +12,7 @@ import { Api } from "../consumers/api.js";
 import { PlayedBroker } from "./brokers.js";
 import { CONNECTED } from "./support.js";
 
-it("an incoming message is acknowledged only after a majority has stored it", async () => {
+it("a bridge acknowledges an incoming message only after a majority of the nodes has stored it", async () => {
   const directory = testDirectory("bridge");
   const cluster = await autoClose(Cluster.start({ size: 2, testbed: new LoopbackTestbed(directory) }));
   const other = await PlayedBroker.start();

@@ -50,14 +50,14 @@ it("consumer add and set report whether the bridge connected, and if not, why", 
   expect((await consumer("ls")).out).toBe(
     `up\tactive\tlag 0\topen 0\tdead 0\ta/#\tbridged to ${url}\tconnected\treceived 0\n`,
   );
-  // When the node responds to the change, the connection with the old settings is still up.
+  // The old connection is still up when the node confirms the change, so the command must wait for the new connection's result.
   const again = await consumer("set", "up", ...wrong, "--json");
   expect(JSON.parse(again.out)).toMatchObject({ state: "down", link: { connected: false } });
   await consumer("pause", "up");
   expect((await consumer("set", "up", "--prefix", "b/")).notes).toContain("jangada consumer resume up");
 });
 
-it("consumer set warns about a subscription that the remote broker refused", async () => {
+it("consumer set warns when the remote broker refuses one of the bridge's subscriptions", async () => {
   const { url } = await PlayedBroker.start({ grant: () => 0x87 });
   await api.add("deaf", { to: url, in: ["secret/#"] });
   await api.shows("deaf", { link: { connected: true }, lastError: { at: expect.any(Number) } });
@@ -146,7 +146,7 @@ it("an invalid bridge flag exits 2 with an error that names the flag and hides t
   }
 });
 
-it("the overview and the metrics show the connection state and the counts for both directions", async () => {
+it("the overview and the metrics show a bridge's connection state and its message counts in both directions", async () => {
   const other = await PlayedBroker.start();
   await connectBridge(api, "good", { to: other.url, in: ["down/#"] });
   await failureOf(api, "bad", { to: (await wantsSesame()).url });

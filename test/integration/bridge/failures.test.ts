@@ -46,20 +46,20 @@ function passwordLine(user: string, password: string): string {
   return `${user}:$6$${salt.toString("base64")}$${hash}\n`;
 }
 
-it("with nothing listening on the port, the error says that the connection was refused", async () => {
+it("a bridge to a port where nothing listens reports that the connection was refused", async () => {
   const port = await freePort();
   expect(await failure({ to: `mqtt://127.0.0.1:${port}` })).toMatch(
     new RegExp(`127.0.0.1:${port}.*refused.*port`, "i"),
   );
 });
 
-it("with an SSH or HTTP server on the port, the error suggests another port or ws://", async () => {
+it("a bridge to an SSH or HTTP server reports an error that suggests another port or ws://", async () => {
   const to = `mqtt://${await serve(createServer((socket) => socket.end("SSH-2.0-OpenSSH_9.2\r\n")))}`;
   expect(await failure({ to })).toMatch(/not respond in MQTT.*port/);
   expect(await failure({ to: node.url.replace("http", "mqtt") })).toMatch(/ws:\/\//);
 });
 
-it("with a WebSocket path that returns 404, the error points to the path", async () => {
+it("a bridge to a WebSocket path that returns 404 reports an error about the path", async () => {
   const site = await serve(createHttpServer((_, response) => response.writeHead(404).end()));
   expect(await failure({ to: `ws://${site}/elsewhere` })).toMatch(/404.*path/);
 });
@@ -72,14 +72,14 @@ it("when the remote broker refuses a subscription, the error names its filter", 
 });
 
 describe("with mosquitto:", () => {
-  it("the right password connects, and a wrong or missing one gives an error that names the flag", async (context) => {
+  it("a bridge connects with the right password, and otherwise its error names the flag to fix", async (context) => {
     const to = `mqtt://${await startMosquitto(context, "password_file DIR/users", { users: passwordLine("ann", "sesame") })}`;
     await works({ to, username: "ann", password: "sesame" });
     expect(await failure({ to, username: "ann", password: "barley" })).toMatch(/ann.*--remote-password-file/);
     expect(await failure({ to })).toMatch(/--remote-user/);
   });
 
-  it("TLS connects with the right CA, and otherwise the error suggests --remote-ca or mqtts://", async (context) => {
+  it("a bridge connects over TLS with the right CA, and otherwise its error suggests --remote-ca or mqtts://", async (context) => {
     const place = await startMosquitto(context, TLS, FILES);
     const to = `mqtts://${place}`;
     await works({ to, ca: root.cert });
@@ -106,7 +106,7 @@ describe("with mosquitto:", () => {
     expect(await failure({ to, ca: root.cert })).toMatch(/expired.*renew/i);
   });
 
-  it("a trusted client certificate connects, and a missing or untrusted one gives an error that names --remote-cert", async (context) => {
+  it("a bridge connects with a trusted client certificate, and otherwise its error suggests --remote-cert", async (context) => {
     const to = `mqtts://${await startMosquitto(context, `${TLS}\nrequire_certificate true`, FILES)}`;
     await works({ to, ca: root.cert, ...device });
     expect(await failure({ to, ca: root.cert })).toMatch(/client certificate.*--remote-cert/);
@@ -120,7 +120,7 @@ describe("with mosquitto:", () => {
   });
 });
 
-it("with aedes (MQTT 3.1.1 only), a password connects, and a wrong password or protocol names the remedy", async () => {
+it("a bridge to aedes (MQTT 3.1.1 only) connects with the right password, and otherwise its error names the flag to fix", async () => {
   const to = await startAedes({
     authenticate: (_client, _user, password, done) => done(null, String(password) === "sesame"),
   });
@@ -129,7 +129,7 @@ it("with aedes (MQTT 3.1.1 only), a password connects, and a wrong password or p
   expect(await failure({ to, protocol: "5.0" })).toMatch(/version of MQTT.*--protocol auto/);
 });
 
-it("with Jangada, TLS, WebSocket, passwords and client certificates connect, and mistakes name the remedy", async () => {
+it("a bridge connects to another Jangada node over TLS or WebSocket, with a password or a client certificate", async () => {
   const other = await autoClose(startTlsNode());
   const admin = await Admin.close(`http://${other.node.http}`);
   const { password } = await admin.addUser("site-7", "#");

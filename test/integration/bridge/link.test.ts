@@ -52,11 +52,11 @@ it("the bridge respects Receive Maximum, and advances its cursor only on PUBACK"
   });
   await connectBridge(api, "window", { to: other.url, in: ["probe"] });
   await api.publishMany("window/a", 10);
-  // A connection begins with one message at a time, and each PUBACK allows one more.
+  // The bridge starts with one message in flight, and each PUBACK raises that number by one, up to Receive Maximum.
   for (const [done, open] of [1, 2, 3, 3, 3, 3, 3, 3, 2, 1].entries()) {
     await api.shows("window", { done, lag: 10 - done });
     await until(() => other.payloads.length >= done + open);
-    // Anything that the bridge had sent beyond the window would arrive before its PUBACK for this probe.
+    // Send a probe and wait for its PUBACK. If the bridge had sent too many messages, they would arrive before that PUBACK.
     other.publish(done + 1, "probe", "");
     await until(() => other.got("puback").length > done);
     expect(other.payloads).toHaveLength(done + open);
@@ -78,7 +78,7 @@ it("after a lost connection, unacknowledged messages are resent in order", async
   expect(other.payloads.join("")).toBe("012345345");
 });
 
-it("a refused message becomes a dead letter with the reason, and a redrive resends it", async () => {
+it("a message that the remote broker refuses becomes a dead letter, and can be sent again from there", async () => {
   let isAllowed = false;
   const other = await PlayedBroker.start({
     answer: ({ topic }) => (topic === "site/refusal/no" && !isAllowed ? 0x87 : 0),
@@ -93,12 +93,12 @@ it("a refused message becomes a dead letter with the reason, and a redrive resen
   isAllowed = true;
   await api.do("POST /consumers/refusal/redrive");
   await api.shows("refusal", { done: 2, dead: 0, lag: 0 });
-  // The first refusal came before any message was accepted, so it does not count as an attempt. Two attempts and the redrive follow.
+  // The refused message is sent four times: once before any success (not counted as an attempt), twice as attempts, and once requeued.
   const [no, yes] = ["site/refusal/no", "site/refusal/yes"];
   expect(other.got("publish").map(({ topic }) => topic)).toEqual([no, yes, no, no, no]);
 });
 
-it("a Quota Exceeded PUBACK is treated as an outage, and the message is resent", async () => {
+it("the bridge treats a Quota Exceeded PUBACK as an outage, and resends the message", async () => {
   const codes = [0x97];
   const other = await PlayedBroker.start({ answer: () => codes.shift() ?? 0 });
   await connectBridge(api, "quota", { to: other.url, maxAttempts: 1 });
@@ -130,7 +130,7 @@ it("a message over the remote Maximum Packet Size becomes a dead letter without 
   expect(other.payloads).toEqual(["small"]);
 });
 
-it("an incoming message that can never be stored is acknowledged and counted as refused, and later ones are stored", async () => {
+it("the bridge acknowledges and drops an incoming message that is too large, and stores the next one", async () => {
   const own = await autoClose(startTestNode({ payloadBytesMax: 1_024 }));
   const at = new Api(own.url);
   const other = await PlayedBroker.start();
@@ -143,7 +143,7 @@ it("an incoming message that can never be stored is acknowledged and counted as 
   expect(await storedIn("a/b", at)).toEqual(["fine"]);
 });
 
-it("pausing disconnects, and changing the settings reconnects with the new ones", async () => {
+it("pausing a bridge disconnects it, and changing its settings makes it reconnect with the new values", async () => {
   const other = await PlayedBroker.start({
     connack: () => ({ sessionPresent: other.got("connect").length > 1 }),
   });
@@ -177,7 +177,7 @@ it("when the first address resets the connection, the bridge uses its fallback",
   expect(other.payloads).toEqual(["1"]);
 });
 
-it("a broker that disconnects on every message causes no dead letters", async () => {
+it("when the remote broker disconnects on every message, the bridge keeps retrying and creates no dead letters", async () => {
   let isFull = true;
   const other = await PlayedBroker.start({ answer: () => (isFull ? "hang up" : 0) });
   await connectBridge(api, "full", { to: other.url, maxAttempts: 1 });

@@ -32,7 +32,7 @@ async function outage(name: string, line: TcpProxy, during: () => Promise<unknow
   await api.shows(name, CONNECTED);
 }
 
-it("after an outage, a retained value that changed remotely at QoS 0 arrives, and unchanged ones are not repeated", async (context) => {
+it("after an outage, the bridge delivers a remote retained value that changed, and does not repeat unchanged ones", async (context) => {
   const url = `mqtt://${await startMosquitto(context)}`;
   const [line, far, near] = [await lineTo(url), await sideAt(url, "door/#"), await here("door/#")];
   await connectBridge(api, "door", { to: urlOf(line), filters: [], in: ["door/#"], protocol: "5.0" });
@@ -55,7 +55,7 @@ it("messages from a remote shared subscription arrive under their original topic
   await near.hears("jobs/a 1");
 });
 
-it("topics under $aws/ cross with a local prefix", async () => {
+it("remote topics that start with $aws/ cross the bridge when they are mapped to a local prefix", async () => {
   const other = await PlayedBroker.start();
   const mappings = [{ pattern: "#", direction: "both", localPrefix: "aws/", prefix: "$aws/" }];
   await connectBridge(api, "shadow", { to: other.url, filters: [], mappings });
@@ -70,7 +70,7 @@ it.for([
   ["clean", { cleanSession: true }],
   ["drop", { mappings: [{ pattern: "drop/#", direction: "both", outage: "drop" }], filters: [], in: [] }],
 ] as const)(
-  "with the %s setting, messages from an outage are dropped, but the last retained value is sent",
+  "a bridge with the %s setting drops messages from an outage, but still sends the last retained value",
   async ([name, settings], context) => {
     const url = `mqtt://${await startMosquitto(context)}`;
     const [line, far, near] = [
@@ -92,7 +92,7 @@ it.for([
   },
 );
 
-it("with a clean session, a mapping with outage: keep still queues its outgoing messages", async (context) => {
+it("a topic mapping with `outage: keep` queues outgoing messages during an outage, even if the bridge uses a clean session", async (context) => {
   const url = `mqtt://${await startMosquitto(context)}`;
   const [line, far] = [await lineTo(url), await sideAt(url, "mixed/#")];
   const mappings = [{ pattern: "mixed/kept", direction: "out", outage: "keep" }];
@@ -107,7 +107,7 @@ it.for([
   ["some", ["some/a"], []],
   ["all", ["all/a", "all/b"], ["all/a 1", "all/b 1"]],
 ] as const)(
-  "a remote broker missing %s of its own retained messages gets them back only if it lost them all",
+  "when the remote broker loses %s of the retained messages that it sent, the bridge sends them back only after a total loss",
   async ([name, missing, restored], context) => {
     const url = `mqtt://${await startMosquitto(context)}`;
     const [line, far, near] = [await lineTo(url), await sideAt(url, `${name}/#`), await here(`${name}/#`)];
@@ -139,7 +139,7 @@ it.for([
   ["health/site", { notificationTopic: "health/site" }],
   ["$SYS/broker/connection/site-7/state", {}],
 ] as const)(
-  "the notification topic %s shows 1 when connected and 0 when not, on both sides",
+  "the bridge's status topic %s shows 1 while it is connected and 0 otherwise, on both brokers",
   async ([topic, settings], context) => {
     const url = `mqtt://${await startMosquitto(context)}`;
     const [line, far, near] = [await lineTo(url), await sideAt(url, topic), await here(topic)];
@@ -233,7 +233,7 @@ it("a message is stored once even if the remote broker ignores No Local", async 
   await near.hears("echo/a 1", "echo/a 2", "echo/a theirs");
 });
 
-it("an incoming empty user property is kept when its name is repeated", async () => {
+it("an empty user property of an incoming message is kept, even if another property has the same name", async () => {
   const other = await PlayedBroker.start();
   await connectBridge(api, "pairs", { to: other.url, in: ["pairs/#"] });
   other.publish(1, "pairs/a", "", { properties: { userProperties: { e: ["", "2"] } } });
@@ -263,7 +263,7 @@ it.for([
   ["mosquitto", "5.0"],
   ["mosquitto", "3.1.1"],
 ] as const)(
-  "a message queued at %s during an outage is not taken as a request's reply (MQTT %s)",
+  "a message that %s queued during an outage is not mistaken for the reply to a new request (MQTT %s)",
   async ([other, protocol], context) => {
     const to = other === "Jangada" ? await startJangada() : `mqtt://${await startMosquitto(context)}`;
     const name = `plug-${other}-${protocol}`;
@@ -278,7 +278,7 @@ it.for([
     });
     let asked: Promise<Response> | undefined;
     await outage(name, line, async () => {
-      // This is more than a broker sends at once over MQTT 3.1.1.
+      // Queue 50 messages, which is more than a broker sends at once over MQTT 3.1.1.
       for (let left = 50; left > 0; left -= 1) await plug.say(`${name}/state/queued OFF`);
       await plug.say(`${name}/state/retained OFF`, { qos: 0, retain: true });
       const url = `${node.url}/topic/requests?topic=${name}/set&reply=${name}/state/+&timeout=240`;
@@ -288,7 +288,7 @@ it.for([
     await plug.hears(`${name}/set ON`);
     await until(() => near.heard.length === 52);
     expect(near.packets.at(-1)?.properties?.userProperties).toMatchObject({ "jangada-backlog": "true" });
-    // A message that directly follows a long backlog looks like part of it, so repeat until one is unmarked.
+    // The bridge may mark a message right after a backlog as part of that backlog, so publish until one arrives unmarked.
     await eventually(async () => {
       await plug.say(`${name}/state/now ON`);
       expect(near.packets.at(-1)?.properties?.userProperties).toBeUndefined();

@@ -53,7 +53,7 @@ it("a new bridge has the default settings and no webhook secret", async () => {
   expect((await api.ask("POST /consumers/plain/rotate")).json.detail).toMatch(/bridge.*password/);
 });
 
-it("PUT replaces every setting but the client id, and PATCH keeps omitted settings", async () => {
+it("PUT replaces every bridge setting except the client id, and PATCH keeps omitted settings", async () => {
   const to = `mqtt://${place}`;
   const { clientId } = await api.add("kept", { to, prefix: "a/", in: ["x"], username: "ann", password: "1" });
   const patched = await api.do("PATCH /consumers/kept", { in: ["y"], password: null });
@@ -78,7 +78,7 @@ it("a consumer can change between bridge, webhook and pull consumer, and gets ea
   expect(await change(null)).toMatchObject({ maxOpen: 1_000, to: null });
 });
 
-it("the filters include those of outgoing mappings until the mappings are removed", async () => {
+it("adding an outgoing topic mapping adds its filter to the bridge, and removing the mapping removes the filter", async () => {
   const out = { pattern: "#", direction: "both", localPrefix: "m/", prefix: "r/" };
   const settings = {
     to: `mqtt://${place}`,
@@ -93,7 +93,7 @@ it("the filters include those of outgoing mappings until the mappings are remove
   expect((await api.ask("PATCH /consumers/maps", { to: null })).json.detail).toMatch(/^filters: /);
 });
 
-it("secrets appear in no response or log line, and sending *** back keeps them", async () => {
+it("a bridge's password and private key appear in no response or log line", async () => {
   const to = `wss://ann:sesame@${place}/mqtt?token=sesame`;
   const both = device.cert + device.key;
   const made = await api.add("hidden", { to, fallbacks: [to], ca: root.cert + root.key, cert: both });
@@ -132,7 +132,7 @@ it("after an update with the password ***, the bridge still sends the stored pas
     .toMatchObject({ username: "bo", password: Buffer.from("sesame") });
 });
 
-it("a monitoring user sees the connection state, but not the settings", async () => {
+it("a monitoring user sees a bridge's connection state, but not its settings", async () => {
   const { password } = await admin.addUser("watcher");
   await admin.grant("watcher", "$SYS/#");
   await api.add("watched", { to: `mqtt://${place}`, username: "ann", password: "1", in: ["private/#"] });
@@ -148,7 +148,7 @@ it("`ca` accepts a bundle twice the size of all public root certificates", async
   );
 });
 
-it("the `as` user needs write permission for incoming topics, and messages outside it are refused", async () => {
+it("a bridge that runs as a user refuses incoming messages for topics that this user may not write", async () => {
   const other = await PlayedBroker.start();
   await admin.addUser("site");
   const settings = { to: other.url, as: "site", filters: [], in: ["down/#"] };
@@ -165,7 +165,7 @@ it("the `as` user needs write permission for incoming topics, and messages outsi
   expect((await api.do("GET /topics?prefix=down/")).topics).toMatchObject([{ name: "down/mine" }]);
 });
 
-it("--push-networks applies to the main address and to fallbacks", async () => {
+it("the address restriction --push-networks applies to a bridge's main address and to its fallbacks", async () => {
   const own = await autoClose(startTestNode({ pushNetworks: ["127.0.0.1"] }));
   const at = new Api(own.url);
   const [allowed, refused] = [`mqtt://${place}`, `mqtt://${place.replace("127.0.0.1", "127.0.0.2")}`];

@@ -26,11 +26,11 @@ it.each([
   'users: [{name: 007, groups: ["@d"], blocked: Yes}]\nlimits: [{to: "@d", connections: "2", bytesPerSecond: 1KiB}]',
   "---\nusers: [\n  {name: '007', groups: [&d '@d'], blocked: 'true'}, # note\n]\nlimits:\n- <<: {to: *d}\n  connections: !!int 2\n  bytesPerSecond: 0x400\n...\n",
   JSON.stringify(BODY, null, "\t"),
-])("equivalent YAML and JSON notations parse to the same document (%#)", (text) => {
+])("an access document parses to the same result in equivalent YAML and JSON notations (%#)", (text) => {
   expect(parseAccessFile(text, "f").body).toEqual(BODY);
 });
 
-it("an export parses back unchanged, even when names look like YAML syntax", () => {
+it("an exported access document parses back unchanged, even when names look like YAML syntax", () => {
   const users = ["a:,blocked", "a:}", "null", "<<", "1e3", "- a", "a #b"].map((name) => ({
     name,
     groups: [name],
@@ -100,7 +100,7 @@ it("an endless file is refused with an error that names the file and the size li
   expect(stderr).toContain("/dev/zero is larger than 32MiB");
 });
 
-it("the node accepts quoted numbers, and keywords in any letter case", async () => {
+it("the node accepts an access document with quoted numbers, and with keywords in any letter case", async () => {
   const host = await closedHost();
   const { json: answer } = await host.admin("PUT /access?dryRun=true", {
     users: [{ name: "root", groups: ["@admins"] }, { name: "ann", blocked: "True" }, { name: "bob" }],
@@ -127,7 +127,7 @@ it("a body that is too deep, too large or has an invalid entry gets a 400 that n
   }
 });
 
-it("assertParsable counts objects and values, and ignores brackets inside strings", () => {
+it("the size check before parsing counts objects and values, but not brackets inside strings", () => {
   expect(() => assertParsable("[{},{},{}]", entryLimit(2, ""))).toThrow("more than 2 objects or 12 values");
   expect(() => assertParsable(JSON.stringify(Array(13).fill([])), entryLimit(2, ""))).toThrow("12 values");
   expect(() =>
@@ -135,7 +135,7 @@ it("assertParsable counts objects and values, and ignores brackets inside string
   ).not.toThrow();
 });
 
-it("access import reports each line that it cannot translate exactly, with a working fix; --dry-run changes nothing", async () => {
+it("access import reports each mosquitto ACL line that it cannot translate exactly, and suggests a command that fixes it", async () => {
   const host = await closedHost();
   const env = { JANGADA_URL: host.url, JANGADA_USER: "root", JANGADA_PASSWORD: PASSWORD };
   const acl = saved("user -o'k\ntopic read home/#\ntopic deny home/safe/#\nuser a/b\npattern write d/%u\n");

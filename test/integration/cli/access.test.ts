@@ -83,7 +83,7 @@ it.each([
   ["joão WRITE d/#", /^$/, /a part is still allowed/],
   ["alice read a", /^$/, /@admins have every permission/],
 ])(
-  "for %s, grant prints notes matching %s and revoke prints notes matching %s",
+  'granting "%s" prints notes that match %s, and revoking it prints notes that match %s',
   async (words, granting, revoking) => {
     expect((await admin(`grant ${words}`)).notes).toMatch(granting);
     expect((await admin(`revoke ${words}`)).notes).toMatch(revoking);
@@ -135,7 +135,7 @@ it("JANGADA_TOKEN is accepted until its issuer is removed", async () => {
   await expect(jangada("pub d/p-x 1", env)).rejects.toThrow("check JANGADA_TOKEN");
 });
 
-it("applying an edited export is idempotent, and preserves names such as 007 and null", async () => {
+it("applying an edited access export twice changes nothing more, and preserves names such as 007 and null", async () => {
   const before = await out("access export");
   const edited = (await out("access export --no-hashes"))
     .replace("users:\n", 'users:\n  - name: 007\n  - name: null\n  - name: "a, b: #}"\n')

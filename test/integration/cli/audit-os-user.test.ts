@@ -22,7 +22,7 @@ it("an audit line names the OS user who ran the command, also under sudo and whe
   ]);
 });
 
-it("a long, malformed OS user name is truncated, and is ignored for an authenticated user", async () => {
+it("the audit log truncates a very long OS user name, and omits it when the request has a user's own credentials", async () => {
   const node = await started();
   const password = "a long enough password";
   const addUser = async (name: string, credentials: Record<string, string>): Promise<void> => {

@@ -44,7 +44,7 @@ it("each certificate passes strict verification, and only for its own purpose", 
   expect(purposesOf("clients/dev-1.pem")).toEqual(["sslclient"]);
 });
 
-it("renew keeps the CA, key and names, unless the key was deleted or --names is given", async () => {
+it("certs renew keeps the CA, key and names, unless the key was deleted or --names is given", async () => {
   const [old, ca, key] = [read("server.pem"), read("ca.pem"), textOf("server.key")];
   writeFileSync(join(folder, "ca.key"), `\ufeff${textOf("ca.key").replaceAll("\n", "\r\n")}`, "utf16le");
   await certs("renew");
@@ -74,12 +74,15 @@ it.each([
   ["-rf", "%2Drf"],
   ["joão@例.jp", "joão@例.jp"],
   ["🥥", "%F0%9F%A5%A5"],
-])("the client name %s becomes the literal CN, and its files stay inside the folder", async (name, file) => {
-  await certs(`client -- ${quoted(name)}`);
-  await certs(`renew -- ${quoted(name)}`);
-  expect({ ...read(`clients/${file}.pem`).toLegacyObject().subject }).toEqual({ CN: name });
-  expect(readdirSync(folder).sort()).toEqual(["ca.key", "ca.pem", "clients", "server.key", "server.pem"]);
-});
+])(
+  "the client name %s becomes the certificate's literal common name, and its files stay inside the folder",
+  async (name, file) => {
+    await certs(`client -- ${quoted(name)}`);
+    await certs(`renew -- ${quoted(name)}`);
+    expect({ ...read(`clients/${file}.pem`).toLegacyObject().subject }).toEqual({ CN: name });
+    expect(readdirSync(folder).sort()).toEqual(["ca.key", "ca.pem", "clients", "server.key", "server.pem"]);
+  },
+);
 
 it("an invalid command fails with the cause and remedy, and changes no file", async () => {
   const files = (): string[] =>

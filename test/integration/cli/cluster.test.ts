@@ -17,7 +17,7 @@ const GROUP = {
   ],
 };
 
-describe("status", () => {
+describe("cluster status", () => {
   it("prints the leader and a table of the members", async () => {
     const { url, seen } = await node((_request, response) => json(response, 200, GROUP));
     const { code, stdout } = await run(["cluster", "status", "--url", url]);

@@ -83,12 +83,15 @@ it("completion offers no names when the node fails or has more than one page of 
 it.each([
   ["", false],
   ["'", true],
-])("in fish, after typing %j, a name that starts with ~ is offered: %s", async (typed, isOffered) => {
-  const { stdout } = await run(["completion", "fish", "--", `jangada sub --url ${broker.url} ${typed}`]);
-  expect([stdout.includes("room/1"), stdout.includes("~/x")]).toEqual([true, isOffered]);
-});
+])(
+  "after typing %j in fish, completion offers a name that starts with ~ only inside quotes (offered: %s)",
+  async (typed, isOffered) => {
+    const { stdout } = await run(["completion", "fish", "--", `jangada sub --url ${broker.url} ${typed}`]);
+    expect([stdout.includes("room/1"), stdout.includes("~/x")]).toEqual([true, isOffered]);
+  },
+);
 
-it("splitLine applies backslash escapes inside single quotes only for fish", () => {
+it("completion treats a backslash inside single quotes as an escape only for fish", () => {
   expect(splitLine(String.raw`jangada sub 'a\'b \\`, true).last).toBe("a'b \\");
   expect(splitLine(String.raw`jangada sub 'a\'b`).last).toBe(String.raw`a\b`);
 });

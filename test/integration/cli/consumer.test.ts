@@ -78,7 +78,7 @@ it("webhook headers come from flags and a file, and the error for an invalid one
   expect(await out("consumer show hook")).not.toMatch(/headers|maxRate/);
 });
 
-it("dead letters can be listed, and redriven or discarded by id; discarding all needs --all", async () => {
+it("the CLI lists dead letters and requeues or discards them by id, and needs --all to discard them all", async () => {
   const api = new Api(broker.url);
   await api.add("post");
   const [a, b, c] = await api.publish("post/x", "a", "b", "c", "d");

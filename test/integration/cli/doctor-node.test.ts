@@ -27,7 +27,7 @@ it("doctor with only --url examines that node and exits with 0", async () => {
   expect(code).toBe(0);
 });
 
-it("doctor reports a running node's ports as taken only when the settings are for another node id", async () => {
+it("doctor does not report a running node's own ports as taken, unless it is checking for another node id", async () => {
   const args = [
     "doctor",
     "--data-dir",
@@ -37,7 +37,7 @@ it("doctor reports a running node's ports as taken only when the settings are fo
   ];
   const own = (await run(args)).stdout.toString();
   expect(own).toContain(`node 1 runs at ${broker.url}`);
-  // The machine's disk may be slow.
+  // Ignore the disk speed check, because this machine's disk may be slow.
   expect(own).not.toMatch(/^bad (?!.*on disk after)/m);
   const other = (
     await run([...args, "--node-id", "2"], { env: { JANGADA_URL: broker.url } })
@@ -61,7 +61,7 @@ interface Responses {
   readonly facts?: object;
   readonly metrics?: string;
   readonly isOldRelease?: boolean;
-  /** With `null`, the node refuses the request for its overview. */
+  /** The problems that the mock node lists in its overview. With `null`, it refuses the overview request. */
   readonly problems?: readonly object[] | null;
 }
 
@@ -109,7 +109,7 @@ it.each<[string, Responses, RegExp]>([
   expect((await doctorAt(responses)).replace(/^good .*\n/gm, "")).toMatch(expected);
 });
 
-it("doctor prints how many members may fail; for an old release it prints the reachable voters and a warning", async () => {
+it("doctor prints how many members may fail, or warns that an older node does not report this", async () => {
   expect(await doctorAt({})).toContain("good node 1 leads. Summary.\n");
   const atRisk = await doctorAt({ problems: [listed("critical", "quorum_at_risk")] });
   expect(atRisk).toContain("bad node 1 leads. Summary.\n");
@@ -118,7 +118,7 @@ it("doctor prints how many members may fail; for an old release it prints the re
   );
 });
 
-it("doctor shows a metric as ok unless this node reports a problem about it", async () => {
+it("doctor lists file descriptor usage as good only if the examined node reports no problem with it", async () => {
   const metrics = "process_open_fds 9\nprocess_max_fds 10";
   const withProblemAt = (node: string) =>
     doctorAt({ metrics, problems: [listed("warning", "descriptors_low", { node })] });

@@ -47,7 +47,7 @@ it.each([
   ["2029a", "good"],
   ["2028c", "warning"],
   [undefined, "warning"],
-])("time zone data %s is rated %s in 2030", (version, verdict) => {
+])("in 2030, doctor rates the time zone database version %s as %s", (version, verdict) => {
   expect(zoneDataFinding(version, Date.parse("2030-06-01")).verdict).toBe(verdict);
 });
 

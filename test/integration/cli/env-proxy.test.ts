@@ -8,7 +8,7 @@ import { startTestNode } from "../../support/test-node.js";
 import { readText } from "../../tidy/source.js";
 import { outcomeOf, run, saying, standIn, start } from "./support.js";
 
-it("a command, --join and the image's health check send nothing to the proxy", async () => {
+it("with HTTP_PROXY set, the CLI, --join and the Docker health check still reach a local node directly", async () => {
   const proxy = await autoClose(standIn((_, response) => response.writeHead(403).end("{}")));
   const env = {
     NODE_USE_ENV_PROXY: "1",
@@ -43,6 +43,9 @@ it.each([
   ["0.0.0.0", false],
   ["broker.example", true],
   ["127.0.0.1.example", true],
-])("a request to %s may use the proxy: %s", async (host, mayUseProxy) => {
-  expect((await agentFor(new URL(`http://${host}`))) === globalAgent).toBe(mayUseProxy);
-});
+])(
+  "a request to %s bypasses the proxy only if the host is local (proxy allowed: %s)",
+  async (host, mayUseProxy) => {
+    expect((await agentFor(new URL(`http://${host}`))) === globalAgent).toBe(mayUseProxy);
+  },
+);

@@ -85,7 +85,7 @@ it("on a shared folder, messages survive kill -9 and a second node is locked out
   expect(await (await fetch(second.url)).json()).toMatchObject({ messages: [{ payload: "kept" }] });
 });
 
-it("a lock socket created from the other side of a shared folder blocks the start, and is not deleted", async () => {
+it("a lock socket that another machine left in a shared folder stops the node from starting, and is not deleted", async () => {
   const socket = join(directory, "lock-0123456789abcdef.sock");
   writeFileSync(socket, "");
   expect(await said("serve", "sockets")).toMatch(/directory_locked.*remove lock-0123456789abcdef.sock/);
@@ -101,7 +101,7 @@ it.each<[string, Record<string, string>, RegExp]>([
   expect((await said("serve", features, env)).trim().split("\n")).toEqual([expect.stringMatching(line)]);
 });
 
-it("doctor names the missing features and leaves no files behind", async () => {
+it("doctor names the file system features that are missing, and leaves no files behind", async () => {
   expect(await said("doctor", SHARED_FOLDER)).toMatch(/cannot sync directories.*\n.*has no hard links/);
   expect(await said("doctor", "mmap")).toContain(`${directory} cannot hold the state store`);
   expect(readdirSync(directory)).toEqual([]);

@@ -62,7 +62,7 @@ const OTHER_CHANGES: readonly string[] = [
 const READS =
   /^(serve|sub|history|series|top|chat|bench|doctor|completion)$| (ls|show|export|why|status|failing|dead|job)$/;
 
-/** Guard flags: other commands and programs use them to restrict, schedule or dry-run a change. */
+/** Flags that restrict, postpone or preview a change in other commands. Silently ignoring one could destroy data. */
 const GUARDS = ["dry-run", "preview", "before", "since", "if-version", "if-match", "zone", "delay", "prefix"];
 /** Flags that do not affect the request: connection and output options, the password prompt and --yes. */
 const HARMLESS = new Set([...Object.keys(nodeOptions), "json", "ask", "yes"]);
@@ -125,7 +125,7 @@ function withValue(line: string, flag: string): string[] {
   return [`--${flag}`, VALUES.find((value) => kind.schema.safeParse(value).success) ?? "no value fits"];
 }
 
-it("this test covers every mutating subcommand, and every flag declares its subcommands", async () => {
+it("the tables in this file list every CLI subcommand that changes state", async () => {
   const help = (await run(["--help"])).stdout.toString();
   const commands = [...help.matchAll(/^ +jangada ([a-z]+) /gm)].map(([, name = ""]) => commandNamed(name));
   expect(commands.length).toBeGreaterThan(25);
@@ -145,30 +145,33 @@ it("this test covers every mutating subcommand, and every flag declares its subc
   }
 });
 
-it.each(CHANGES)("%s ignores no flag and no extra argument", async (line) => {
+it.each(CHANGES)("jangada %s never silently ignores a flag or an extra argument", async (line) => {
   const { sent: plain } = await attempt(line);
   expect(plain).not.toBe("");
   const flags = new Set([...Object.keys(commandNamed(line.split(" ")[0] ?? "").options ?? {}), ...GUARDS]);
   const ignored: string[] = [];
   for (const flag of flags) {
     if (HARMLESS.has(flag) || line.includes(`--${flag}`)) continue;
-    // The erase request would follow the deletion, which the recorder refuses.
+    // Skip --erase: it only adds a second request after the deletion succeeds, and the mock node refuses the deletion.
     if (flag === "erase" && line.startsWith("topics delete")) continue;
-    // A patch is always retained.
+    // Skip --retain with --patch, because a patch is always retained and the flag changes nothing.
     if (flag === "retain" && line.includes("--patch")) continue;
     if ((await attempt(line, ...withValue(line, flag))).sent === plain) ignored.push(flag);
   }
   expect(ignored).toEqual([]);
-  // These take a list of ids and send one request per id, so an extra argument does not change the first request.
+  // Skip redrive and discard: they send one request per id, so an extra argument does not change their first request.
   if (!/redrive|discard/.test(line)) expect((await attempt(line, "more")).sent).not.toBe(plain);
 });
 
-it.each(OTHER_CHANGES)("%s rejects unsupported guard flags and extra arguments", async (line) => {
-  const { options = {} } = commandNamed(line.split(" ")[0] ?? "");
-  for (const more of [...GUARDS.filter((flag) => !(flag in options)).map((flag) => `--${flag}`), "more"])
-    expect(await attempt(line, more), more).toEqual({ code: 2, sent: "" });
-  expect(await readdir(folder)).toEqual(["file"]);
-});
+it.each(OTHER_CHANGES)(
+  "jangada %s rejects extra arguments, and safety flags such as --dry-run that it does not support",
+  async (line) => {
+    const { options = {} } = commandNamed(line.split(" ")[0] ?? "");
+    for (const more of [...GUARDS.filter((flag) => !(flag in options)).map((flag) => `--${flag}`), "more"])
+      expect(await attempt(line, more), more).toEqual({ code: 2, sent: "" });
+    expect(await readdir(folder)).toEqual(["file"]);
+  },
+);
 
 it.each([
   "pub t x --retain --if-version 1-0-abcd --if-version 2-0-abcd",
@@ -176,11 +179,11 @@ it.each([
   "topics delete t --yes=false",
   "delayed clear --of ana --of bo --yes",
   "request t x --client a --client b",
-])("%s is a usage error, because a guard flag would be ignored", async (line) => {
+])("jangada %s is a usage error, because a flag that restricts the change would be ignored", async (line) => {
   expect(await attempt(line)).toEqual({ code: 2, sent: "" });
 });
 
-it("any other repeated flag uses its last value and prints a warning", async () => {
+it("a repeated flag that does not restrict the change uses its last value and prints a warning", async () => {
   sent = [];
   const { stderr } = await run("pub t x --qos 0 --qos 2".split(" "), { env: { JANGADA_URL: recorder.url } });
   expect([stderr, sent]).toEqual([

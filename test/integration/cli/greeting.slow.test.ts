@@ -47,7 +47,7 @@ it("without a command, jangada accepts the flags of serve and writes only JSON t
   );
 });
 
-it("programWords gives the command that runs this program from another terminal", () => {
+it("example commands start with jangada, npx jangada or node, depending on how the program is installed", () => {
   const project = emptyFolder();
   const bin = join(project, "node_modules/.bin");
   mkdirSync(bin, { recursive: true });

@@ -86,9 +86,9 @@ test.each([
   expect(failure).toMatchObject({ code: expected, retryable: false, mayBeDone: false });
 });
 
-describe("inCommandWords", () => {
+describe("the CLI's wording of an error", () => {
   test.each(Object.entries(ERROR_CODES))(
-    "the text of %s mentions no HTTP header, query parameter or route",
+    "for %s mentions no HTTP header, query parameter or route",
     (_code, text) => {
       const said = inCommandWords(text, 2_000);
       expect(said).not.toMatch(/Retry-After|Idempotency-Key|\?\w+=|[A-Z]+ \/(topics|sessions|cluster)/);

@@ -48,10 +48,13 @@ it.each([
   ["tag.measurement", [`m,measurement=a v=1 ${NS}`, `m,measurement=b v=2 ${NS}`]],
   ["database", [context("a", "autogen"), `m v=1 ${NS}`, context("b", "autogen"), `m v=2 ${NS}`]],
   ["policy", [context("a", "hourly"), `m v=1 ${NS}`, context("a", "raw"), `m v=2 ${NS}`]],
-])("series that differ in %s are refused until the topic template separates them", async (label, lines) => {
-  expect(await imported(lines, label)).toEqual(refusal(new RegExp(`--topic .*\\{${label}\\}`)));
-  expect((await imported(lines, `${label}/{${label}}`)).readings).toHaveLength(2);
-});
+])(
+  "InfluxDB series that differ only in %s are refused until --topic maps them to different topics",
+  async (label, lines) => {
+    expect(await imported(lines, label)).toEqual(refusal(new RegExp(`--topic .*\\{${label}\\}`)));
+    expect((await imported(lines, `${label}/{${label}}`)).readings).toHaveLength(2);
+  },
+);
 
 it("InfluxDB's _internal database is skipped with a note", async () => {
   const lines = [
@@ -97,7 +100,7 @@ it("a CSV query result is refused, and the error recommends import csv", async (
   );
 });
 
-it("a wildcard silence alarm does not watch a topic that has only imported readings", async () => {
+it("an alarm for silent topics under a wildcard ignores a topic that has only imported readings", async () => {
   await imported([`m v=1 ${NS}`], "retired/1");
   await run(["pub", "retired/2", "1", "--url", node.url]);
   await run(["alarm", "set", "quiet", "retired/+", "--silent", "1h", "--url", node.url]);

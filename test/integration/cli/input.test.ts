@@ -22,7 +22,7 @@ async function batchesOf(parts: string[], linesMax: number, bytesMax = 1_000): P
   return batches;
 }
 
-describe("lineBatches", () => {
+describe("splitting input into batches of lines", () => {
   test.each<[string, string[], number, number, string[]]>([
     ["empty input", [], 10, 100, []],
     ["one line", ["a\n"], 10, 100, ["a\n"]],
@@ -72,7 +72,7 @@ describe("lineBatches", () => {
   });
 });
 
-describe("readAll", () => {
+describe("reading the whole input", () => {
   it("joins the chunks", async () => {
     expect(Buffer.from(await readAll(chunks("a", "b"), 2)).toString()).toBe("ab");
   });

@@ -40,7 +40,7 @@ it("old records cause one warning that they are published as live messages, and 
 });
 
 it.each([["plain"], ["retained", "--retain"]])(
-  "a late %s reading does not replace the current value",
+  "a %s reading with an old timestamp does not replace the topic's current value",
   async (topic, ...flags) => {
     await publish(topic, [{ payload: "8" }, { payload: "9" }], ...flags);
     await publish(topic, [{ timestamp: OLD_MS }, { timestamp: OLD_MS + 60_000 }], ...flags);

@@ -21,7 +21,7 @@ async function jangada(line: string, input = "", variables = env): Promise<strin
   return stdout.toString().trimEnd();
 }
 
-it("sub replays with --last or --since and exits at the end marker, also with a ticket", async () => {
+it("sub --until-end replays stored messages and exits at the message published with --end", async () => {
   await jangada("pub job --ndjson --event step --end", "1\n2\n3\n");
   expect(await jangada("sub job --last 3 --until-end --format %e:%p")).toBe("step:2\nstep:3\n:");
   const [id, ticket] = await Promise.all([
@@ -46,7 +46,7 @@ it("sub --until-end warns that retention may have removed the end marker, and wa
   await Promise.all([saying(reader.stdout, "new"), jangada("pub reused new --end")]);
 });
 
-it("a terminal shows the event's name, and a pipe gets the payload alone", () => {
+it("sub prints a message's event name on a terminal, but only the payload to a pipe", () => {
   const record = { event: "step", payload: "1" };
   expect([true, false].map((isTerminal) => String(linesAs("payload", isTerminal)(record)))).toEqual([
     "[step] 1\n",
@@ -54,7 +54,7 @@ it("a terminal shows the event's name, and a pipe gets the payload alone", () =>
   ]);
 });
 
-it("sub --presence publishes a presence, and clears it on exit", async () => {
+it("sub --presence marks the subscriber as online, and clears that mark on exit", async () => {
   const holder = start("sub on/+ --presence on/ana --info busy --grace 0".split(" "), env);
   onTestFinished(() => void holder.kill("SIGKILL"));
   await saying(holder.stdout, '"info":"busy"');
@@ -64,7 +64,7 @@ it("sub --presence publishes a presence, and clears it on exit", async () => {
   expect((await outcomeOf(watcher)).stdout.toString()).toBe("\n");
 });
 
-it("presence clients shows and changes the setting", async () => {
+it("jangada presence clients prints the current setting, and changes it when given on or off", async () => {
   expect(await jangada("presence clients")).toBe("off");
   expect(await jangada("presence clients on --json")).toBe('{"enabled":true}');
   expect(await jangada("presence clients off")).toBe("off");

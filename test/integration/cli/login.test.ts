@@ -29,7 +29,7 @@ describe("with authentication on", () => {
     ["bench --time 100 --clients 1", /^[1-9].* published/],
     ["sub $SYS/broker/version --count 1", /^jangada version/],
   ])(
-    "%s works with the local admin secret, and fails with a remedy for anonymous and unauthorized users",
+    "%s works with the local admin secret, and otherwise fails with advice on how to get access",
     async (line, expected) => {
       expect((await jangada(line, local)).out).toMatch(expected);
       await expect(jangada(line, stranger)).rejects.toThrow(/^(?!.*curl).*--user NAME.*--data-dir/);
@@ -106,7 +106,7 @@ describe("the local admin secret", () => {
     expect(shownTo(own)).toEqual(["Bearer s", undefined]);
   });
 
-  it("is found through the config file, and in a local cluster despite a stale admin.json", async () => {
+  it("is found through the config file's data directory, even if a stale admin.json is there too", async () => {
     const own = await listing();
     const directory = directoryOf(own, "dead");
     utimesSync(join(directory, "admin.json"), 1, 1);
@@ -131,7 +131,7 @@ describe("the local admin secret", () => {
 it.each([
   ["pub a 1", 401, "login_failed"],
   ["sub a", 403, "not_authorized"],
-])("%s is not retried after a %i", async (line, status, code) => {
+])("the command %s is not retried after a %i response", async (line, status, code) => {
   const { url, seen } = await node((_, response) => problem(response, status, code, "no"));
   await expect(jangada(line, { JANGADA_URL: url, JANGADA_TOKEN: "t" })).rejects.toMatchObject({ code });
   expect(seen).toHaveLength(1);
@@ -140,15 +140,18 @@ it.each([
 it.each([
   ["the node is starting: it is catching up", 2],
   ["a file is damaged", 1],
-])("user add that gets not_ready with %j makes %i attempts", async (detail, attempts) => {
-  const { url, seen } = await node((_, response, number) =>
-    number === 1
-      ? problem(response, 503, "not_ready", detail, { "retry-after": "0" })
-      : problem(response, 409, "user_exists", "exists"),
-  );
-  await expect(jangada("user add alice", { JANGADA_URL: url })).rejects.toThrow();
-  expect(seen).toHaveLength(attempts);
-});
+])(
+  "when the node responds not_ready with the detail %j, user add sends %i request(s) in total",
+  async (detail, attempts) => {
+    const { url, seen } = await node((_, response, number) =>
+      number === 1
+        ? problem(response, 503, "not_ready", detail, { "retry-after": "0" })
+        : problem(response, 409, "user_exists", "exists"),
+    );
+    await expect(jangada("user add alice", { JANGADA_URL: url })).rejects.toThrow();
+    expect(seen).toHaveLength(attempts);
+  },
+);
 
 it("a command that gets a 429 prints a note and retries", async () => {
   const { url } = await node((_, response, number) =>
@@ -165,7 +168,7 @@ it("a command that gets a 429 prints a note and retries", async () => {
 it.each([
   [{ JANGADA_TOKEN: "hunter2\nx" }, /^(?!.*hunter2).*the token alone/],
   [{ JANGADA_TOKEN: "t", JANGADA_USER: "u" }, "unset one"],
-])("the credentials %j are refused with a remedy", async (env, expected) => {
+])("the CLI refuses the credentials %j, and its error says how to fix them", async (env, expected) => {
   await expect(jangada("topics ls", { ...env, JANGADA_URL: (await listing()).url })).rejects.toThrow(
     expected,
   );

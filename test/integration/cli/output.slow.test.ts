@@ -10,7 +10,7 @@ import { text } from "node:stream/consumers";
 import { describe, expect, it, onTestFinished } from "vitest";
 import { json, node, PROGRAM, problem, run, saying, start } from "./support.js";
 
-/** Exceeds a pipe's buffer (64 KiB) by less than a stream's high-water mark (16 KiB). */
+/** Output that overflows a pipe's 64 KiB buffer by less than 16 KiB, so the rest waits in Node's stream without backpressure. */
 const LINES = Array.from({ length: 1_000 }, (_, i) => `${i} `.padEnd(70, "."));
 
 function publish(response: ServerResponse, payloads: readonly string[]): void {
@@ -97,8 +97,8 @@ describe("a reader that has exited", () => {
     expect(seen).toHaveLength(4);
   });
 
-  it("and was reading only standard error does not affect the command", async () => {
-    // The reconnection note hits the closed pipe. The message arrives after that.
+  it("from the standard error pipe only does not make the command fail", async () => {
+    // The first stream ends at once, so the command writes a reconnection note to the closed pipe before the message arrives.
     const { url } = await node((_request, response, number) => {
       publish(response, number === 1 ? [] : ["x"]);
       if (number === 1) response.end();

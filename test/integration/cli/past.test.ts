@@ -64,7 +64,7 @@ it("series --csv reports a counter's resets and glitches on standard error", asy
   expect(notes).toMatch(/not counted \(1\).*\n.*resets: from 502 to 1 at .*\n.*glitches: from 501 to 0 at /);
 });
 
-it("series --closed end counts a meter reading taken on 1 April toward March", async () => {
+it("series --closed end counts a meter reading taken at the start of 1 April toward March", async () => {
   await client.publishBatch("c/2", ['{"at":"2026-03-01","kWh":100}', '{"at":"2026-04-01","kWh":130}']);
   const csv = await out(
     "series c/2 --field kWh --time at --kind counter --step 1mo --zone UTC --closed end --csv",
@@ -72,7 +72,7 @@ it("series --closed end counts a meter reading taken on 1 April toward March", a
   expect(csv).toMatch(/\n2026-03-01T.*,30\n$/);
 });
 
-it("series fails with unsupported when an older node ignores the kind", async () => {
+it("asking for a counter series fails with `unsupported` when an older node ignores the `kind` option", async () => {
   const { url } = await node((_request, response) =>
     json(response, 200, { stepMs: 1, points: [], skipped: 0 }),
   );
@@ -81,7 +81,7 @@ it("series fails with unsupported when an older node ignores the kind", async ()
   });
 });
 
-it("retention previews what a rule would remove, and explains which rule applies to a topic", async () => {
+it("retention set --dry-run previews what a rule would remove, and topics show names the rule in force", async () => {
   await client.publishBatch("r/1", ["1", "2", "3"]);
   expect(await out("retention set r/+ --last 1 --dry-run")).toContain(
     "would remove 2 messages (2 bytes) of 1 topic",

@@ -18,6 +18,6 @@ it.each([
     "[#####               ] 60 published, 2/s, 1.5 min to go",
   ],
   ["at the end", { published: 60, fraction: 1 }, 60_000, "[####################] 60 published, 1/s"],
-])("the progress line is correct %s", (_when, progress, elapsedMs, text) => {
+])("the progress line shows the message count and the rate %s", (_when, progress, elapsedMs, text) => {
   expect(progressText(progress, elapsedMs)).toBe(text);
 });

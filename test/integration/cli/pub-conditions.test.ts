@@ -14,7 +14,7 @@ afterAll(() => broker.close());
 const out = async (line: string, url = broker.url): Promise<string> =>
   (await jangada(line, { JANGADA_URL: url })).out.trim();
 
-it("a conditional pub writes once despite lost responses, and a failed condition names the current version", async () => {
+it("a conditional pub stores its message only once, even when responses are lost", async () => {
   const { url } = await balancer(broker.url, losingFirstAnswers());
   const first = await out(`pub a/b '{"n":1}' --retain --if-absent`, url);
   const second = await out(`pub a/b '{"m":2}' --patch --if-version '"${first}"'`, url);

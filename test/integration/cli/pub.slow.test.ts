@@ -191,7 +191,7 @@ describe("pub error handling", () => {
     ["a message", []],
     ["a batch", ["--ndjson"]],
   ])(
-    "after outcome_unknown and then a refusal, pub says that %s may be published and how to repeat it safely",
+    "when an attempt has an unknown outcome and the retry is refused, pub prints a --key that makes it safe to resend %s",
     async (_what, flags) => {
       const { url, seen } = await node((_request, response, number) => {
         if (number === 1) problem(response, 504, "outcome_unknown", "nothing heard in time");
@@ -246,7 +246,7 @@ describe("pub error handling", () => {
   );
 });
 
-describe("--ndjson", () => {
+describe("pub --ndjson", () => {
   it("sends the lines in order and prints one line per batch", async () => {
     const { url, seen } = await node((_request, response) =>
       json(response, 201, { count: 2, firstId: "a", lastId: "b" }),

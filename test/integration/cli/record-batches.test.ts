@@ -20,7 +20,7 @@ async function stored(topic: string): Promise<{ id: string }[]> {
   return ((await answer.json()) as { messages?: { id: string }[] }).messages ?? [];
 }
 
-/** Publishes the records, `atOnce` per input batch. The topic is also the idempotency key's prefix. */
+/** Publishes the records in batches of `atOnce`. The topic name is also used as the prefix of the idempotency keys. */
 async function publish(topic: string, records: readonly object[], atOnce = records.length) {
   const publisher = new TopicPublisher(new URL(node.url), topic, { retain: true });
   const post = vi.spyOn(publisher, "post");
@@ -66,7 +66,7 @@ it.each([
   [7, 5],
   [3, 20],
 ])(
-  "input read %i lines at a time, then again %i at a time, publishes no duplicates",
+  "records published in batches of %i are not duplicated when they are published again in batches of %i",
   async (first, again) => {
     const topic = `again-${first}`;
     const before = await publish(topic, numbered(13), first);
@@ -76,7 +76,7 @@ it.each([
   },
 );
 
-it("different records with a used idempotency key fail with idempotency_conflict", async () => {
+it("publishing different records with an idempotency key that was already used fails with idempotency_conflict", async () => {
   await publish("used", numbered(4));
   await expect(publish("used", numbered(4).reverse())).rejects.toMatchObject({
     code: "idempotency_conflict",

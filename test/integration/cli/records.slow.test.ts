@@ -83,12 +83,12 @@ describe("export", () => {
   });
 });
 
-describe("--records", () => {
+describe("pub --records", () => {
   it.each([
     [[], 1],
     [["--retain"], 0],
   ])(
-    "with the flags %j, warns %i times that the records' retain flags are not applied",
+    "with the flags %j, prints %i warning(s) that the records' retain flags are ignored",
     async (flags, times) => {
       const { url } = await node((_request, response) => json(response, 201, { ids: ["1", "2"] }));
       const input = '{"payload":"a","retain":true}\n'.repeat(2);

@@ -1,4 +1,4 @@
-/** `jangada request`. */
+/** Tests `jangada request`, which publishes a request and prints the reply. */
 import { connectAsync } from "mqtt";
 import { expect, it, onTestFinished } from "vitest";
 import { startTestNode } from "../../support/test-node.js";

@@ -9,7 +9,7 @@ const draw = (unit: number): void => void vi.spyOn(Math, "random").mockReturnVal
 beforeEach(() => draw(0));
 afterEach(() => void vi.restoreAllMocks());
 
-describe("retryWaitMs", () => {
+describe("the wait before a retry", () => {
   test.each([
     [1, 500],
     [2, 1_000],
@@ -29,7 +29,7 @@ describe("retryWaitMs", () => {
   });
 });
 
-describe("Retries", () => {
+describe("the CLI's retry loop", () => {
   const overloaded = new ClientFailure("overloaded", "wait", { retryable: true });
   const unreachable = new ClientFailure("unreachable", "nobody is there");
 

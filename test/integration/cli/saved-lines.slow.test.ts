@@ -88,10 +88,15 @@ describe("pub", () => {
       /save the input as UTF-8.*line 2/,
     ],
     ["-", utf16("a\r"), [{ payloadBase64: utf16("a\r").toString("base64") }], /^$/],
-  ])("%s stores the right messages (%#)", async (flag, input, messages, said) => {
-    topics += 1;
-    const { stderr } = await run(["pub", `t${topics}`, flag, "--url", node.url], { input });
-    expect(stderr).toMatch(said);
-    expect(await (await fetch(`${node.url}/topics/t${topics}/messages`)).json()).toMatchObject({ messages });
-  });
+  ])(
+    "%s converts Windows and Mac text, and reports input that is not UTF-8 (%#)",
+    async (flag, input, messages, said) => {
+      topics += 1;
+      const { stderr } = await run(["pub", `t${topics}`, flag, "--url", node.url], { input });
+      expect(stderr).toMatch(said);
+      expect(await (await fetch(`${node.url}/topics/t${topics}/messages`)).json()).toMatchObject({
+        messages,
+      });
+    },
+  );
 });

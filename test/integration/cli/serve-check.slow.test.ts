@@ -83,7 +83,7 @@ function later(ms: number): void {
   onTestFinished(() => clock.mockRestore());
 }
 
-describe("the check fails like a real start", () => {
+describe("serve --check fails like a real start", () => {
   const newer = (dataDir: string): void => {
     const { check: _, ...identity } = JSON.parse(fs.readFileSync(join(dataDir, "node.json"), "utf8"));
     fs.writeFileSync(join(dataDir, "node.json"), encodeIdentity({ ...identity, version: 99 }));
@@ -113,7 +113,7 @@ describe("the check fails like a real start", () => {
     });
   });
 
-  it("for a member without its peer port; with the port it passes, even if the other members are down", async () => {
+  it("when a cluster member is checked without its peer port", async () => {
     const members = await threeMembers();
     await post(members[0]!, "a", "1");
     const { dataDir } = members[0]!;
@@ -128,7 +128,7 @@ describe("the check fails like a real start", () => {
   });
 });
 
-describe("the check reports", () => {
+describe("serve --check reports", () => {
   it("messages that expired during downtime, except those that a retention rule keeps", async () => {
     const dataDir = await filled();
     const node = await startTestNode({ dataDir, ...SMALL });
@@ -143,7 +143,7 @@ describe("the check reports", () => {
     expect(await stored(await started({ dataDir, ...SMALL }))).toBe(10);
   });
 
-  it("messages that a stricter setting or a clock jump will remove after the grace period", async () => {
+  it("messages that a stricter retention setting or a clock jump is about to remove", async () => {
     const dataDir = await filled();
     const postponed =
       /^hm This node will remove 20 messages .*: (.*)\. If that is a mistake.*\nretention would remove no/;
@@ -157,7 +157,7 @@ describe("the check reports", () => {
     expect(await stored(await started({ dataDir, ...SMALL }))).toBe(20);
   });
 
-  it("a torn write at the end of the log, but not message data after the last checkpoint", async () => {
+  it("an unfinished write at the end of the Raft log, which a start would truncate", async () => {
     const dataDir = await filled();
     const newest = filesIn(dataDir, "log").at(-1)!;
     overwrite(newest, fs.readFileSync(newest).findLastIndex((byte) => byte !== 0) + 100);

@@ -253,7 +253,7 @@ describe("Node's runtime options", () => {
     expect(await commandOf(node)).toContain("--max-old-space-size=146\0--max-semi-space-size=2\0");
   });
 
-  it("are not added if that could close a file that was passed as a descriptor", async () => {
+  it("are not added when a file is passed as /dev/fd/N, because adding them could close that descriptor", async () => {
     const node = await serve([], { NODE_OPTIONS: "", SECRET: "/dev/fd/3" });
     expect(await commandOf(node)).not.toContain("--max-semi-space-size=");
   });

@@ -21,7 +21,7 @@ const session = (clientId: string, more: object = {}): object => ({
   ...more,
 });
 
-describe("ls", () => {
+describe("sessions ls", () => {
   it("prints each client's node, subscriptions and lag, across pages", async () => {
     const offline = { connected: false, node: null, subscriptions: 2, lag: 0 };
     const { url, seen } = await node((_request, response, number) => {
@@ -57,7 +57,7 @@ describe("ls", () => {
   });
 });
 
-describe("show and rm", () => {
+describe("sessions show and rm", () => {
   it("escape the client id", async () => {
     const { url, seen } = await node((request, response) => {
       if (request.method === "DELETE") response.writeHead(204).end();
@@ -101,7 +101,7 @@ it("sessions rm with an empty client id fails with invalid_request", async () =>
   expect([code, stderr]).toEqual([1, expect.stringContaining("invalid_request: the client id is empty")]);
 });
 
-it("for a node without /session, an id with a slash is sent in the path instead", async () => {
+it("when an older node has no /session route, sessions rm retries with the client id in the path", async () => {
   const { url, seen } = await node((_request, response, number) => {
     if (number === 1) problem(response, 404, "not_found", "there is no such route");
     else response.writeHead(204).end();

@@ -14,7 +14,7 @@ import { emptyFolder, needs } from "./pseudo-terminal.js";
 import { outcomeOf, PROGRAM, node as standIn, start } from "./support.js";
 
 const PORTS = ["mqtt", "http", "mqtts", "https"].flatMap((name) => [`--${name}-port`, "0"]);
-/** If a debugger did open, it would take a free port. */
+/** If a signal wrongly opens a debugger, this setting makes it use a free port. */
 const ENV = { NODE_OPTIONS: "--inspect-port=0" };
 
 interface Serving {
@@ -102,7 +102,7 @@ describe("SIGHUP", () => {
     const members = `1=127.0.0.1:${await freePort()},2=127.0.0.1:${await freePort()}`;
     const cluster = ["--node-id", "1", "--initial-cluster", members, "--cluster-secret-file", secret];
     const node = serve(folder, "--tls-cert", file, "--durability", "os", ...cluster);
-    // This warning comes before the node's modules are loaded.
+    // This warning is logged before the node's modules are loaded, so it shows that the node is still starting.
     await node.logs({ durability: "os" });
     node.child.kill("SIGHUP");
     await node.logs(RELOADED);
@@ -110,13 +110,16 @@ describe("SIGHUP", () => {
   });
 });
 
-it.each(["SIGUSR1", "SIGUSR2"] as const)("%s neither opens a debugger nor ends the node", async (signal) => {
-  const node = serve(emptyFolder());
-  await node.logs({ msg: "ready" });
-  node.child.kill(signal);
-  await node.logs({ signal, msg: expect.stringMatching(/^the signal is ignored/) });
-  await node.stop();
-});
+it.each(["SIGUSR1", "SIGUSR2"] as const)(
+  "the signal %s neither opens a debugger nor stops the node",
+  async (signal) => {
+    const node = serve(emptyFolder());
+    await node.logs({ msg: "ready" });
+    node.child.kill(signal);
+    await node.logs({ signal, msg: expect.stringMatching(/^the signal is ignored/) });
+    await node.stop();
+  },
+);
 
 it("SIGUSR1 opens no debugger in a client command", async () => {
   const server = await standIn((_request, response) => {

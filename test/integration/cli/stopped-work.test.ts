@@ -19,7 +19,7 @@ async function openNode(settings: Settings = {}) {
   return { node, admin, problems, say: (line: string, login = {}) => jangada(line, { ...env, ...login }) };
 }
 
-it("adding the first user stops anonymous schedules and delays, as user add, delayed ls and the overview report", async () => {
+it("adding the first user stops anonymous schedules and delayed messages, and the CLI reports them as stopped", async () => {
   const { node, admin, problems, say } = await openNode();
   const anyone = new Api(node.url);
   const { due } = await anyone.do("POST /topic/messages?topic=pump&every=1h&key=check", "go");
@@ -51,7 +51,7 @@ it.each([
   ["revoke @crew write pump", "grant @crew write pump"],
   ["user block bob", "user unblock bob"],
   ["user leave bob @crew", "user join bob @crew"],
-])("%s stops a user's schedule until it is undone", async (change, undo) => {
+])('"%s" stops the affected user\'s schedule until the change is undone', async (change, undo) => {
   const { admin, problems, say } = await openNode();
   await say("user add alice");
   const password = (await say("user add bob --groups @crew")).out.trim();

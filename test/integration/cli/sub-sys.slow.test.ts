@@ -53,7 +53,7 @@ it.each([
   },
 );
 
-it("sub keeps a proxy's path and credentials, and reports when the proxy does not forward WebSocket", async () => {
+it("sub for $SYS topics reports an error when a proxy does not forward WebSocket connections", async () => {
   const proxy = await node((_, response) => problem(response, 404, "not_found", "no such path"));
   const { code, stderr } = await run([
     "sub",

@@ -66,7 +66,7 @@ it("pub, sub, bench and chat work over https, wss and mqtts", async () => {
   }
 });
 
-it("the CLI accepts PEM files saved on Windows, a combined key and certificate, and an empty response", async () => {
+it("the CLI accepts PEM files saved on Windows, including one with both the key and the certificate", async () => {
   const save = (file: string, text: string): void =>
     writeFileSync(at(file), `\ufeff${text.replaceAll("\n", "\r\n")}`, "utf16le");
   save("both.txt", read("clients/joão.key") + read("clients/joão.pem"));

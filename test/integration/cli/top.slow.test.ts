@@ -1,4 +1,4 @@
-/** `jangada top` at a real node: a look after the other, with what happened between them. */
+/** Tests `jangada top` against real nodes. The command periodically prints the activity since its previous report. */
 
 import { connectAsync } from "mqtt";
 import { expect, it, onTestFinished } from "vitest";
@@ -10,7 +10,7 @@ import { urlOf } from "../../support/http-calls.js";
 import { startTestNode } from "../../support/test-node.js";
 import { outcomeOf, run, start } from "./support.js";
 
-it("shows what happens, look by look, and ends when it has looked enough", async () => {
+it("top --count 3 prints three reports of the node's activity and exits 0", async () => {
   const node = await startTestNode();
   onTestFinished(() => node.close());
   const child = start(["top", "--url", node.url, "--every", "400ms", "--count", "3"]);
@@ -35,7 +35,7 @@ it("shows what happens, look by look, and ends when it has looked enough", async
   expect(code).toBe(0);
 });
 
-it("shows the cluster's totals at a node that has no clients of its own", async () => {
+it("top shows the cluster's totals at a node that has no clients of its own", async () => {
   const cluster = await Cluster.start({ size: 2, testbed: new LoopbackTestbed(testDirectory("top")) });
   onTestFinished(() => cluster.close());
   const { host, port } = cluster.node(1).mqtt;
@@ -57,7 +57,7 @@ it("shows the cluster's totals at a node that has no clients of its own", async 
   expect(text).toMatch(/^node 2 answers: .*\nNo more members may fail: 2 of 2 voters/);
 });
 
-it("says so when there is no node", async () => {
+it("top exits 1 with `unreachable` when no node is listening", async () => {
   const { code, stderr } = await run(["top", "--url", `http://127.0.0.1:${await freePort()}`]);
   expect({ code, stderr }).toEqual({ code: 1, stderr: expect.stringContaining("unreachable") });
 });

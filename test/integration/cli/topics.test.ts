@@ -12,7 +12,7 @@ const topic = (name: string, more: object = {}): object => ({
   ...more,
 });
 
-describe("ls", () => {
+describe("topics ls", () => {
   it("follows the cursor until it has listed every page", async () => {
     const { url, seen } = await node((_request, response, number) => {
       if (number === 1) json(response, 200, { topics: [topic("a"), topic("b")], next: "b" });
@@ -79,7 +79,7 @@ describe("ls", () => {
   );
 });
 
-describe("create", () => {
+describe("topics create", () => {
   it("sends the topic's name and retention", async () => {
     const { url, seen } = await node((_request, response) => json(response, 201, topic("a/b")));
     const flags = ["--retention-age", "1h", "--retention-bytes", "10MiB"];

@@ -14,13 +14,13 @@ function enter(folder: string): void {
   onTestFinished(() => process.chdir(before));
 }
 
-it("a node warns about a duration without a unit, and commands in its folder find it on any port", async () => {
+it("commands run in a node's folder find that node even on a non-default port", async () => {
   enter(emptyFolder());
   const child = start(["serve", "--mqtt-port=0", "--http-port=0", "--retention-age=3600"]);
   const ended = new Promise((resolve) => child.on("exit", resolve));
   onTestFinished(async () => void (child.kill() && (await ended)));
   expect(await saying(child.stdout, '"ready"')).toContain("is read as 3600 milliseconds");
-  // Checked first, so that a failure sends nothing to the default address.
+  // Check the target port first, so that the commands below cannot reach an unrelated node on the default port.
   expect((await resolveNodeTarget({})).base.port).not.toBe("8080");
   expect(await outcomeOf(start(["user", "add", "ann"]))).toMatchObject({ code: 0 });
   expect(String((await run(["user", "ls"])).stdout)).toMatch(/^ann\t/);
@@ -76,6 +76,9 @@ it.each([
   ['[1,2]\n["a",{}]\n', []],
   ["[info] began,\n{\n", []],
   ["[\n]\n", ["--skip", "0"]],
-])("pub publishes the lines of %j", async (text, flags) => {
-  expect(await published(text, "--ndjson", ...flags)).toEqual({ stderr: "", bodies: [text] });
-});
+])(
+  "pub --ndjson publishes the lines of %j without refusing them as pretty-printed JSON",
+  async (text, flags) => {
+    expect(await published(text, "--ndjson", ...flags)).toEqual({ stderr: "", bodies: [text] });
+  },
+);

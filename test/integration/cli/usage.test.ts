@@ -143,7 +143,7 @@ describe("help", () => {
     },
   );
 
-  it("on pub says that it waits only for a node that has responded before", async () => {
+  it("on pub explains that the command waits for a restarting node only if that node has responded before", async () => {
     expect((await run(["help", "pub"])).stdout.toString()).toContain(
       "With --ndjson or --records, it waits for a node that restarts, if that node has responded before.",
     );

@@ -16,7 +16,7 @@ async function waitingNode(
   return { url: `http://127.0.0.1:${port}`, log: await saying(child.stdout, "waiting since") };
 }
 
-it("a missing initial member is named in the log and by doctor, but not for a request with a foreign Host", async () => {
+it("while a node waits for a missing initial member, its log and doctor name that member", async () => {
   const other = `127.0.0.1:${await freePort()}`;
   const { url, log } = await waitingNode([
     "--node-id=1",
@@ -46,7 +46,7 @@ it.each<[string, string[], string[], RegExp]>([
   ["", ["2", "3"], [], /^a leader among/],
   ["1", ["2", "3"], [], /^its own log/],
 ])(
-  "awaitedMembers describes the wait with leader %j, live peers %j and never-seen peers %j",
+  "a starting node explains what it is waiting for, given the leader %j, live peers %j and never-seen peers %j",
   (leaderId, alive, unmet, expected) => {
     const peers = ["2", "3", "4"].map((id) => ({ id, addresses: [`n${id}:1`], isAlive: alive.includes(id) }));
     expect(awaitedMembers({ leaderId, voters: ["1", "2", "3"] }, peers, unmet)).toMatch(expected);

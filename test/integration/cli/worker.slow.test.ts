@@ -59,7 +59,7 @@ describe("without --exec, the worker", () => {
   });
 });
 
-describe("--exec", () => {
+describe("a worker with --exec", () => {
   it("passes the payload and variables to the command unchanged, and withholds the credentials", async () => {
     const folder = emptyFolder();
     await queue("bytes", []);
@@ -97,7 +97,7 @@ describe("--exec", () => {
     expect(environmentOf(base, "c", true)["JANGADA_URL"]).toBe("http://ann:secret@127.0.0.1:1");
   });
 
-  it("retries with the exit status as the reason, also when the input is not read", async () => {
+  it("retries a job whose command fails, and records the exit status as the reason", async () => {
     await queue("failing", ["x".repeat(500_000)], { maxAttempts: 2 });
     const { code, stderr } = await outcomeOf(worker("failing", ["--count", "2", "--exec", "exit 3"]));
     expect([code, stderr]).toEqual([0, expect.stringContaining("of failing/a, attempt 2: exit status 3\n")]);
@@ -131,7 +131,7 @@ describe("--exec", () => {
     await queue("stuck", ["1"], { maxAttempts: 1 });
     const child = worker("stuck", ["--exec", "echo begun; sleep 25; echo finished"]);
     await saying(child.stdout, "begun");
-    // Its output closes only when `sleep` has ended too.
+    // The worker's output closes only after `sleep` has ended, so this also checks that the command was killed.
     const outcome = outcomeOf(child);
     await expect.poll(() => !child.kill("SIGINT")).toBe(true);
     expect((await outcome).stdout.toString()).toBe("");
@@ -197,7 +197,7 @@ describe("--exec, when every process gets SIGTERM", () => {
     ["list", "sh -c 'echo begun >&2; exec sleep 600'; true"],
     ["substitution", `echo "$(sh -c 'echo begun >&2; exec sleep 600')"`],
   ])(
-    "a job killed by the signal is released, although the shell's %s would succeed",
+    "a job killed by the signal goes back to the queue, even inside a shell %s that would exit 0",
     async (name, command) => {
       await queue(name, ["1"], { maxAttempts: 1 });
       const child = worker(name, ["--exec", command]);
@@ -208,7 +208,7 @@ describe("--exec, when every process gets SIGTERM", () => {
     },
   );
 
-  it("a job killed just before the worker gets the signal is released too", async () => {
+  it("a job killed just before the worker gets the signal also goes back to the queue", async () => {
     await queue("earlier", ["1"], { maxAttempts: 1 });
     const child = worker("earlier", ["--exec", "echo begun >&2; exec sleep 600"]);
     await saying(child.stderr, "begun");
@@ -245,7 +245,7 @@ describe("--exec kills its command", () => {
 });
 
 describe("--exec with exit status 127", () => {
-  it("treats an occasional 127 as that job's failure, even on the first job, and runs the others", async () => {
+  it("fails only the affected job when the status is occasional, and keeps running the other jobs", async () => {
     await queue("rare", ["127", "0", "0", "127", "0"], { maxAttempts: 2 });
     worker("rare", ["--exec", 'exit "$(cat)"']);
     const lastError = { message: "exit status 127" };
@@ -260,8 +260,8 @@ describe("--exec with exit status 127", () => {
   });
 });
 
-describe("--respond", () => {
-  it("replies to a request with the command's output or failure, and prints the output of other jobs", async () => {
+describe("a worker with --respond", () => {
+  it("sends the command's output or failure as the reply to a request", async () => {
     await queue("asked", ["plain"]);
     const command = 'read -r word; [ "$word" != bad ] || exit 3; printf "got %s\\0" "$word"';
     const ended = outcomeOf(worker("asked", ["--count", "3", "--exec", command, "--respond"]));

@@ -45,7 +45,7 @@ it("a subscription can be awaited twice, and after iteration has begun", async (
   expect(await one.next()).toEqual(DONE);
 });
 
-it("a subscription that is neither awaited nor read opens no connection", async () => {
+it("a subscription opens no connection until it is awaited or read", async () => {
   const { url, asked } = await playNode(answer(404));
   const unused = new Jangada(url).subscribe("a");
   await expect(new Jangada(url).subscribe("b")).rejects.toMatchObject({ status: 404 });
@@ -94,7 +94,7 @@ it("an unread subscription applies backpressure to a node that floods it", async
     flood();
   });
   const messages = await new Jangada(url).subscribe("a");
-  // Each round trip would give an unbounded reader time to take another event.
+  // Make round trips until the server stops writing. A client without backpressure would keep reading in the meantime.
   for (let still = 0; still < 50 && written < 1_000; ) {
     const before = written;
     await (await fetch(url)).text();
@@ -104,7 +104,7 @@ it("an unread subscription applies backpressure to a node that floods it", async
   expect(await read(messages, 1_000)).toHaveLength(1_000);
 });
 
-it("awaiting a subscription rejects on a refusal, but on a connection failure only with timeoutMs", async () => {
+it("awaiting a subscription rejects when the node refuses it, or when it does not open within timeoutMs", async () => {
   await expect(client.subscribe("a/#/b")).rejects.toMatchObject({ code: "invalid_filter" });
   await expect(client.subscribe("a", { info: "x" })).rejects.toMatchObject({ code: "invalid_request" });
   const messages = new Jangada((await playNode(saysNothing)).url).subscribe("a", { timeoutMs: 10 });
@@ -116,7 +116,7 @@ it("awaiting a subscription rejects on a refusal, but on a connection failure on
   expect(onConnection.mock.calls.map(([{ state }]) => state)).toEqual(["lost", "open"]);
 });
 
-it("a subscription that has already reached its end resolves empty, and removes its abort listener", async () => {
+it("a subscription that starts at the topic's final message yields nothing, and removes its abort listener", async () => {
   const { signal } = new AbortController();
   const { id } = await client.publish("ended", "last", { end: true });
   expect(await read(await client.subscribe("ended", { from: id, until: "end", signal }))).toEqual([]);
@@ -133,7 +133,7 @@ it("a subscription works with Readable.from and with await using", async () => {
   await expect.poll(() => readersOf("disposed")).toBe(0);
 });
 
-it("a subscription implements the observable protocol that RxJS's `from` looks for first", async () => {
+it("a subscription implements the observable protocol, so RxJS's `from` accepts it", async () => {
   const observed = (source: object) => {
     const events: unknown[] = [];
     const { unsubscribe } = Reflect.get(source, "@@observable")().subscribe({
@@ -156,7 +156,7 @@ it("a subscription implements the observable protocol that RxJS's `from` looks f
   await expect.poll(() => readersOf("observed")).toBe(0);
 });
 
-it("an awaited subscription holds its presence without being read", async () => {
+it("an awaited subscription marks its user as online even if no message is read from it", async () => {
   const people = await client.presences("here/+", { presence: "here/ana", grace: 0 });
   const only = await client.subscribe([], { presence: "here/rui", grace: 0 });
   const topics = async () => (await read(client.retainedMessages("here/+"))).map(({ topic }) => topic).sort();
@@ -166,7 +166,7 @@ it("an awaited subscription holds its presence without being read", async () => 
   await expect.poll(topics).toEqual([]);
 });
 
-it("a ready responder gets the next request, and close waits until it has replied", async () => {
+it("closing a request responder waits until it has replied to the request in progress", async () => {
   const running: ((result: string) => void)[] = [];
   const responder = client.respond("ask", () => new Promise((resolve) => running.push(resolve)));
   await responder.ready;
@@ -181,7 +181,7 @@ it("a ready responder gets the next request, and close waits until it has replie
   expect((await reply).text()).toBe("late");
 });
 
-it("a refused responder rejects both itself and `ready`, and catching one of them is enough", async () => {
+it("when the node refuses a responder, both the responder and its `ready` promise reject", async () => {
   await expect(client.respond("a/#/b", () => 1).ready).rejects.toMatchObject({ code: "invalid_filter" });
   await expect(client.respond("a/#/b", () => 1)).rejects.toMatchObject({ code: "invalid_filter" });
 });

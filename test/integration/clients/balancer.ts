@@ -1,7 +1,7 @@
 /** A load balancer in front of a real node. The test decides what happens to each write request. */
 import { type SeenRequest, node as standIn } from "../cli/support.js";
 
-/** `pass` sends the request to the node. Without a result, the client's connection is cut. */
+/** Handles one write request. Calling `pass` forwards it to the node, and returning undefined cuts the client's connection. */
 export type Handling = (pass: () => Promise<Response>, request: SeenRequest) => Promise<Response | undefined>;
 
 /** Starts the balancer, which is closed when the test ends. */

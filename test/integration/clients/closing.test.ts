@@ -1,4 +1,4 @@
-/** `Jangada.close`. */
+/** Tests how `Jangada.close` finishes or cancels the client's pending calls, subscriptions and jobs. */
 import { execFile } from "node:child_process";
 import { getEventListeners } from "node:events";
 import { join } from "node:path";
@@ -38,7 +38,7 @@ async function queue(name: string, payloads: string[]): Promise<void> {
   await other.publishBatch(name, payloads);
 }
 
-it("close ends every loop without an error, and can be called again", async () => {
+it("client.close ends every subscription and consume loop without an error, and can be called again", async () => {
   const client = new Jangada(node.url);
   const { signal } = new AbortController();
   await other.consumers.set("idle", { filters: ["idle"] });
@@ -58,7 +58,7 @@ it("close ends every loop without an error, and can be called again", async () =
   await expect.poll(() => other.retained("here/ana")).toBeUndefined();
 });
 
-it("after close, every call fails with client_closed and sends nothing", async () => {
+it("after client.close, every call fails with client_closed and sends nothing", async () => {
   const { url, asked } = await playNode(hangUp);
   const client = new Jangada(url);
   void client.close();

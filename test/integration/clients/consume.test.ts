@@ -213,7 +213,7 @@ describe("a delayed publish", () => {
     expect(old.asked).toEqual([expect.stringMatching(/^\/delayed\?/)]);
   });
 
-  it("checks for support once, retries with the same idempotency key, and reports an ignored delay", async () => {
+  it("fails with delay_ignored if the node publishes it at once", async () => {
     const keys: unknown[] = [];
     const noting =
       (deed: typeof hangUp): typeof hangUp =>
@@ -233,7 +233,7 @@ describe("a delayed publish", () => {
     await expect(publisher.publish("t", "x", { delay: 5 })).rejects.toMatchObject({ code: "delay_ignored" });
   });
 
-  it("whose cancellation lost its response reports an unknown outcome instead of not found", async () => {
+  it("reports an unknown outcome, rather than not found, when the response to its cancellation is lost", async () => {
     const played = await playNode(hangUp, refused(404, "delayed_not_found"));
     await expect(new Jangada(played.url).cancelDelayed("t", "k")).rejects.toMatchObject({ mayBeDone: true });
   });

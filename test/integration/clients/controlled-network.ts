@@ -30,7 +30,7 @@ export async function textsAt(origin: string, topic: string): Promise<string[]> 
   return texts;
 }
 
-/** Returns a client of two addresses, which both lead to the same node, and the POSTs that it has sent. */
+/** Returns a client and the list of POSTs that it sends. The client has two addresses, which both lead to the same node. */
 export function connectTo(origin: string, network = direct, options: ClientOptions = { token: "token" }) {
   const posts: { readonly path: string; readonly lines: number; readonly token: string | undefined }[] = [];
   const client = new Jangada([`${origin}/a`, `${origin}/b`], {

@@ -2,7 +2,7 @@ import { expect, it, onTestFinished } from "vitest";
 import { Jangada } from "../../../clients/js/src/index.js";
 import { startTestNode } from "../../support/test-node.js";
 
-it("a retained value has expiresAt, and an update with an expiry can clear it, even if it is already absent", async () => {
+it("update with expiresSeconds sets the retained value's expiresAt, and can still clear the value", async () => {
   const node = await startTestNode();
   onTestFinished(() => node.close());
   const client = new Jangada(node.url);

@@ -62,14 +62,14 @@ describe("a publish", () => {
     expect(performance.now() - begunMs).toBeGreaterThan(990);
   });
 
-  it("that times out reports mayBeDone after a lost response, even if the last attempt was refused", async () => {
+  it("that times out after a lost response is marked as possibly stored (mayBeDone), even if its last attempt was refused", async () => {
     const node = await playNode(hangUp, refused(503, "no_leader", { "retry-after": "30" }));
     const publishing = new Jangada(node.url).publish("t", "x", { timeoutMs: 5_000 });
     await expect(publishing).rejects.toMatchObject({ code: "no_leader", status: 503, mayBeDone: true });
     expect(node.asked).toHaveLength(2);
   });
 
-  it("that never connected fails with mayBeDone false", async () => {
+  it("that never connected is marked as certainly not stored (mayBeDone is false)", async () => {
     const nobody = `http://127.0.0.1:${await freePort()}`;
     const publishing = new Jangada(nobody).publish("t", "x", { timeoutMs: 0 });
     await expect(publishing).rejects.toMatchObject({ code: "unreachable", mayBeDone: false });
@@ -220,7 +220,7 @@ describe("a subscription", () => {
         await publisher.publish("moves", text);
         // Close two of the three proxies while the subscription is using them.
         if (i !== 100 && i !== 200) continue;
-        // The wait before a reconnect is random, and may outlast a hundred publishes.
+        // Wait for the reconnect, because its random delay may be longer than a hundred publishes take.
         await expect.poll(() => open).toHaveLength(i / 100);
         doors.get(open.at(-1) ?? "")?.close();
       }

@@ -9,7 +9,7 @@ afterEach(() => {
   vi.unstubAllGlobals();
 });
 
-describe("timers", () => {
+describe("followStream", () => {
   /** No request reaches this URL, because these tests replace `fetch`. */
   const UNUSED = "http://app.invalid/events";
   const headers = { "content-type": "text/event-stream" };
@@ -46,7 +46,7 @@ describe("timers", () => {
     expect(states).toEqual(["no_answer", "no_answer"]);
   });
 
-  it("backs off from a server that asks for one renewal after another", async () => {
+  it("backs off when a server keeps asking it to reconnect at once", async () => {
     vi.mocked(Math.random).mockReturnValue(1);
     const fetch = vi.fn(async () => new Response("retry: 250\n", { headers }));
     follow(UNUSED, { fetch });
@@ -54,7 +54,7 @@ describe("timers", () => {
     expect(fetch).toHaveBeenCalledTimes(6);
   });
 
-  it("skips the delay when the browser goes online, but not in a cached page", async () => {
+  it("reconnects at once when the browser goes online, unless the page is in the back/forward cache", async () => {
     const window = new EventTarget();
     vi.stubGlobal("addEventListener", window.addEventListener.bind(window));
     const fetch = vi.fn(busy("30"));

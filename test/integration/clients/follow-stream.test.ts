@@ -67,13 +67,13 @@ describe("followStream", () => {
     expect(await follow((await playNode(first, answer(204))).url).outcome).toBe("end");
   });
 
-  it("resumes from an id without data, also if it is long or not ASCII", async () => {
+  it("resumes from the id of an event that has no data, even if the id is long or not ASCII", async () => {
     const id = "€".repeat(300);
     const { texts, outcome } = follow((await playNode(stream(`id: ${id}\n\n`, "ends"), echoId)).url);
     expect([await outcome, texts]).toEqual(["end", [`after ${id}`]]);
   });
 
-  it("renews a presence without reporting a loss or fetching a ticket", async () => {
+  it("reconnects with the same ticket when the node asks it to prove that it is online, and reports no lost connection", async () => {
     const { url } = await playNode(renewal, echoId);
     const ticket = vi.fn(() => url);
     const { texts, states, outcome } = follow(ticket);
@@ -81,7 +81,7 @@ describe("followStream", () => {
     expect(ticket).toHaveBeenCalledOnce();
   });
 
-  it("fetches a new ticket when the old one has expired at a renewal, and stops if the app refuses", async () => {
+  it("fetches a new ticket when a reconnect finds the old one expired", async () => {
     const { url, asked } = await playNode(renewal, html(401), first);
     const ticket = vi
       .fn<() => Promise<string>>()
@@ -146,7 +146,7 @@ it.each(["\n", "\r\n", "\r"])(
   },
 );
 
-it("followStream reads a real node's stream to its end, and the node serves its module to any origin", async () => {
+it("followStream reads a real node's stream to its end", async () => {
   vi.restoreAllMocks();
   const { url } = await autoClose(startTestNode());
   await new Jangada(url).publishBatch("answers/1", ["a", "b"], { end: true });

@@ -35,7 +35,7 @@ async function page(path: string) {
 
 const jsonOf = (value: unknown): unknown => JSON.parse(JSON.stringify(value));
 
-it("JSON.stringify gives the node's record for a message, and the payload for a reply", async () => {
+it("JSON.stringify of a message gives the node's JSON record, and JSON.stringify of a reply gives its payload", async () => {
   await client.publish("json", new Uint8Array([255]), { correlationData: new Uint8Array([1]), event: "e" });
   await client.publish("json", 7, { retain: true, expiresSeconds: 600 });
   const messages = [];
@@ -66,9 +66,9 @@ it.each([".c2lnbmF0dXJl-_12", "~retained~open.a.b", "~end"])(
   },
 );
 
-describe("notBefore", () => {
+describe("the history option notBefore", () => {
   it.each(["applies", "ignores"])(
-    "bounds every kind of history range when the node %s the parameter",
+    "excludes older messages from every kind of history range, when the node %s the parameter",
     async (how) => {
       const from = new Jangada(node.url, {
         fetch(url, init) {
@@ -96,17 +96,20 @@ describe("notBefore", () => {
     },
   );
 
-  it.each(["/messages", "/topic/messages"])("bounds the pages and links of %s", async (route) => {
-    const path = `${route}?topic=room&notBefore=${joinedAt}`;
-    expect(await page(`${path}&after=${ids.a}&limit=1`)).toMatchObject({
-      messages: [{ payload: "c" }],
-      link: expect.stringContaining(`notBefore=${joinedAt}`),
-    });
-    expect(await page(`${path}&before=${ids.d}`)).toMatchObject({
-      messages: [{ payload: "c" }],
-      previous: null,
-    });
-  });
+  it.each(["/messages", "/topic/messages"])(
+    "excludes older messages from the pages and paging links of %s",
+    async (route) => {
+      const path = `${route}?topic=room&notBefore=${joinedAt}`;
+      expect(await page(`${path}&after=${ids.a}&limit=1`)).toMatchObject({
+        messages: [{ payload: "c" }],
+        link: expect.stringContaining(`notBefore=${joinedAt}`),
+      });
+      expect(await page(`${path}&before=${ids.d}`)).toMatchObject({
+        messages: [{ payload: "c" }],
+        previous: null,
+      });
+    },
+  );
 
   it.each([null, "", "10m", "2030-01-31 18:00:00", 1_900_000_000, new Date(Number.NaN)])(
     "refuses %j",

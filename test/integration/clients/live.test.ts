@@ -86,7 +86,7 @@ describe("reading stored messages", () => {
   });
 });
 
-it("messages keep their event names, and the end marker ends the loop, also for a reader that starts at it", async () => {
+it('a subscription with until: "end" stops at the message published with end: true', async () => {
   await client.publish("job", "half", { event: "progress" });
   const { id } = await client.publish("job", "all", { event: "done", end: true });
   await client.publish("job", "next");
@@ -101,7 +101,7 @@ it("messages keep their event names, and the end marker ends the loop, also for 
   });
 });
 
-describe("the presence list", () => {
+describe("the list of online users (presence)", () => {
   const namesIn = (list: readonly Presence[]): string => list.map(({ topic }) => topic.split("/")[1]).join();
 
   it("is delivered at once and after each change, and is reloaded after a lost connection", async () => {
@@ -118,7 +118,7 @@ describe("the presence list", () => {
     leave();
     expect(namesIn(await next())).toBe("lamp");
     await cutStreamsOf("on/+");
-    // Deleting the topic removes this presence without a message.
+    // Deleting the topic removes this entry from the online list without publishing a message.
     await client.topics.delete("on/lamp");
     expect(await next()).toEqual([]);
     await lists.return();
@@ -145,7 +145,7 @@ describe("the presence list", () => {
     });
   });
 
-  it("has its position markers parsed wherever the stream's text is split", () => {
+  it("is read from a stream whose id-only events are parsed correctly wherever a chunk ends", () => {
     const text = ":\n\nid: 1~retained\n\nevent: other\nid: 2\ndata: id: 3\n\nid: 4\n\n";
     for (let at = 0; at <= text.length; at += 1) {
       const parse = streamParser(true);
@@ -157,8 +157,8 @@ describe("the presence list", () => {
   });
 });
 
-describe("a ticket", () => {
-  it("opens a stream at its own URL, including its presence", async () => {
+describe("a stream ticket", () => {
+  it("is enough to open a stream and to mark its user as online", async () => {
     const ticket = await client.createTicket("seen/+", { presence: "seen/me" });
     for await (const list of new Jangada().presences({ ticket }, { info: "hello" })) {
       if (list.length === 0) continue;

@@ -112,7 +112,7 @@ it("a subscription over the user's connection limit waits before it retries", as
   await first.return();
 });
 
-it("whoAmI reports an older node without /login as open", async () => {
+it("whoAmI reports that authentication is off when an older node has no /login route", async () => {
   const old = await playNode(answer(404, { code: "not_found" }));
   expect(await new Jangada(old.url).whoAmI()).toMatchObject({ open: true, user: null });
 });

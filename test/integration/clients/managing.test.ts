@@ -112,7 +112,7 @@ it("delayed messages and schedules can be listed across pages, and cleared", asy
 });
 
 describe("users", () => {
-  it("setting the first user again keeps it an administrator", async () => {
+  it("updating the first user's groups keeps that user an administrator", async () => {
     const { groups } = await root.users.set(ROOT.user, { password: ROOT.password, groups: ["@ops"] });
     expect(groups).toEqual(["@admins", "@ops"]);
   });
@@ -171,7 +171,7 @@ describe("users", () => {
   });
 });
 
-it("an issuer, grants and limits decide what a token may do", async () => {
+it("issuers, grants and limits that are set through the client apply to a token's user", async () => {
   await root.issuers.set("shop", { audience: "jangada", algorithms: ["HS256"], keys: [KEY] });
   expect(await root.issuers.list()).toEqual([{ name: "shop", audience: "jangada", algorithms: ["HS256"] }]);
   const bia = new Jangada(node.url, { token: await tokenOf("bia") });

@@ -105,7 +105,7 @@ const CHANGES: Readonly<Record<string, readonly unknown[]>> = {
 const READS =
   /^(close|whoAmI|subscribe|presences|position|respond|history|series\w*|retained\w*)$|\.(list|get|read|why|export|failing|dead|job)$/;
 
-it("this test's table covers every mutating call of the client", () => {
+it("the table in this file lists every client method that changes state", () => {
   const methodsOf = (owner: object): string[] =>
     Object.getOwnPropertyNames(Object.getPrototypeOf(owner)).filter((name) => name !== "constructor");
   const parts = Object.keys(client).flatMap((part) =>
@@ -131,7 +131,7 @@ async function sentBy(call: string, options: unknown): Promise<{ sent: string; m
 }
 
 it.each(Object.keys(CHANGES))(
-  "%s applies or refuses each guard option, and ignores unrelated options",
+  "%s never silently ignores a safety option such as dryRun or ifVersion",
   async (call) => {
     const said = warnings();
     // logIn and logOut use a cookie, so they work only in a browser page.
@@ -175,11 +175,14 @@ it.each([
   ["grants.add", { expiresSeconds: 60 }, "it takes signal"],
   ["update", { idempotencyKey: "k" }, "takes no idempotencyKey"],
   ["delayed.clear", { user: [] }, "is text"],
-])("%s with %j sends nothing and names the remedy", async (call, options, text) => {
-  expect(await sentBy(call, options)).toEqual({ sent: "", message: expect.stringContaining(text) });
-});
+])(
+  "%s with the unsupported options %j sends nothing, and its error says what to use instead",
+  async (call, options, text) => {
+    expect(await sentBy(call, options)).toEqual({ sent: "", message: expect.stringContaining(text) });
+  },
+);
 
-it("publish accepts numbers and booleans as strings, and warns once about each ambiguous option", async () => {
+it("publish accepts numbers and booleans given as strings, and warns once about each ambiguous option name", async () => {
   const said = warnings();
   const settings = {
     version: "2.1",
@@ -219,7 +222,7 @@ it("a job can still be acknowledged after calls with invalid options were refuse
   }
 });
 
-it("a transaction is refused when a guard option in one of its parts would be ignored", async () => {
+it("a transaction is refused if one of its parts has an idempotency key or a condition that would be ignored", async () => {
   const message = { topic: "never", payload: "x" };
   const keyed = { publish: [{ ...message, idempotencyKey: "k" }] };
   await expect(client.transaction(keyed)).rejects.toMatchObject(refusal("options of the transaction"));

@@ -19,7 +19,7 @@ interface Request {
   readonly settle: (error?: Error) => void;
 }
 
-/** A stream whose ids and offsets count 1, 2, 3, and the tabs that read it. Messages on other topics also use up numbers. */
+/** A simulated site: one stream and the tabs that read it. Event ids count 1, 2, 3, and messages on other topics use up ids too. */
 export class PlayedSite {
   readonly tabs = new Set<PlayedTab>();
   readonly news = new Condition();
@@ -221,7 +221,7 @@ export class PlayedTab {
   #locks(): Locks {
     const site = this.#site;
     return {
-      // A frozen or closed tab's timers would not run. Here they do, so its lock requests wait for the thaw, or forever.
+      // The simulation cannot stop a tab's timers, so it blocks the tab's lock requests instead while the tab is frozen or closed.
       request: async (name, { signal, steal }, held) => {
         if (this.#missed !== null) await this.#thawed();
         if (this.isGone) return NEVER;

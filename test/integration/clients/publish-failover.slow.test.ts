@@ -14,7 +14,7 @@ const KINDS: Readonly<Record<string, (nth: number) => PublishOptions>> = {
   expiring: (nth) => ({ expiresSeconds: 3_600 + nth }),
 };
 
-it("stores unawaited publishes once and in call order when the leader is killed", async () => {
+it("publishes that are not awaited are stored once and in call order when the leader is killed", async () => {
   const testbed = new LoopbackTestbed(testDirectory("publish-failover"));
   const cluster = await autoClose(Cluster.start({ size: 3, testbed }));
   const leader = await cluster.leader();

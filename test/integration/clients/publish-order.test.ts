@@ -43,7 +43,7 @@ async function stored(): Promise<TopicMessage[]> {
 }
 const texts = async (): Promise<string[]> => (await stored()).map((message) => message.text());
 
-it("stores unawaited publishes in call order and in few requests, each with its own result", async () => {
+it("publishes that are not awaited are batched into few requests, and stored in call order", async () => {
   const { client, posts } = connect(slowFirst);
   const results = await Promise.all(numbers(200).map((n) => client.publish(topic, n, { end: n === "199" })));
   const messages = await stored();
@@ -55,14 +55,14 @@ it("stores unawaited publishes in call order and in few requests, each with its 
   expect(posts.length).toBeLessThanOrEqual(3);
 });
 
-it("sends a lone publish on the plain route, without waiting for the event loop", async () => {
+it("a single publish is sent immediately to the messages route, without waiting for a batch", async () => {
   const { client, posts } = connect();
   const sent = new Promise((resolve) => setImmediate(() => resolve(posts.length)));
   await client.publish(topic, "x");
   expect([await sent, posts[0]?.path]).toEqual([1, expect.stringMatching(/messages$/)]);
 });
 
-it("stores a message identically whether it is sent alone or in a batch", async () => {
+it("a message is stored identically whether the client sends it alone or in a batch", async () => {
   const { client, posts } = connect();
   const options = {
     retain: true,
@@ -84,7 +84,7 @@ it("stores a message identically whether it is sent alone or in a batch", async 
 });
 
 it.each([0, 0.1])(
-  "keeps the order without duplicates despite lost responses and late requests (retained ratio %d)",
+  "publishes are stored in order and once, despite lost responses and late requests (retained ratio %d)",
   async (ratio) => {
     const random = seededRandom(1);
     const late: Deliver[] = [];
@@ -100,22 +100,25 @@ it.each([0, 0.1])(
   },
 );
 
-it.each(["timed out", "was aborted"])("never stores a publish that %s after a later one", async (how) => {
-  const abort = new AbortController();
-  let late: Deliver = never;
-  const { client } = connect(async (deliver, nth) => {
-    if (nth > 0) return deliver();
-    late = deliver;
-    if (how === "was aborted") abort.abort();
-    return new Response("", { status: 504 });
-  });
-  await expect(client.publish(topic, "old", { timeoutMs: 0, signal: abort.signal })).rejects.toThrow();
-  await client.publish(topic, "new");
-  await late();
-  expect(await texts()).toEqual(["new"]);
-});
+it.each(["timed out", "was aborted"])(
+  "a publish that %s is discarded if it reaches the node after a later publish",
+  async (how) => {
+    const abort = new AbortController();
+    let late: Deliver = never;
+    const { client } = connect(async (deliver, nth) => {
+      if (nth > 0) return deliver();
+      late = deliver;
+      if (how === "was aborted") abort.abort();
+      return new Response("", { status: 504 });
+    });
+    await expect(client.publish(topic, "old", { timeoutMs: 0, signal: abort.signal })).rejects.toThrow();
+    await client.publish(topic, "new");
+    await late();
+    expect(await texts()).toEqual(["new"]);
+  },
+);
 
-it("does not deduplicate new messages against an identical batch whose calls failed after it was stored", async () => {
+it("when a batch is stored but its response is lost, new calls with the same payloads are stored as new messages", async () => {
   const { client } = connect((deliver, nth) => deliver().then((it) => (nth === 0 ? Promise.reject() : it)));
   const publishTwo = () =>
     Promise.all(numbers(2).map((n) => outcomeOf(client.publish(topic, n, { timeoutMs: 0 }))));
@@ -128,7 +131,7 @@ it("does not deduplicate new messages against an identical batch whose calls fai
   expect(await texts()).toEqual(["0", "1", "0", "1"]);
 });
 
-it("fails only the message that is oversized, invalid or aborted", async () => {
+it("an oversized, invalid or aborted message fails alone, and the rest of its batch is stored", async () => {
   const { client } = connect();
   const abort = new AbortController();
   const bad = [
@@ -153,7 +156,7 @@ it("fails only the message that is oversized, invalid or aborted", async () => {
   expect(await texts()).toEqual(numbers(6));
 });
 
-it("retries a batch for the remaining call when another in it aborts", async () => {
+it("when one publish in a batch is aborted, the client still retries the other one", async () => {
   const abort = new AbortController();
   const { client } = connect((deliver, nth) => {
     abort.abort({ code: "aborted" });
@@ -163,7 +166,7 @@ it("retries a batch for the remaining call when another in it aborts", async () 
   expect(await Promise.all(calls.map(outcomeOf))).toEqual(["aborted", "ok"]);
 });
 
-it("publishes through a proxy that blocks the records route", async () => {
+it("publishing still works through a proxy that blocks the batch route, /records", async () => {
   const { client } = connect(async (deliver, _, url) =>
     url.pathname.endsWith("records") ? new Response("", { status: 403 }) : deliver(),
   );
@@ -171,7 +174,7 @@ it("publishes through a proxy that blocks the records route", async () => {
   expect(await texts()).toEqual(numbers(5));
 });
 
-it("keeps call order across all publishing methods, even with a slow schema and a slow token function", async () => {
+it("all publishing methods keep their call order, even with a slow schema and a slow token function", async () => {
   let tokens = 0;
   const { client } = connect(slowFirst, { token: () => sleep(tokens++ === 0 ? 20 : 0, "token") });
   const schema = z.number().refine(() => sleep(20, true));
@@ -199,7 +202,7 @@ it("keeps call order across all publishing methods, even with a slow schema and 
   expect(await texts()).toEqual([...numbers(8), "", '{"n":8}', "inside", '{"n":9}']);
 });
 
-it("sends a request after earlier publishes, and does not block later ones", async () => {
+it("client.request is sent after earlier publishes, and later publishes do not wait for its reply", async () => {
   const { client } = connect(slowFirst);
   void client.publish(topic, 0);
   const request = outcomeOf(client.request(topic, 1, { reply: `${topic}/reply` }));
@@ -209,7 +212,7 @@ it("sends a request after earlier publishes, and does not block later ones", asy
   expect(await request).toBe("ok");
 });
 
-it("orders a job's messages with the client's own", async () => {
+it("messages from job.publish and client.publish are stored in call order", async () => {
   const { client } = connect((deliver, nth) => sleep(Math.max(0, 60 - 10 * nth)).then(deliver));
   await client.consumers.set("work", { filters: ["work"] });
   await client.publish("work", "");
@@ -226,13 +229,13 @@ it("orders a job's messages with the client's own", async () => {
   expect(await texts()).toEqual(numbers(4));
 });
 
-it("cancels a delayed message whose publish was not awaited", async () => {
+it("a delayed message can be cancelled even if its publish was not awaited", async () => {
   const { client } = connect(slowFirst);
   void client.publish(topic, "x", { delay: "1h", key: "k" });
   expect(await client.cancelDelayed(topic, "k")).toBe(true);
 });
 
-it("does not block other topics behind a stuck one, whose queued calls fail as unsent", async () => {
+it("a publish that hangs on one topic does not block publishes to other topics", async () => {
   const { client, posts } = connect((deliver, nth) => (nth === 0 ? never() : deliver()));
   const sent = client.publish(topic, "sent").catch((error) => error);
   await until(() => posts.length === 1);
@@ -253,14 +256,14 @@ it("does not block other topics behind a stuck one, whose queued calls fail as u
   expect(await texts()).toEqual(["unordered"]);
 });
 
-it("sends the waiting messages before it closes", async () => {
+it("the client sends its queued messages before it closes", async () => {
   const { client } = connect(slowFirst);
   for (const n of numbers(50)) void client.publish(topic, n);
   await client.close({ timeoutMs: 60_000 });
   expect(await texts()).toEqual(numbers(50));
 });
 
-it("keeps batches within the rate limit, and does not split one for a missing permission", async () => {
+it("the client sizes its batches to fit the user's rate limit", async () => {
   const limited = await startTestNode();
   onTestFinished(() => limited.close());
   const admin = await Admin.close(limited.url);
@@ -272,7 +275,7 @@ it("keeps batches within the rate limit, and does not split one for a missing pe
   expect(posts.map(({ lines }) => lines)).toEqual([16, 100, 34, 50]);
 });
 
-it("batches only calls with the same token, and sends and retries them in their own context", async () => {
+it("the client batches only publishes that use the same token", async () => {
   const user = new AsyncLocalStorage<string>();
   const contexts: unknown[] = [];
   const network: Network = (deliver, nth) => {
@@ -287,7 +290,7 @@ it("batches only calls with the same token, and sends and retries them in their 
   expect([contexts, (await texts()).sort()]).toEqual([["ana", "bia", "bia"], numbers(4)]);
 });
 
-it("does not batch calls whose credentials may come from a custom fetch", async () => {
+it("the client does not batch publishes when a custom fetch may add different credentials to each", async () => {
   const user = new AsyncLocalStorage<string>();
   const contexts: unknown[] = [];
   const { client } = connect((deliver) => {
@@ -298,7 +301,7 @@ it("does not batch calls whose credentials may come from a custom fetch", async 
   expect(contexts).toEqual(["ana", "bia"]);
 });
 
-it.each(["login", "logout"])("sends waiting writes before a %s", async (route) => {
+it.each(["login", "logout"])("the client sends its queued writes before a %s", async (route) => {
   const { client, posts } = connect(slowFirst, {});
   vi.stubGlobal("location", new URL(node.url));
   onTestFinished(() => void vi.unstubAllGlobals());
@@ -311,7 +314,7 @@ it.each(["login", "logout"])("sends waiting writes before a %s", async (route) =
   ]);
 });
 
-it("sends calls that cannot be batched concurrently", async () => {
+it("writes that cannot be batched, such as transactions and patches, are sent concurrently", async () => {
   const { client, posts } = connect(never);
   for (const n of numbers(2)) {
     void outcomeOf(client.publishBatch(topic, [n]));
@@ -319,17 +322,17 @@ it("sends calls that cannot be batched concurrently", async () => {
     void outcomeOf(client.patch(topic, { n }));
     void outcomeOf(client.request(topic, n));
   }
-  // The patches are not POSTs, so they reach the node. The requests wait for the earlier writes.
+  // The mock network blocks only POSTs, so the two patches are stored. The `request` calls wait behind the blocked writes.
   await expect.poll(async () => [posts.length, (await stored()).length]).toEqual([4, 2]);
 });
 
-it("batches calls that spell out a default with calls that omit it", async () => {
+it("a publish that passes default options explicitly is batched with one that omits them", async () => {
   const { client, posts } = connect();
   await Promise.all([client.publish(topic, 0), client.publish(topic, 1, { retain: false, qos: 1 })]);
   expect(posts).toHaveLength(1);
 });
 
-it("drops an aborted message from a batch that has reached no node", async () => {
+it("an aborted message is removed from its batch if the batch has not reached any node", async () => {
   const abort = new AbortController();
   const { client, posts } = connect((deliver, nth) => {
     abort.abort({ code: "aborted" });
@@ -339,25 +342,25 @@ it("drops an aborted message from a batch that has reached no node", async () =>
   expect([await Promise.all(calls), posts[0]?.lines, await texts()]).toEqual([["aborted", "ok"], 2, ["1"]]);
 });
 
-it("does not retry a message with a short timeout together with later calls", async () => {
+it("a publish that has timed out is left out when the rest of its batch is retried", async () => {
   const { client } = connect((deliver, nth) => (nth === 0 ? Promise.reject() : deliver()));
   const calls = [{ timeoutMs: 0 }, {}].map((it, n) => outcomeOf(client.publish(topic, n, it)));
   expect([await Promise.all(calls), await texts()]).toEqual([["unreachable", "ok"], ["1"]]);
 });
 
-it("times out a call that waits after its batch was split", async () => {
+it("after a 413 splits a batch, a publish that is still waiting for its turn times out", async () => {
   const { client } = connect(async (_, nth) => (nth === 0 ? new Response("", { status: 413 }) : never()));
   const calls = numbers(2).map((n) => outcomeOf(client.publish(topic, n, { timeoutMs: 0 })));
   expect(await calls[1]).toBe("no_answer");
 });
 
-it("fails only the oversized message after an attempt with an unknown outcome", async () => {
+it("when a batch is retried after a connection failure, only its oversized message fails", async () => {
   const { client } = connect((deliver, nth) => (nth === 0 ? Promise.reject() : deliver()));
   const calls = ["0", "x".repeat(2_000), "1"].map((payload) => outcomeOf(client.publish(topic, payload)));
   expect([await Promise.all(calls), await texts()]).toEqual([["ok", "payload_too_large", "ok"], numbers(2)]);
 });
 
-it("does not repeat a stored batch whose retry is too large for another node", async () => {
+it("when the retry of an already stored batch gets a 413, the client does not store its messages again", async () => {
   const { client } = connect(async (deliver, nth) => {
     if (nth === 0) await deliver();
     return nth < 2 ? new Response("", { status: nth === 0 ? 502 : 413 }) : deliver();
@@ -368,7 +371,7 @@ it("does not repeat a stored batch whose retry is too large for another node", a
   expect(await texts()).toEqual(numbers(4));
 });
 
-it("does not send a request whose timeout ended in the queue", async () => {
+it("client.request sends nothing if its timeout expires while it waits behind earlier publishes", async () => {
   const { client, posts } = connect(slowFirst);
   void client.publish(topic, 0);
   const request = client.request(topic, 1, { timeoutSeconds: 0.01 });
@@ -376,7 +379,7 @@ it("does not send a request whose timeout ended in the queue", async () => {
   expect(posts).toHaveLength(1);
 });
 
-it("stops trying a blocked records route for single messages", async () => {
+it("after a proxy blocks the batch route once, the client stops using that route for single messages", async () => {
   const { client, posts } = connect(async (deliver, nth, url) => {
     if (nth === 0) return Promise.reject();
     return url.pathname.endsWith("records") ? new Response("", { status: 405 }) : deliver();
@@ -386,7 +389,7 @@ it("stops trying a blocked records route for single messages", async () => {
   expect(await texts()).toEqual(["1", "2"]);
 });
 
-it("does not acknowledge a job whose publish failed with queue_full", async () => {
+it("a job is not acknowledged if its publish failed with queue_full", async () => {
   const { client } = connect();
   await client.consumers.set("full", { filters: ["full"] });
   await client.publish("full", "");

@@ -45,7 +45,7 @@ const older: Network = (deliver, _, url) => {
   return deliver();
 };
 
-it("orders and batches calls with their own keys and options", async () => {
+it("publishes with different idempotency keys and options are batched together, and stored in order", async () => {
   const { client, posts } = connectTo(node.url, slowFirst);
   const results = await Promise.all(
     numbers(100).map((text, n) =>
@@ -64,7 +64,7 @@ it("orders and batches calls with their own keys and options", async () => {
   expect([(await client.retained(topic))?.text(), posts.length]).toEqual(["7", 2]);
 });
 
-it("recognizes a key whether it was sent alone or in a batch", async () => {
+it("an idempotency key prevents a duplicate whether its message is sent alone or in a batch", async () => {
   const { client, posts } = connectTo(node.url);
   const variants = [
     {},
@@ -82,7 +82,7 @@ it("recognizes a key whether it was sent alone or in a batch", async () => {
   expect([posts.length, (await stored()).length]).toEqual([5, 4]);
 });
 
-it("gives each call in a batch its own result or error", async () => {
+it("each publish in a batch gets its own result or error", async () => {
   const { client, posts } = connectTo(node.url);
   const calls = [
     client.publish(topic, 0, { idempotencyKey: "k" }),
@@ -105,23 +105,26 @@ it.each([
   ["overloaded", 0, [5, 5]],
   ["overloaded", 2, [5, 3]],
   ["shutting_down", 2, [5, 5]],
-] as const)("keeps the order when the node reports %s for line %i of a batch", async (code, line, sizes) => {
-  const { client, posts } = connectTo(node.url);
-  const { reserve } = AdmissionControl.prototype;
-  let publishes = 0;
-  vi.spyOn(AdmissionControl.prototype, "reserve").mockImplementation(function (
-    this: AdmissionControl,
-    command,
-    identity,
-  ) {
-    if (command.kind === "publish" && publishes++ === line) return { kind: "failed", code };
-    return reserve.call(this, command, identity);
-  });
-  await publishKeyed(client, 5);
-  expect([posts.map(({ lines }) => lines), await texts()]).toEqual([sizes, numbers(5)]);
-});
+] as const)(
+  "messages stay in order when the node reports %s for line %i of a batch",
+  async (code, line, sizes) => {
+    const { client, posts } = connectTo(node.url);
+    const { reserve } = AdmissionControl.prototype;
+    let publishes = 0;
+    vi.spyOn(AdmissionControl.prototype, "reserve").mockImplementation(function (
+      this: AdmissionControl,
+      command,
+      identity,
+    ) {
+      if (command.kind === "publish" && publishes++ === line) return { kind: "failed", code };
+      return reserve.call(this, command, identity);
+    });
+    await publishKeyed(client, 5);
+    expect([posts.map(({ lines }) => lines), await texts()]).toEqual([sizes, numbers(5)]);
+  },
+);
 
-it("does not repeat a stored batch whose retry reaches an older node", async () => {
+it("a batch that is already stored is not stored again when its retry reaches an older node", async () => {
   const { client } = connectTo(node.url, (deliver, nth, url) =>
     nth === 0 ? deliver().then(() => Promise.reject()) : older(deliver, nth, url),
   );
@@ -129,7 +132,7 @@ it("does not repeat a stored batch whose retry reaches an older node", async () 
   expect(await texts()).toEqual(numbers(5));
 });
 
-it("does not use up a failed call's idempotency key, so the caller can retry with it", async () => {
+it("a failed publish does not use up its idempotency key, so the caller can retry with that key", async () => {
   const { client } = connectTo(node.url, (deliver, nth) => (nth === 0 ? Promise.reject() : deliver()));
   await outcomeOf(client.publish(topic, 1, { idempotencyKey: "k", timeoutMs: 0 }));
   await client.publish(topic, 0);
@@ -144,30 +147,37 @@ it.each([
   ["an older node", older, { token: "token" }],
   ["a custom fetch", direct, {}],
   ["changing tokens", direct, { token: () => freshJwt({ sub: "ana" }) }],
-])("with %s, sends publishes one at a time unless the backlog is long", async (_, network, options) => {
-  let open = 0;
-  let openMax = 0;
-  const callers = new Set<unknown>();
-  const counting: Network = (...request) => {
-    callers.add(user.getStore());
-    openMax = Math.max(openMax, ++open);
-    return network(...request).finally(() => open--);
-  };
-  const { client } = connectTo(node.url, counting, options);
-  const concurrency = async (count: number, more = {}) => {
-    callers.clear();
-    await Promise.all(
-      numbers(count).map((n) => user.run(n, () => client.publish(topic, n, { idempotencyKey: n, ...more }))),
-    );
-    return openMax;
-  };
-  expect([await concurrency(5), await concurrency(MANY, { ordered: true }), await concurrency(MANY)]).toEqual(
-    [1, 1, MANY],
-  );
-  expect([callers.size, await texts()]).toEqual([MANY, numbers(MANY)]);
-});
+])(
+  "with %s, the client cannot batch, so it sends publishes one at a time unless many are queued",
+  async (_, network, options) => {
+    let open = 0;
+    let openMax = 0;
+    const callers = new Set<unknown>();
+    const counting: Network = (...request) => {
+      callers.add(user.getStore());
+      openMax = Math.max(openMax, ++open);
+      return network(...request).finally(() => open--);
+    };
+    const { client } = connectTo(node.url, counting, options);
+    const concurrency = async (count: number, more = {}) => {
+      callers.clear();
+      await Promise.all(
+        numbers(count).map((n) =>
+          user.run(n, () => client.publish(topic, n, { idempotencyKey: n, ...more })),
+        ),
+      );
+      return openMax;
+    };
+    expect([
+      await concurrency(5),
+      await concurrency(MANY, { ordered: true }),
+      await concurrency(MANY),
+    ]).toEqual([1, 1, MANY]);
+    expect([callers.size, await texts()]).toEqual([MANY, numbers(MANY)]);
+  },
+);
 
-it("sends a long backlog of alternating kinds of writes concurrently", async () => {
+it("a long queue of alternating publish and publishBatch calls is sent concurrently", async () => {
   const held: (() => void)[] = [];
   const { client } = connectTo(node.url, (deliver) =>
     new Promise<void>((resolve) => held.push(resolve)).then(deliver),
@@ -178,7 +188,7 @@ it("sends a long backlog of alternating kinds of writes concurrently", async () 
   await Promise.all(calls);
 });
 
-it("applies the user's permissions and rate limit to a batch, and scopes idempotency keys to the user", async () => {
+it("the user's permissions and rate limit apply to each message of a batch", async () => {
   const closed = await startTestNode();
   onTestFinished(() => closed.close());
   const admin = await Admin.close(closed.url);

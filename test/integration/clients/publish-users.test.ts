@@ -47,7 +47,7 @@ const forAna =
   (respond: Deliver): Network =>
   (deliver) =>
     name() === "ana" ? respond() : deliver();
-/** A call that waits for a stuck one fails with `no_answer` after this time. */
+/** A short timeout, so that a call that is wrongly queued behind a stuck one fails with `no_answer`. */
 const BRIEF = { timeoutMs: 5_000 };
 
 const writeInEveryWay = (client: Jangada): Promise<unknown> =>
@@ -92,7 +92,7 @@ describe.each([
     await expect.poll(() => posts.length, { timeout: BRIEF.timeoutMs }).toBe(20);
   });
 
-  it("each user keeps its order when tokens and requests take random times", async () => {
+  it("each user's messages stay in order when fetching tokens and sending requests take random times", async () => {
     const random = seededRandom(1);
     const network: Network = (deliver) => sleep(random() * 20).then(deliver);
     const { client } = connectTo(node.url, network, { token: () => sleep(random() * 20).then(token) });
@@ -130,7 +130,7 @@ it("when the only user's opaque token is refreshed, later messages wait for the 
   expect(await texts()).toEqual(numbers(5));
 });
 
-it("when the token function recovers, a new publish follows those that were waiting for it", async () => {
+it("when a failing token function recovers, a new publish is stored after the publishes that were waiting for a token", async () => {
   const token = vi.fn<() => Promise<string>>(expired);
   const { client } = connectTo(node.url, direct, { token });
   const calls = numbers(5).map((n) => client.publish(topic, n));
@@ -140,7 +140,7 @@ it("when the token function recovers, a new publish follows those that were wait
   expect(await texts()).toEqual(numbers(6));
 });
 
-it("a user whose token was unavailable keeps their own order after another user overtakes them", async () => {
+it("while one user's token is unavailable, another user can publish, and the first user's messages stay in order", async () => {
   let isExpired = true;
   const { client } = connectTo(node.url, direct, {
     token: () => (isExpired && name() === "ana" ? expired() : name()),
@@ -172,7 +172,7 @@ it("one user's rate limit does not shrink another user's batches", async () => {
   expect(posts.map(({ lines }) => lines)).toEqual([10, 10]);
 });
 
-it("when a request hangs, close sends the writes behind it, except those with ordered: true", async () => {
+it("when a request hangs, close still sends the writes queued behind that request, unless they have ordered: true", async () => {
   const { client, posts } = connectTo(node.url, (deliver, nth) => (nth === 0 ? never() : deliver()));
   void outcomeOf(client.publish(topic, "stuck"));
   await until(() => posts.length === 1);

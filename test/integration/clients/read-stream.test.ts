@@ -11,7 +11,7 @@ const REQUEST = { filters: ["t"], retained: false, credentials: {}, signal: unde
 it("readStream yields an idle item with the position for each keep-alive comment", async () => {
   const node = await playNode((_, response) => {
     response.writeHead(200, { "content-type": "text/event-stream", "jangada-position": "6-0-a" });
-    // The first comment opens a stream.
+    // The first SSE comment only signals that the stream is open. The next two are keep-alive comments with a position.
     response.end(":\n\n:7-0-a\nid: 7-0-a\n\n:9-0-a\nid: 9-0-a\n\n");
   });
   const items = await read(readStream(new URL(`${node.url}/`), REQUEST, { after: "5-0-a" }));
@@ -22,7 +22,7 @@ it("readStream yields an idle item with the position for each keep-alive comment
   ]);
 });
 
-it("a message retained during a disconnect in the initial retained phase is delivered once", async () => {
+it("a subscriber that reconnects while receiving retained messages gets a newly retained message exactly once", async () => {
   const host = await startHttpHost();
   const client = new Jangada(host.url);
   await client.publish("kept/1", "state", { retain: true });

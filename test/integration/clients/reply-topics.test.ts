@@ -35,7 +35,7 @@ async function echo(client: Jangada, topic: string, options: RespondOptions = {}
 
 const requestTo = (responseTopic: string) => ({ responseTopic }) as TopicMessage;
 
-it("neither a reply nor an error is published to a response topic that is not allowed", async () => {
+it("a responder publishes nothing to a response topic that is not allowed, not even an error", async () => {
   const { handler, onError, close } = await echo(root, "echo/a");
   const busy = await echo(root, "echo/a", { maxOpen: 0 });
   await ana.publish("echo/a", "0.01", { responseTopic: "prices" });
@@ -90,7 +90,7 @@ it("replyTopics allows additional response topics, by filter or function", async
     expect([topic, await isAllowed(topic, allowed)]).toEqual([topic, expected]);
 });
 
-it("any response topic is allowed until the cluster has users", async () => {
+it("a responder accepts any response topic while the cluster has no users", async () => {
   const open = await startTestNode();
   onTestFinished(open.close);
   const client = new Jangada(open.url, ROOT);
@@ -100,7 +100,7 @@ it("any response topic is allowed until the cluster has users", async () => {
   await expect(client.reply(requestTo("any"), "x")).rejects.toMatchObject(REFUSED);
 });
 
-it("a 404 from /login is not taken to mean that authentication is off", async () => {
+it("a responder does not take a 404 from /login to mean that authentication is off", async () => {
   const { url, asked } = await playNode(answer(404, { code: "not_found" }));
   await expect(new Jangada(url).reply(requestTo("any"), "x")).rejects.toMatchObject(REFUSED);
   expect(asked).toEqual(["/login"]);

@@ -42,7 +42,7 @@ it("a responder survives a handler that throws, and does not reveal the error to
   expect(onError).toHaveBeenCalledExactlyOnceWith(expect.any(SyntaxError), expect.anything());
 });
 
-it("a responder at maxOpen refuses a request instead of queueing it", async () => {
+it("a responder that already has maxOpen requests in progress refuses another instead of queueing it", async () => {
   const running: (() => void)[] = [];
   await responder("full", () => new Promise<void>((resolve) => running.push(resolve)), { maxOpen: 1 });
   const first = client.request("full", 1, PATIENT);
@@ -85,7 +85,7 @@ it("a reply published through job.done is sent only if that transaction succeeds
   expect(await client.consumers.get("orders")).toMatchObject({ done: 1, lag: 0 });
 });
 
-it("a request without a reply is published once, and one for a disconnected client is not published", async () => {
+it("a request that gets no reply is published only once, and a request for a disconnected client is not published", async () => {
   await expect(client.request("quiet", 1, { client: "gone" })).rejects.toMatchObject({
     code: "client_not_connected",
     mayBeDone: false,

@@ -150,7 +150,7 @@ describe("a message that fails validation", () => {
     );
   });
 
-  it("because the schema throws or hangs is skipped, and the others keep their order", async () => {
+  it("because the schema throws or hangs is skipped, and the other messages keep their order", async () => {
     await client.publishBatch("hang", ["throws", "hangs", "slow", "fast"]);
     vi.useFakeTimers({ toFake: ["setTimeout", "clearTimeout"], shouldAdvanceTime: true });
     onTestFinished(() => void vi.useRealTimers());
@@ -239,7 +239,7 @@ it("a retained value is validated on read and update, and a cleared one is undef
   expect(onInvalid).toHaveBeenCalledOnce();
 });
 
-it("a responder tells the caller why a request is invalid, but not why its own reply is", async () => {
+it("a responder tells the caller why a request fails the schema, but keeps the details of an invalid reply private", async () => {
   const call = { schema: z.strictObject({ n: z.number() }), replySchema: z.number().positive() };
   const onError = vi.fn();
   const responder = client.respond("double", ({ value }) => 2 * value.n, { ...call, onError });

@@ -12,7 +12,7 @@ async function connect(): Promise<Jangada> {
   return autoClose(Promise.resolve(new Jangada(url)));
 }
 
-it("latest delivers the newest message of each topic, also with a ticket", async () => {
+it("a subscription with `latest` delivers the newest message of each topic, also when it uses a ticket", async () => {
   const client = await connect();
   await client.publishBatch("cars/a", ["a1", "a2", "a3"]);
   await client.publishBatch("cars/b", ["b1", "b2"]);
@@ -23,7 +23,7 @@ it("latest delivers the newest message of each topic, also with a ticket", async
   await expect(client.subscribe("cars/+", { latest: "soon" })).rejects.toMatchObject({ status: 400 });
 });
 
-it("subscribe and position accept up to 1,000 filters", async () => {
+it("client.subscribe and client.position accept up to 1,000 filters", async () => {
   const client = await connect();
   const from = await client.position(ROOMS);
   await client.publish("elsewhere", "no");

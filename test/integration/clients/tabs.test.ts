@@ -49,7 +49,7 @@ class Reader {
   }
 }
 
-describe("tabs", () => {
+describe("browser tabs that read the same stream", () => {
   it("do not repeat retained messages when the browser goes online again", async () => {
     const events = new EventTarget();
     vi.stubGlobal("document", {});
@@ -91,7 +91,7 @@ describe("tabs", () => {
     expect(readers.map(({ states }) => states)).toEqual(readers.map(() => ["open"]));
   });
 
-  it("open no second connection for a fresh cursor, whether it is among the buffered messages or after them", async () => {
+  it("open no second connection for a new reader that starts at a recent event id", async () => {
     const site = new PlayedSite();
     const first = new Reader(site.open(), "live");
     await pass();
@@ -184,7 +184,7 @@ describe("tabs", () => {
     expect(site.connections).toBe(1);
   });
 
-  it("merge into one connection on an idle stream, wherever they started", async () => {
+  it("that started at different positions merge into one connection, even while the stream is idle", async () => {
     const site = new PlayedSite();
     site.publish();
     site.publishElsewhere();
@@ -201,14 +201,14 @@ describe("tabs", () => {
     expect(readers.map(({ got }) => got)).toEqual(readers.map(() => [4]));
   });
 
-  it("do not reconnect or change the connected tab while the stream is idle", async () => {
+  it("keep their one shared connection open while the stream is idle", async () => {
     const site = new PlayedSite();
     for (let i = 0; i < 3; i += 1) new Reader(site.open(), "live");
     await pass(600_000);
     expect(site.opened).toBe(1);
   });
 
-  it("let a tab whose node lags use its own connection until the node has caught up", async () => {
+  it("give a tab its own connection while the node that it uses lags behind", async () => {
     const site = new PlayedSite();
     site.publish();
     const behind = site.open();
@@ -227,7 +227,7 @@ describe("tabs", () => {
     expect(site.connections).toBe(1);
   });
 
-  it("let a tab whose node's disk is stalled use its own connection, and lose no message", async () => {
+  it("lose no message when one tab reads from a node whose disk is stalled", async () => {
     const site = new PlayedSite();
     const first = new Reader(site.open(), "live");
     await pass();
@@ -382,7 +382,7 @@ async function live(seed: number): Promise<void> {
   vi.clearAllTimers();
 }
 
-it("in 200 random runs, no reader misses a message or gets one twice", async () => {
+it("in 200 random runs of tabs sharing a stream, no reader misses a message or gets one twice", async () => {
   for (let seed = 1; seed <= 200; seed += 1) {
     await live(seed).catch((failure: unknown) => {
       throw new Error(`seed ${seed}`, { cause: failure });

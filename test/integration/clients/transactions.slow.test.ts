@@ -23,7 +23,7 @@ async function textsOf(topic: string): Promise<string[]> {
 const increment = (n = 0): number => n + 1;
 const INVALID = { code: "invalid_request" };
 
-describe("a condition", () => {
+describe("a write's version condition", () => {
   it("guards publish, patch and clear, and its error has the current version", async () => {
     const topic = "house/é &=?/heat";
     await expect(client.clear(topic, { ifVersion: "*" })).rejects.toMatchObject({ version: null });
@@ -60,7 +60,7 @@ describe("a condition", () => {
     expect(await textsOf("wrong")).toEqual([]);
   });
 
-  it("is sent only to routes that an older node refuses, as are schedules and patches", async () => {
+  it("fails with `unsupported` on an older node, instead of being ignored", async () => {
     const old = await playNode((request, response) =>
       (request.method === "PATCH"
         ? answer(405, { code: "method_not_allowed" })
@@ -86,7 +86,7 @@ describe("a condition", () => {
   });
 });
 
-it("a transaction carries the largest payload and all options, or names the part that failed", async () => {
+it("a transaction stores a 1 MiB payload with all message options, and a failed one names the condition that failed", async () => {
   const payload = Uint8Array.from({ length: 1024 * 1024 }, (_, nth) => nth);
   const options = {
     contentType: "a/b",
@@ -137,7 +137,7 @@ it("a subscription warns when retention has removed all messages, and keeps deli
   expect(warn).toHaveBeenCalledWith(expect.stringContaining("retention has removed"));
 });
 
-it("a repeated patch whose result was removed by retention fails, and says that it was applied", async () => {
+it("repeating a patch after retention removed its result fails with an error that says the patch was already applied", async () => {
   await client.retention.set("gone", { last: 1 });
   const options = { idempotencyKey: "once" };
   const { id } = await client.patch("gone", { a: 1 }, options);
@@ -152,7 +152,7 @@ it("a repeated patch whose result was removed by retention fails, and says that 
   expect([kept?.offset, kept?.id === id, kept?.json()]).toEqual([1, false, { a: 1, b: 2 }]);
 });
 
-describe("update", () => {
+describe("client.update", () => {
   it("creates, keeps and clears a value", async () => {
     const made = await client.update("word", () => "");
     expect(await client.update("word", () => undefined)).toEqual({ value: "", version: made.version });
@@ -204,7 +204,7 @@ describe("a job", () => {
     return { job: (await jobs.next()).value as Job, leave };
   }
 
-  it("sends unawaited publishes once and in order, and its final transaction is its only acknowledgement", async () => {
+  it("stores its unawaited publishes once and in order, even when responses are lost", async () => {
     const { url, seen } = await balancer(node.url, losingFirstAnswers());
     const { job, leave } = await jobOf("order", url);
     for (const word of [new Blob(["w0"]), "w1", "w2"]) void job.publish("out/order", word);
@@ -224,19 +224,16 @@ describe("a job", () => {
   it.each([
     ["PATCH", { seek: "latest" }],
     ["DELETE", undefined],
-  ])(
-    "whose lease is lost to a %s of its consumer publishes nothing, and aborts its signal",
-    async (method, body) => {
-      const { job } = await jobOf(method);
-      await askConsumer(node.url, method, method, body);
-      await expect(job.publish("out/lost", 1)).rejects.toMatchObject({ code: "lease_lost" });
-      expect(job.signal.reason.code).toBe("lease_lost");
-      expect(await job.done({ publish: [{ topic: "out/lost", payload: 2 }] })).toBe(false);
-      expect(await textsOf("out/lost")).toEqual([]);
-    },
-  );
+  ])("cannot publish after a %s request to its consumer has ended its lease", async (method, body) => {
+    const { job } = await jobOf(method);
+    await askConsumer(node.url, method, method, body);
+    await expect(job.publish("out/lost", 1)).rejects.toMatchObject({ code: "lease_lost" });
+    expect(job.signal.reason.code).toBe("lease_lost");
+    expect(await job.done({ publish: [{ topic: "out/lost", payload: 2 }] })).toBe(false);
+    expect(await textsOf("out/lost")).toEqual([]);
+  });
 
-  it("is not completed after a failed publish or condition, and can still be completed later", async () => {
+  it("stays open when a publish or a condition fails, and can be completed later", async () => {
     const { job } = await jobOf("hole");
     const calls = await Promise.allSettled([job.publish("out/#", 1), job.publish("out/hole", 2), job.done()]);
     expect(calls).toMatchObject(Array(3).fill({ reason: { code: "invalid_topic" } }));

@@ -1,4 +1,4 @@
-/** One round of `npm run campaign faults -- --only auto-replaced`. */
+/** Runs one round of `npm run campaign faults -- --only auto-replaced`, in which members lose their disks under load. */
 import { expect, it } from "vitest";
 import { runAutoReplaced } from "../../../load/campaigns/faults/members.js";
 import { seededRandom } from "../../../load/lib/support.js";

@@ -21,7 +21,7 @@ async function threeFounders(): Promise<readonly [Machine, Machine, Machine]> {
   return all;
 }
 
-test("all founders are replaced in turn, restart unchanged, and refuse an old disk", async () => {
+test("each initial member in turn loses its disk and is replaced automatically, and the messages survive", async () => {
   const all = await threeFounders();
   const [one, two, three] = all;
   await one.stop();
@@ -54,7 +54,7 @@ test("all founders are replaced in turn, restart unchanged, and refuse an old di
   await publishMessage(two.url, "kept", "later");
 });
 
-test("a member that replaces itself twice is reported as a problem until its data survives a restart", async () => {
+test("a member that has lost its disk twice is reported as a problem until it restarts with its data intact", async () => {
   const [one, two] = await threeFounders();
   const kinds = async (): Promise<string[]> => (await overviewAt(one.url)).problems.map(({ kind }) => kind);
   for (const count of [1, 2]) {
@@ -72,7 +72,7 @@ test("a member that replaces itself twice is reported as a problem until its dat
   expect(await two.get("/metrics")).toContain("\njangada_raft_member_replacements 2\n");
 });
 
-test("two wiped members wait with an error, until one of the disks returns", async () => {
+test("when two of three members lose their disks, both wait with an error until one disk is restored", async () => {
   const [one, two, three] = await threeFounders();
   await Promise.all([one.stop(), two.wipe(), three.stop()]);
   renameSync(three.dataDir, `${three.dataDir}.old`);
@@ -90,7 +90,7 @@ test("two wiped members wait with an error, until one of the disks returns", asy
   await one.expectVoters(1, 3, 1002);
 });
 
-test("a second process with a member's id replaces neither a live member nor an unreachable one", async () => {
+test("a second process started with a member's id does not replace that member, even while the member is down", async () => {
   const [one, two] = await threeFounders();
   const duplicate = await machine(2);
   duplicate.flags["initial-cluster"] = two.flags["initial-cluster"]!;
@@ -105,7 +105,7 @@ test("a second process with a member's id replaces neither a live member nor an 
   await one.expectVoters(1, 2, 3);
 });
 
-test("a node with the wrong cluster secret and a removed member are both refused", async () => {
+test("a node with --auto-replace cannot join if it has the wrong cluster secret or was removed from the cluster", async () => {
   const [one, two] = await threeFounders();
   await two.wipe();
   writeFileSync(String(two.flags["cluster-secret-file"]), "fedcba9876543210".repeat(4));
@@ -113,7 +113,7 @@ test("a node with the wrong cluster secret and a removed member are both refused
   await expect
     .poll(() => two.get("/readyz"), WAIT)
     .toContain("no member accepts this node: peer_unauthorized");
-  // This makes the start fail under systemd.
+  // Under systemd, this rejection is what makes the service's start fail.
   expect(two.progress?.rejection).toMatchObject({ code: "join_refused" });
   await one.expectVoters(1, 2, 3);
 
@@ -124,7 +124,7 @@ test("a node with the wrong cluster secret and a removed member are both refused
   await one.expectVoters(1, 3);
 });
 
-/** Grows a cluster from one node, whose next start has `--auto-replace` and the list of members. */
+/** Grows a cluster from one node to three. The first node gets `--auto-replace` and the member list at its next start. */
 async function grownCluster(): Promise<readonly [Machine, Machine, Machine]> {
   const all = [await machine(1), await machine(2), await machine(3)] as const;
   const [one, two, three] = all;
@@ -138,7 +138,7 @@ async function grownCluster(): Promise<readonly [Machine, Machine, Machine]> {
   return all;
 }
 
-test("in a cluster that grew from one node, a wiped founder and a wiped joined member are both replaced", async () => {
+test("in a cluster that grew from one node, both the first node and a later member are replaced after losing their disks", async () => {
   const [one, two] = await grownCluster();
   await one.stop();
   await one.start();
@@ -157,7 +157,7 @@ test("in a cluster that grew from one node, a wiped founder and a wiped joined m
   }
 });
 
-test("the wiped founder and a wiped joined member form no cluster while the survivor is down", async () => {
+test("two members that have lost their disks do not form a new cluster while the third is down", async () => {
   const [one, two, three] = await grownCluster();
   await Promise.all([one.wipe(), two.wipe(), three.stop()]);
   void one.start();

@@ -8,7 +8,7 @@ import { GrownCluster } from "./grown-cluster.js";
 
 const LIMIT = "--max-cluster-version=9";
 
-it("one member's --max-cluster-version holds the cluster version back, but cannot lower it once it has risen", async () => {
+it("--max-cluster-version on one member stops the cluster version from rising, but cannot lower it", async () => {
   const cluster = new GrownCluster();
   const version = async () => (await overviewAt(cluster.node(1).url)).behaviour;
   await cluster.start(1, LIMIT);
@@ -25,13 +25,13 @@ it("one member's --max-cluster-version holds the cluster version back, but canno
   expect(cluster.warnings).toContainEqual(expect.stringContaining("already above --max-cluster-version"));
 });
 
-it("the check before a rollback reports a version that is about to rise", async () => {
+it("POST /cluster/check reports the next cluster version when an upgrade is about to happen", async () => {
   const cluster = new GrownCluster();
   const request = { method: "POST", headers: { "content-type": "application/json" }, body: "{}" };
   const check = async () => (await fetch(`${cluster.node(1).url}/cluster/check`, request)).json();
   await cluster.start(1, LIMIT);
   await cluster.start(2, LIMIT, "--learner");
-  // This prolongs the few seconds between the last restart and the rise of the version.
+  // Disable the automatic upgrade. Otherwise the cluster version would rise a few seconds after the last restart.
   vi.spyOn(ClusterVersionUpgrader.prototype, "start").mockReturnValue();
   await cluster.start(1);
   expect(await check()).toMatchObject({ behaviour: 9, nextBehaviour: 9 });

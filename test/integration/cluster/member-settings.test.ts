@@ -19,7 +19,7 @@ it("a joining member adopts the cluster's retention, and a member with a differe
     expect(await differences()).toEqual([]);
   }
 
-  // An explicit value counts even if it is the default.
+  // A flag that is given explicitly overrides the cluster's setting, even if its value is the default.
   const second = await cluster.start(2, "--learner", "--retention-age=24h");
   expect(await retentionAt(second)).toContain(`:${DAY_MS}`);
   await expect

@@ -18,7 +18,7 @@ async function connect(...asked: Parameters<typeof StrictClient.open>): Promise<
   return client!;
 }
 
-it("a persistent session replaying history gets each QoS 2 message once, although its edge and then the leader are killed", async () => {
+it("a persistent session that replays history gets each QoS 2 message once, even when its edge and the leader are killed", async () => {
   const directory = temporaryDirectory("mqtt-past-test");
   const cluster = await Cluster.start({ size: 3, testbed: new LoopbackTestbed(directory), edges: 1 });
   onTestFinished(() => cluster.close().then(() => removeDirectory(directory)));

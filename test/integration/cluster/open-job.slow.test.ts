@@ -1,4 +1,4 @@
-/** Workers leave their first job unacknowledged while more jobs arrive than there are packet identifiers, and the node is killed. */
+/** Kills a node while workers leave their first job unacknowledged and more than 65,535 other jobs use up the packet identifiers. */
 
 import { connect, type Socket } from "node:net";
 import { generate, type IPublishPacket, type Packet, parser } from "mqtt-packet";
@@ -11,7 +11,7 @@ import { packet, RawClient, text } from "../mqtt/support/raw-client.js";
 const JOBS = sample(68_001, 80_001);
 const PATIENCE = { timeout: 100_000, interval: 50 };
 
-/** The first byte of each acknowledgement. They are encoded by hand, because `generate` is slower than the node's handling. */
+/** The first byte of each acknowledgement packet. The test encodes these packets by hand, because `generate` is too slow. */
 const [PUBACK, PUBREC, PUBREL, PUBCOMP] = [0x40, 0x50, 0x62, 0x70];
 const acknowledgement = (first: number, id: number): number[] => [first, 2, id >> 8, id & 255];
 

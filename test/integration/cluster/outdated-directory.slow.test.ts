@@ -54,7 +54,7 @@ async function expectMessages(members: readonly Machine[], count: number) {
 
 async function expectWaiting(copy: Machine, missing: Machine) {
   const text = new RegExp(`for node \\d at ${missing.peer}: .* is a copy.*Start the missing members`);
-  // This is the periodic warning, which comes after several election timeouts.
+  // Match only the warning that the node repeats after it has waited five seconds, which is several election timeouts.
   const warnings = () =>
     copy.lines
       .map(({ msg }) => String(msg))
@@ -86,7 +86,7 @@ async function revertedWhileOthersRun(how: "copy" | "snapshot", autoReplace: boo
   return [a, b, c] as const;
 }
 
-test("an older copy forms no quorum with a lagging member, even after a restart, and nothing is lost", async () => {
+test("a member started on an old copy of its data directory forms no quorum with a lagging member, so no message is lost", async () => {
   const [a, b, c] = await revertedWhileAllAreDown("copy");
   const lagging = c.start();
   b.start().catch(() => undefined);
@@ -103,10 +103,10 @@ test("an older copy forms no quorum with a lagging member, even after a restart,
   await expectMessages([b, c], 30);
 });
 
-test("after an unnoticed revert has lost messages, the member that has them stops and keeps them", async () => {
+test("when the cluster has lost committed messages to a reverted disk, the member that still has them stops to preserve them", async () => {
   const [a, b, c] = await revertedWhileAllAreDown("snapshot");
   await Promise.all([b.start(), c.start()]);
-  // Move to a term that node 1 has certainly not seen.
+  // Transfer the leadership several times, to reach a Raft term that node 1 has certainly not seen.
   for (const id of "23232") await run(["cluster", "transfer", id, "--url", b.url]);
   a.autoReplace = true;
   await expect(a.start()).rejects.toMatchObject({
@@ -120,7 +120,7 @@ test("after an unnoticed revert has lost messages, the member that has them stop
 });
 
 test.each(["copy", "snapshot"] as const)(
-  "a follower reverted to a %s stops with recovery instructions, and following them works",
+  "a follower whose data directory is reverted to a %s stops, and prints recovery instructions that work",
   async (how) => {
     const [a, b] = await revertedWhileOthersRun(how, false);
     await expect(b.start()).rejects.toMatchObject({
@@ -138,7 +138,7 @@ test.each(["copy", "snapshot"] as const)(
 );
 
 test.each(["copy", "snapshot"] as const)(
-  "with --auto-replace, a follower reverted to a %s sets its data aside and is replaced",
+  "with --auto-replace, a follower whose data directory is reverted to a %s moves that data aside and is replaced",
   async (how) => {
     const [a, b] = await revertedWhileOthersRun(how, true);
     expect((await b.start()).nodeId).toBe("1002");
@@ -164,7 +164,7 @@ test("members that move to new disks, in turn or all at once, start by themselve
   await expectMessages(all, 30);
 });
 
-test("when the other member is gone for good, a waiting copy can be recovered", async () => {
+test("a member started on a copied directory can be recovered with jangada recover when its only peer is gone for good", async () => {
   const [a, b] = await cluster({ size: 2 });
   await publish(b, 3);
   await Promise.all([a.stop(), moveToNewDisk(b)]);

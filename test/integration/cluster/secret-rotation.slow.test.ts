@@ -34,7 +34,7 @@ async function startNodes(flags: readonly string[]): Promise<ClusterNode[]> {
   const nodes = places.map(
     (place, at) => new ClusterNode(at + 1, place, at === 0 ? [...common, "--workers", "1"] : common),
   );
-  // Put the edge between the members, so that it is both behind and ahead of them during each step.
+  // The nodes restart in list order. With the edge in the middle, it meets members with both older and newer secrets.
   nodes.splice(1, 0, new ClusterNode(4, await testbed.place(4), edgeFlags(places.map(({ http }) => http))));
   onTestFinished(async () => void (await Promise.all(nodes.map((node) => node.kill()))));
   await Promise.all(nodes.map((node) => node.start()));
@@ -95,7 +95,9 @@ class Writer {
   }
 }
 
-it("no write fails during a rotation, and the old secret is then refused", { timeout: 600_000 }, async () => {
+it("no write fails while the cluster secret is rotated, and the old secret is refused afterwards", {
+  timeout: 600_000,
+}, async () => {
   const flags = secretFlags(OLD);
   const nodes = await startNodes(flags);
   const urls = nodes.map(urlOf);

@@ -10,7 +10,7 @@ import { publishTo } from "../retention/support.js";
 import { GrownCluster } from "./grown-cluster.js";
 
 it.each(["--peer-port", "--initial-cluster"])(
-  "a wiped node that founded its cluster with %s refuses to start a second cluster",
+  "a cluster's first node, started with %s, refuses to create a second cluster after losing its disk",
   async (flag) => {
     const cluster = new GrownCluster();
     const flags = flag === "--peer-port" ? [] : [`${flag}=1=127.0.0.1:${await cluster.peerPort(1)}`];
@@ -18,7 +18,7 @@ it.each(["--peer-port", "--initial-cluster"])(
     await cluster.start(2);
     await first.close();
     await expect(cluster.start(1, ...flags)).rejects.toMatchObject({ code: "member_wiped" });
-    // A service manager starts it again, now on a directory that has a log.
+    // Start the node again, as a service manager would. It must still refuse, although its directory now has a log.
     await expect(cluster.start(1, ...flags)).rejects.toMatchObject({ code: "member_wiped" });
 
     await cluster.node(2).stop();

@@ -25,7 +25,7 @@ export class Api {
     this.headers = headers;
   }
 
-  /** `line` is a method and a path. */
+  /** Sends a request. `line` is the method and the path, such as "GET /consumers". */
   ask(line: string, body?: unknown): ReturnType<typeof ask> {
     return ask(this.url, line, this.headers, body);
   }

@@ -141,7 +141,7 @@ it("each invalid request gets a 4xx that names the cause, and changes nothing", 
   expect(await api.do("GET /consumers")).toEqual(before);
 });
 
-it("an ack with one foreign or malformed receipt acknowledges nothing", async () => {
+it("an ack request acknowledges no job if one of its receipts is malformed or belongs to another consumer", async () => {
   await api.add("one", { filters: ["both"] });
   await api.add("other", { filters: ["both"] });
   await api.publish("both", "1");
@@ -154,7 +154,7 @@ it("an ack with one foreign or malformed receipt acknowledges nothing", async ()
   expect(await api.show("one")).toMatchObject({ open: 1, done: 0 });
 });
 
-it("settings at their maximum values are accepted", async () => {
+it("a consumer accepts settings at their maximum values", async () => {
   const filters = Array.from({ length: 64 }, (_, at) => `${at}`.padEnd(1_024, "f"));
   const largest = {
     filters,

@@ -13,7 +13,7 @@ beforeAll(async () => {
 });
 afterAll(() => stage?.close());
 
-it("a new or recreated consumer is usable at once on the other node, and receipts are valid on both", async () => {
+it("a consumer created on one node can be pulled from another at once, and its jobs can be acknowledged on either", async () => {
   for (const [here, there] of [
     [one, two],
     [two, one],

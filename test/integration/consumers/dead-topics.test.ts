@@ -32,7 +32,7 @@ async function stream(path: string): Promise<StreamClient> {
   return autoClose(StreamClient.open(`${node.url}${path}`));
 }
 
-it("subscribers and streams of $dead/ get a dead letter, but those of `#` do not", async () => {
+it("a dead letter reaches subscribers of its $dead/ topic, but not subscribers of `#`", async () => {
   const named = await Promise.all(["$dead/a", "$dead/+", "$share/crew/$dead/#"].map(subscriber));
   const everything = await subscriber("#");
   const live = await stream("/topic/stream?topic=$dead/a");

@@ -65,7 +65,7 @@ it("a failing job shows its reason and next attempt, and can be retried now or d
   await api.shows("slow", { lag: 1, dead: 0 });
 });
 
-it("a dead letter can be redriven or discarded only once, by its message id or its letter id", async () => {
+it("a dead letter can be requeued or discarded only once, using either its own id or the original message's id", async () => {
   const ids = await buried("mail", "a", "b", "c", "d");
   const rows = await listed("mail", "dead", 3);
   expect(rows).toMatchObject(ids.map((id) => ({ id, topic: "mail/x", state: "dead", attempts: 1 })));
@@ -83,7 +83,7 @@ it("a dead letter can be redriven or discarded only once, by its message id or i
   expect(payloadsOf(await next("mail"))).toEqual(["a", "d"]);
 });
 
-it("a redriven job keeps its id while it is failing and when it becomes a dead letter again", async () => {
+it("a requeued dead letter keeps its job id while it is failing, and when it becomes a dead letter again", async () => {
   const [id] = await buried("again", "a");
   await act("again", id, "redrive");
   const [receipt] = receiptsOf(await next("again"));
@@ -97,7 +97,7 @@ it("a redriven job keeps its id while it is failing and when it becomes a dead l
   await api.shows("again", { dead: 0, lag: 0 });
 });
 
-it("discarding all dead letters keeps the jobs that were redriven", async () => {
+it("discarding all dead letters keeps the jobs that were already requeued", async () => {
   const ids = await buried("all", "a", "b", "c");
   await act("all", ids[0], "redrive");
   expect(await api.do("POST /consumers/all/discard")).toEqual({ discarded: 2 });
@@ -122,7 +122,7 @@ it("with 2,500 dead letters, the last can be discarded by id and paging lists ea
   expect([all.length, new Set(all).size]).toEqual([2_499, 2_499]);
 });
 
-it("a preview is cut at a character boundary, and a binary payload has none", async () => {
+it("a failed job's payload preview is cut at a character boundary, and a binary payload has no preview", async () => {
   await api.add("odd");
   await api.publish("odd/x", "€".repeat(5_000));
   await fetch(`${node.url}/topic/messages?topic=odd/x`, { method: "POST", body: Buffer.from([0xff, 0]) });
@@ -134,7 +134,7 @@ it("a preview is cut at a character boundary, and a binary payload has none", as
   ]);
 });
 
-it("an invalid job id, cursor or consumer name gets the matching error code", async () => {
+it("an unknown job or consumer gets job_not_found or consumer_not_found, and a bad cursor gets invalid_request", async () => {
   await buried("strict", "a");
   const [foreign] = await buried("other", "b");
   const [{ letterId = "" } = {}] = await listed("other", "dead");

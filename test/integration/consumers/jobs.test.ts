@@ -98,7 +98,7 @@ describe("a job", () => {
     expect(await api.pull("fails")).toEqual([]);
   });
 
-  it("waits for its topic's previous job when `order` is topic, and for a free slot under maxOpen", async () => {
+  it("is not delivered while an earlier job of its topic is open (order: topic), or while maxOpen jobs are open", async () => {
     await api.add("order", { order: "topic", maxOpen: 2 });
     for (const topic of "abc") await api.publish(`order/${topic}`, `${topic}1`, `${topic}2`);
     const first = await api.pull("order");
@@ -112,7 +112,7 @@ describe("a job", () => {
 });
 
 describe("a consumer", () => {
-  it("starts at the head, the earliest message or after an id, and applies `from` only on creation", async () => {
+  it("starts where its `from` setting says, and ignores `from` once the consumer exists", async () => {
     const [, second] = await api.publish("from/a", "1", "2", "3");
     for (const [from, expected] of [
       [undefined, []],

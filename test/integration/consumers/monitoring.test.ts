@@ -104,7 +104,7 @@ it("with many consumers, metric series and problems are capped, and unhealthy co
   expect([found.length, found.at(-1)?.cause]).toEqual([5, expect.stringContaining("3 more consumers")]);
 });
 
-it("the lag includes the messages that wait behind a busy topic", async () => {
+it("a consumer's lag includes the messages that wait for an earlier job of their topic", async () => {
   const own = new Api((await autoClose(startTestNode())).url);
   await own.add("ordered", { order: "topic" });
   await own.publishMany("ordered/a", 3_000);

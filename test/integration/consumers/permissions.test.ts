@@ -28,8 +28,8 @@ async function reader(name: string, ...filters: readonly string[]): Promise<Api>
   return new Api(node.url, as(name));
 }
 
-describe("pulling", () => {
-  it("is allowed for the consumer's user and readers of all its filters; others cannot tell that it exists", async () => {
+describe("pulling jobs from a consumer", () => {
+  it("is allowed only for the consumer's own user and for users who may read all of its filters", async () => {
     const [own, whole, part] = [
       await reader("own", "shop/a"),
       await reader("whole", "shop/#"),
@@ -104,7 +104,7 @@ describe("a consumer's user", () => {
     });
   });
 
-  it("who loses the grant leaves the backlog queued, and the overview reports it", async () => {
+  it("gets no jobs after losing read permission, and the jobs stay queued until the permission returns", async () => {
     const worker = await reader("lapsed", "bills/#");
     await root.add("bills", { as: "lapsed" });
     await root.publish("bills/a", "1");
@@ -123,7 +123,7 @@ describe("a consumer's user", () => {
   });
 });
 
-it("a monitoring user sees the counts, but no unreadable filter, webhook address or error text", async () => {
+it("a monitoring user sees a consumer's counts, but not its private filters, webhook address or error text", async () => {
   const monitor = await reader("monitor", "$SYS/#", "public/#");
   await root.add("private", { filters: ["public/#", "private/#"] });
   await root.publish("private/plans", "1");
@@ -143,7 +143,7 @@ it("a monitoring user sees the counts, but no unreadable filter, webhook address
   expect(String(await seen(root))).toMatch(/private\/.*confidential.*\/hook/);
 });
 
-it("secrets appear in no list, log or export, and each change is in the audit log", async () => {
+it("a consumer's secrets appear in no list, log or export, and each change is in the audit log", async () => {
   // No message matches this consumer, so the address is never called.
   const to = `http://name:hush-1@127.0.0.1:${node.httpPort}/hush-2?token=hush-3`;
   const first = (await root.add("crm", { to })).secret;

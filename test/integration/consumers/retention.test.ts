@@ -15,11 +15,11 @@ async function restarted(overrides: Parameters<typeof startTestNode>[0]): Promis
   await node.stop();
   node = await startTestNode({ ...overrides, dataDir: node.dataDir });
   const api = new Api(node.url);
-  // After a start with stricter settings, removals have a grace period. This ends it.
+  // After a restart with stricter settings, retention waits before it removes anything. This request ends that wait.
   return (await api.do("POST /retention/apply")).members.length > 0 ? restarted(overrides) : api;
 }
 
-it("retention keeps an expired job until it is done, and a dead letter until it is redriven", async () => {
+it("retention keeps an expired job until it is done, and a dead letter until it is requeued", async () => {
   node = await startTestNode();
   let api = new Api(node.url);
   const kept = (topics: readonly string[]) =>
@@ -38,7 +38,7 @@ it("retention keeps an expired job until it is done, and a dead letter until it 
   expect(await kept(["jobs/a", "$dead/jobs"])).toEqual([0, 0]);
 });
 
-it("above the backlog cap the oldest jobs are removed and reported as lost, and the rest arrive in order", async () => {
+it("when a consumer's backlog exceeds its limit, the oldest jobs are removed and reported as lost", async () => {
   const small = { messageSegmentBytes: 200_000, retentionBytes: 500_000 };
   node = await startTestNode(small);
   let api = new Api(node.url);

@@ -17,7 +17,7 @@ beforeAll(async () => {
 });
 afterAll(() => node.close());
 
-it("ownRetries becomes true when retry settings are customized, but not when the defaults are written back", async () => {
+it("a webhook reports ownRetries: true only after its retry settings are changed from the defaults", async () => {
   const { url: to } = await receiver();
   const patch = (change: object) => api.do("PATCH /consumers/own", change);
   const { maxAttempts, backoffSeconds, ownRetries, giveUpSeconds } = await api.add("own", { to });
@@ -35,7 +35,7 @@ it("ownRetries becomes true when retry settings are customized, but not when the
   expect(await patch({ backoffSeconds: null })).toMatchObject(defaults);
 });
 
-it("giveUpSeconds is kept until it is reset, and is refused for a pull consumer", async () => {
+it("a webhook keeps its giveUpSeconds setting until it is reset, and a pull consumer refuses that setting", async () => {
   const { url: to } = await receiver();
   const patch = (change: object) => api.do("PATCH /consumers/time", change);
   await api.add("time", { to, giveUpSeconds: 60 });
@@ -45,7 +45,7 @@ it("giveUpSeconds is kept until it is reset, and is refused for a pull consumer"
   expect(refusal.json.detail).toContain("needs `to`");
 });
 
-it("below cluster version 7, the new settings are refused and hasOwnRetries is not stored", () => {
+it("below cluster version 7, the webhook settings giveUpSeconds, maxRate and headers are refused with upgrade_pending", () => {
   for (const given of [{ giveUpSeconds: 60 }, { maxRate: 1 }, { headers: { "X-A": "1" } }]) {
     expect(() => assertSettingsSupported(6, given)).toThrow(
       expect.objectContaining({ code: "upgrade_pending" }),

@@ -57,7 +57,7 @@ export function damageOne(root: string, kind: FileKind, damage: Damage, random: 
   const names = readdirSync(root, { recursive: true, encoding: "utf8" }).filter(
     (name) => FILE_KINDS[kind].test(name) && statSync(join(root, name)).size >= bytesMin,
   );
-  // Only the newest trim list is in use, although the previous one may still exist.
+  // The store records what retention has removed in `.trims` files. Only the newest is in use, so damage that one.
   const first = kind === "list of trims" ? names.length - 1 : 0;
   const name = names.sort()[first + Math.floor(random() * (names.length - first))];
   if (name === undefined) return null;

@@ -12,9 +12,9 @@ import { type Damage, damagesOf, FILE_KINDS, type FileKind } from "./damage.js";
 import { corruptionRound, type Outcome } from "./round.js";
 import { trimOnAll } from "./trimmed.js";
 
-/** Messages to publish before the first damage, so that closed segments and snapshots exist. */
+/** The number of messages to publish before the first damage, so that full message files and snapshots exist. */
 const FILLED = 4_000;
-/** Generous for slow machines. No fault has been injected yet. */
+/** The time allowed for publishing those first messages. It is generous, because the machine may be slow. */
 const FILLED_TIMEOUT_MS = 300_000;
 
 interface Row {
@@ -36,7 +36,7 @@ async function runKind(
 ): Promise<Row[]> {
   const counts = new Map<Damage, Record<Outcome, number>>();
   const plan = damages.flatMap((damage) => Array.from({ length: rounds }, () => damage));
-  /** The latest round's damage. A run stops at the first round with a violation, so any violation belongs to it. */
+  /** The damage done in the latest round. The run stops at the first violation, so a violation was caused by this damage. */
   let last = plan[0];
   const conditions = {
     rounds: plan.length,
@@ -58,7 +58,7 @@ async function runKind(
     count[outcome] += 1;
     return told;
   };
-  // This testbed is used for its small files. No crash point is set.
+  // The testbed of the crash campaign is reused here because its nodes write small files. No crash point is set.
   const report = await inDirectory("corruption", (directory) =>
     runCourse({ ...conditions, testbed: new ArmedTestbed(directory) }, damageAndRestart),
   );

@@ -17,7 +17,7 @@ import { run } from "../cli/in-process.js";
 import { run as runProcess } from "../cli/support.js";
 import { clientAt } from "../edges/stage.js";
 
-/** Each message fills a block, and three fill a file. Noise is not compressed, so a test can find a message's text on disk. */
+/** Padding that makes three messages fill a file. It cannot be compressed, so a test can find a message's text on disk. */
 const NOISE = noise(20_000);
 let padding: string;
 beforeEach(() => {
@@ -121,7 +121,7 @@ class Stage {
 
   /** Flips a bit in place, as a disk would, so that a snapshot's hard link to the file is damaged too. */
   async flip(id: string, text: string, folder = "messages"): Promise<void> {
-    // A snapshot that was replaced is removed in the background.
+    // Older snapshots are removed in the background, so wait until only the current one is left.
     if (folder === "snapshots")
       await expect.poll(() => readdirSync(join(this.root, id, "groups/0", folder))).toHaveLength(1);
     const path = this.files(id, folder).find((name) => readFileSync(name).includes(text))!;
@@ -155,8 +155,8 @@ class Stage {
   }
 }
 
-it("a leader repairs a flipped bit in its oldest file, then serves a backup and lets new members join", async () => {
-  // Scrub more often, because the first pass may finish before the bit is flipped.
+it("a leader finds and repairs a flipped bit in its oldest message file, and then serves intact data to new members", async () => {
+  // Make the background check for damage run more often, because its first run may finish before the bit is flipped.
   const usual = { ...limits.scrub };
   Object.assign(limits.scrub, { restMsMax: 1_000 });
   onTestFinished(() => void Object.assign(limits.scrub, usual));
@@ -181,13 +181,13 @@ it("a leader repairs a flipped bit in its oldest file, then serves a backup and 
   await stage.add("4", { nodeId: "4", joinUrl: stage.url(leader), peerPort: await freePort() });
   await stage.serves("4", ALL);
 
-  // A snapshot now links to the file, so this damage is in the data sent to the next member.
+  // The leader's snapshot shares this file through a hard link, so the data sent to the next new member is damaged too.
   await stage.flip(leader, ALL[2]!);
   await stage.add("5", { nodeId: "5", joinUrl: stage.url(leader), peerPort: await freePort() });
   for (const id of ["5", leader]) await stage.serves(id, ALL);
 });
 
-it("a member repairs a compressed file, which then goes into a backup and to a new member", async () => {
+it("a member repairs a damaged compressed file, and its backups and new members then get intact data", async () => {
   padding = ".".repeat(20_000);
   const stage = await Stage.filled("1", "2", "3");
   for (const id of ["1", "2", "3"])
@@ -209,7 +209,7 @@ it("a member repairs a compressed file, which then goes into a backup and to a n
   await stage.serves("4", ALL);
 });
 
-it("two damaged members repair each other, and wait for the third for the data that both have lost", async () => {
+it("when two members have lost the same message, they wait for the third member and repair their files from it", async () => {
   const stage = await Stage.filled("1", "2", "3");
   await stage.stop("1", "2", "3");
   await stage.flip("1", ALL[6]!);
@@ -227,7 +227,7 @@ it("two damaged members repair each other, and wait for the third for the data t
   for (const id of ["1", "2"]) await stage.serves(id, ALL);
 });
 
-it("a single node reports its damaged messages, and damage give-up discards exactly those", async () => {
+it("a single node reports its damaged messages, and `jangada damage give-up` discards only those messages", async () => {
   const stage = await Stage.filled("1");
   await stage.flip("1", ALL[1]!);
   await expect(stage.history("1")).rejects.toThrow(/503.*jangada damage ls/);
@@ -264,7 +264,7 @@ it("a single node reports its damaged messages, and damage give-up discards exac
   expect(await stage.faults("1")).toEqual([]);
 });
 
-it("a persistent session, a shared subscription and a consumer continue past discarded messages", async () => {
+it("a persistent session, a shared subscription and a consumer skip damaged messages that were discarded", async () => {
   const stage = await Stage.filled("1");
   const filters = ["u", "$share/g/u"];
   const kept = (clientId: string) => ({ clientId, clean: false, protocolVersion: 4 as const });
@@ -296,7 +296,7 @@ it("a persistent session, a shared subscription and a consumer continue past dis
   await expect.poll(async () => JSON.stringify(await stage.ask("1", "consumers/jobs"))).toContain('"lost":1');
 });
 
-it("a single node replaces its damaged log and snapshot, and doctor finds damage in every part", async () => {
+it("a single node replaces its damaged log and snapshot, and doctor reports damage in each kind of file", async () => {
   const stage = await Stage.filled("1");
   for (const [text, folder] of [
     [ALL[7]!, "log"],

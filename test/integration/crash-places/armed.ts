@@ -2,7 +2,7 @@
 import { withVariables } from "../../../load/campaigns/faults/tool-testbed.js";
 import { builtFile } from "../../../load/lib/paths.js";
 
-/** Where a node must crash: at the `ordinal`-th time since its start that it reaches `point`. */
+/** Where a node must crash: when it reaches the crash point `point` for the `ordinal`-th time since it started. */
 export interface Aim {
   readonly point: string;
   readonly ordinal: number;

@@ -10,7 +10,7 @@ import { needsLinux } from "../../support/linux.js";
 import { SingleNode } from "./single.js";
 import { Table } from "./table.js";
 
-/** The node reaches every crash point below. A busy machine only delays that. */
+/** How long to wait for a crash. It is generous, because the node reaches every point below but a busy machine delays that. */
 const LOAD_MS_MAX = 60_000;
 const PLACES = [
   "before rename ./node.json.tmp",
@@ -48,7 +48,7 @@ test("a node that fails to start is reported as a violation, with its error", as
   removeDirectory(directory);
 });
 
-test("the table lists the named crash points that no round reached, for each scope", () => {
+test("the results table lists the crash points that no round reached, separately for one node and for three", () => {
   const table = new Table();
   for (const point of CRASH_POINTS) table.add("one node", point, point !== "compacted", 0);
   expect(table.unreached("one node")).toEqual(["compacted"]);

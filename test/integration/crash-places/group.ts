@@ -17,7 +17,7 @@ import { type Aim, isCrash, launcherOf, passedIn, program } from "./armed.js";
 
 const HIT_TIMEOUT_MS = 6_000;
 const POLL_MS = 10;
-/** Enough for the other nodes to compact the entries that the absent node needs. */
+/** Publishes to acknowledge while a node is down. This many make the others compact their logs, so that it needs a snapshot. */
 const ABSENT_ACKNOWLEDGED = 4_000;
 const AFTERMATH_ACKNOWLEDGED = 50;
 
@@ -72,12 +72,12 @@ async function comeBackArmed(
   return crashesOf(victim) > crashes;
 }
 
-/** There is no `rounds`, because each crash target is one round. */
+/** The settings of a run on three nodes. They omit `rounds`, because there is one round for each crash target. */
 export type GroupConditions = Omit<Conditions, "testbed" | "rounds">;
 
 export interface GroupReport extends ScenarioReport {
   readonly hits: readonly Aim[];
-  /** Rounds that were begun, finished or not. */
+  /** The number of rounds that were started, including an unfinished one. */
   readonly begun: number;
 }
 

@@ -14,7 +14,7 @@ import { SingleNode } from "./single.js";
 import { type Scope, Table } from "./table.js";
 
 const DISCOVERY_MS = 5_000;
-/** Every acknowledged message is read after each round, so rounds take minutes once a cluster has run for long. */
+/** Crash targets per cluster. The number is small because each round rereads all messages, so an old cluster makes rounds slow. */
 const AIMS_A_GROUP = 8;
 
 function log(line: string): void {

@@ -11,7 +11,7 @@ import { loadConfig } from "../../../src/config/config.js";
 import { LmdbStateStore } from "../../../src/store/state/lmdb-state-store.js";
 import type { StateStoreChange } from "../../../src/store/state/state-store.js";
 
-/** Small files, so that one second of load causes every kind of file operation. */
+/** Small file sizes, so that one second of load causes every kind of file operation. */
 const SIZES = { logSegmentBytes: 96 * 1024, messageSegmentBytes: 96 * 1024, snapshotLogBytes: 128 * 1024 };
 const STDERR = 2;
 
@@ -39,7 +39,7 @@ const config = loadConfig({
 if (config === "help") throw new Error("no help here");
 const root = resolve(config.dataDir);
 
-/** A path with its numbers masked; null for a path outside the data directory. */
+/** Returns the path with its numbers masked, or null for a path outside the data directory. */
 function kindOf(path: unknown): string | null {
   const text = String(path);
   if (text !== root && !text.startsWith(`${root}/`)) return null;
@@ -102,7 +102,7 @@ LmdbStateStore.prototype.replace = async function replaced(...parameters): Promi
   at("after replacing the state");
 };
 
-/** The product never sets the `crashPoint` option, so its options object inherits this one. */
+/** The node's options never have a `crashPoint` of their own, so defining it on Object.prototype injects the test's crash hook. */
 Object.defineProperty(Object.prototype, "crashPoint", { value: at, enumerable: false });
 
 process.exit(await runNode({ ...config, ...SIZES }));

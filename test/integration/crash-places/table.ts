@@ -20,7 +20,7 @@ export class Table {
     row.violations += violations;
   }
 
-  /** Only rounds that reached their crash point are counted. */
+  /** Returns one row per crash point. A row counts only the rounds that reached the point. */
   rows(): readonly Row[] {
     return [...this.#rows].map(([name, { hits, violations }]) => ({ name, rounds: hits, violations }));
   }

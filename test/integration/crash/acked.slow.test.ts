@@ -40,7 +40,7 @@ it.each([
   ["acked", "fsync"],
   ["os", "os"],
 ])(
-  "after a power failure with durability %s, a start with %s reports a gap and reuses no event id",
+  "after a power failure under --durability %s, a restart with %s reports a gap to subscribers and reuses no event id",
   async (before, after) => {
     const dataDir = testDirectory("acked");
     const first = await serve(dataDir, before);

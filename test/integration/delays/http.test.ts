@@ -95,7 +95,7 @@ it.each([
   expect((await post(`topic=at&key=k&at=${at}`)).json).toEqual({ topic: "at", key: "k", due });
 });
 
-it("a time in the past publishes at once, and a key without a delay delays nothing", async () => {
+it("a publish with a past `at` time, or with a key but no delay, is stored at once", async () => {
   await post("topic=past&at=2001-01-01T00:00:00Z");
   await historyOf("past", 1);
   expect((await post("topic=past&key=k")).json).toMatchObject({ offset: 1 });
@@ -152,7 +152,7 @@ describe("on a node of its own", () => {
     expect((await ask(second.url, "GET /delayed")).json.delayed).toMatchObject([json]);
   });
 
-  it("a client lists delayed messages of topics that it may read or write, and cancels only with write permission", async () => {
+  it("a client can list the delayed messages of topics that it may read or write, but needs write permission to cancel one", async () => {
     const { url, close } = await startTestNode();
     onTestFinished(close);
     const add = async (name: string, by: Headers) =>
@@ -179,7 +179,7 @@ describe("on a node of its own", () => {
   });
 });
 
-it("topics that only have delayed messages count against --max-topics, but a renewal is still accepted", async () => {
+it("a topic that has only delayed messages counts against --max-topics, and its message can still be replaced at the limit", async () => {
   const { url, close } = await startTestNode({ topicsMax: 2 });
   const statuses = [];
   for (const topic of ["a", "b", "c", "a"]) {

@@ -170,7 +170,7 @@ it.each([
   ["delayed_full", "97"],
   ["upgrade_pending", "83"],
 ] as const)(
-  "on %s, MQTT 5.0 gets a reason code and 3.1.1 is disconnected without a PUBACK",
+  "when a delayed publish is refused with %s, an MQTT 5.0 client gets a reason code and a 3.1.1 client is disconnected",
   async (code, reason) => {
     const server = await autoClose(startMqtt());
     const [newer, older] = [

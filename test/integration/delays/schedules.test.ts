@@ -42,7 +42,7 @@ it("a schedule's due time is its first occurrence at or after its start", async 
   expect((await post("topic=grid&key=k&every=1h&at=1970-01-01T00:00:00Z")).json.due % 3_600_000).toBe(0);
 });
 
-it("registering a schedule again, by any route, keeps one schedule with the same due time", async () => {
+it("registering the same schedule again, through any route, leaves one schedule with an unchanged due time", async () => {
   const answers = await Promise.all(Array.from({ length: 10 }, () => post("topic=same&every=60m&key=k")));
   const publish = [{ topic: "same", payload: "newer", every: "1h", key: "k" }];
   expect((await ask(node.url, "POST /transactions", {}, { publish })).status).toBe(201);
@@ -50,7 +50,7 @@ it("registering a schedule again, by any route, keeps one schedule with the same
   for (const { json } of answers) expect(listed).toMatchObject([{ due: json.due, every: "1h", bytes: 5 }]);
 });
 
-it("an idempotent repeat does not restore a cancelled schedule", async () => {
+it("repeating a schedule request with the same idempotency key does not restore a cancelled schedule", async () => {
   const send = (cron: string) => post(`topic=once&cron=${cron}&key=k`, "x", { "idempotency-key": "i" });
   const { json } = await send("@daily");
   await cancel("once");
@@ -76,7 +76,7 @@ it.each([
   expect([status, json.detail, await waiting("bad")]).toEqual([400, expect.stringContaining(cause), []]);
 });
 
-it("a zone without a schedule is ignored", async () => {
+it("a time zone is ignored on a publish that has no schedule", async () => {
   expect((await post("topic=plain&zone=kitchen")).json).toMatchObject({ offset: 0 });
 });
 
@@ -99,7 +99,7 @@ it("over MQTT, user properties create a schedule, and a plain delay with the sam
   expect((await waiting("pump"))[0]).not.toHaveProperty("cron");
 });
 
-it("a Quartz-style weekday is read as in standard cron with a warning, and a year field is refused", async () => {
+it("a weekday number in a Quartz-style cron expression is read as in standard cron, with a warning", async () => {
   const answer = await fetch(`${node.url}/topic/messages?topic=quartz&key=k&cron=0+0+9+?+*+2`, {
     method: "POST",
   });
@@ -122,7 +122,7 @@ it("after downtime, missed schedules are published in the order of their last mi
   const send = async (query: string, body: string): Promise<number> =>
     (await ask(first.url, `POST /topic/messages?topic=valve&key=${body}&${query}`, {}, body)).json.due;
   const startMs = Date.now();
-  // The downtime begins between an opening and its closing, and ends after the next day's closing.
+  // The node will be down from between today's "open" and "close" until after tomorrow's "close".
   const openMs = await send(`every=24h&at=${startMs - HOUR_MS}`, "open");
   const closeMs = await send(`every=24h&at=${startMs + HOUR_MS}`, "close");
   const checkMs = await send(`at=${startMs + 24 * HOUR_MS}`, "check");

@@ -9,24 +9,21 @@ import { needsLinux } from "../../support/linux.js";
 import { FailingCalls } from "./failing-calls.js";
 import { FAILURES, sweep } from "./sweep.js";
 
-/** The step is a prime, so that the sampled calls are of every kind. */
+/** The distance between the disk calls that are made to fail. It is prime, so that the sample includes every kind of call. */
 const STEP = sample(79, 23);
 
 beforeEach((context) => needsLinux(context, "/proc/self/fd"));
 
 describe("a disk call that fails", () => {
-  test.each(FAILURES)(
-    "with %s lets the node continue or stop with an error code, and loses or duplicates no acknowledged message",
-    async (failure) => {
-      // Every start needs its first calls. Later calls vary in order, and a node may survive all the sampled ones.
-      const first = 2 + FAILURES.indexOf(failure);
-      const report = await sweep({ failure, first, step: STEP, width: 2 });
-      expect(report.violations).toEqual([]);
-      expect(report.acknowledged).toBeGreaterThan(0);
-      if (failure === "short") expect(report.wentOn).toBe(report.hits);
-      else expect(report.stoppedItself + report.didNotStart).toBeGreaterThan(0);
-    },
-  );
+  test.each(FAILURES)("with %s causes no acknowledged message to be lost or duplicated", async (failure) => {
+    // Begin with one of the first calls, which startup cannot do without, so that at least one sampled failure stops the node.
+    const first = 2 + FAILURES.indexOf(failure);
+    const report = await sweep({ failure, first, step: STEP, width: 2 });
+    expect(report.violations).toEqual([]);
+    expect(report.acknowledged).toBeGreaterThan(0);
+    if (failure === "short") expect(report.wentOn).toBe(report.hits);
+    else expect(report.stoppedItself + report.didNotStart).toBeGreaterThan(0);
+  });
 });
 
 describe("in the simulated disk, a file whose sync failed", () => {

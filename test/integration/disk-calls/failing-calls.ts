@@ -51,7 +51,7 @@ function errorOf(code: Exclude<Failure, "short">, what: string): Error {
   return Object.assign(new Error(`${code}: made to fail, ${what}`), { code });
 }
 
-/** The arguments for half of a write; null for another call, or a write that cannot be halved. */
+/** Returns arguments that write only half of the data, or null if the call is not a write that can be halved. */
 function halved(name: string, given: readonly unknown[]): unknown[] | null {
   if (!WRITES.has(name)) return null;
   const [data, ...rest] = given;
@@ -63,7 +63,7 @@ function halved(name: string, given: readonly unknown[]): unknown[] | null {
   return typeof length === "number" ? [data, offset, Math.max(1, length >> 1), ...others] : null;
 }
 
-/** A write's bytes and position; null if the arguments do not give them. */
+/** Returns the bytes and the file position of a write, or null if its arguments do not contain them. */
 function writtenBy(given: readonly unknown[]): { readonly bytes: Buffer; readonly position: number } | null {
   const [data, offset, length, position] = given;
   if (Array.isArray(data) && typeof offset === "number")
@@ -73,7 +73,7 @@ function writtenBy(given: readonly unknown[]): { readonly bytes: Buffer; readonl
   return { bytes: Buffer.from(data.subarray(offset, offset + length)), position };
 }
 
-/** The traits of a call that decide how it can fail. */
+/** The properties of a file system call that decide in which ways it can fail. */
 interface Made {
   readonly name: string;
   readonly isByPath: boolean;
@@ -81,7 +81,7 @@ interface Made {
   readonly given: readonly unknown[];
 }
 
-/** A call fails, is halved, or goes through (null). */
+/** What happens to a call: it fails with `code`, writes half of its data with the arguments `given`, or runs normally (null). */
 type Fate = { readonly code: Exclude<Failure, "short"> } | { readonly given: unknown[] } | null;
 
 /** Counts the calls under one directory, and fails one of them. */
@@ -95,7 +95,7 @@ export class FailingCalls {
   readonly #at: number;
   readonly #failure: Failure;
 
-  /** Fails the first call from number `at` on that can fail in this way. With 0, no call fails. */
+  /** Makes call number `at` fail, or the next call to which this kind of failure applies. With 0, no call fails. */
   constructor(directory: string, at: number, failure: Failure) {
     this.#directory = directory;
     this.#at = at;
@@ -188,7 +188,7 @@ interface Hearing {
   readonly done: (...result: unknown[]) => unknown;
 }
 
-/** Wraps the callback of a call that goes through, to record the durable bytes first. */
+/** Wraps the callback of a call that runs normally, so that the bytes it made durable are recorded before the caller continues. */
 function heard(
   owner: FailingCalls,
   descriptor: number,

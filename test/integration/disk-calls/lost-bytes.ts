@@ -15,7 +15,7 @@ export interface BegunSync {
 }
 
 interface Loss {
-  /** The synced and the cached content when the sync failed. */
+  /** The file's durable content when the sync failed. `content` is what the page cache had at that time. */
   readonly synced: Buffer;
   readonly content: Buffer;
 }
@@ -77,7 +77,7 @@ function identityOf({ ino, birthtimeNs }: { readonly ino: bigint; readonly birth
   return `${ino} ${birthtimeNs}`;
 }
 
-/** The disk's content after a later sync: ranges of the failed sync keep their old bytes unless they were written again. */
+/** Returns what the disk holds after a later sync. Bytes lost in the failed sync keep their old values unless they were rewritten. */
 function without(content: Buffer, loss: Loss): Buffer {
   const kept = Buffer.from(content);
   for (let at = 0; at < Math.min(kept.length, loss.content.length); at += 1) {

@@ -147,7 +147,7 @@ class ScriptedRun {
     if (answer.status === 404) return [];
     if (!answer.ok) throw new Error(`${topic}: ${answer.status} ${await answer.text()}`);
     const { messages } = (await answer.json()) as { messages: HistoryRecord[] };
-    // A payload with damaged padding has no known key, and is reported as a phantom.
+    // A payload with damaged padding gets a key that was never published, so the checker reports it as an unexpected message.
     return messages.map(({ id, offset, payload = "" }) => ({
       id,
       offset,

@@ -26,7 +26,7 @@ export interface SweepReport {
   readonly violations: readonly string[];
 }
 
-/** The sweep ends when the runs for this many consecutive call numbers finish before reaching their call. */
+/** The sweep ends after this many runs in a row have finished before the call that was meant to fail. */
 const BEYOND_THE_END = 8;
 
 /** Fails later and later calls, until the run ends before the call is made. */

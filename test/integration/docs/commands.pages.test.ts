@@ -17,7 +17,7 @@ const ALL_PAGES = [
   ...WRITTEN_PAGES,
 ];
 
-/** A page whose commands have a test of their own names it: `<!-- tested by test/NAME.test.ts -->`. */
+/** Whether the page names a test of its own, with a comment such as `<!-- tested by test/NAME.test.ts -->`. */
 function hasOwnTest(page: string): boolean {
   const file = /^<!-- tested by (\S+\.test\.ts) -->$/m.exec(readText(page))?.[1];
   return file !== undefined && existsSync(file);
@@ -25,7 +25,7 @@ function hasOwnTest(page: string): boolean {
 
 const PAGES = ALL_PAGES.filter((page) => !hasOwnTest(page));
 
-/** Commands that need more than Node, or that would run this test itself, each with the test that covers it. */
+/** Commands that this test cannot run, because they need other programs or would start the tests again. Each names the test for it. */
 const ELSEWHERE: readonly (readonly [command: RegExp, shownBy: string])[] = [
   [/^npm ci && npm start$/, "test/external/deploy/fresh-clone.test.ts (npm run suite deploy)"],
   [/^npm ci && npm test$/, ".ci/run"],
@@ -54,7 +54,7 @@ const CHAPTER = /^<!-- run (with one node|with nothing|with three machines) -->$
 
 /** The README's section that fleet.pages.test.ts runs. */
 const REAL_DEVICE = "Connect a real device";
-/** The README's ways to start, which share their ports. Each has a test of its own below. */
+/** The README section that starts one node or three. Its commands use the same ports, so each has its own test below. */
 const STARTS = "One node or three";
 
 const isElsewhere = ({ text, section }: DocCommand): boolean =>
@@ -91,7 +91,7 @@ describe("the documented commands", () => {
   it("that are mentioned in a sentence also appear in a code block", () => {
     const said = PAGES.flatMap((page) => commandsSaid(readText(page)).map((text) => ({ page, text })));
     expect(said.length).toBeGreaterThan(0);
-    // The blocks of a page with its own test are run too.
+    // Include the pages that have their own test, because their code blocks are run too.
     const blocks = ALL_PAGES.flatMap((page) => commandsIn(readText(page)));
     expect(said.filter(({ text }) => !blocks.some((command) => begins(command.text, text)))).toEqual([]);
   });

@@ -69,7 +69,7 @@ export function commandsSaid(markdown: string): readonly string[] {
   return code.filter((text) => COMMAND.test(text));
 }
 
-/** Whether `command` starts with the words of `said`. A word in capitals matches any word, and `npx` is ignored. */
+/** Whether `command` starts with the words of `said`, a command quoted in prose. A word in capitals matches any word. */
 export function begins(command: string, said: string): boolean {
   const wanted = said.replace(/^npx /, "").split(" ");
   const words = command.replace(/^npx /, "").split(/\s+/);

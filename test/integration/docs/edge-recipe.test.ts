@@ -28,7 +28,7 @@ const OF_SERVICE = {
   JANGADA_EDGES_SERVICE_PORT_MQTT: "1883",
 };
 
-it("the recipe's selectors match the edges and not the members", () => {
+it("the selectors of the Kubernetes edge recipe match the edges and not the members", () => {
   for (const labels of [
     service.spec.selector,
     budget.spec.selector.matchLabels,
@@ -52,7 +52,7 @@ it("the edges list every member, use the members' image, and mount only the clus
   expect(pod.volumes).toEqual([template.spec.volumes[0]]);
 });
 
-it("an edge with the recipe's variables is live without a member, ready with one, and writes no file", async () => {
+it("an edge configured by the Kubernetes recipe passes its liveness probe at once, and its readiness probe once a member is up", async () => {
   const directory = testDirectory("edge-recipe");
   const [clusterSecretFile, dataDir] = [join(directory, "secret"), join(directory, "data")];
   writeFileSync(clusterSecretFile, "0123456789abcdef".repeat(4), { mode: 0o440 });

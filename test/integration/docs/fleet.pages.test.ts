@@ -37,7 +37,7 @@ it("the README's commands for connecting a real device work as documented", {
   await shell.type(commandsOf(readText("README.md"), "Connect a real device"));
   const read = "npx jangada sub house/kitchen --retained --count 1 --data-dir data/house";
   expect(await shell.type([read])).toBe("21.5\n");
-  // The guides continue with the default data directory, whose node must still need no authentication.
+  // The other guides use the default data directory, so a node started there must still work without authentication.
   const publish = "curl -sf -d hello http://127.0.0.1:8080/topics/room/messages";
   expect(await shell.type(["npx jangada serve", publish])).toContain('"offset":0');
 });

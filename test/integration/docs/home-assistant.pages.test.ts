@@ -11,7 +11,7 @@ import { commandsIn } from "./doc-commands.js";
 
 const CONFIG = "homeassistant/sensor/porch/heat/config";
 
-/** The topics that each firmware uses when it is set up as the page says, and some that belong to others. */
+/** For each device firmware, the topics that it reads and writes, and some topics of other devices that it must not access. */
 const DEVICES = {
   zigbee2mqtt: {
     reads: ["zigbee2mqtt/#", "homeassistant/#", "homeassistant/status"],

@@ -55,7 +55,7 @@ it("every page and heading that an error, a help text, a comment or any other fi
   expect(named.filter(isBroken)).toEqual([]);
 });
 
-/** npm packs these whatever `files` says. */
+/** npm includes these files in a package even if `files` in package.json does not list them. */
 const ALWAYS_PACKED = ["README.md", "LICENSE"];
 /** These pages are for contributors, who have a clone, so they may link to any file. */
 const FOR_CONTRIBUTORS = [

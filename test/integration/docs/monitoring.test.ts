@@ -58,7 +58,7 @@ it("every kind of problem that an alert selects is listed in the manual", () => 
   expect(selected.filter((kind) => !listedKinds.includes(kind))).toEqual([]);
 });
 
-it("no alert compares a metric with a threshold", () => {
+it("no Prometheus alert compares a metric with a threshold of its own", () => {
   const { groups } = parse(alerts) as { groups: { rules: { expr: string }[] }[] };
   const numbers = groups.flatMap(({ rules }) => rules.flatMap(({ expr }) => expr.match(/\b[\d.]+\b/g) ?? []));
   expect(new Set(numbers)).toEqual(new Set(["0", "1"]));

@@ -95,7 +95,7 @@ describe("a mosquitto at a remote site", () => {
       );
       expect(more).toEqual([]);
       await terminal.type(["npx jangada serve", bridge ?? ""]);
-      // The listener returns at its first line, and only the bridge publishes to that topic.
+      // The subscriber command returns once it prints a line, which can only be a message that came through the bridge.
       let isHeard = false;
       const heard = terminal.type([listen ?? ""]).then(() => {
         isHeard = true;

@@ -14,7 +14,7 @@ it("the commands of docs/backends/transactions.md leave the documented retained 
   // The non-MQTT commands share one shell, because they set a variable and one spans several lines.
   await terminal.type([["set -e", ...lines].join("\n"), ...ofMqtt]);
   const { json } = await ask(`http://127.0.0.1:${terminal.ports.http}`, "GET /retained?topic=%23");
-  // The lock may have expired on a busy machine.
+  // Ignore the lock's topic, because the lock may have expired on a busy machine.
   expect(json.messages.filter(({ topic }: { topic: string }) => topic !== "locks/report")).toMatchObject([
     { topic: "door/owner", payload: "panel-1" },
     { topic: "hall/state", payload: '{"target":21,"fan":{"speed":2}}' },

@@ -9,7 +9,7 @@ import { SteppedCluster } from "./stepped-cluster.js";
 const NO_PINGS = { keepalive: 0 };
 const AS_EVENT_SOURCE = { accept: "text/event-stream", "cache-control": "no-cache", pragma: "no-cache" };
 
-describe("a waiting pull gets the next job after a partition heals", () => {
+describe("a worker's long poll gets the next job after a partition heals", () => {
   it.each([
     ["a member", 5_000],
     ["an edge", 12_500],
@@ -83,7 +83,7 @@ it.each([
 
   cluster.cut(node, cut);
   await cluster.pass(13_000);
-  // A mute member learns that it was declared down, and may close the MQTT connection and the pull earlier.
+  // Check only the stream: a member that can still receive learns that it was declared down, and may close the others sooner.
   expect(ended).not.toContain("stream");
   await cluster.pass(2_500);
   expect(ended.splice(0).sort()).toEqual(["mqtt", "pull", "stream"]);

@@ -28,7 +28,7 @@ async function readThrough(node: TestNode, query: string, lastId: string): Promi
   return recordsOf(stream);
 }
 
-it("a latest stream reaches the same state as a full reader, across nodes, expiry, clearing and deletions", async () => {
+it("a stream of latest values ends with the same value for each topic as a stream of all messages", async () => {
   const first = await started();
   const nodes = [first, await edgeOf([first])];
   const publisher = await connectMqttJs(first.mqttPort);
@@ -70,7 +70,7 @@ it("a latest stream reaches the same state as a full reader, across nodes, expir
   const state = stateOf(recordsOf(live));
   expect(stateOf([...seen, ...(await resume(first, lastId))])).toEqual(state);
 
-  // Neither of these nodes has the messages in memory.
+  // Restart, so that the nodes that are read next have none of the messages in memory.
   await nodes[1]?.stop();
   await first.stop();
   const member = await started({ dataDir: first.dataDir });
@@ -81,7 +81,7 @@ it("a latest stream reaches the same state as a full reader, across nodes, expir
   expect(String(stdout)).toBe(state.map(({ payload }) => `${payload}\n`).join(""));
 });
 
-it("a latest stream follows changes to the permissions of its ticket's user", async () => {
+it("a stream of latest values applies permission changes for the user whose ticket opened it", async () => {
   const host = await closedHost([grant("ann", "read", "cars/1")]);
   const publish = (car: number, text: string) => host.admin(`POST /topic/messages?topic=cars/${car}`, text);
   await publish(1, "1");

@@ -90,7 +90,7 @@ it("the lag of an edge's client includes messages that only the member has", asy
   const publisher = await clientAt(member);
   await Promise.all(Array.from({ length: 30 }, () => publisher.publishAsync("jobs", "x", { qos: 1 })));
   const edge = await edgeOf([member]);
-  // This client acknowledges nothing.
+  // This client acknowledges nothing, so all 30 messages count as its lag.
   await clientAt(edge, { ...kept, customHandleAcks: () => undefined });
 
   const lag = { lag: 30, lagExact: true };
@@ -141,7 +141,7 @@ it("the overview names an unresponsive edge, and its clients are still listed fr
   expect(found).toMatchObject({ clients: [{ id: "bell" }, { id: "lamp", node: name }], unanswered: [name] });
 });
 
-it("a request forwarded by an edge is still checked for a browser origin and unauthorized webhooks", async () => {
+it("a request forwarded by an edge cannot take a backup from a web page or add an unauthorized webhook", async () => {
   const member = await started();
   const edge = await edgeOf([member], { host: "0.0.0.0", allowAnonymous: true });
   const url = `http://127.0.0.1:${edge.httpPort}`;

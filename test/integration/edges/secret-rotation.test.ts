@@ -27,7 +27,7 @@ function warningsOf(given: Files): Line[] {
   return lines;
 }
 
-it("an edge and a member connect only if they are at most one rotation step apart", async () => {
+it("during a cluster secret rotation, an edge and a member connect only if they are at most one step apart", async () => {
   const steps = [files(OLD), files(OLD, NEW), files(NEW, OLD), files(NEW)];
   for (const [memberStep, ofMember] of steps.entries()) {
     const { url } = await started(ofMember);
@@ -39,14 +39,14 @@ it("an edge and a member connect only if they are at most one rotation step apar
   }
 });
 
-it("an invalid additional secret gives an error that names its flag", () => {
+it("an invalid additional cluster secret gives an error that names its flag", () => {
   expect(() => warningsOf(files(null, NEW))).toThrow(
     "--additional-cluster-secret-file: needs --cluster-secret-file",
   );
   expect(() => warningsOf(files(OLD, "short"))).toThrow(/^--additional-cluster-secret-file: .*5 bytes/);
 });
 
-it("a node warns of an unfinished rotation and of a readable file, but not of equal secrets", () => {
+it("a node warns when it has two different cluster secrets, and when other accounts can read a secret file", () => {
   expect(warningsOf(files(OLD, `${OLD}\n`))).toEqual([]);
   const file = secretFile(NEW);
   chmodSync(file, 0o644);
@@ -56,7 +56,7 @@ it("a node warns of an unfinished rotation and of a readable file, but not of eq
   ]);
 });
 
-it("doctor reports an unfinished rotation", async () => {
+it("doctor reports an unfinished rotation of the cluster secret", async () => {
   const { url } = await started(files(NEW, OLD));
   expect(await examineNode(new URL(url))).toContainEqual({
     verdict: "warning",

@@ -45,7 +45,7 @@ it("an edge replays with last or since, even when only its member has the messag
   expect((await (await streamAt(edge, "topic=a/1&since=1h")).count(4)).data).toEqual(["1", "2", "3", "4"]);
 });
 
-it("an edge returns the same series and ranges as its member, which finds a time without a scan", async () => {
+it("an edge returns the same time series and history ranges as its member", async () => {
   const member = await started();
   for (const payload of ["1", "2", "x"]) await post(member, "a", payload);
   const edge = await edgeOf([member]);
@@ -101,7 +101,7 @@ it("an edge switches to another member when its own stops, and its clients stay 
   expect(fedBy()).not.toBe(first);
 });
 
-it("an edge forwards management requests as the client's user, and a revocation applies before the next message", async () => {
+it("an edge forwards management requests as the client's user, and applies a revoked permission before the next message", async () => {
   const clusterSecretFile = secretFile();
   const member = await started({ clusterSecretFile });
   const edge = await edgeOf([member], { clusterSecretFile });

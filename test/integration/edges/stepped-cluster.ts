@@ -12,7 +12,7 @@ import { proxyTo } from "../../support/endpoints.js";
 import { ManualClock } from "../../support/manual-clock.js";
 import { edgeOf, type Logged, type Settings, threeMembers } from "./stage.js";
 
-// Otherwise a node would mistake the real time that a slow step takes for a suspension of its machine.
+// Freeze the system uptime. Otherwise a node would conclude from a slow test step that its machine had been suspended.
 vi.mock("node:os", async (original) => ({ ...(await original<object>()), uptime: () => 0 }));
 
 const STEP_MS = 25;
@@ -100,7 +100,7 @@ export class SteppedCluster {
     }
   }
 
-  /** Waits for a start, then registers a hook that runs the clock during shutdown. Test hooks run in reverse order. */
+  /** Waits for a node to start, and makes the simulated clock run at the end of the test, so that the node can shut down. */
   async #started<Result>(start: Promise<Result>): Promise<Result> {
     const result = await this.during(start);
     onTestFinished(() => void this.#runFreely());

@@ -98,7 +98,7 @@ describe("without a cluster secret", () => {
     expect(answer?.resume().statusCode).toBe(401);
   });
 
-  it("the response that adds the first user still reaches the edge, because it contains the password", async () => {
+  it("an edge still receives the response that adds the first user, because it contains that user's password", async () => {
     const socket = await dialMember((await started()).url, "request", null);
     const headers = { ...FORGED, "content-type": "application/json" };
     const options = { method: "POST", path: "/access/users", headers, createConnection: () => socket };
@@ -147,7 +147,7 @@ describe("with a cluster secret", () => {
     expect(await answer.json()).toMatchObject({ topics: [{ name: "public" }] });
   });
 
-  it("forwarded requests keep certificate permissions and cookie origin checks, and ignore an identity header", async () => {
+  it("a request forwarded by an edge has the permissions of the client's certificate or cookie, and cannot claim another identity", async () => {
     const clusterSecretFile = secretFile();
     const member = await started({ clusterSecretFile });
     for (const topic of ["d/lamp", "d/other"]) await post(member, topic, "1");

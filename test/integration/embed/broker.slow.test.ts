@@ -29,7 +29,7 @@ async function takenPort(): Promise<number> {
   return (taker.address() as { port: number }).port;
 }
 
-it("a broker serves MQTT 5 and HTTP on free loopback ports; close ends its readers and removes its folder", async () => {
+it("an embedded broker serves MQTT 5 and HTTP on free loopback ports, and removes its temporary folder on close", async () => {
   const broker = await started();
   expect([broker.url, broker.mqttUrl].join()).toMatch(
     /^http:\/\/127\.0\.0\.1:\d+,mqtt:\/\/127\.0\.0\.1:\d+$/,
@@ -147,7 +147,7 @@ it("a console-style logger gets the message first, and a pino-style logger gets 
   expect(calls.flat()).not.toContain("ready");
 });
 
-it("authenticate is called for each login, and the client is refused when it throws", async () => {
+it("an embedded broker calls `authenticate` for each login, and refuses the client if that function throws", async () => {
   const asked: string[] = [];
   const broker = await started({
     async authenticate({ user, password }) {
@@ -171,7 +171,7 @@ it("authenticate is called for each login, and the client is refused when it thr
   await page.publish("of/bob", "over HTTP");
 });
 
-it("a broker at its memory limit refuses to grow and keeps serving reads", async () => {
+it("an embedded broker at its memory limit refuses new data and keeps serving reads", async () => {
   const broker = await started({ memory: "128MiB" });
   const payload = "x".repeat(100);
   const fill = async (): Promise<void> => {

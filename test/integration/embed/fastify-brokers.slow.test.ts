@@ -84,7 +84,7 @@ describe("an embedded broker", () => {
     await expect.poll(() => accepts(port)).toBe(false);
   });
 
-  it("reports its failure, and its streams close with a retry instead of an end event", async () => {
+  it("that fails emits an error, and its streams close in a way that tells browsers to reconnect", async () => {
     const dataDir = testDirectory("fastify");
     const routes = streaming({ topics: "job", until: "end" });
     const { app, url, client } = await serve({ dataDir, logSegmentBytes: "17MiB" }, routes);
@@ -124,7 +124,7 @@ describe("an embedded broker", () => {
     for (const answer of answers) expect(await answer).toMatch(ONLY_RETRY);
   });
 
-  it("stores its signing secret with autoCreate off, and responds 404 for a missing topic", async () => {
+  it("with autoCreate off responds 404 for a missing topic, and streams the topic once it is created", async () => {
     const { url, client } = await serve({ autoCreate: false }, streaming("made"));
     const statuses = await Promise.all([1, 2, 3].map(async () => (await fetch(url)).status));
     expect(statuses).toEqual([404, 404, 404]);
@@ -135,7 +135,7 @@ describe("an embedded broker", () => {
   it("sends a gap event when retention has removed messages", async () => {
     const { url, client } = await serve({}, streaming("short"));
     const id = leave(await read(url));
-    // A node keeps recent messages in memory for as long as their filter has a reader.
+    // Wait until the stream is closed, because a node keeps recent messages in memory while their filter has a reader.
     await expect.poll(() => streamsAt(client.broker!.url)).toEqual([]);
     await client.retention.set("short", { last: 1 });
     for (const payload of ["1", "2", "3"]) await client.publish("short", payload);
@@ -156,7 +156,7 @@ describe("an embedded broker", () => {
 });
 
 describe("a remote broker", () => {
-  it("is accessed with the app's credentials, whose failures are not reported as the end user's", async () => {
+  it("that rejects the app's credentials makes the app respond with 502, so the end user is not blamed", async () => {
     const { url, client } = await started();
     const login = { url, user: "app", password: "the app's password" };
     await client.users.set("admin", { password: "the first user administers" });
@@ -201,7 +201,7 @@ describe("a remote broker", () => {
     expect(await seenUpTo(reader, "back")).toEqual(["while away", "back"]);
   });
 
-  it("may be a cluster: a reader resumes at an app on another node, and an app survives losing its node", async () => {
+  it("may be a cluster, in which case streams resume without loss when one node stops", async () => {
     const port = await freePort(3);
     const initialCluster = Object.fromEntries([0, 1, 2].map((n) => [n + 1, `127.0.0.1:${port + n}`]));
     const member = (n: number) =>

@@ -79,7 +79,7 @@ describe("a stream", () => {
     expect(await seenUpTo(await read(`${url}?lastEventId=${early}`, late), "3")).toEqual(["3"]);
   });
 
-  it("with `last` resumes from its original start, however many messages have followed", async () => {
+  it("with `last` resumes at the position where it first started, even after more messages have arrived", async () => {
     await publish("last", "1", "2", "3");
     const url = await route(() => ({ topics: "last", last: 2 }));
     const first = await read(url);
@@ -102,7 +102,7 @@ describe("a stream", () => {
     expect(await seenUpTo(await read(url, after), "next")).toEqual(["next"]);
   });
 
-  it("opens for 20 concurrent readers without a ticket, and reads the secret once", async () => {
+  it("opens for 20 concurrent readers without creating tickets, and reads the signing secret only once", async () => {
     const { signal } = new AbortController();
     const { url, client } = await served((app) =>
       app.get(
@@ -125,7 +125,7 @@ describe("a stream", () => {
     expect(spies.map(({ mock }) => mock.calls.length)).toEqual([0, 1, 0]);
   });
 
-  it("holds a presence, also without topics", async () => {
+  it("with `presence` marks its reader as online until it closes, even if it has no topics", async () => {
     const reader = await read(await route(() => ({ topics: [], presence: "online/ana", grace: 0 })));
     expect(await broker.client.retained("online/ana")).toBeDefined();
     reader.close();
@@ -159,18 +159,21 @@ describe("a stream's event id", () => {
     for (const reader of readers) expect(await seenUpTo(reader, "public")).toEqual([UNKNOWN, "public"]);
   });
 
-  it.each(["from", "since"])("cannot replay from before the route's %s", async (name) => {
-    let floor = {};
-    const url = await route(() => ({ topics: `floor/${name}`, ...floor }));
-    const old = leave(await read(url));
-    const { id, timestamp } = await broker.client.publish(`floor/${name}`, "while no member");
-    await expect
-      .poll(async () => (await broker.client.publish("tick", "")).timestamp)
-      .toBeGreaterThan(timestamp);
-    floor = name === "from" ? { from: id } : { since: new Date(timestamp + 1) };
-    await publish(`floor/${name}`, "a member again");
-    expect(await seenUpTo(await read(url, old), "a member again")).toEqual(["a member again"]);
-  });
+  it.each(["from", "since"])(
+    "cannot be used to replay messages older than the route's `%s` option allows",
+    async (name) => {
+      let floor = {};
+      const url = await route(() => ({ topics: `floor/${name}`, ...floor }));
+      const old = leave(await read(url));
+      const { id, timestamp } = await broker.client.publish(`floor/${name}`, "while no member");
+      await expect
+        .poll(async () => (await broker.client.publish("tick", "")).timestamp)
+        .toBeGreaterThan(timestamp);
+      floor = name === "from" ? { from: id } : { since: new Date(timestamp + 1) };
+      await publish(`floor/${name}`, "a member again");
+      expect(await seenUpTo(await read(url, old), "a member again")).toEqual(["a member again"]);
+    },
+  );
 
   it("is signed with a secret that no stream delivers", async () => {
     const reader = await read(await route(() => ({ topics: "jangada/#", from: "earliest", retained: true })));
@@ -180,7 +183,7 @@ describe("a stream's event id", () => {
   });
 });
 
-describe("events", () => {
+describe("a stream's events", () => {
   it("are records with the exact payload and without the response topic", async () => {
     const reader = await read(await route(() => "bytes"));
     const options = { responseTopic: "answers/1", event: "e", contentType: "text/x" };
@@ -314,7 +317,7 @@ describe("refusals", () => {
     expect(await streamsOf("u/ana/#")).toEqual([]);
   });
 
-  it("the topic tag accepts strings and numbers, and throws for empty or other values", () => {
+  it("the topic`...` template accepts strings and numbers, and throws for empty or other values", () => {
     expect(topic`a/${7}/${"ü $"}/${encodeURIComponent("$a+b/#")}/#`).toBe("a/7/ü $/%24a%2Bb%2F%23/#");
     for (const value of [undefined, null, "", Number.NaN, ["a"], {}])
       expect(() => topic`a/${value as string}`).toThrow(/encodeURIComponent/);
@@ -377,7 +380,7 @@ describe("a reader that stalls", () => {
 
 describe("a streaming route in Fastify", () => {
   it.each(["GET", "POST"])(
-    "with %s sends the hooks' headers at once, bypasses onSend and is exempt from handlerTimeout",
+    "with %s sends the headers set by hooks at once, and is not affected by onSend or handlerTimeout",
     async (method) => {
       const onResponse = vi.fn(async () => undefined);
       const { app, url } = await served((app) => {
@@ -429,7 +432,7 @@ describe("a streaming route in Fastify", () => {
     expect(await streamsOf("late")).toEqual([]);
   });
 
-  it("sends heartbeats, and leaves no timer for a reader that has left, even during a preHandler", async () => {
+  it("sends heartbeats, and clears the heartbeat timer when the reader disconnects", async () => {
     const [set, cleared] = [vi.spyOn(globalThis, "setInterval"), vi.spyOn(globalThis, "clearInterval")];
     onTestFinished(() => void vi.restoreAllMocks());
     const leaving = new AbortController();

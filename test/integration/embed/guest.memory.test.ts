@@ -38,8 +38,8 @@ it("starting and closing many brokers leaks no descriptor, thread, folder or mem
   expect(outcome).toEqual(CLEAN);
   const [early, late, control] = said;
   expect(late).toMatchObject({ files: early.files, threads: early.threads, maps: [] });
-  // Node 20's `fetch` keeps 25 KiB for each address that it has contacted. The plain servers measure that overhead.
+  // Subtract the heap growth measured with plain HTTP servers, because Node 20's `fetch` keeps 25 KiB for each address it contacts.
   expect(late.heap - early.heap - (control.heap - late.heap)).toBeLessThan(1);
-  // A single leaked broker would use more than this.
+  // A single leaked broker would add more than these 40 MiB of resident memory.
   expect(late.rss - early.rss).toBeLessThan(40);
 });

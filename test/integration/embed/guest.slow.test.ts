@@ -56,7 +56,7 @@ it("a host that exits with open brokers keeps its exit code, and leaves no folde
   expect(outcome).toEqual({ ...CLEAN, ended: 3, said: [] });
 });
 
-it("starts that fail leave nothing behind", async () => {
+it("a failed start of an embedded broker leaves nothing behind", async () => {
   const outcome = await host(`
     const taker = await startBroker({ peerPort: 0 });
     const port = Number(new URL(taker.url).port);
@@ -71,7 +71,7 @@ it("starts that fail leave nothing behind", async () => {
   });
 });
 
-it("a broker's failure is an error event, or a warning without a listener, and never ends the host", async () => {
+it("a failing broker emits an error event, or a warning if nothing listens, and the host program keeps running", async () => {
   const outcome = await host(`
     for (const listens of [true, false]) {
       const broker = await startBroker({ logSegmentBytes: "17MiB" });
@@ -113,7 +113,7 @@ it("a logger that throws does not affect the broker", async () => {
   expect(outcome).toEqual({ ...CLEAN, said: [0] });
 });
 
-it("a host that blocks its event loop for five seconds causes no election, and other programs are served meanwhile", async () => {
+it("brokers keep their leader and keep serving while the host program blocks its event loop for five seconds", async () => {
   const outcome = await host(`
     import { execFileSync } from "node:child_process";
     const first = await startBroker({ peerPort: 0 });
@@ -157,7 +157,7 @@ it.each([
   },
 );
 
-it("in a host with a small heap, the broker refuses to grow and names the flag to raise", async () => {
+it("in a host with a small heap, the broker refuses new data and names the flag that raises the limit", async () => {
   const code = `const skip = () => {};
     let error;
     const logged = new Promise((resolve) => (error = resolve));

@@ -1,4 +1,4 @@
-/** How an app splits, signs and conflates the chunks of a node's stream. */
+/** Tests how an app splits a node's stream into events, signs their ids, and skips outdated values for a slow client. */
 import { Readable } from "node:stream";
 import { setImmediate as nextTurn } from "node:timers/promises";
 import { expect, it } from "vitest";
@@ -15,7 +15,7 @@ function message(position: number, topic: string, more = {}): string {
   return `id: ${id}\ndata: ${JSON.stringify({ id, topic, offset: 0, payload: "\ndata: x", ...more })}\n\n`;
 }
 
-/** Conflates `texts` for a client that stalls after its first write, until `finish` is called. */
+/** Sends `texts` as a latest-value stream to a client that stalls after the first write, until `finish` is called. */
 async function stalledClient(texts: readonly string[], failure?: Error) {
   const sent: string[] = [];
   let reads = 0;
@@ -39,7 +39,7 @@ async function stalledClient(texts: readonly string[], failure?: Error) {
   return { sent, reads, finish };
 }
 
-it("wholeEvents finds the complete events wherever a chunk ends", async () => {
+it("splitting a stream into events yields only complete events, wherever a chunk ends", async () => {
   const whole = message(1, "a") + GAP;
   const bytes = Buffer.from(`${whole}id: 2\n`);
   for (const at of bytes.keys()) {
@@ -50,7 +50,7 @@ it("wholeEvents finds the complete events wherever a chunk ends", async () => {
   }
 });
 
-it("signMessages signs a chunk of messages and removes each private field", () => {
+it("an app signs the ids of the messages that it forwards, and removes private fields such as userProperties", () => {
   const visible = (message(1, "a") + message(2, "a")).replace(/^id: .+/gm, "$&.x");
   for (const field of ["expiresAt", "userProperties", "responseTopic", "correlationData"])
     expect(signMessages(message(1, "a", { [field]: 1 }) + message(2, "a"), (id) => `${id}.x`)).toBe(visible);
@@ -58,7 +58,7 @@ it("signMessages signs a chunk of messages and removes each private field", () =
     expect(signMessages(message(1, "a") + other + message(3, "a"), expect.unreachable)).toBeUndefined();
 });
 
-it("a cached signed id is shared only among streams with the same route and filters", () => {
+it("streams share a cached event id signature only if they have the same route and filters", () => {
   const streams = ["/ a", "/ a", "/ b", "/b b"].map((text) => {
     const [route, topic = ""] = text.split(" ");
     return new SignedIds("secret", { route }, [{ topic, sinceMs: undefined }]);
@@ -66,7 +66,7 @@ it("a cached signed id is shared only among streams with the same route and filt
   for (const ids of streams) expect(ids.verify(ids.idOf("1-0-abcd", null))?.cursor).toBe("1-0-abcd");
 });
 
-it("conflation keeps notices and each topic's newest message for a slow client, even if the node fails", async () => {
+it("a slow client of a latest-value stream gets every gap event and each topic's newest message, even if the node fails", async () => {
   const kept = [message(3, 'a"b'), GAP, GAP, message(4, 'a"c'), message(5, "a")];
   const { sent, finish } = await stalledClient([message(1, "a"), message(2, "a"), ...kept], new Error("cut"));
   await expect(finish()).rejects.toThrow("cut");
@@ -77,7 +77,7 @@ it.each([
   { topics: 2, reads: 30, events: 3 },
   { topics: 30, reads: 12, events: 30 },
 ])(
-  "conflation stops reading only when 1 MiB is pending: $topics topics",
+  "a latest-value stream stops reading from the node only when 1 MiB is waiting for a slow client ($topics topics)",
   async ({ topics, reads, events }) => {
     const payload = "x".repeat(100_000);
     const client = await stalledClient(

@@ -42,7 +42,7 @@ const rooms = (count: number) => Array.from({ length: count }, (_, n) => `${c}/$
 const names = ({ events }: StreamClient) =>
   events.map(({ event }) => event ?? "message").filter((it) => it !== "position");
 
-/** Returns a date after all earlier messages, and not after any later one. */
+/** Returns a date that separates the messages published so far from all later ones. */
 async function now(): Promise<Date> {
   const { timestamp } = await say("clock", "");
   for (;;) if ((await say("clock", "")).timestamp > timestamp) return new Date(timestamp + 1);
@@ -98,7 +98,7 @@ describe.each(["node", WITHOUT_USER, ...APP_KINDS])("every stream: %s", (kind) =
     await expectResumable({ topics }, undefined, expected);
   });
 
-  it("ignores a filter's duration when it resumes", async () => {
+  it("resumes from the event id, even if a filter has a relative `since` such as 1ms", async () => {
     const options = { topics: [{ topic: a, since: "1ms" }] };
     const id = leave(await host.open(options));
     await say(a, "missed");
@@ -156,11 +156,11 @@ describe.each(["node", WITHOUT_USER, ...APP_KINDS])("every stream: %s", (kind) =
     for (const options of bad) await expect(host.open(options)).rejects.toThrow(/^400/);
   });
 
-  it("asks a browser that holds a presence to reconnect, to prove that it is online", async () => {
+  it("periodically asks a browser that is marked as online to reconnect, to prove that it is still there", async () => {
     const clock = new ManualClock();
     const node = await autoClose(startHttpHost({ clock }));
     const reader = await (await streamHost(kind, node.url)).open({ topics: a, presence: b });
-    // A node postpones this check while the stream is catching up.
+    // Advance the clock repeatedly, because a node does not ask for the reconnect while the stream is still catching up.
     const textLater = (): string => {
       clock.advance(limits.sseCommentPeriodMs);
       return reader.text;
@@ -196,7 +196,7 @@ describe.each(APP_KINDS)("an app's stream: %s", (kind) => {
     },
   );
 
-  it("without the option user, resumes only with the same topics and logs one hint", async () => {
+  it("without the `user` option, resumes only if its topics are unchanged", async () => {
     for (const [user, since] of [[], [undefined, "1h"], [""], [null as never]]) {
       const topic = { topic: b, since };
       const id = leave(await host.open({ topics: [a, topic], user }));
@@ -210,28 +210,31 @@ describe.each(APP_KINDS)("an app's stream: %s", (kind) => {
     expect(host.log().match(/the option user/g)).toHaveLength(1);
   });
 
-  it.each([0, 20])("reports a gap when changed filters may overlap, with %i other filters", async (count) => {
-    const gap = 'gap {"reason":"topics"}';
-    const one = `${b}/1`;
-    const all = `${b}/+`;
-    const stayed = [a, ...rooms(count)];
-    const early = await now();
-    await say(one, "old");
-    const narrow = leave(await host.open({ topics: [...stayed, one] }));
-    const wide = leave(await host.open({ topics: [...stayed, all] }));
-    const late = await now();
-    await say(one, "missed");
-    await say(a, ".");
-    const resume = (id: string, ...more: (string | StreamTopic)[]) =>
-      replay({ topics: [...stayed, ...more] }, id);
-    expect(await resume(narrow, all)).toEqual([gap]);
-    expect(await resume(wide, one)).toEqual([gap]);
-    expect(await resume(narrow, one, { topic: all, since: early })).toEqual([gap, "old", "missed"]);
-    expect(await resume(narrow, one, { topic: all, since: late })).toEqual(["missed"]);
-    expect(await resume(narrow, { topic: all, since: late })).toEqual(["missed"]);
-    expect(await resume(narrow, one, all)).toEqual(["missed"]);
-    expect(await resume(narrow, c)).toEqual([]);
-  });
+  it.each([0, 20])(
+    "reports a gap when it resumes with a filter that was widened or narrowed (%i other filters)",
+    async (count) => {
+      const gap = 'gap {"reason":"topics"}';
+      const one = `${b}/1`;
+      const all = `${b}/+`;
+      const stayed = [a, ...rooms(count)];
+      const early = await now();
+      await say(one, "old");
+      const narrow = leave(await host.open({ topics: [...stayed, one] }));
+      const wide = leave(await host.open({ topics: [...stayed, all] }));
+      const late = await now();
+      await say(one, "missed");
+      await say(a, ".");
+      const resume = (id: string, ...more: (string | StreamTopic)[]) =>
+        replay({ topics: [...stayed, ...more] }, id);
+      expect(await resume(narrow, all)).toEqual([gap]);
+      expect(await resume(wide, one)).toEqual([gap]);
+      expect(await resume(narrow, one, { topic: all, since: early })).toEqual([gap, "old", "missed"]);
+      expect(await resume(narrow, one, { topic: all, since: late })).toEqual(["missed"]);
+      expect(await resume(narrow, { topic: all, since: late })).toEqual(["missed"]);
+      expect(await resume(narrow, one, all)).toEqual(["missed"]);
+      expect(await resume(narrow, c)).toEqual([]);
+    },
+  );
 
   it("accepts an id only for the user that it was issued to", async () => {
     const id = leave(await host.open({ topics: a, user: "ana" }));
@@ -243,7 +246,7 @@ describe.each(APP_KINDS)("an app's stream: %s", (kind) => {
     expect(await seenUpTo(other, ".")).toEqual([UNKNOWN, "."]);
   });
 
-  it("resends the `first` events only if the topics have changed", async () => {
+  it("sends the app's initial events (`first`) again on resume only if the topics have changed", async () => {
     const first = [{ event: "state", data: "x" }];
     const id = leave(await host.open({ topics: [a, b], first }));
     for (const text of ["1", "."]) await say(a, text);
@@ -252,7 +255,7 @@ describe.each(APP_KINDS)("an app's stream: %s", (kind) => {
       expect(await replay({ topics, first }, id)).toEqual(["state x", "1"]);
   });
 
-  it("does not let an edited cursor skip past the final message", async () => {
+  it("does not reveal messages after the final one to a client that edits its event id", async () => {
     const options = { topics: a, from: "earliest", until: "end" } as const;
     const final = await broker.client.publish(a, "shared", { end: true });
     const later = await say(a, "hidden");
@@ -273,7 +276,7 @@ describe.each(APP_KINDS)("an app's stream: %s", (kind) => {
   });
 
   it.each([0, 20])(
-    "handles a `since` that is added or removed during a catch-up, with %i other filters",
+    "resumes when a filter gains a `since`, and reports a gap when a filter loses one (%i other filters)",
     async (count) => {
       const since = await now();
       const others = rooms(count);
@@ -288,7 +291,7 @@ describe.each(APP_KINDS)("an app's stream: %s", (kind) => {
     },
   );
 
-  it("reports no gap for an unchanged `since` that is later than the cursor", async () => {
+  it("reports no gap on resume when a filter's `since` is unchanged and later than the event id", async () => {
     const options = { topics: [a, { topic: b, since: await now() }], retained: true };
     const id = (await host.open(options)).events[0]!.id;
     await say(a, ".");
@@ -318,7 +321,7 @@ describe.each(APP_KINDS)("an app's stream: %s", (kind) => {
     expect(await seenUpTo(reader, ".")).toEqual([UNKNOWN, "."]);
   });
 
-  it("hides messages from while the user was out of a room, even with an edited cursor", async () => {
+  it("hides the messages published while a topic was not in the user's list, even if the client edits its event id", async () => {
     const member = leave(await host.open({ topics: [a, b] }));
     const away = leave(await host.open({ topics: [a] }, member));
     await say(b, "hidden");
@@ -372,7 +375,7 @@ describe.each(APP_KINDS)("an app's stream: %s", (kind) => {
     expect(await replay({ topics: [a, b], retained: true }, id)).toEqual(["new", "parked"]);
   });
 
-  it("resumes from an id of release 1.0.0, and issues ids in that format without a user", async () => {
+  it("resumes from an event id signed by release 1.0.0", async () => {
     const reader = await host.open({ topics: [a, b], user: undefined });
     const { id } = await say(a, "1");
     for (const text of ["2", "."]) await say(a, text);
@@ -385,7 +388,7 @@ describe.each(APP_KINDS)("an app's stream: %s", (kind) => {
     expect(reader.events[1]!.id).toBe(`${id}.${signature}`);
   });
 
-  it("hides the secret and the MQTT properties", async () => {
+  it("hides the signing secret and the messages' MQTT properties", async () => {
     const reader = await host.open({ topics: [a, "jangada/#"] });
     await say("jangada/fastify/secret", "hidden");
     const shown = { event: "e", contentType: "text/x", retain: true, end: true };
@@ -426,7 +429,7 @@ describe.each(APP_KINDS)("an app's stream: %s", (kind) => {
     expect(host.log()).toMatch(/the key sinse.*is null/);
   });
 
-  it("switches a user's only room without a gap", async () => {
+  it("resumes without a gap when the user's only topic is replaced by another", async () => {
     const id = leave(await host.open({ topics: [{ topic: a, since: await now() }] }));
     await say(b, "hidden");
     const since = await now();
@@ -459,7 +462,7 @@ describe("an app's connection to its node", () => {
     host = await streamHost("sendStream", (await listening(proxy)).url);
   }
 
-  it("forwards no partial event, and changes topics at a node without POST /stream", async () => {
+  it("resumes with changed topics through an older node that lacks POST /stream, and forwards no partial event", async () => {
     await connectThroughProxy();
     await say(b, "hidden");
     const since = await now();

@@ -58,7 +58,7 @@ it("a dataOnly stream ends when all its messages have expired", async () => {
   await expect(host.open(options, /id: (.+)\n\n$/.exec(text)![1])).rejects.toThrow(/^204/);
 });
 
-it("each kind of warning logs at most 20 different reasons", () => {
+it("an app logs at most 20 different reasons for each kind of stream warning", () => {
   const client = {} as Jangada;
   const admitted = Array.from({ length: 100 }, (_, n) => admitWarning(client, "refused", `${n}`));
   expect(admitted.filter(Boolean)).toHaveLength(20);

@@ -64,7 +64,7 @@ const APPS: Record<string, StartApp> = {
 };
 
 export const APP_KINDS = Object.keys(APPS);
-/** An app that does not pass the option `user`. The others pass "ana" by default. */
+/** The name of the app variant that omits the `user` option. The other variants pass "ana" by default. */
 export const WITHOUT_USER = "sendStream without user";
 
 async function open(url: string, lastId?: string, send?: typeof fetch): Promise<StreamClient> {

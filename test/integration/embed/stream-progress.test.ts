@@ -5,7 +5,7 @@ import { StreamProgress } from "../../../src/embed/streams/progress.js";
 import { SignedIds } from "../../../src/embed/streams/signed-ids.js";
 import { findFilterStarts } from "../../../src/protocols/http/stream/filter-starts.js";
 
-/** Starts a stream with one filter for each of `starts`, which ascend. The topics are "0", "1" and so on. */
+/** Starts a stream on the topics "0", "1" and so on, each from its own event id in `starts`. The ids must be in ascending order. */
 function streamFrom(...starts: string[]) {
   const filters = starts.map((after, n) => ({
     topic: `${n}`,
@@ -19,14 +19,14 @@ function streamFrom(...starts: string[]) {
   return { progress, bounds: () => ids.verify(progress.signedId)?.allBounds };
 }
 
-it("an app delivers the first messages after a restore to a filter whose id was lost", () => {
+it("an app's stream delivers the messages published after a restore, even to a filter that starts at an event id that the restore lost", () => {
   const { progress, bounds } = streamFrom("earliest", "500-0-past");
   expect(["399-0-past", "401-0-next"].map((id) => progress.allows(id, "1", 1))).toEqual([false, true]);
   progress.advance("401-0-next");
   expect(bounds()).toEqual(["401-0-next"]);
 });
 
-it("a node reports a filter's lost id until the stream has passed the restore", async () => {
+it("a node reports that a restore lost a filter's starting event id, but only while the stream is before the restore point", async () => {
   const context = { broker: { head: 410, dateMs: () => 0, positionOf: () => 400 } } as never;
   const entries = [{ topic: "a", from: "500-0-past" }];
   const request = { entries, otherwise: 410, response: { destroyed: false }, warn: () => undefined };

@@ -114,7 +114,7 @@ describe.each(Object.entries(KINDS))("%s", (kind, handle) => {
     for (const reader of readers) expect(await seenUpTo(reader, "hers")).toEqual([UNKNOWN, "hers"]);
   });
 
-  it("responds to refusals and HEAD, and throws only when the app's own function fails", async () => {
+  it("responds with an error status to a refused request, and throws only when the app's own function fails", async () => {
     const choices: Record<string, StreamChoice | number> = { eve: 403, bad: "a/#/b", none: [], ana: "head" };
     const { url, state } = await app((user) => choices[user] ?? Promise.reject(new Error("no database")));
     const statusOf = async (user: string, method = "GET") =>
@@ -142,7 +142,7 @@ describe.each(Object.entries(KINDS))("%s", (kind, handle) => {
     const other = (await stall(url)).on("data", (part) => (bytes += part.length));
     await until(() => bytes > COUNT * 100_000);
     other.destroy();
-    // The kernel's buffers hold a few megabytes.
+    // The app has read only part of the messages, because the kernel buffers just a few megabytes for the stalled reader.
     expect(taken.length).toBeLessThan(COUNT / 2);
     let text = "";
     response.setEncoding("utf8").on("data", (part: string) => (text += part.replaceAll("x", "")));
@@ -158,7 +158,7 @@ describe.each(Object.entries(KINDS))("%s", (kind, handle) => {
     await expect.poll(() => streamsOf(kind)).toEqual([]);
   });
 
-  it("ends streams silently when its client is closed, and sends later readers a retry", async () => {
+  it("ends its streams without an error when the Jangada client is closed, and tells later readers to retry", async () => {
     const client = new Jangada(broker.url);
     const { url, state } = await app(() => "closing", { client, secret: SECRET });
     const reader = await read(url);
@@ -204,7 +204,7 @@ it("sendStream serves HTTP/2 without a warning", async () => {
   expect(warn).not.toHaveBeenCalled();
 });
 
-it("a call with wrong arguments throws an error that names the remedy", async () => {
+it("calling a stream function with wrong arguments throws an error that says how to fix them", async () => {
   const request = new Request("http://app.test/");
   await expect(streamResponse(broker as never, request, "a")).rejects.toThrow(/broker\.client/);
   await expect(streamResponse(broker.client, { raw: request } as never, "a")).rejects.toThrow(/c\.req\.raw/);

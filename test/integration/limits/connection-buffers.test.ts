@@ -1,4 +1,4 @@
-/** The buffer budget under real MQTT connections, WebSockets and event streams. */
+/** Tests the memory limit that all connections' buffers share, with real MQTT connections, WebSockets and event streams. */
 import { once } from "node:events";
 import { get, type IncomingMessage } from "node:http";
 import { connect, type Socket } from "node:net";
@@ -13,7 +13,7 @@ import { publish } from "../../unit/state-machine/fleet-commands.js";
 import { connectPacket, publishPacket, RawClient, subscribePacket } from "../mqtt/support/raw-client.js";
 import { startMqtt } from "../mqtt/support/server.js";
 
-/** More than the kernel buffers for a client that does not read. */
+/** A message size that exceeds what the kernel buffers for a client that does not read. */
 const LARGE_BYTES = 8e6;
 const UPLOAD = publishPacket("camera", Buffer.alloc(1e6), 1);
 
@@ -42,7 +42,7 @@ async function unreadStream(url: string, topic: string): Promise<IncomingMessage
   return response.on("error", () => undefined);
 }
 
-it("connections whose incomplete packets exceed the buffer budget are closed, and the others can finish", async () => {
+it("when incomplete packets exceed the memory limit shared by all connections, some connections are closed and the rest can finish", async () => {
   const { buffers, broker, mqtt, evicted } = await servers(3.5e6);
   const sensor = await RawClient.connected(mqtt.port, "sensor");
   const cameras: Socket[] = [];
@@ -57,7 +57,7 @@ it("connections whose incomplete packets exceed the buffer budget are closed, an
   await sensor.leave();
 });
 
-it("the buffer budget counts incomplete WebSocket messages, but not complete ones or pings", async () => {
+it("the shared memory limit for connections counts incomplete WebSocket messages, but not complete ones or pings", async () => {
   const { buffers, broker, http, evicted } = await servers(2.8e6);
   const sockets: WebSocket[] = [];
   for (let n = 1; n <= 3; n += 1) {
@@ -82,7 +82,7 @@ it("the buffer budget counts incomplete WebSocket messages, but not complete one
   expect(buffers.bytes).toBe(0);
 });
 
-it("the buffer budget counts a shared message once, and covers MQTT and SSE output together", async () => {
+it("the shared memory limit for connections counts a message once, even if it is sent to MQTT and SSE subscribers", async () => {
   const { buffers, mqtt, http, retain, evicted } = await servers(2.5 * LARGE_BYTES);
   const copies = (): number => Math.round(buffers.bytes / LARGE_BYTES);
   for (const topic of ["a", "b", "c"]) await retain(topic);

@@ -1,4 +1,4 @@
-/** See mosquitto.ts. */
+/** The entry point of the replacement for mosquitto_pub, which mosquitto.ts implements. */
 import { publish } from "./mosquitto.js";
 
 await publish();

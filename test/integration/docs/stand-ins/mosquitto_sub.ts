@@ -1,4 +1,4 @@
-/** See mosquitto.ts. */
+/** The entry point of the replacement for mosquitto_sub, which mosquitto.ts implements. */
 import { subscribe } from "./mosquitto.js";
 
 await subscribe();
