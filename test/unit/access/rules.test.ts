@@ -22,7 +22,7 @@ const nameOf = (...levels: string[]) =>
     .filter(isTopicFilter);
 const anyFilter = nameOf("a", "b", "", "$SYS", "+", "#");
 
-it("a narrowed filter matches exactly the topics that match both the filter and a grant", () => {
+it("a filter narrowed to a user's grants matches exactly the topics that both the filter and a grant match", () => {
   const topics = fc.sample(nameOf("a", "b", "c", "", "$SYS"), { seed: 1, numRuns: 300 });
   const holds = (granted: string[], filter: string) => {
     const narrowed = new FilterSet([new Permissions(granted, []).narrow({ filter, qos: 0 as const })]);
@@ -47,11 +47,14 @@ it.each([
   ["%c/#", "u", "$SYS", null],
   ["d/%u", "", "c", null],
   ["d/%c", "u", "a/b", null],
-])("%s for user %j and client %j expands to %s", (filter, name, clientId, expanded) => {
-  expect(expand(filter, name, clientId)).toBe(expanded);
-});
+])(
+  "the grant pattern %s, for user %j and client id %j, expands to %s",
+  (filter, name, clientId, expanded) => {
+    expect(expand(filter, name, clientId)).toBe(expanded);
+  },
+);
 
-it("only the first user ever added joins @admins, and removing all users does not open access", () => {
+it("only the first user ever added joins @admins, even after all users have been removed", () => {
   const add = (name: string): AccessChange => ({
     op: "add-user",
     name,
@@ -72,7 +75,7 @@ it("only the first user ever added joins @admins, and removing all users does no
   expect(rules.admits(loginOf("a"))).toBe(false);
 });
 
-it("a token cannot claim @admins, another user as a group, or the name of a password user", () => {
+it("a token cannot make its bearer an administrator or impersonate a password user", () => {
   const rules = rulesOf(...EVERY_KIND, { op: "set-user", name: "t", groups: ["@admins"] });
   expect(rules.subjectsOf({ ...TOKEN, groups: ["@admins", "zoë", "@anonymous", "@g"] })).toEqual([
     "t",
@@ -108,7 +111,7 @@ it("a user's own limit takes precedence, and otherwise the highest group limit a
   });
 });
 
-it("a filter covers another if and only if their overlap equals the other filter", () => {
+it("filter A covers filter B exactly when the overlap of A and B equals B", () => {
   const levels = ["a", "ab", "", "+", "#", "$a"];
   const longer = (names: string[]) => names.flatMap((name) => levels.map((level) => `${name}/${level}`));
   const filters = [...levels, ...longer(levels), ...longer(longer(levels))].filter(isTopicFilter);

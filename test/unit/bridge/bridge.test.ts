@@ -3,7 +3,7 @@ import { expect, it } from "vitest";
 import { limits } from "../../../src/base/limits/limits.js";
 import { destination, dialing, linked, local } from "./played-bridge.js";
 
-it("a failing bridge tries its addresses in turn, doubling the backoff each round up to a limit", async () => {
+it("a bridge that cannot connect tries each address in turn, and doubles its backoff after each round", async () => {
   const node = await dialing({ destination: destination({ url: "one", fallbacks: ["two"] }) });
   const pauses = [];
   for (let tries = 0; tries < 16; tries += 1) {
@@ -22,7 +22,7 @@ it("a failing bridge tries its addresses in turn, doubling the backoff each roun
   ]);
 });
 
-it("a bridge reports an outage, then its connection and a rejected subscription", async () => {
+it("a bridge's status shows an outage, and later the restored connection and any subscription error", async () => {
   const node = await dialing();
   await node.hangUp();
   expect(node.consumer).toMatchObject({
@@ -39,7 +39,7 @@ it("a bridge reports an outage, then its connection and a rejected subscription"
   });
 });
 
-it("a bridge retries its connection report until the report is committed", async () => {
+it("a bridge that has connected keeps submitting its new status until the status is committed", async () => {
   const node = await dialing();
   node.refuses = "report-push";
   await node.accept();
@@ -49,7 +49,7 @@ it("a bridge retries its connection report until the report is committed", async
   expect(node.consumer.link).toMatchObject({ protocol: "5.0" });
 });
 
-it("a settings change retries immediately, but reconnects only if the destination changed", async () => {
+it("changing a connected bridge's settings causes a reconnect only if the destination changed", async () => {
   const node = await dialing();
   await node.hangUp();
   await node.put({ maxOpen: 5 });
@@ -80,7 +80,7 @@ it("a paused bridge disconnects, and the pause does not count as a delivery atte
   expect(await node.puback()).toBe("a");
 });
 
-it("a bridge keeps its remote session on losing leadership, and ends it when deleted", async () => {
+it("a bridge keeps its session on the remote broker after a leader change, but ends the session when deleted", async () => {
   const node = await linked();
   for (const leads of [false, true]) {
     node.leads = leads;
@@ -94,7 +94,7 @@ it("a bridge keeps its remote session on losing leadership, and ends it when del
   ]);
 });
 
-it("a webhook that replaces a bridge takes over its jobs", async () => {
+it("when a bridge is changed into a webhook, the webhook delivers the bridge's pending messages", async () => {
   const node = await linked();
   await node.run(local("a"));
   await node.put({ destination: "{}" });

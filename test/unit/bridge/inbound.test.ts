@@ -6,7 +6,7 @@ import { type BridgeNode, dialing, linked, local, text } from "./played-bridge.j
 
 const RETAIN = { retain: true };
 
-it("received messages are acknowledged in order after the commit, even those not stored", async () => {
+it("a bridge acknowledges received messages in order after the commit, including messages that it did not store", async () => {
   const node = await linked();
   const { link } = node;
   link.bring("a", { expirySeconds: 7 });
@@ -40,7 +40,7 @@ it.each([
   },
 );
 
-it("a message that cannot be stored for now is not acknowledged, so the remote broker keeps it", async () => {
+it("a bridge does not acknowledge a message that it temporarily cannot store, so the remote broker keeps it", async () => {
   const node = await linked();
   node.refuses = "receive";
   node.link.bring("a");
@@ -49,7 +49,7 @@ it("a message that cannot be stored for now is not acknowledged, so the remote b
   expect(node.consumer.lastError?.message).toContain("waits at the other broker");
 });
 
-it("with a full disk, a bridge keeps sending, and later disconnects to get messages redelivered", async () => {
+it("on a full disk, a bridge disconnects after a while so that the remote broker redelivers the unstored messages", async () => {
   const node = await linked();
   [node.refuses, node.refusal] = ["receive", "disk_full"];
   node.link.bring("a");
@@ -81,7 +81,7 @@ it("a bridge stops reading while its uncommitted messages exceed its Receive Max
   expect([node.link.state, node.link.acknowledged.length]).toEqual(["open", limits.bridgeReceiveMax + 1]);
 });
 
-describe("a retained message received after a new subscription", () => {
+describe("a retained message that a bridge receives just after subscribing", () => {
   const retainedAt = (node: BridgeNode) => text(node.driver.machine.retainedOf("jobs/a", 0)!);
 
   async function withUnsent(replay: LinkTerms["replay"]): Promise<BridgeNode> {
@@ -97,7 +97,7 @@ describe("a retained message received after a new subscription", () => {
     ["mixed", "ours", ["ours"], "ours"],
     ["none", "new", ["ours", "new"], "new"],
   ] as const)(
-    "with replay mode %s and payload %s, results in the stored messages %j",
+    "from a broker with retained replay mode %s, and with the payload %s, leaves the messages %j in the topic",
     async (replay, body, stream, retained) => {
       const node = await withUnsent(replay);
       node.link.bring(body, RETAIN);
@@ -110,7 +110,7 @@ describe("a retained message received after a new subscription", () => {
     },
   );
 
-  it("is treated as a replayed copy only once per topic", async () => {
+  it("replaces the local retained value if it is the second one on its topic", async () => {
     const node = await withUnsent("first");
     for (const body of ["old", "new"]) node.link.bring(body, RETAIN);
     await node.run();
@@ -121,7 +121,7 @@ describe("a retained message received after a new subscription", () => {
     ]);
   });
 
-  it("is never treated as a replayed copy if it is a deletion", async () => {
+  it("is always applied if it deletes the retained value", async () => {
     const node = await linked({}, { replay: "mixed" });
     node.link.bring("", { ...RETAIN, wasQueued: true });
     node.link.bring("", RETAIN);
@@ -129,7 +129,7 @@ describe("a retained message received after a new subscription", () => {
     expect(node.messages.map(text)).toEqual(["", ""]);
   });
 
-  it("is treated as new if it could be a reply to a message sent on this connection", async () => {
+  it("replaces the local retained value if it could be a reply to a message that the bridge just sent", async () => {
     const node = await linked({}, { replay: "first" });
     await node.run(local("ours", RETAIN));
     await node.puback();
@@ -138,7 +138,7 @@ describe("a retained message received after a new subscription", () => {
     expect(retainedAt(node)).toBe("theirs");
   });
 
-  it("is treated as new after a live message, once the local value has been acknowledged", async () => {
+  it("replaces the local retained value if that value was acknowledged and a live message has arrived since", async () => {
     const node = await withUnsent("mixed");
     await node.puback();
     node.link.bring("live");
@@ -147,7 +147,7 @@ describe("a retained message received after a new subscription", () => {
     expect(retainedAt(node)).toBe("theirs");
   });
 
-  it("is treated as new after 5 idle seconds, even if it repeats the local value", async () => {
+  it("is stored as a new message after 5 idle seconds, even if it repeats the local value", async () => {
     const node = await withUnsent("first");
     await node.settle(5_000);
     node.link.bring("ours", RETAIN);

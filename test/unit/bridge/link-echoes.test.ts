@@ -11,13 +11,13 @@ it("a message's fingerprint depends only on its topic and payload", () => {
   expect(new Set([of("a", "b"), of("ab", ""), of("a", "c"), of("c", "b")]).size).toBe(4);
 });
 
-it("one echo is expected for each time that a message was sent", () => {
+it("a bridge expects the remote broker to echo a message once for each time that it was sent", () => {
   const echoes = new Echoes(new ManualClock());
   for (const sent of "aab") echoes.expect(sent);
   expect([..."caaab"].map((it) => echoes.take(it))).toEqual([false, true, true, false, true]);
 });
 
-it("an expected echo is forgotten after 30 seconds", () => {
+it("a bridge stops expecting the echo of a sent message after 30 seconds", () => {
   const clock = new ManualClock();
   const echoes = new Echoes(clock);
   for (const sent of "abc") echoes.expect(sent);
@@ -28,7 +28,7 @@ it("an expected echo is forgotten after 30 seconds", () => {
   expect([..."bcc"].map((it) => echoes.take(it))).toEqual([false, true, false]);
 });
 
-it("with more than 65,536 expected echoes, the oldest is forgotten", () => {
+it("a bridge that expects more than 65,536 echoes of sent messages forgets the oldest", () => {
   const echoes = new Echoes(new ManualClock());
   for (let sent = 0; sent <= 65_536; sent += 1) echoes.expect(String(sent));
   expect(["0", "1", "65536"].map((it) => echoes.take(it))).toEqual([false, true, true]);

@@ -18,7 +18,7 @@ const PLAIN: LinkMessage = {
 const PACKET = { cmd: "publish", topic: PLAIN.topic, dup: false } as const;
 
 it.for([4, 5])(
-  "version %i: PUBLISH matches mqtt-packet for each header size, QoS and retain flag",
+  "at protocol level %i, a bridge encodes PUBLISH exactly as the mqtt-packet library does",
   (protocolVersion) => {
     const around = (edge: number): number[] => Array.from({ length: 6 }, (_, n) => edge - 17 + n);
     for (const bytes of [0, ...around(2 ** 7), ...around(2 ** 14), 2 ** 21]) {
@@ -39,7 +39,7 @@ it.for([4, 5])(
 );
 
 it.for([4, 5])(
-  "version %i: PUBLISH includes properties only if the version supports them",
+  "at protocol level %i, a bridge's PUBLISH has properties only if that level supports them",
   (protocolVersion) => {
     const [contentType, value] = ["text/plain; é", "v".repeat(200)];
     const wire = buildMessageProperties({ ...EMPTY_PROPERTIES, userProperties: [["name", value]] });

@@ -90,6 +90,6 @@ it.each([
   });
 });
 
-it("a PUBACK is encoded as mqtt-packet encodes it", () => {
+it("a bridge encodes PUBACK exactly as the mqtt-packet library does", () => {
   expect(pubackOf(0x1234)).toEqual(generate({ cmd: "puback", messageId: 0x1234 }));
 });

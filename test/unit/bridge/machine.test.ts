@@ -49,7 +49,7 @@ function setUp(settings: Partial<ConsumerSettings> = {}, options: MachineOptions
   };
 }
 
-it("a received message is stored only if it comes from the process that last claimed the bridge", () => {
+it("a received message is stored only if the node that currently runs the bridge submitted it", () => {
   const { driver, view, consumer, receive } = setUp();
   driver.applyFrom("2", { kind: "claim-push", consumer });
   expect(driver.result(receive())).toEqual(CHANGED);
@@ -78,7 +78,7 @@ it.each([
   ["no topic's name", {}, "$dead/c", true],
   ["--auto-create", {}, "jobs/a", false],
 ])(
-  "a rejected message is counted and the command succeeds, with the error: %s (%#)",
+  "a received message that cannot be stored is counted as refused, with an error that mentions: %s (%#)",
   (words, settings, topic, autoCreate) => {
     const { driver, view, receive } = setUp(settings);
     expect([driver.result(receive(topic, { autoCreate })).kind, driver.machine.head]).toEqual(["done", 0]);
@@ -101,7 +101,7 @@ it("at the retained message limit, a received message is stored without its reta
   });
 });
 
-it("a receive-only bridge stops when its user loses write permission, and counts no refusals", () => {
+it("a receive-only bridge stops when its user loses write permission", () => {
   const { driver, view, receive, report } = setUp({ filters: [], user: "ann" });
   driver.apply(report("linked", "5.0"), receive(), publish("jobs/a"));
   expect(view()).toMatchObject({ isUnauthorized: false, size: 0, backlog: null, counts: { received: 1 } });
@@ -113,7 +113,7 @@ it("a receive-only bridge stops when its user loses write permission, and counts
   });
 });
 
-it("a report with a stale revision still counts a refusal, but does not set the link", () => {
+it("a bridge's status report from before a settings change does not mark the bridge as connected", () => {
   const { driver, view, report } = setUp();
   const stale = [report("linked", "5.0"), report("refused", "too large")];
   driver.apply(put(driver.machine, "c"), ...stale);
@@ -126,7 +126,7 @@ it("a report with a stale revision still counts a refusal, but does not set the 
   });
 });
 
-it("a new claim clears the bridge's link", () => {
+it("a bridge is shown as disconnected when another node takes it over", () => {
   const { driver, view, consumer, report } = setUp();
   driver.apply(report("linked", "5.0"));
   driver.applyFrom("2", { kind: "claim-push", consumer });
@@ -152,7 +152,7 @@ it("bridge commands match their golden encoding", () => {
   expect(decodeEnvelope(golden.get("commands")!).commands).toEqual(commands);
 });
 
-it("a bridge's record matches its golden encoding, and a restart preserves message origins", () => {
+it("a bridge's stored record matches the golden bytes, and its status survives a restart", () => {
   const { driver, view, receive, report } = setUp({}, {}, 6);
   driver.apply(report("linked", "5.0"), receive(), receive(), report("refused", "a"));
   driver.checkpoint();

@@ -40,7 +40,7 @@ it.each([
   },
 );
 
-it("the first matching mapping for the direction applies, and otherwise the bridge's prefixes", () => {
+it("a topic is translated by the first matching mapping, or by the bridge's default prefixes if none matches", () => {
   const mappings = [
     line("a/#", "in", "in/"),
     line("a/b", "out", "", "first/"),

@@ -6,7 +6,7 @@ import { type BridgeNode, dialing, linked, local, text } from "./played-bridge.j
 
 const locals = (bodies: string) => [...bodies].map((body) => local(body));
 
-it("messages are sent in order, in a window that grows from 1 to the Receive Maximum", async () => {
+it("a bridge sends messages in order, and raises the number in flight from 1 to the Receive Maximum", async () => {
   const node = await linked({}, { sendMax: 3 });
   await node.run(...locals("abcdefghij"));
   expect(node.consumer.counts.done).toBe(0);
@@ -59,14 +59,14 @@ async function hangingUp(
   return story.join(" ");
 }
 
-it("after maxAttempts disconnects, a message is dead-lettered if a probe message is accepted", async () => {
+it("a message that causes maxAttempts disconnects is dead-lettered once the remote broker accepts another message", async () => {
   const node = await linked({ maxAttempts: 3 });
   await node.run(...locals("ab"), publish("jobs/other", { payload: Buffer.from("c") }));
   expect(await hangingUp(node, "a", 4)).toBe("a a ca bc");
   expect(node.consumer.counts).toMatchObject({ dead: 1, done: 2 });
 });
 
-it("after a topic's first dead letter, two disconnects mark its next message as failing", async () => {
+it("on a topic that already has a dead letter, two disconnects are enough to mark the next message as failing", async () => {
   const node = await linked({ maxAttempts: 5 });
   const other = (body: string) => publish("jobs/other", { payload: Buffer.from(body) });
   await node.run(local("a"), other("c"));
@@ -142,14 +142,14 @@ async function resumedEarly(maxOpen: number): Promise<BridgeNode> {
 }
 
 it.each([1, 10])(
-  "a bridge resumed before its jobs are released keeps their order, with maxOpen %i",
+  "a bridge that is paused and quickly resumed still sends its messages in order (maxOpen %i)",
   async (maxOpen) => {
     const node = await resumedEarly(maxOpen);
     expect([await node.puback(), await node.puback()]).toEqual(["a", "b"]);
   },
 );
 
-it("a message does not overtake a rejected earlier one, even if it was leased first", async () => {
+it("after a quick pause and resume, a bridge sends no message ahead of an earlier one that was rejected", async () => {
   const node = await resumedEarly(10);
   node.isStalled = true;
   expect(await node.puback("not authorized")).toBe("a");
@@ -158,7 +158,7 @@ it("a message does not overtake a rejected earlier one, even if it was leased fi
   expect(node.link.sent).toEqual([]);
 });
 
-it("a received message is not sent back, either live or from a backlog", async () => {
+it("a bridge never sends a received message back to the remote broker", async () => {
   const node = await linked();
   node.link.bring("theirs");
   await node.run(local("ours"));

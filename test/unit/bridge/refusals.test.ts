@@ -7,7 +7,7 @@ import { type BridgeNode, linked, local, text } from "./played-bridge.js";
 const DAY_MS = 86_400_000;
 const on = (topic: string, body: string) => publish(`jobs/${topic}`, { payload: Buffer.from(body) });
 
-/** Acknowledges or rejects messages for `quarters` steps of 250 ms, and returns the accepted payloads. */
+/** Plays the remote broker for `quarters` steps of 250 ms, accepting or rejecting each message. Returns the accepted payloads. */
 async function play(
   node: BridgeNode,
   quarters: number,
@@ -58,7 +58,7 @@ it("while the remote broker rejects everything, the backlog is kept in order", a
 });
 
 it.each([1, 20])(
-  "a rejected topic that fills all %i job slots does not block another topic",
+  "when one topic's rejected messages fill all %i job slots, a bridge still sends another topic",
   async (maxOpen) => {
     const node = await linked({ maxOpen });
     await node.run(...Array.from({ length: 200 }, () => on("no", "bad")), on("yes", "1"), on("yes", "2"));
@@ -73,7 +73,7 @@ it.each([1, 20])(
   },
 );
 
-it("more rejected topics than job slots do not block an accepted topic", async () => {
+it("a bridge still sends an accepted topic when the remote broker rejects more topics than there are job slots", async () => {
   const node = await linked({ maxOpen: 20 });
   await node.run(...Array.from({ length: 300 }, (_, n) => on(`no/${n}`, "bad")), on("yes", "good"));
   expect(await play(node, 1, (body) => body === "bad")).toEqual(["good"]);
@@ -139,7 +139,7 @@ it("on a new remote session, a retained message does not overtake its topic's qu
   expect(await play(node, 8, (body) => body === "bad")).toEqual([]);
 });
 
-it("a replayed remote copy does not replace a retained message that is still queued", async () => {
+it("the remote broker's old retained copy does not replace a local retained message that is waiting to be sent", async () => {
   const node = await withWaitingValue();
   await node.accept({ replay: "first" });
   node.link.bring("old", { retain: true });
@@ -151,7 +151,7 @@ describe.each([
   ["in the table", 0],
   ["behind a bookmark", limits.laneJobsMax],
 ])("a retained message queued %s behind a rejected message", (_, between) => {
-  /** Returns a reconnecting bridge with no open job and no backlog, so only the topic's own queue shows the unsent messages. */
+  /** Returns a reconnecting bridge whose unsent messages are recorded only in their topic's queue, not as open jobs or backlog. */
   async function redialing(): Promise<BridgeNode> {
     const node = await linked();
     await node.run(publish("jobs/b", { payload: Buffer.from("sent"), retain: true }), local("bad"));
@@ -174,7 +174,7 @@ describe.each([
     expect(taken.filter((body) => body !== "between")).toEqual(["sent", "bad", "ours"]);
   });
 
-  it("is not replaced by the remote broker's older copy, unlike one already sent", async () => {
+  it("is not overwritten by the remote broker's older retained copy", async () => {
     const node = await redialing();
     await node.accept({ replay: "flagged" });
     for (const topic of ["site/jobs/a", "site/jobs/b"]) node.link.bring("theirs", { topic, retain: true });

@@ -3,7 +3,7 @@ import { expect, it } from "vitest";
 import { batchesOf } from "../../../src/cli/import/readings/batches.js";
 import { type Entry, Sorter } from "../../../src/cli/import/readings/sorter.js";
 
-it("the external sorter orders entries by topic, time and line, and can be read twice", () => {
+it("the import's on-disk sorter orders readings by topic, time and line number", () => {
   const values = fc.oneof(fc.integer(), fc.boolean(), fc.constant('é\n"'.repeat(1_000)));
   const tables = fc.array(fc.tuple(fc.nat(2), fc.nat(20), values), { maxLength: 100, size: "max" });
   const property = fc.property(tables, fc.nat(30_000), (rows, runBytes) => {
@@ -20,7 +20,7 @@ it("the external sorter orders entries by topic, time and line, and can be read 
   fc.assert(property, { numRuns: 30 });
 });
 
-it("fields with the same timestamp are never split across batches", () => {
+it("an import keeps all fields with the same timestamp in one batch", () => {
   const fields = ["a", "b", "c"].map((source) => ({ source, path: [source], labels: new Map(), group: 0 }));
   const entries = Array.from({ length: 9_000 }, (_, at): Entry => [0, Math.floor(at / 3), at, at % 3, 1]);
   const batches = [...batchesOf(entries.values(), [{ index: 0, name: "t", fields }], undefined)];

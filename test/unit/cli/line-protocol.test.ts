@@ -1,8 +1,8 @@
-/** The InfluxDB line protocol parser. A project and number in a title refer to a public bug report of that case. */
+/** Tests the InfluxDB line protocol parser. Some titles cite the public bug report that the case comes from. */
 import { expect, it } from "vitest";
 import { parseLineProtocol } from "../../../src/cli/import/influx/line-protocol.js";
 
-/** Returns each point as its line, measurement, tags and fields, and each error as its line and cause. */
+/** Parses the text. Returns [line, measurement, tags, fields] for each point, and [line, cause] for each error. */
 async function parse(text: string, chunkBytes = 1): Promise<unknown[][]> {
   const bytes = Buffer.from(text);
   async function* chunks(): AsyncGenerator<Buffer> {
@@ -34,13 +34,13 @@ it.each([
   expect(await parse(`°C v=${text},w=1 1`)).toEqual([[1, "°C", {}, { v: value, w: 1 }]]);
 });
 
-it("unescapes names (influxdb 7494, telegraf 4426)", async () => {
+it("the line protocol parser unescapes names (bug reports influxdb 7494, telegraf 4426)", async () => {
   expect(await parse(String.raw`a\ b\,c=d,t\=1=x\ y\,z,path=C:\dir,size=5" f\ \=\,\"=1 1`)).toEqual([
     [1, "a b,c=d", { "t=1": "x y,z", path: "C:\\dir", size: '5"' }, { 'f =,"': 1 }],
   ]);
 });
 
-it("skips comments, DDL and blank lines, and accepts CRLF", async () => {
+it("the line protocol parser skips comments, DDL statements and blank lines", async () => {
   const text = '# DDL "\r\nCREATE DATABASE a WITH NAME autogen\r\n\r\n  m  v=1  1 \r\n';
   expect(await parse(text)).toEqual([[4, "m", {}, { v: 1 }]]);
 });
@@ -49,17 +49,20 @@ it.each([
   ["# DML\r", 2],
   ["# DML\r", 100_000],
   ["", 2],
-])("names CR-only line endings as the cause, with the header %j and %i points", async (header, count) => {
-  expect(await parse(header + "m v=1 1\r".repeat(count), 65_536)).toEqual([
-    [1, expect.stringContaining("save the file with LF or CRLF")],
-  ]);
-});
+])(
+  "a file with CR-only line endings gives an error that names them (header %j, %i points)",
+  async (header, count) => {
+    expect(await parse(header + "m v=1 1\r".repeat(count), 65_536)).toEqual([
+      [1, expect.stringContaining("save the file with LF or CRLF")],
+    ]);
+  },
+);
 
-it("keeps a carriage return in a string", async () => {
+it("the line protocol parser keeps a carriage return inside a string value", async () => {
   expect(await parse('m v="a\rb" 1')).toEqual([[1, "m", {}, { v: "a\rb" }]]);
 });
 
-it("keeps line breaks in strings wherever a chunk ends (influxdb 27589)", async () => {
+it("a line break inside a string value is kept, wherever the input is split (bug report influxdb 27589)", async () => {
   const v = "é\n# DML\nm v=1 1\n".repeat(100);
   expect(await parse(`m v="${v}" 1\n`.repeat(600), 4_099)).toEqual(
     Array.from({ length: 600 }, (_, nth) => [1 + 301 * nth, "m", {}, { v }]),

@@ -18,7 +18,7 @@ it.each<[string, string[], NodeJS.ProcessEnv, number | null]>([
   ["a file", ["--config", file], { JANGADA_MEMORY: "" }, 300],
   ["a file that a variable names", [], { JANGADA_CONFIG: file }, 300],
 ])(
-  "the early parser and the configuration loader read the same memory size from %s",
+  "the startup parser for --memory and the full configuration loader read the same size from %s",
   async (_source, argv, environment, mib) => {
     const memoryBytes = mib && mib * 2 ** 20;
     expect(await memorySetting(["serve", ...argv], environment)).toBe(memoryBytes);
@@ -32,7 +32,7 @@ it.each([
   ["--memory", /--memory/],
   ["--config=missing.yml", /no such file/],
 ])(
-  "the early parser ignores the invalid %s, and the configuration loader reports it",
+  "the startup parser for --memory ignores the invalid %s, and the full configuration loader reports it",
   async (flag, error) => {
     expect(await memorySetting([flag], {})).toBeNull();
     expect(() => loadConfig({ argv: [flag], environment: {}, readFile: readFileSync })).toThrow(error);

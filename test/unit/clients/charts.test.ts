@@ -24,12 +24,15 @@ it.each([
   ["linkquality", { battery: 97, linkquality: 80 }, { linkquality: 90 }],
   ["state", { color_temp: 370, state: "ON" }, {}],
   ["env.lux", { ts: 1, battery: 97, env: { lux: "5" } }, { ts: 2 }],
-])("a chart defaults to the field %s when the payload %j changes by %j", (field, before, change) => {
-  const payloads = [{ ...before, ...change }, before].map((payload) =>
-    numericFieldsOf(JSON.stringify(payload)),
-  );
-  expect(sortByInterest(payloads[0]!.keys(), changingPaths(payloads))[0]).toBe(field);
-});
+])(
+  "a chart shows the field %s by default when the payload is %j and the next one changes %j",
+  (field, before, change) => {
+    const payloads = [{ ...before, ...change }, before].map((payload) =>
+      numericFieldsOf(JSON.stringify(payload)),
+    );
+    expect(sortByInterest(payloads[0]!.keys(), changingPaths(payloads))[0]).toBe(field);
+  },
+);
 
 type Readings = readonly (readonly [atMs: number, value: number])[];
 
@@ -73,7 +76,7 @@ describe("a chart's series request", () => {
     },
   );
 
-  it("for a week of a counter yields whole days, including the day on which the week starts", async () => {
+  it("for a counter over one week covers whole days, including the partial first day", async () => {
     const read: ReadSeries = async (_, { since = "", step }) => {
       expect(step).toBe("1d");
       const days = Array.from({ length: 9 }, (_, at) => [Date.parse(String(since)) + at * DAY, at] as const);
@@ -102,7 +105,7 @@ it("charts on one screen share the shortest default range, and a time axis that 
   });
 });
 
-it("a reading is overdue after five times its usual interval, and a state after twice its longest", () => {
+it("a chart marks a numeric sensor as overdue after five times its usual interval", () => {
   const every = (pauseMs: number, count: number, stepMs: number, fromMs = 0) =>
     pointsOf(
       Array.from({ length: count }, (_, at) => [fromMs + at * pauseMs, 1]),
@@ -129,7 +132,7 @@ describe("a chart's line", () => {
     expect(breaksOf([0, 10, 20, 900])).toEqual([]);
   });
 
-  it("for a state shows a pulse shorter than a step, and extends the last value to the end", () => {
+  it("for an on/off state shows even a pulse that is shorter than one time step", () => {
     const line = stateLine(
       pointsOf([
         [0, 0],
@@ -141,7 +144,7 @@ describe("a chart's line", () => {
     expect(shown(line)).toEqual(["0: 0", "500: 1", "505: 0", "1000: 0"]);
   });
 
-  it("for a counter draws the increase as a bar, offset from another counter's bar", () => {
+  it("for a counter is a bar of the increase, drawn beside the bars of other counters", () => {
     const points = [{ ...pointsOf([[0, 103]])[0]!, increase: 3 }];
     expect(shown(barLine(points, { ...span, stepMs: 4_000 }, 1, 2))).toEqual(["1700: 3", "3400: undefined"]);
   });
@@ -163,7 +166,7 @@ describe("pinned charts in the URL", () => {
     expect(pins.map((pin) => unitOf(parsePin(pin)))).toEqual(["", "°F", "kWh", "", "Wh"]);
   });
 
-  it("are limited in number, deduplicated, and dropped if they have no topic", () => {
+  it("are limited in number, and exclude duplicates and entries without a topic", () => {
     expect(routeOf("#/topics?pin=a&pin=&pin=%23b&pin=a&range=constructor")).toMatchObject({
       pins: ["a"],
       range: undefined,
@@ -184,7 +187,7 @@ it.each([
   ["BMP280 is ready", undefined],
   ['<svg xmlns="http://www.w3.org/2000/svg"/>', undefined],
 ])(
-  "a payload starting with %j is detected as image format %s, raw or in base64, ignoring any declared type",
+  "a payload that starts with %j is detected as the image format %s, whatever its content type says",
   (start, format) => {
     const bytes = Buffer.from(start.padEnd(30), "latin1");
     const base64 = bytes.toString("base64");

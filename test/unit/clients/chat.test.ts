@@ -26,7 +26,7 @@ it("a user stays present until an empty presence message arrives", () => {
   expect(changes).toEqual(["bia comes", "ana comes", "bia goes"]);
 });
 
-it("a presence with a lifetime expires unless it is renewed", () => {
+it("a chat user's presence expires at the end of its lifetime unless it is renewed", () => {
   const { people, changes } = listening();
   people.hear("tab", hereFor(90));
   vi.advanceTimersByTime(60_000);
@@ -38,7 +38,7 @@ it("a presence with a lifetime expires unless it is renewed", () => {
   expect(changes).toEqual(["tab comes", "tab goes"]);
 });
 
-it("a presence with a huge lifetime does not overflow the timer and expire early", () => {
+it("a chat user's presence with a huge lifetime does not expire early through a timer overflow", () => {
   const { people } = listening();
   people.hear("a", hereFor(999_999));
   people.hear("b", hereFor(99_999_999_999));

@@ -24,12 +24,12 @@ it.each([
   ["a/b#t", null, null, []],
   ["a/b/c#t", "t > 8", null, []],
   ["a/b#t#?kind=counter", "t > 8", null, []],
-])("chart %s with the rule 'when %s until %s' draws thresholds at %j", (pin, when, until, levels) => {
+])("the chart %s draws the alarm rule 'when %s until %s' as thresholds at %j", (pin, when, until, levels) => {
   expect(levelsOf(pin, when, until)).toEqual(levels);
 });
 
 it.each(["7", '{"a":{"b":[7]}}', '{"<a> = \\"b\\"":7}', '{"(value)":7}', '{"é.1":"7 °C"}'])(
-  "a rule created from the chart of payload %s matches that payload, and is drawn on the chart",
+  "an alarm rule created from a chart of the payload %s matches that payload",
   (text) => {
     const [field = ""] = numericFieldsOf(text).keys();
     const form: Record<string, string> = { field: field === WHOLE ? "" : field, value: " 9", until: "11" };
@@ -42,7 +42,7 @@ it.each(["7", '{"a":{"b":[7]}}', '{"<a> = \\"b\\"":7}', '{"(value)":7}', '{"é.1
   },
 );
 
-it("a suggested rule name is always valid on the node", () => {
+it("the node accepts every alarm rule name that the dashboard suggests", () => {
   expect(suggestRuleName({ topic: "Câmara fria/+", field: "air.temp_C" }, "above")).toBe(
     "camara-fria-temp-c-high",
   );

@@ -54,13 +54,10 @@ describe("a shell command to copy", () => {
     ["https://127.0.0.1:8443/", null, "-h 127.0.0.1 -p 8883 -t a -v --tls-use-os-certs"],
     ["https://b.example/", "m.example:443", "-h m.example -p 443 -t a -v --tls-use-os-certs"],
     ["http://127.0.0.1:8080/", "m.example:443", "-t a -v"],
-  ])(
-    "for a node with TLS uses the right MQTT address when the page is at %s",
-    (home, mqttAdvertise, flags) => {
-      const lines = followLines(new URL(home), "a", "", { ...usual, mqttsPort: 8883, mqttAdvertise });
-      expect(lines.at(-1)?.line).toBe(`mosquitto_sub ${flags}`);
-    },
-  );
+  ])("uses the node's MQTT over TLS address when the page is at %s", (home, mqttAdvertise, flags) => {
+    const lines = followLines(new URL(home), "a", "", { ...usual, mqttsPort: 8883, mqttAdvertise });
+    expect(lines.at(-1)?.line).toBe(`mosquitto_sub ${flags}`);
+  });
 
   it.each([
     [{ ...usual, mqttPort: 1884 }, ["mosquitto_sub -p 1884 -t '$SYS/#' -v"]],
@@ -70,7 +67,7 @@ describe("a shell command to copy", () => {
     ],
     [{ mqttPort: 1884, mqttAdvertise: "[fd00::1]:1883" }, ["mosquitto_sub -h fd00::1 -t '$SYS/#' -v"]],
     [null, []],
-  ])("uses the right MQTT address for a node that reports %j", (place, expected) => {
+  ])("uses the MQTT host and port of a node that reports %j", (place, expected) => {
     const lines = followLines(new URL("http://127.0.0.1:8081/"), "$SYS/#", "", place);
     expect(lines.map(({ line }) => line)).toEqual(expected);
   });

@@ -25,7 +25,7 @@ it.each([
   ["https://pi.example/", { mqttsPort: 8883 }, "mqtts://pi.example:8883"],
   ["https://pi.example/broker/", { mqttAdvertise: "mqtt.example:21883" }, "mqtt://mqtt.example:21883"],
 ])(
-  "the zigbee2mqtt config for page %s with %j has the MQTT address, and quotes a numeric user name",
+  "on the page %s with %j, the generated zigbee2mqtt configuration has the node's MQTT address",
   (home, facts, server) => {
     const address = mqttAddressOf(
       new URL(home),

@@ -29,7 +29,7 @@ it.each<[object, string]>([
   [{ state: "down" }, "phone is down"],
   [{ lastError, open: 1 }, "phone has failed"],
   [{ lastError, dead: 1 }, "phone has failed"],
-])("for a consumer with %j, the summary says: %s", (change, text) => {
+])("for a notification with %j, the alarm rule's summary says: %s", (change, text) => {
   const notifications = [{ ...PHONE, ...change } as unknown as Consumer].filter(isNotification);
   expect(coverageOf({ name: "leak", filter: "cellar/+" }, notifications)).toEqual({
     isCovered: text.startsWith("sent"),

@@ -85,7 +85,7 @@ it.each([
   ["m#?where=id%3D7", "24h", 20, 120_000],
   ["m#?where=id%3D7", "all", 20, 600_000],
 ])(
-  "in June 2025, a busy chart %s with range %s that loads in %i ms reloads after %i ms",
+  "the chart %s with range %s, which takes %i ms to load, reloads after %i ms while data keeps arriving",
   (pin, range, tookMs, delayMs) => {
     const load = { atMs: Date.parse("2025-06-15"), firstMs: Date.parse("2025-01-01"), tookMs, failure: null };
     expect(reloadDelayMs(parsePin(pin), range, load, true)).toBe(delayMs);
@@ -99,14 +99,14 @@ it("conditions are split at 'and' or '&&', except inside quotes", () => {
   expect(conditionsOf('band = "a and b" AND t < 80&&id=7')).toEqual(['band = "a and b"', "t < 80", "id=7"]);
 });
 
-it("a pin from 1.0.0 keeps its text, and a new pin round-trips every setting", () => {
+it("a chart pinned in release 1.0.0 keeps its URL text, and a newly pinned chart keeps all its settings", () => {
   const old = "meter#ENERGY.Total#?kind=counter&unit=kWh";
   expect(pinOf("meter", "ENERGY.Total", parsePin(old))).toBe(old);
   const chart = { ...parsePin(old), title: "Ana's (#?) ~", also: ['["a,b"]', "c"], where: "id != 7" };
   expect(parsePin(pinOf(chart.topic, chart.field, chart))).toEqual(chart);
 });
 
-it("a CSV export handles the repeated DST hour, gaps and unsafe names, in the locale's format", () => {
+it("a chart's CSV export stays correct with a repeated daylight saving hour, missing values and unsafe names", () => {
   const point = (hour: number, sum: number) => ({
     time: Date.UTC(2025, 9, 26, hour),
     count: 1,

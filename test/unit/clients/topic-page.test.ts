@@ -211,7 +211,7 @@ describe("the list of messages", () => {
     );
   });
 
-  it("under a flood, fetches only the newest messages, and marks only real gaps", async () => {
+  it("fetches only the newest messages when thousands arrive at once, and marks the gap", async () => {
     const history = new History();
     const feed = new MessageList(history.read, "now");
     const gaps = (): number[] =>
@@ -243,7 +243,7 @@ describe("the list of messages", () => {
     expect(offsetsOf(feed)).toEqual([57, 58, 59]);
   });
 
-  it("opened at the earliest message, pages both ways, and follows live only after catching up", async () => {
+  it("shows live messages only after paging forward to the end, if it was opened at the earliest message", async () => {
     const history = new History();
     history.publish(1_200);
     const feed = new MessageList(history.read, "earliest");

@@ -1,4 +1,4 @@
-/** Writers that contend for one value, against a fake node in simulated time. */
+/** Tests clients that compete to update one value, using a fake node and simulated time. */
 import { afterEach, beforeEach, expect, it, vi } from "vitest";
 import { ContentionBackoff } from "../../../clients/js/src/contention-backoff.js";
 import { JangadaError } from "../../../clients/js/src/errors.js";
@@ -52,18 +52,21 @@ it.each([
   ["2 clients", () => clients(2), 1_000],
   ["50 clients", () => clients(50), 6_000],
   ["50 loops of one client", () => Array(50).fill(new ContentionBackoff()), 1_000],
-])("with %s writing continuously, no update is starved", async (_, paces, longestMs) => {
-  const took = await race(paces(), 30_000);
-  expect(Math.max(...took)).toBeLessThan(longestMs);
-  // A single writer would make 2,700 updates in that time.
-  expect(took.length).toBeGreaterThan(900);
-});
+])(
+  "with %s updating one value continuously, every update eventually succeeds",
+  async (_, paces, longestMs) => {
+    const took = await race(paces(), 30_000);
+    expect(Math.max(...took)).toBeLessThan(longestMs);
+    // For comparison, a single writer without contention would make 2,700 updates in that time.
+    expect(took.length).toBeGreaterThan(900);
+  },
+);
 
 it("a burst of 200 writers completes within 5 simulated seconds", async () => {
   expect(Math.max(...(await race(clients(200), 0)))).toBeLessThan(5_000);
 });
 
-it("one client's updates run in order, and a hung one delays the next by only a second", async () => {
+it("one client's updates run in order, and a hung update delays the next by only a second", async () => {
   const pace = new ContentionBackoff();
   const begun: [number, number][] = [];
   const start = performance.now();

@@ -1,4 +1,4 @@
-/** The limits on writes that wait in the client. */
+/** Tests the order of a client's queued writes, and the limits on how many may wait. */
 import { expect, it, vi } from "vitest";
 import { queueFull, WAITING_MAX, WriteOrder } from "../../../clients/js/src/write-order.js";
 
@@ -20,7 +20,7 @@ it.each([
   expect(() => add("ana", "full")).not.toThrow();
 });
 
-it("a concurrent write waits for all earlier serial writes, in whatever order they finish", () => {
+it("a write that may run concurrently still waits for all earlier ordered writes to finish", () => {
   const order = new WriteOrder(vi.fn(), {});
   const writes = [false, true, false, true, true].map(
     (isConcurrent) => order.enter(["a"], { isConcurrent }, {}).write,

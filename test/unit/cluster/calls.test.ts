@@ -55,7 +55,7 @@ describe("an RPC to a peer", () => {
     expect(ticker.pending).toBe(0);
   });
 
-  test("uses the requested connection, bulk or not, for both the request and the response", async () => {
+  test("sends the request and the response on the same connection: the bulk one or the normal one, as requested", async () => {
     two.handle("large", async () => ({}));
     await one.call("2", "large", {}, { ...SECOND, isBulk: true });
     await one.call("2", "large", {}, SECOND);

@@ -43,7 +43,7 @@ test("there is no common cluster version while a member is unreachable", async (
   expect(await outcomeOf(ticker, leader.common())).toBe(null);
 });
 
-test("a member supports the cluster version that it reported, or only version 1 if it reported none", async () => {
+test("a member is assumed to support only cluster version 1 until it reports a version", async () => {
   join("2", 5);
   peers.join("3");
   expect([leader.isKnownTo("2", 1), leader.isKnownTo("3", 1)]).toEqual([true, true]);

@@ -40,13 +40,13 @@ function publish(count: number, gapMs: number): number {
   return waited;
 }
 
-test("under steady publishing, only appends with entries are sent", () => {
+test("under steady publishing, the leader sends no separate commit notices, because appends carry the commit index", () => {
   publish(100, 0.5);
   clock.advance(10);
   expect(sent).toEqual(Array(100).fill(APPEND));
 });
 
-test("a delayed commit notice is sent after a millisecond, despite unrelated messages", () => {
+test("a delayed commit notice is sent after a millisecond, even if unrelated messages are sent meanwhile", () => {
   const others = [
     { ...NOTICE, kind: 8 },
     { ...APPEND, to: "3" },
@@ -62,7 +62,7 @@ test("a second commit notice replaces the delayed one and is sent at once", () =
   expect(sent).toEqual([later]);
 });
 
-test("under sparse publishing, all commit notices are sent, and under 1% are delayed", () => {
+test("with infrequent publishes, the leader sends every commit notice and delays under 1% of them", () => {
   expect(publish(5_000, 2)).toBeLessThan(50);
   expect(sent).toHaveLength(10_000);
 });

@@ -9,7 +9,7 @@ import { MemoryNetwork } from "../../support/memory-transport.js";
 const TICKS = 100;
 
 let group: MemoryGroup;
-/** The values that each member has written to its copy flag. */
+/** Records, for each member, the values that it has saved for its "data directory is a copy" flag. */
 let saved: Record<string, boolean[]>;
 
 beforeEach(() => {
@@ -70,7 +70,7 @@ function runOlderRelease({ node }: Member) {
   node.calls.handle("raft-position", () => Promise.reject(new ClusterError("call_failed", "unknown call")));
 }
 
-test("a member on an up-to-date copy of its log abstains while another voter is down, and votes when that is back", async () => {
+test("a member restarted from a copy of its log does not vote until a stopped voter returns", async () => {
   const [a, b, c] = await found(3);
   await write(a, "kept");
   await stop(c);
@@ -81,14 +81,14 @@ test("a member on an up-to-date copy of its log abstains while another voter is 
   expect(saved[b.id]).toEqual([false]);
 });
 
-test("in a group of five, a member on a copied log rejoins through the leader while another voter is down", async () => {
+test("in a group of five, a member restarted from a copy of its log rejoins although another voter is down", async () => {
   const [a, b, c] = await found(5);
   await stop(b, c);
   await write(a, "kept");
   await expectRecovered([await restart(b, copyOf(b))], "kept");
 });
 
-test("in a group of five, a member on an older copy forms no quorum with the two that lag", async () => {
+test("in a group of five, a member restarted from an old copy cannot elect a leader with two lagging members", async () => {
   const [a, b, c, d, e] = await found(5);
   const old = copyOf(b);
   await stop(d, e);
@@ -99,22 +99,25 @@ test("in a group of five, a member on an older copy forms no quorum with the two
   await expectRecovered([copy, ...lagging, await restart(c)], "kept");
 });
 
-test.each([0, 1, 2])("when all members are copies of different ages, the newest wins (%i)", async (turn) => {
-  const all = (await found(3)).slice(0, 3);
-  const images = [];
-  for (const at of [0, 1, 2]) {
-    await write(all[0]!, `entry ${at}`);
-    await group.pass(3);
-    const member = all[(at + turn) % 3]!;
-    images.push({ member, image: copyOf(member) });
-  }
-  await stop(...all);
-  const copies = [];
-  for (const { member, image } of images) copies.push(await restart(member, image));
-  await expectRecovered(copies, "entry 2");
-});
+test.each([0, 1, 2])(
+  "when all members restart from copies of different ages, the newest copy's entries survive (%i)",
+  async (turn) => {
+    const all = (await found(3)).slice(0, 3);
+    const images = [];
+    for (const at of [0, 1, 2]) {
+      await write(all[0]!, `entry ${at}`);
+      await group.pass(3);
+      const member = all[(at + turn) % 3]!;
+      images.push({ member, image: copyOf(member) });
+    }
+    await stop(...all);
+    const copies = [];
+    for (const { member, image } of images) copies.push(await restart(member, image));
+    await expectRecovered(copies, "entry 2");
+  },
+);
 
-test("a member on a copy that knows all log positions votes for no lagging member after the most current one fails", async () => {
+test("a member restarted from an old copy does not vote for a lagging member after the most current member fails", async () => {
   const [a, b, c] = await found(3);
   const old = copyOf(b);
   await stop(c);
@@ -128,7 +131,7 @@ test("a member on a copy that knows all log positions votes for no lagging membe
   await expectRecovered([await restart(newest), copy, lagging], "kept");
 });
 
-test("a member on a copy gives up its vote in the highest term that another member has reached", async () => {
+test("a member restarted from a copy votes for no other member in the highest term that a peer has reached", async () => {
   const [a, b] = await found(2);
   const old = copyOf(b);
   await stop(a, b);
@@ -140,7 +143,7 @@ test("a member on a copy gives up its vote in the highest term that another memb
   expect(append.mock.calls[0]?.[0].hardState).toMatchObject({ term: 9, vote: b.id });
 });
 
-test("a member on a copy also waits for the voters that were added after the copy was made", async () => {
+test("a member restarted from a copy also waits to hear from voters that were added after the copy was made", async () => {
   const [a, b, c] = await found(3);
   const old = copyOf(b);
   const added = group.member("4", []);
@@ -158,7 +161,7 @@ test.each([
   ["its flag is set", true, false],
   ["nothing marks it as a copy", false, false],
   ["its peers run an older release", true, true],
-])("a member that has forgotten an acknowledgement stops if %s", async (_, isCopy, isOlder) => {
+])("a member that has lost entries which it had acknowledged stops if %s", async (_, isCopy, isOlder) => {
   const [a, b, c] = await found(3);
   if (isOlder) for (const member of [a, c]) runOlderRelease(member);
   const old = copyOf(b);
@@ -173,13 +176,16 @@ test.each([
   ["this release", true, false],
   ["this release, and the revert left no trace", false, false],
   ["an older release", true, true],
-])("of two members, a reverted one catches up from a peer that runs %s", async (_, isCopy, isOlder) => {
-  const [a, b] = await found(2);
-  if (isOlder) runOlderRelease(a);
-  const old = copyOf(b);
-  await write(a, "kept");
-  await expectRecovered([a, await restart(b, old, isCopy)], "kept");
-});
+])(
+  "in a group of two, a member reverted to an old log catches up from a peer that runs %s",
+  async (_, isCopy, isOlder) => {
+    const [a, b] = await found(2);
+    if (isOlder) runOlderRelease(a);
+    const old = copyOf(b);
+    await write(a, "kept");
+    await expectRecovered([a, await restart(b, old, isCopy)], "kept");
+  },
+);
 
 test("a sole voter on a copied log becomes the leader at once", async () => {
   const [a] = await found(1);

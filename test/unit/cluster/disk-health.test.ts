@@ -23,7 +23,7 @@ function write(count: number, ms: number): void {
   }
 }
 
-it("a write that is pending for ten seconds is hung until it completes", () => {
+it("the disk counts as hung from when a write has been pending for ten seconds until that write completes", () => {
   health.begin();
   clock.advance(9_900);
   expect(health.condition().hungMs).toBeNull();
@@ -33,7 +33,7 @@ it("a write that is pending for ten seconds is hung until it completes", () => {
   expect(health.condition()).toMatchObject({ hungMs: null, slowMs: null });
 });
 
-it("three slow writes make the disk slow for 30 seconds", () => {
+it("after three slow writes, the disk counts as slow for 30 seconds", () => {
   write(2, 600);
   expect(health.condition().slowMs).toBeNull();
   write(1, 300);
@@ -42,7 +42,7 @@ it("three slow writes make the disk slow for 30 seconds", () => {
   expect(health.condition().slowMs).toBeNull();
 });
 
-it("fewer than one slow write in a hundred do not make the disk slow", () => {
+it("the disk does not count as slow if under 1% of its writes are slow", () => {
   write(3, 200);
   write(290, 2);
   expect(health.condition().slowMs).toBe(200);
@@ -50,7 +50,7 @@ it("fewer than one slow write in a hundred do not make the disk slow", () => {
   expect(health.condition().slowMs).toBeNull();
 });
 
-it("a blocked event loop makes the disk neither slow nor hung", () => {
+it("delays caused by a blocked event loop do not count as a slow or hung disk", () => {
   for (let nth = 0; nth < 20; nth += 1) {
     health.begin();
     blockedMs += 20_000;
@@ -62,7 +62,7 @@ it("a blocked event loop makes the disk neither slow nor hung", () => {
   expect(health.slowForMs).toBe(0);
 });
 
-it("the slow period lasts while most of the latest writes are slow, and idle time does not extend it", () => {
+it("the time for which a disk has been slow does not grow while the disk is idle", () => {
   write(9, 2);
   write(5, 500);
   expect(health.slowForMs).toBe(0);

@@ -73,7 +73,7 @@ async function three() {
   return { group, leader, other, full, commit, pause, returns };
 }
 
-it("a member with a full disk takes no entries while the others commit, and catches up from the log when space is freed", async () => {
+it("a member with a full disk pauses while the others commit, and catches up when space is freed", async () => {
   const { group, leader, full, commit, pause, returns } = await three();
   const last = full.log.lastIndex();
   await pause();
@@ -89,7 +89,7 @@ it("a member with a full disk takes no entries while the others commit, and catc
   expect(full.space.installs).toBe(0);
 });
 
-it("a paused member discards its data once the leader's snapshot would fit, and resumes by installing that", async () => {
+it("a member paused by a full disk replaces its data with the leader's snapshot once that snapshot fits", async () => {
   const { leader, full, pause, returns } = await three();
   await pause();
   leader.space.heldBytes = OWN_BYTES / 2;
@@ -97,7 +97,7 @@ it("a paused member discards its data once the leader's snapshot would fit, and 
   expect([full.space.hasShed, full.space.installs]).toEqual([true, 1]);
 });
 
-it("a paused member keeps its data while no majority is known to have it", async () => {
+it("a member paused by a full disk keeps its data until it knows that a majority has the same data", async () => {
   const { group, leader, other, full, commit, pause } = await three();
   await pause();
   full.space.spareBytes = -OWN_BYTES / 5;
@@ -114,7 +114,7 @@ it("a paused member keeps its data while no majority is known to have it", async
   ]);
 });
 
-it("a paused member uses its reserved space when the quorum needs it, and the group is reported as full", async () => {
+it("a member paused by a full disk resumes on its reserved space when the quorum needs it", async () => {
   const { leader, other, commit, pause, returns } = await three();
   await pause();
   other.space.spareBytes = -1;
@@ -123,7 +123,7 @@ it("a paused member uses its reserved space when the quorum needs it, and the gr
   expect(leader.node.diskPressure.isGroupFull).toBe(true);
 });
 
-it("a paused member reports when the quorum needs it, so that its messages can expire again", async () => {
+it("a member paused by a full disk reports that the quorum needs it once a second member's disk is full", async () => {
   const { group, other, full, pause } = await three();
   await pause();
   expect(full.node.diskPressure.isPausedAndNeeded).toBe(false);
@@ -133,7 +133,7 @@ it("a paused member reports when the quorum needs it, so that its messages can e
 });
 
 it.each(["room", "a snapshot", "a group that needs it"])(
-  "a member stops applying entries that fill its disk, and resumes given: %s",
+  "a member stops applying entries when its disk fills, and resumes when there is %s",
   async (remedy) => {
     const { group, leader, other, full, commit, returns } = await three();
     Object.assign(full.machine, {
@@ -155,7 +155,7 @@ it.each(["room", "a snapshot", "a group that needs it"])(
   },
 );
 
-it("a full member that was holding back entries accepts a deletion once its peers report full disks too", async () => {
+it("a member paused by a full disk accepts a deletion once its peers report full disks too", async () => {
   const space = Object.assign(new TestSpace(), { spareBytes: -1 });
   const handlers: ((from: string, report: object) => Promise<unknown>)[] = [];
   const alive = ["1"];
@@ -195,7 +195,7 @@ it("a member that is low on disk space compacts its log without waiting for anot
   await group.until(() => full.log.bytes() === 0, "the cut");
 });
 
-it("the leader keeps a dead member's memory report, with the clients' memory set to zero", async () => {
+it("the leader remembers a dead member's memory usage, but counts its clients' memory as zero", async () => {
   const { group, leader, full } = await three();
   const known = () => leader.node.diskPressure.memories.get(full.id);
   await group.until(() => known() !== undefined, "reported");

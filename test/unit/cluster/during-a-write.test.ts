@@ -81,7 +81,7 @@ test("a leader whose write is pending replicates later entries, including one th
   expect(members.map(({ machine }) => machine.applied)).toEqual(members.map(() => ["first", "a", "b", "c"]));
 });
 
-test("while a later write is pending, the leader and a follower apply an earlier entry as soon as it is committed", async () => {
+test("a committed entry is applied without waiting for the pending write of a later entry", async () => {
   const { members, leader, followers } = await three();
   const [quick, slow] = followers;
   for (const { disk } of members) disk.isHeld = true;
@@ -114,7 +114,7 @@ test("a leader whose disk hangs is replaced, although its clients go on proposin
   );
 });
 
-test("a new leader applies nothing of an older term before its own first entry is on its disk", async () => {
+test("a new leader applies entries of older terms only after its own first entry is on its disk", async () => {
   const { group, leader, followers } = await three();
   for (const { disk } of followers) disk.isHeld = true;
   await propose(leader, "old");
@@ -130,7 +130,7 @@ test("a new leader applies nothing of an older term before its own first entry i
   await group.until(() => followers.some(leads), "another one leads");
   await settle();
   const next = followers.find(leads)!;
-  // One more write and a crash of this leader could still replace the entry (Raft thesis, figure 3.7).
+  // The old entry must wait: if this leader crashed now, it could still be overwritten (Raft thesis, figure 3.7).
   expect(next.node.status().commit).toBe(next.log.lastIndex() + 1);
   expect(next.machine.applied).toEqual(["first"]);
   await next.disk.finishOne();

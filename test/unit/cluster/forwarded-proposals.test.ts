@@ -1,4 +1,4 @@
-/** The leader's queue of batches from followers. */
+/** Tests how the leader queues the proposals that followers forward to it. */
 import { beforeEach, expect, test } from "vitest";
 import { ForwardedProposals } from "../../../cluster/forwarded-proposals.js";
 
@@ -44,7 +44,7 @@ test("a node that is not the leader drops a forwarded proposal, which the sender
   expect(appended).toEqual([]);
 });
 
-test("a new leader holds forwarded proposals until it has applied the entries of earlier terms", () => {
+test("a new leader delays forwarded proposals until it has applied the entries of earlier terms", () => {
   core.canAppend = false;
   proposals.received("2", Buffer.from("a"));
   proposals.flush();
@@ -54,7 +54,7 @@ test("a new leader holds forwarded proposals until it has applied the entries of
   expect(appended).toEqual([["a"]]);
 });
 
-test("without a flush, as with a stalled disk, at most 64 MiB of proposals are queued", () => {
+test("a leader with a stalled disk queues at most 64 MiB of forwarded proposals", () => {
   const large = Buffer.alloc(1024 * 1024);
   for (let nth = 0; nth < 200; nth += 1) proposals.received("2", large);
   proposals.flush();

@@ -75,7 +75,7 @@ describe("a group of three", () => {
     expect(applied).toEqual(["first", "a"]);
   });
 
-  test("records every member's address and directory tag in the roster", async () => {
+  test("records every member's address and data directory id in the member list", async () => {
     const members = await three();
     await group.until(
       () => members.every(({ node }) => Object.values(node.status().roster.members).every(({ tag }) => tag)),
@@ -92,7 +92,7 @@ describe("a group of three", () => {
       expect(node.checkPeer({ id: "2", tag: "another", clusterId: "cluster", address: "" })).toBe(
         "member_wiped",
       );
-      // An unknown peer with the right cluster id may have been added by an entry that this node does not have yet.
+      // An unknown peer of the same cluster is admitted, because an entry that this node lacks may have added it.
       expect(node.checkPeer({ id: "8", tag: "t", clusterId: "cluster", address: "" })).toBeNull();
       expect(node.checkPeer({ id: "8", tag: "t", clusterId: "", address: "" })).toBe("member_unknown");
     }
@@ -105,7 +105,7 @@ describe("a group of three", () => {
     full.snapshots.create = () => Promise.reject(new ClusterError("disk_full", "no room for a snapshot"));
     const newest = await grow(members, "4");
     await write([...members, newest], "before");
-    // The lagging member cannot lead, and each of the other two needs the votes of all remaining members.
+    // Make one member lag so that it cannot win. Any other candidate then needs the vote of every remaining member.
     group.isolate(short.id, ["1", "2", "3", "4"]);
     await write([leader, full, newest], "after");
     await leader.node.stop();
@@ -132,7 +132,7 @@ describe("a group of three", () => {
     expect(reports.get(leaderId)?.alive).toBe(true);
   });
 
-  test("keeps its data while every member is replaced, and refuses to reuse a removed id", async () => {
+  test("keeps its data while every member is replaced in turn", async () => {
     let members = await three();
     const texts: string[] = [];
     const note = async (text: string): Promise<void> => {
@@ -168,7 +168,7 @@ describe("a group of three", () => {
     const leader = await leaderOf(members);
     const out = members.find((member) => member !== leader)!;
     await group.settled(leader.node.changes.remove(out.id), "it is removed");
-    // This is how a member learns of its removal when its links are closed at once.
+    // Simulate a peer refusing the connection, which is how a removed member learns of its removal once its links are closed.
     out.node.expelled("member_removed", "it was removed");
     out.node.expelled("member_removed", "it was removed");
     expect(out.failures).toMatchObject([{ code: "member_removed" }]);

@@ -31,11 +31,14 @@ describe("a member of a group", () => {
     ["a node added by an entry that has not arrived yet", hello("5"), null],
     ["a node that was never added and has no cluster id", hello("5", "t5", ""), "member_unknown"],
     ["a member whose tag is not known", hello("3", "whatever"), null],
-  ])("admits or refuses with the right code: %s", (_who, identity, refusal) => {
-    expect(new KnownPeers(() => ROSTER).checkPeer(identity)).toBe(refusal);
-  });
+  ])(
+    "admits a valid peer, and refuses any other with a specific error code: %s",
+    (_who, identity, refusal) => {
+      expect(new KnownPeers(() => ROSTER).checkPeer(identity)).toBe(refusal);
+    },
+  );
 
-  test("trusts the first directory tag that it sees for a peer, until the roster records one", () => {
+  test("trusts the first data directory id that a peer presents, until the member list records one", () => {
     let roster = ROSTER;
     const knownPeers = new KnownPeers(() => roster);
     knownPeers.meet(hello("3", "first"));
@@ -54,12 +57,12 @@ describe("a member of a group", () => {
   });
 });
 
-test("a node with an empty roster admits any peer", () => {
+test("a node with an empty member list admits any peer", () => {
   const knownPeers = new KnownPeers(() => EMPTY_ROSTER);
   expect(knownPeers.checkPeer(hello("4", "t", "some"))).toBeNull();
 });
 
-test("a node remembers the address and tag from each peer's latest handshake", () => {
+test("a node remembers the address and data directory id from each peer's latest handshake", () => {
   const knownPeers = new KnownPeers(() => ROSTER);
   expect(knownPeers.get("2")).toBeUndefined();
   knownPeers.meet(hello("2"));
@@ -84,7 +87,7 @@ describe("the addresses to dial", () => {
     expect([...knownPeers.reachable(members)]).toEqual(dialled);
   });
 
-  test("for a member are, in order, the one it advertised, the one reported by others, and the roster's", () => {
+  test("for a member start with its own advertised address, then the one that peers report, then the recorded one", () => {
     const knownPeers = new KnownPeers(() => ROSTER);
     knownPeers.expect(new Map([["2", "told:2"]]));
     expect(knownPeers.reachable(members).get("2")).toEqual(["told:2", "h:2"]);

@@ -39,21 +39,21 @@ describe.each([
     expect(leader.proposed).toHaveLength(1);
   });
 
-  test("accepts a directory tag for a member that has none, and refuses a different tag or a removed id", async () => {
+  test("to add a node fails if its id was removed or belongs to another data directory", async () => {
     await outcome(changes.add("4", member("4", "")));
     expect(await outcome(changes.add("4", member("4", "t4")))).toBeUndefined();
     expect(await outcome(changes.add("3", member("3", "of another disk")))).toBe("member_exists");
     expect(await outcome(changes.add("9", member("9")))).toBe("member_removed");
   });
 
-  test("accepts a member's tag at a new address, and refuses its id there without a tag", async () => {
+  test("to add a member again at a new address succeeds only with that member's data directory id", async () => {
     const moved = { ...member("3"), peer: "elsewhere:1" };
     expect(await outcome(changes.add("3", moved))).toBeUndefined();
     expect(await outcome(changes.add("3", { ...moved, tag: "" }))).toBe("member_exists");
     expect(leader.proposed).toEqual([]);
   });
 
-  test("refuses another member's address without using up the id, and still accepts that member's repeated request", async () => {
+  test("to add a node at another member's address fails, and leaves the node's id free for later use", async () => {
     await outcome(changes.add("4", member("4")));
     const refused = changes.add("5", { ...member("5"), peer: "h4:1" });
     refused.catch(() => undefined);
@@ -64,7 +64,7 @@ describe.each([
     expect(await outcome(changes.add("5", member("5")))).toBeUndefined();
   });
 
-  test("accepts an address that a member has left, and refuses its current one", async () => {
+  test("to add a node may use another member's former address, but not its current one", async () => {
     leader.met.set("3", { peer: "new:1", tag: "t3" });
     expect(await outcome(changes.add("4", { ...member("4"), peer: "new:1" }))).toBe("member_exists");
     expect(await outcome(changes.add("4", { ...member("4"), peer: "h3:1" }))).toBeUndefined();
@@ -85,7 +85,7 @@ describe.each([
     expect(leader.membership.current.voters).toEqual(["1", "2"]);
     expect(leader.membership.roster.removed).toEqual(["9", "3"]);
     expect(await outcome(changes.remove("3"))).toBeUndefined();
-    // Each removal request completes only after a further entry is committed.
+    // Each removal request waits for one more entry to be committed, which explains the two "update" entries.
     expect(leader.proposed.map(({ kind }) => kind)).toEqual(["remove", "update", "update"]);
     expect(await outcome(changes.remove("8"))).toBe("member_unknown");
   });
@@ -99,7 +99,7 @@ describe.each([
     expect(await transferred).toBe("3");
   });
 
-  test("to transfer leadership fails for a learner, an unknown or a dead member, and does nothing for the leader", async () => {
+  test("to transfer leadership to a learner, an unknown member or a dead member fails", async () => {
     await outcome(changes.add("4", member("4", "t4", false)));
     expect(await outcome(changes.transfer("4"))).toBe("member_unknown");
     expect(await outcome(changes.transfer("8"))).toBe("member_unknown");
@@ -121,7 +121,7 @@ describe.each([
     expect(leader.transfers).toHaveLength(2);
   });
 
-  test("to wait for a transfer blocks writes only once for a lagging target, and never for a dead one", async () => {
+  test("to transfer leadership and wait makes only one attempt for a lagging target, and none for a dead target", async () => {
     leader.progress.set("3", { match: 1, awaitsSnapshot: false });
     leader.dead.add("2");
     expect(await outcome(changes.transfer("3", true))).toBe("transfer_failed");
@@ -129,7 +129,7 @@ describe.each([
     expect(leader.transfers).toEqual(["3"]);
   });
 
-  test("to wait for a transfer to a learner succeeds once the learner is promoted", async () => {
+  test("to transfer leadership to a learner and wait succeeds once the learner is promoted", async () => {
     await outcome(changes.add("4", member("4")));
     leader.progress.set("4", { match: 100, awaitsSnapshot: false });
     ticker.after(3_000, () => leader.changes.runMaintenance());
@@ -151,7 +151,7 @@ describe.each([
   });
 });
 
-test("a successor that becomes leader after the transfer attempt failed is not asked to transfer again", async () => {
+test("a leadership transfer counts as done if another member becomes leader after the attempt failed", async () => {
   const former = new PlayedMember(peers, "1", "1", THREE);
   const next = new PlayedMember(peers, "2", "2", THREE);
   former.dead = new Set(["2", "3"]);
@@ -210,7 +210,7 @@ describe("a leader that is asked to remove itself", () => {
 });
 
 describe("a proposed membership change", () => {
-  test("is retried at the next leader when it is lost with the leadership", async () => {
+  test("is retried at the next leader if a leader change loses the proposal", async () => {
     const former = new PlayedMember(peers, "1", "1", THREE);
     const next = new PlayedMember(peers, "2", "1", THREE);
     former.isQuick = false;
@@ -266,7 +266,7 @@ describe("a proposed membership change", () => {
   });
 });
 
-test("the id of a voter that is missing from the roster, as in a log from before rosters, cannot be added", async () => {
+test("a voter's id cannot be added again, even if an old log has no member record for that voter", async () => {
   const leader = new PlayedMember(peers, "1", "1", ["1"], { clusterId: "", members: {}, removed: [] });
   expect(await outcome(leader.changes.add("1", member("1")))).toBe("member_exists");
   expect(leader.proposed).toEqual([]);

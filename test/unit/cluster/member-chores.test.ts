@@ -1,4 +1,4 @@
-/** Tests the leader's background maintenance: recording members' tags and addresses, and promoting learners that caught up. */
+/** Tests the leader's background maintenance: recording members' directory ids and addresses, and promoting learners. */
 import { beforeEach, describe, expect, test } from "vitest";
 import { CallingPeers } from "../../support/calling-peers.js";
 import { HandTicker, turnOfLoop } from "../../support/memory-group.js";
@@ -50,7 +50,7 @@ describe("any member's background maintenance", () => {
 });
 
 describe("the leader's background maintenance", () => {
-  test("records members' directory tags and changed addresses, one change at a time", async () => {
+  test("records members' data directory ids and changed addresses, one change at a time", async () => {
     const roster = rosterOf();
     const members = Object.fromEntries(THREE.map((id) => [id, member(id, "")]));
     const leader = new PlayedMember(peers, "1", "1", THREE, { ...roster, members });
@@ -74,7 +74,7 @@ describe("the leader's background maintenance", () => {
     expect(leader.proposed).toHaveLength(4);
   });
 
-  test("never overwrites a recorded directory tag", async () => {
+  test("never overwrites a member's recorded data directory id", async () => {
     const leader = new PlayedMember(peers, "1", "1", THREE);
     leader.met.set("2", { peer: "moved:2", tag: "of another disk" });
     await chores(leader);
@@ -97,16 +97,19 @@ describe("the leader's background maintenance", () => {
     ],
     ["that is dead", (leader) => leader.dead.add("4"), false],
     ["that does not support the cluster version", (leader) => leader.older.add("4"), false],
-  ])("promotes only a learner that is ready: one %s (%#)", async (_what, arrange, isPromoted) => {
-    const leader = new PlayedMember(peers, "1", "1", THREE);
-    await outcome(leader.changes.add("4", member("4")));
-    leader.progress.set("4", { match: 100, awaitsSnapshot: false });
-    arrange(leader);
-    await chores(leader);
-    expect(leader.membership.current.voters.includes("4")).toBe(isPromoted);
-  });
+  ])(
+    "promotes a learner only when it is ready; here, a learner %s (%#)",
+    async (_what, arrange, isPromoted) => {
+      const leader = new PlayedMember(peers, "1", "1", THREE);
+      await outcome(leader.changes.add("4", member("4")));
+      leader.progress.set("4", { match: 100, awaitsSnapshot: false });
+      arrange(leader);
+      await chores(leader);
+      expect(leader.membership.current.voters.includes("4")).toBe(isPromoted);
+    },
+  );
 
-  test("does not promote a learner that asked to stay one", async () => {
+  test("does not promote a learner that asked to stay a learner", async () => {
     const leader = new PlayedMember(peers, "1", "1", THREE);
     await outcome(leader.changes.add("4", member("4", "t4", false)));
     leader.progress.set("4", { match: 100, awaitsSnapshot: false });
@@ -125,7 +128,7 @@ describe("the leader's background maintenance", () => {
     expect(node.proposed).toEqual([]);
   });
 
-  test("considers the group founded only when every member has all applied entries", () => {
+  test("reports the cluster as fully formed only when every member has all applied entries", () => {
     const leader = new PlayedMember(peers, "1", "1", THREE);
     expect(leader.changes.isFounded).toBe(true);
     leader.progress.set("3", { match: 99, awaitsSnapshot: false });

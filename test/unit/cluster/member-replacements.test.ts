@@ -1,4 +1,4 @@
-/** The leader's steps when it finds an empty node at a member's address. */
+/** Tests how the leader replaces a member when it finds an empty node at that member's address. */
 import { beforeEach, expect, test } from "vitest";
 import { nextReplacementId } from "../../../cluster/base/replacement-ids.js";
 import { KnownPeers } from "../../../cluster/known-peers.js";
@@ -35,7 +35,7 @@ function catchUp(id: string): void {
   leader.progress.set(id, { match: leader.lastIndex, awaitsSnapshot: false });
 }
 
-test("for a wiped member, the leader adds a learner, removes the old id once the learner runs, and then promotes it", async () => {
+test("the leader replaces a member whose disk was wiped: it adds a learner, removes the old id, then promotes the learner", async () => {
   expect(await step({})).toEqual(["add-learner 1002"]);
   expect(leader.membership.roster.members["1002"]).toEqual(member("2", "new"));
   expect(await step({}, { to: "1002" })).toEqual([]);
@@ -58,18 +58,18 @@ test.each<[string, Partial<ProbeResult>]>([
   ["advertises another address", { peer: { ...EMPTY, address: "other:1" } }],
   ["has another node id", { peer: { ...EMPTY, id: "7" } }],
   ["has the member's directory", { peer: { ...EMPTY, tag: "t2" } }],
-])("an unreachable member stays if the empty node %s", async (_name, result) => {
+])("an unreachable member is not replaced by an empty node that %s", async (_name, result) => {
   expect(await step(result)).toEqual([]);
 });
 
-test("a live member is not replaced, and the handshake is not reused when the member fails later", async () => {
+test("an empty node seen while a member was alive does not replace that member, even after the member fails", async () => {
   leader.dead.clear();
   expect(await step({})).toEqual([]);
   leader.dead.add("2");
   expect(await step()).toEqual([]);
 });
 
-test("nothing changes without a quorum of the others, or on a follower", async () => {
+test("a wiped member is not replaced by a follower, or without a quorum of the other members", async () => {
   leader.dead.add("3");
   expect(await step({})).toEqual([]);
   leader.dead.delete("3");
@@ -77,7 +77,7 @@ test("nothing changes without a quorum of the others, or on a follower", async (
   expect(await step({})).toEqual([]);
 });
 
-test("the replacement learner is removed if the old disk returns first", async () => {
+test("the learner added to replace a member is removed if that member returns with its old disk", async () => {
   await step({});
   leader.dead.delete("2");
   expect(await step()).toEqual([]);
@@ -85,28 +85,28 @@ test("the replacement learner is removed if the old disk returns first", async (
   expect(await step()).toEqual(["remove 1002"]);
 });
 
-test("while a member and its replacement are both alive, neither is removed and the replacement is not promoted", async () => {
+test("while a member and its replacement are both alive, the leader leaves the membership unchanged", async () => {
   await step({});
   catchUp("2");
   catchUp("1002");
   expect(await step()).toEqual([]);
 });
 
-test("a learner that is wiped too is removed before the next one is added", async () => {
+test("a replacement learner whose disk is also wiped is removed before the next replacement is added", async () => {
   await step({});
   const peer = { ...EMPTY, tag: "newer" };
   expect(await step({ peer }, { to: "1002", peer })).toEqual(["remove 1002"]);
   expect(await step({ peer })).toEqual(["add-learner 2002"]);
 });
 
-test("a member that an operator has numbered 1002 is unrelated to node 2", async () => {
+test("a member that an operator has numbered 1002 is not mistaken for the replacement of node 2", async () => {
   leader.apply({ kind: "add-learner", id: "1002", member: member("1002") });
   catchUp("1002");
   expect(await step()).toEqual(["promote 1002"]);
   expect(nextReplacementId("2", leader.membership.roster)).toBe("2002");
 });
 
-test("a replaced member is also dialed at the address configured for its first id", () => {
+test("a replacement member is also dialed at the address configured for the member that it replaced", () => {
   const peers = new KnownPeers(() => ({ ...rosterOf("1", "1002"), removed: ["2"] }));
   peers.expect(new Map([["2", "moved:1"]]));
   expect(peers.reachable(new Map([["1002", "h2:1"]])).get("1002")).toEqual(["h2:1", "moved:1"]);

@@ -18,7 +18,7 @@ describe("Membership", () => {
     expect(membership.current).toEqual(of("1", "2", "3"));
   });
 
-  test("adopts a snapshot's roster together with its voters, and applies later changes to it", () => {
+  test("adopts a snapshot's member list and voters, and applies later changes to them", () => {
     const member = (tag: string) => ({ peer: "", tag, wantsVote: true });
     const founding = { clusterId: "c", members: { "1": member("") }, removed: [] };
     const later = { clusterId: "c", members: { "1": member("a"), "2": member("b") }, removed: ["3"] };
@@ -33,7 +33,7 @@ describe("Membership", () => {
     expect(membership.asOf(1).roster).toEqual(founding);
   });
 
-  test("after forgetBefore, still knows the membership from that index on", () => {
+  test("still knows the membership from an index onwards after forgetting the earlier history", () => {
     const membership = new RaftMembership();
     membership.reset(1, of("1"));
     membership.changed(10, of("1", "2"));
@@ -61,7 +61,7 @@ describe("Membership", () => {
     expect(membership.isOnlyVoter("1")).toBe(alone);
   });
 
-  describe("with a roster", () => {
+  describe("with a list of member records", () => {
     const member = (peer: string, tag = ""): RosterMember => ({ peer, tag, wantsVote: true });
     const roster: Roster = { clusterId: "c", members: { "1": member("a:1", "t1") }, removed: [] };
     const founded = (): RaftMembership => {
@@ -109,7 +109,7 @@ describe("Membership", () => {
       expect(membership.addedAt("1")).toBe(0);
     });
 
-    test("keeps the roster on a change without member data, which other releases may write", () => {
+    test("keeps the list when a change has no member data, as other releases may write", () => {
       const membership = founded();
       membership.changed(10, of("1", "2"));
       expect(membership.roster).toEqual(roster);
@@ -117,7 +117,7 @@ describe("Membership", () => {
       expect(membership.roster).toEqual(roster);
     });
 
-    test("adopts a later snapshot's roster, including its removed ids", () => {
+    test("adopts a later snapshot's list, including its removed ids", () => {
       const membership = founded();
       const later: Roster = {
         clusterId: "c",
@@ -130,7 +130,7 @@ describe("Membership", () => {
       expect(membership.roster.removed).toEqual(["2", "3"]);
     });
 
-    test("gives an empty address for a voter that the roster does not list", () => {
+    test("gives an empty address for a voter that is not in the list", () => {
       const membership = new RaftMembership();
       membership.reset(1, of("1"));
       expect(membership.addresses()).toEqual(new Map([["1", ""]]));

@@ -19,7 +19,7 @@ const entry = fc.oneof(
   fc.record({ term: integer, index: integer, kind: fc.constant(EntryKind.ConfChange), data: changeData }),
 );
 
-/** A change of membership as the adapter writes it. */
+/** Encodes a membership change in the format that the consensus engine's adapter writes. */
 function change(of: string, tag: string): Uint8Array {
   const member = { peer: "a:1", tag, wantsVote: true };
   const context = JSON.stringify({ kind: "add-learner", id: of, member });

@@ -27,20 +27,23 @@ test.each<[string, Record<string, MemberProgress>, readonly string[], number | n
   ["ignores a member with unknown progress", { "1": at(90), "2": at(0), "3": at(80) }, ["2", "3"], null, 81],
   ["follows a snapshot transfer even without live members", { "1": at(90), "2": at(0) }, [], 60, 60],
   ["ignores the leader's own progress", { "1": at(10), "2": at(20) }, ["1", "2"], null, 21],
-])("the first log index that the leader must keep %s", (_what, members, alive, ofTransfers, expected) => {
-  const status: CoreStatus = {
-    role: "leader",
-    leaderId: "1",
-    term: 1,
-    commit: 90,
-    applied: 90,
-    progress: new Map(Object.entries(members)),
-    isTransferring: false,
-  };
-  const isAlive = (id: string): boolean => alive.includes(id);
-  expect(neededFrom({ id: "1", status, isAlive, ofTransfers })).toBe(expected);
-  expect(
-    neededFrom({ id: "1", status: { ...status, role: "follower" }, isAlive, ofTransfers }),
-    "a follower",
-  ).toBe(null);
-});
+])(
+  "the part of the log that the leader keeps for other members %s",
+  (_what, members, alive, ofTransfers, expected) => {
+    const status: CoreStatus = {
+      role: "leader",
+      leaderId: "1",
+      term: 1,
+      commit: 90,
+      applied: 90,
+      progress: new Map(Object.entries(members)),
+      isTransferring: false,
+    };
+    const isAlive = (id: string): boolean => alive.includes(id);
+    expect(neededFrom({ id: "1", status, isAlive, ofTransfers })).toBe(expected);
+    expect(
+      neededFrom({ id: "1", status: { ...status, role: "follower" }, isAlive, ofTransfers }),
+      "a follower",
+    ).toBe(null);
+  },
+);

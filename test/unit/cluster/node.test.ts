@@ -27,7 +27,7 @@ function createGroup(): MemoryGroup {
   return group;
 }
 
-/** Returns a founding configuration in the old form, with voters and no roster. */
+/** Returns an initial cluster configuration in the old format, which has voter ids but no member records. */
 const plain = (...voters: string[]) => ({ founding: { ...EMPTY_CONF_STATE, voters } });
 
 async function until(condition: () => boolean, what: string, turns?: number): Promise<void> {
@@ -119,7 +119,7 @@ describe("a group of one", () => {
     expect(again.machine.applied).toEqual(["c", "d"]);
   });
 
-  test("passes the crash points of a round in the expected order", async () => {
+  test("reaches the crash injection points in order while it sends, persists and applies an entry", async () => {
     const points: CrashPoint[] = [];
     const only = await single({ crashPoint: (point) => points.push(point) });
     await until(
@@ -147,7 +147,7 @@ describe("a group of one", () => {
     expect(again.machine.applied).toEqual(only.machine.applied);
   });
 
-  test("refuses to start when it has a state but no log", async () => {
+  test("refuses to start when it has state machine data but no log", async () => {
     const machine = new CountingMachine();
     machine.durableIndex = 99;
     const lost = createGroup().member("1", ["1"], { machine });
@@ -173,7 +173,7 @@ describe("a group of three over the memory transport", () => {
     for (const { machine } of members) expect(machine.applied).toEqual(members[0]?.machine.applied);
   });
 
-  test("stops the receiver of an append that conflicts with a committed entry, and not the transport", async () => {
+  test("stops only the member that receives an append conflicting with a committed entry", async () => {
     const { members, network } = await three();
     const follower = members.find((each) => !leads(each))!;
     const { term, leaderId } = follower.node.status();

@@ -67,7 +67,7 @@ async function pass(ticks: number): Promise<void> {
   }
 }
 
-test("a confirmation between two attempts completes the read at once, since the stores may be closed by the next attempt", async () => {
+test("a linearizable read completes as soon as it is confirmed, without waiting for its next retry", async () => {
   const { reads, contexts } = reader("1", "leader", "1");
   const seen = watch(reads.barrier());
   await pass(500 / TICK_MS);
@@ -102,7 +102,7 @@ describe("a leader", () => {
     expect(seen.state).toBe("read");
   });
 
-  test("retries with a fresh context after a timeout, and uses a late confirmation only for reads that began before its request", async () => {
+  test("uses a late ReadIndex confirmation only for reads that began before that ReadIndex request", async () => {
     const leader = reader("1", "leader", "1");
     const seen = watch(leader.reads.barrier());
     await pass(8);

@@ -15,7 +15,7 @@ import type { MemorySnapshot } from "../../support/memory-snapshot-store.js";
 import { MemoryNetwork } from "../../support/memory-transport.js";
 
 const IDS = ["1", "2", "3"];
-/** Limits that cause frequent snapshots, so that absent members delay compaction only briefly. */
+/** These limits cause frequent snapshots, so an absent member delays log compaction only briefly. */
 const SMALL = { ...LIMITS, snapshotLogBytes: 2_000 };
 
 let group: MemoryGroup;
@@ -196,7 +196,7 @@ describe("a follower that was offline", () => {
     expect(back.node.status().commit).toBe(end);
   });
 
-  test("restores the roster when its log starts before its newest snapshot", async () => {
+  test("restores the member list when its log starts before its newest snapshot", async () => {
     const members = await three();
     const leader = await leaderOf(members);
     await group.settled(

@@ -19,7 +19,7 @@ afterEach(async () => {
   await again.stop();
 });
 
-/** A member's fake disk. When held, it stores the next membership change and blocks from that sync on. */
+/** A fake disk. After hold(), it stores the next membership change, but that sync and all later ones block. */
 class HeldDisk {
   readonly image = emptyLogImage();
   readonly log = new MemoryLog(this.image, () => this.#sync());
@@ -70,7 +70,7 @@ async function begun(ids: readonly string[]): Promise<Begun> {
   return { leader, others: members.filter((member) => member !== leader), disks };
 }
 
-test("in a group of two, a removal takes effect only once the leader has synced it, so that the leader can restart alone", async () => {
+test("in a group of two, a member's removal takes effect only after the leader has synced the removal to disk", async () => {
   const { leader, others, disks } = await begun(["1", "2"]);
   const [out] = others as [Member];
   const disk = disks.get(leader.id)!;
@@ -88,7 +88,7 @@ test("in a group of two, a removal takes effect only once the leader has synced 
   await again.until(() => leads(alone), "it leads");
 });
 
-test("a removal completes only when a majority of the remaining members has synced it, so that they can lose the leader", async () => {
+test("a member's removal completes only when a majority of the remaining members has synced the removal to disk", async () => {
   const { leader, others, disks } = await begun(["1", "2", "3", "4"]);
   const [out, ...left] = others as [Member, Member, Member];
   const [first, second] = left.map(({ id }) => disks.get(id)!) as [HeldDisk, HeldDisk];
@@ -110,7 +110,7 @@ test("a removal completes only when a majority of the remaining members has sync
   await again.until(() => back.some(leads), "one of two leads");
 });
 
-test("the removed member is not sent the commit of its removal, so that it does not stop before the others know", async () => {
+test("the leader does not tell a removed member that its removal is committed, so the member cannot stop too early", async () => {
   const ids = ["1", "2", "3", "4"];
   /** The highest commit index that was sent to each member. */
   const told = new Map<string, number>();
@@ -138,7 +138,7 @@ test("the removed member is not sent the commit of its removal, so that it does 
   expect(told.get(out.id)).toBeLessThan(removal);
 });
 
-test("a handover just after a removal waits for a successor that has not applied it yet", async () => {
+test("a leadership transfer just after a removal waits until the target has applied the removal", async () => {
   const { leader, others, disks } = await begun(["1", "2", "3", "4"]);
   const [out, slow] = others as [Member, Member];
   disks.get(slow.id)!.hold();

@@ -68,7 +68,7 @@ async function start({ log, snapshot, durable = 0, founding = FOUNDERS }: Found)
 }
 
 describe("a starting node that finds", () => {
-  test("no data founds a group at entry 1, which is the same for all members", async () => {
+  test("no data creates a new group, with the same first entry on every member", async () => {
     const { begin, image, membership } = await start({ log: null });
     expect(await begin()).toEqual({
       hardState: { term: 1, vote: "", commit: 1 },
@@ -83,7 +83,7 @@ describe("a starting node that finds", () => {
     expect(membership.current).toEqual(FOUNDERS);
   });
 
-  test("no data and is joining stays empty, with no membership and no vote", async () => {
+  test("no data stays empty and does not vote, if it is joining a cluster", async () => {
     const { begin, image, membership } = await start({ log: null, founding: null });
     expect(await begin()).toEqual({ hardState: EMPTY_HARD_STATE, from: 0, offer: null });
     expect(image.snapshot).toBeNull();
@@ -125,13 +125,16 @@ describe("a starting node that finds", () => {
         { commit: 80, from: 50, members: FOUNDERS },
       ],
     ],
-  )("%s resumes with the right commit index and members", async (_what, found, { commit, from, members }) => {
-    const { begin, membership, machine } = await start(found);
-    const again = await begin();
-    expect([again.hardState, again.from]).toEqual([{ term: 2, vote: "2", commit }, from]);
-    expect(membership.current).toEqual(members);
-    expect(machine.durableIndex).toBe(found.durable ?? 0);
-  });
+  )(
+    "%s resumes with the stored commit index and members",
+    async (_what, found, { commit, from, members }) => {
+      const { begin, membership, machine } = await start(found);
+      const again = await begin();
+      expect([again.hardState, again.from]).toEqual([{ term: 2, vote: "2", commit }, from]);
+      expect(membership.current).toEqual(members);
+      expect(machine.durableIndex).toBe(found.durable ?? 0);
+    },
+  );
 
   test("a compacted log but no state restores the state from the snapshot", async () => {
     const { begin, machine } = await start({
@@ -142,7 +145,7 @@ describe("a starting node that finds", () => {
     expect(machine.applied).toEqual(["up to 60"]);
   });
 
-  test("a log that was reset to a snapshot, which a crash left uninstalled, installs the snapshot", async () => {
+  test("a snapshot whose installation was interrupted by a crash completes the installation", async () => {
     const { begin, machine } = await start({
       log: { base: 50, last: 50, commit: 50 },
       snapshot: { index: 50 },
@@ -180,7 +183,7 @@ describe("a starting node that finds", () => {
       (["the log", "the state"] as const).map((part) => [what, part, found, index] as const),
     ),
   )(
-    "%s, and crashes before it has changed %s, completes the reset at its next start",
+    "%s completes the log reset at its next start, if it crashes before updating %s",
     async (_what, part, found, index) => {
       const { begin, log, machine, image } = await start(found);
       const crash = new Error("power is gone");

@@ -1,4 +1,4 @@
-/** Tests a state machine that pauses (`rest`) between two entries, however small they are. */
+/** Tests members whose state machine asks for a pause (`rest`) between entries. */
 import { expect, it, onTestFinished } from "vitest";
 import { CountingMachine } from "../../support/counting-machine.js";
 import { command, leads, MemoryGroup } from "../../support/memory-group.js";
@@ -17,7 +17,7 @@ class RestingMachine extends CountingMachine {
   }
 }
 
-it("while the state machine pauses, members keep replicating but apply nothing, and then apply each entry once", async () => {
+it("while the state machine is paused, members keep replicating entries, and apply each one once afterwards", async () => {
   const group = new MemoryGroup(new MemoryNetwork());
   const machines = IDS.map(() => new RestingMachine());
   const members = IDS.map((id, at) => group.member(id, IDS, { machine: machines[at]! }));
@@ -43,7 +43,7 @@ it("while the state machine pauses, members keep replicating but apply nothing, 
     expect([failures, machine.applied]).toEqual([[], ["a", "large", "b", "c"]]);
 });
 
-it("a member does not learn of its removal before the paused leader has applied it", async () => {
+it("a member learns of its removal only after the leader's paused state machine has applied the removal", async () => {
   const group = new MemoryGroup(new MemoryNetwork());
   const members = IDS.map((id) => group.member(id, IDS, { machine: new RestingMachine() }));
   onTestFinished(() => group.stop());

@@ -19,7 +19,7 @@ beforeEach(() => {
 
 afterEach(() => group.stop());
 
-/** Caches two entries; any other read takes two ticks, or counts as blocking. */
+/** A slow log that caches only two entries. Other reads take two ticks if asynchronous, and are counted if synchronous. */
 class SlowLog extends MemoryLog {
   blockingReads = 0;
 
@@ -89,7 +89,7 @@ test.each([
   },
 );
 
-test("large entries are not read faster than the member acknowledges them", async () => {
+test("the leader reads large entries for a lagging member no faster than the member acknowledges them", async () => {
   const [leader, away] = await withOneBehind();
   await group.until(() => away.machine.applied.length > 1, "it has begun");
   const load = vi.spyOn(leader.log, "load");
@@ -109,10 +109,10 @@ test("a leader that cannot read its old log stops", async () => {
   expect(leader.failures).toEqual([damage]);
 });
 
-test("of two voters, one that is elected with its own removal in the log leaves the commit to the other", async () => {
+test("in a group of two, a leader elected with its own uncommitted removal lets the other voter commit that removal", async () => {
   const ids = ["1", "2"];
   const [stays, goes] = await founded(ids);
-  // The proposer crashes after it has sent the removal and before it has stored it, so only the other can be elected.
+  // The proposer crashes after sending the removal but before storing it, so only the other member can win the election.
   vi.spyOn(stays.log, "append").mockRejectedValue(new Error("crash"));
   stays.node.changes.remove(goes.id).catch(() => undefined);
   await group.until(() => goes.log.lastIndex() > stays.log.lastIndex(), "the removal has arrived");

@@ -99,7 +99,7 @@ describe("a snapshot", () => {
     expect(indexes()).toEqual([101]);
     await write(90);
     expect(taken).toHaveLength(1);
-    // The log was compacted meanwhile, and its growth counts from there.
+    // The log was compacted at the first snapshot, so growth towards the next snapshot is measured from there.
     await write(70);
     expect(indexes()).toEqual([101, 261]);
   });
@@ -124,7 +124,7 @@ describe("a snapshot", () => {
     expect(snapshots.latest()?.meta.term).toBe(1);
   });
 
-  test("is not taken while a peer's is being received, nor for entries that the peer's covers", async () => {
+  test("is skipped while a peer's snapshot is arriving, or if that snapshot already covers the entries", async () => {
     isReceiving = true;
     await write(150);
     expect(indexes()).toEqual([]);
@@ -153,7 +153,7 @@ describe("a snapshot", () => {
     expect([attempts, indexes()]).toEqual([2, [11]]);
   });
 
-  test("releases the pinned state even if it fails", async () => {
+  test("releases its read view of the state even if it fails", async () => {
     let [pinned, released] = [0, 0];
     const pin = machine.pin.bind(machine);
     machine.pin = async () => {
@@ -226,7 +226,7 @@ describe("the log", () => {
     neededFrom = 80;
     await write(10);
     expect(log.firstIndex()).toBe(80);
-    // This exceeds eight times the snapshot interval, so the member will need a snapshot.
+    // The log now exceeds eight snapshot intervals, so it is compacted although the lagging member still needs it.
     await write(900);
     expect(log.firstIndex()).toBeGreaterThan(500);
   });
@@ -248,7 +248,7 @@ describe("the log", () => {
     expect(log.firstIndex()).toBeGreaterThan(100);
   });
 
-  test("is retained up to the snapshot's size if that exceeds the usual limit, to cover entries written during a transfer", async () => {
+  test("is kept for a lagging member beyond the usual limit, up to the size of the snapshot", async () => {
     neededFrom = 61;
     const create = snapshots.create.bind(snapshots);
     snapshots.create = async (meta) =>
@@ -295,7 +295,7 @@ describe("the log", () => {
 describe("a snapshot that was found damaged", () => {
   const found = new ClusterError("snapshot_corrupt", "state.bin is damaged");
 
-  test("is replaced, though nothing was applied since", async () => {
+  test("is replaced even if no entry has been applied since", async () => {
     await write(150);
     const [index] = indexes();
     machine.appliedIndex = index ?? 0;
@@ -340,7 +340,7 @@ describe("a snapshot that holds disk space for data that the state has dropped",
     machine.hasOutgrown = (snapshot) => snapshot === outgrown;
   }
 
-  test("is replaced, once, though nothing was logged since", async () => {
+  test("is replaced exactly once, even if the log has not grown", async () => {
     await write(100);
     letGo();
     for (let i = 0; i < 300; i += 1) await round();

@@ -49,7 +49,7 @@ async function pass(ticks: number): Promise<void> {
   }
 }
 
-test("the first connection to a peer sends it one close call, which ends any transfer from before a restart", async () => {
+test("a restarted receiver tells each peer once to close any snapshot transfer from before the restart", async () => {
   receiver.met("1");
   await pass(30);
   expect(told).toEqual([{ isComplete: false }]);
@@ -58,7 +58,7 @@ test("the first connection to a peer sends it one close call, which ends any tra
   expect(told).toHaveLength(1);
 });
 
-test("the close call after a first connection is retried until it arrives", async () => {
+test("a restarted receiver repeats its request to close old snapshot transfers until the request arrives", async () => {
   peers.loses = () => true;
   receiver.met("1");
   await pass(20);
@@ -67,7 +67,7 @@ test("the close call after a first connection is retried until it arrives", asyn
   expect(told).toEqual([{ isComplete: false }]);
 });
 
-test("the close call for a failed transfer is retried until it arrives, since the sender would keep waiting", async () => {
+test("after a failed snapshot transfer, the receiver repeats its close request until the request arrives", async () => {
   peers.loses = ({ frame }) => frame.kind === "request" && frame.method === SNAPSHOT_METHODS.close;
   // The peer has no handler for the open call, so the transfer fails.
   receiver.offered(offerOf("1"));

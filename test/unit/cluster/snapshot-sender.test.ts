@@ -45,14 +45,14 @@ async function sender(): Promise<{
   return { sender: made, snapshots, failed, installed, damaged, clock, ask };
 }
 
-test("an offer fails when the peer is unreachable", async () => {
+test("a snapshot offer fails when the peer is unreachable", async () => {
   const { sender: made, failed } = await sender();
   made.offered("2", 5);
   made.unreachable("2");
   expect(failed).toEqual(["2"]);
 });
 
-test("a transfer in progress survives a broken link", async () => {
+test("a snapshot transfer in progress survives a broken link", async () => {
   const { sender: made, failed, ask } = await sender();
   made.offered("2", 5);
   await ask(SNAPSHOT_METHODS.open, {});
@@ -60,7 +60,7 @@ test("a transfer in progress survives a broken link", async () => {
   expect(failed).toEqual([]);
 });
 
-test("the sender waits long for the installation, but fails it if the peer becomes unreachable, as the response may be lost", async () => {
+test("the sender waits for a slow snapshot installation, but reports failure if the peer becomes unreachable", async () => {
   const { sender: made, failed, clock, ask } = await sender();
   made.offered("2", 5);
   await ask(SNAPSHOT_METHODS.open, {});
@@ -72,7 +72,7 @@ test("the sender waits long for the installation, but fails it if the peer becom
   expect([failed, made.neededFrom()]).toEqual([["2"], null]);
 });
 
-test("a report of the installation is accepted even if the report of the completed download was lost", async () => {
+test('the sender accepts a peer\'s "snapshot installed" report even if the "download complete" report was lost', async () => {
   const { sender: made, snapshots, installed, ask } = await sender();
   made.offered("2", 5);
   await ask(SNAPSHOT_METHODS.open, {});
@@ -87,7 +87,7 @@ test("a report of the installation is accepted even if the report of the complet
   expect([installed, made.neededFrom()]).toEqual([["2"], 10]);
 });
 
-test("an installation is reported to the core once, and a later link failure does not fail it", async () => {
+test("the sender reports a snapshot installation to Raft once, even if the link fails afterwards", async () => {
   const { sender: made, failed, installed, ask } = await sender();
   made.offered("2", 5);
   await ask(SNAPSHOT_METHODS.open, {});

@@ -105,7 +105,7 @@ const isRead = ({ frame }: SentFrame): boolean =>
   frame.kind === "request" && frame.method === "snapshot-read";
 
 describe("a snapshot transfer", () => {
-  test("copies every byte and the membership, and then passes the offer to the core", async () => {
+  test("copies every byte and the membership, and then hands the snapshot to Raft", async () => {
     const [from, to] = [leader("1"), follower()];
     await fill(from.snapshots, 50);
     from.sender.offered("2", 50);
@@ -287,7 +287,7 @@ describe("the sender", () => {
     }
   }
 
-  test("reports one failure when an offer is not taken up within a second", async () => {
+  test("reports one failure when the peer does not start the transfer within a second of the offer", async () => {
     const { sender, failed, snapshots } = leader("1");
     await fill(snapshots, 50);
     sender.offered("2", 50);
@@ -299,7 +299,7 @@ describe("the sender", () => {
     expect(sender.neededFrom()).toBeNull();
   });
 
-  test("forgets an offer that the core no longer waits for", () => {
+  test("forgets a snapshot offer that Raft no longer waits for", () => {
     const { sender, failed } = leader("1");
     sender.offered("2", 50);
     pass(sender, 1, () => false);
@@ -387,7 +387,7 @@ describe("the sender", () => {
     expect(at).toEqual([1, 2, 3, 4, 5, 6, 7, 8, 8]);
   });
 
-  test("notifies the core at once when the peer reports a failure", async () => {
+  test("notifies Raft at once when the peer reports a failure", async () => {
     const { sender, failed, snapshots } = leader("1");
     await fill(snapshots, 50);
     sender.offered("2", 50);

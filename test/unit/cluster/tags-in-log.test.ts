@@ -1,4 +1,4 @@
-/** Tests that a restarting node reads members' directory tags from its log, even beyond the stored commit index. */
+/** Tests that a restarting node reads members' data directory ids (tags) from its log, including uncommitted entries. */
 import { expect, test } from "vitest";
 import {
   EMPTY_CONF_STATE,
@@ -40,7 +40,7 @@ const UPDATES = [
   changing(7, { kind: "update", id: "2", member: member("later") }),
 ];
 
-test("tagsInLog returns each member's latest tag from the log, committed or not", async () => {
+test("a scan of the log finds each member's latest data directory id, even in uncommitted entries", async () => {
   const tags = tagsInLog(await logOf(...UPDATES), 1, rosterOf("", "", ""));
   expect([...tags].map(([id, { tag, peer }]) => [id, tag, peer])).toEqual([
     ["1", "a", "host-a:7000"],
@@ -48,11 +48,11 @@ test("tagsInLog returns each member's latest tag from the log, committed or not"
   ]);
 });
 
-test("tagsInLog skips the entries up to the membership's index", async () => {
+test("the scan for data directory ids skips entries that the current membership already reflects", async () => {
   const tags = tagsInLog(await logOf(...UPDATES), 4, rosterOf("a", "b", ""));
   expect([...tags.keys()]).toEqual(["2"]);
 });
 
-test("tagsInLog returns nothing when the roster already has every tag", async () => {
+test("the scan for data directory ids returns nothing when every member's id is already known", async () => {
   expect(tagsInLog(await logOf(...UPDATES), 1, rosterOf("a", "b", "c")).size).toBe(0);
 });

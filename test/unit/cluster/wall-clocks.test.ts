@@ -33,7 +33,7 @@ beforeEach(() => {
   leader = join("1");
 });
 
-test("the agreed time ignores one clock that is far ahead", async () => {
+test("the time that the voters agree on ignores one clock that is far ahead", async () => {
   join("2");
   join("3");
   expect(
@@ -56,7 +56,7 @@ test("the agreed time ignores the leader's wrong clock when that is corrected du
   expect(await outcomeOf(ticker, polling)).toMatchObject({ earliestMs: 1_000_010 + ticker.monotonicMs() });
 });
 
-test("with one voter silent, the agreed range spans the other two clocks, adjusted for the wait", async () => {
+test("if one voter does not respond to a clock poll, the agreed time range spans the other two clocks", async () => {
   join("2");
   const agreed = await outcomeOf(
     ticker,
@@ -70,7 +70,7 @@ test("with one voter silent, the agreed range spans the other two clocks, adjust
   });
 });
 
-test("a voter of an older release is recognized by its response", async () => {
+test("a clock poll recognizes a voter of an older release by its response", async () => {
   peers.join("2").handle("wall-clock", async () => ({ params: { wallMs: 1_000_000 } }));
   expect(
     await outcomeOf(
@@ -80,7 +80,7 @@ test("a voter of an older release is recognized by its response", async () => {
   ).toMatchObject({ hasOlderVoter: true });
 });
 
-test("the poll returns null when no other voter responds", async () => {
+test("a clock poll returns null when no other voter responds", async () => {
   expect(
     await outcomeOf(
       ticker,
@@ -89,7 +89,7 @@ test("the poll returns null when no other voter responds", async () => {
   ).toBe(null);
 });
 
-test("a follower accepts only the leader's log time, and only in the term in which it asked", async () => {
+test("a follower ignores the log time in a poll response unless it comes from the current term's leader", async () => {
   join("3");
   const follower = join("2");
   const heard: number[] = [];

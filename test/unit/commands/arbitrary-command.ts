@@ -33,7 +33,7 @@ const sessionNumber = fc.oneof(
 );
 const packetId = fc.integer({ min: 1, max: 0xffff });
 
-/** Well-formed Unicode, now and then longer than the short-text path. */
+/** Generates well-formed Unicode text. Some of it is long, because the codec encodes short and long text differently. */
 const text = fc.oneof(
   fc.string({ maxLength: 12 }),
   fc.string({ unit: "grapheme", maxLength: 12 }),
@@ -149,7 +149,7 @@ const sessionCommand: fc.Arbitrary<SessionCommand | TickCommand> = fc.oneof(
   fc.record({ kind: fc.constant("tick") }),
 );
 
-/** An optional number is encoded plus one, so it must stay below the safe maximum. */
+/** The codec stores an optional number as its value plus one, so the value must stay below the largest safe integer. */
 const optionalNumber = fc.option(safeNumber.map((n) => Math.floor(n / 2)));
 const few = { maxLength: 4 };
 
@@ -183,7 +183,7 @@ const presenceCommand: fc.Arbitrary<Command> = fc.oneof(
   fc.record({ kind: fc.constant("announce-clients"), isOn: fc.boolean() }),
 );
 
-/** Only a failure has a retry delay and a reason. */
+/** Generates job acknowledgements. Only those that report a failure have a retry delay and a reason. */
 const acknowledgement: fc.Arbitrary<JobAcknowledgement> = fc
   .record({
     job: safeNumber,
@@ -483,7 +483,7 @@ export function envelopeOf(...commands: Command[]): Envelope {
   return { origin: "1", incarnation: 2, sequence: 3, timeMs: 1_790_000_000_000, commands };
 }
 
-/** The code of the error that decoding gives, or "none". */
+/** Decodes the bytes, and returns the resulting error code, or "none" on success. */
 export function codeOf(bytes: Uint8Array): string {
   return fatalCodeOf(() => decodeEnvelope(bytes));
 }
@@ -495,7 +495,7 @@ export function encodeEnvelope(envelope: Envelope, encoder = new EnvelopeEncoder
   return encoder.finish(envelope.sequence, envelope.timeMs);
 }
 
-/** A publish of one message; `changes` go into the command, `message` into the message. */
+/** Builds a command that publishes one message. `changes` overrides command fields, and `message` overrides message fields. */
 export function publishOf(
   topic: string,
   body: string,

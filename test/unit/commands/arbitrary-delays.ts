@@ -1,4 +1,4 @@
-/** Generates schedules and their occurrences. */
+/** Generates recurring publishes (schedules), and the commands that fire them, for property tests. */
 import fc from "fast-check";
 import type { Command, Schedule } from "../../../src/state-machine/command.js";
 
@@ -9,7 +9,7 @@ const schedule: fc.Arbitrary<Schedule> = fc.oneof(
   fc.record({ startMs: whole, cron: fc.string(), zone: fc.string() }),
 );
 
-/** Adds schedules to some of the delays, and mixes occurrences in. */
+/** Makes some of the generated delayed publishes recurring, and adds commands that fire them. */
 export function withSchedules(commands: fc.Arbitrary<Command>): fc.Arbitrary<Command> {
   const fields = { number: whole, dueMs: whole, nextMs: whole };
   const occurrences = fc.array(fc.record(fields), { minLength: 1, maxLength: 4 });

@@ -44,7 +44,7 @@ describe("encoding and decoding", () => {
   });
 
   it("never confuses similar topic names", () => {
-    // "Ã©" is what the bytes of "é" would be, one character each.
+    // "Ã©" is the UTF-8 encoding of "é" misread as Latin-1, so a careless cache could confuse the two.
     const alike = (i: number): string[] => [`a/${i + 1e5}`, `b/${i + 1e5}`, `${i}/Ã©`, `${i}/é`];
     const topics = Array.from({ length: 20_000 }, (_, i) => alike(i)).flat();
     const commands = topics.map((topic): Command => ({ kind: "delete-topic", topic }));
@@ -54,7 +54,7 @@ describe("encoding and decoding", () => {
     );
   });
 
-  it("uses two bytes for a publisher, and none without one", () => {
+  it("adds two bytes to a publish that names its publisher", () => {
     const bytesOf = (publisher: number): number =>
       encodeEnvelope(envelopeOf(publishOf("a", "1", { publisher }))).length;
     expect(bytesOf(8000) - bytesOf(0)).toBe(2);
@@ -145,7 +145,7 @@ describe("EnvelopeEncoder", () => {
 });
 
 describe("decoding unusual bytes", () => {
-  /** The first byte of a command about sessions. */
+  /** Returns the first byte of an encoded session command. */
   const session = (which: number): number => 6 | (which << 3);
   const header = encodeEnvelope({ ...envelopeOf(), origin: "" });
   /** An envelope of `count` commands whose command bytes are the given ones. */
@@ -244,7 +244,7 @@ describe("decoding unusual bytes", () => {
     );
   });
 
-  it("gives an envelope that round-trips, if changed bytes decode at all", () => {
+  it("either rejects corrupted bytes or returns an envelope that round-trips", () => {
     const mutation = fc.tuple(fc.nat(), fc.nat(255));
     fc.assert(
       fc.property(anyEnvelope, mutation, (envelope, [at, value]) => {

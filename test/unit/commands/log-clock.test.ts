@@ -1,4 +1,4 @@
-/** The clock that stamps envelopes: it continues from log time with the monotonic clock, whatever the wall clock does. */
+/** Tests the clock that timestamps log entries. It advances with the monotonic clock, and ignores wall clock jumps. */
 import fc from "fast-check";
 import { beforeEach, describe, expect, it } from "vitest";
 import { boundsOf } from "../../../cluster/wall-clocks.js";
@@ -18,7 +18,7 @@ function newLog() {
   return { timeMs: START_MS - 1, lagMs: 0, offsetMs: 0, clusterVersion: 9, delays: { nextNumber: 7 } };
 }
 
-describe("a log clock", () => {
+describe("the clock that keeps log time", () => {
   let own: ManualClock;
   let uptimeGainMs: number;
   let log: ReturnType<typeof newLog>;
@@ -51,7 +51,7 @@ describe("a log clock", () => {
     clock = create();
   });
 
-  it("is the wall clock before there is a log", () => {
+  it("equals the wall clock while the log is empty", () => {
     log.timeMs = 0;
     clock = create();
     own.jump(HOUR_MS);
@@ -60,7 +60,7 @@ describe("a log clock", () => {
     expect(clock.nowMs()).toBe(START_MS + 5);
   });
 
-  it("starts from the last entry rather than the wall clock, and reports no log time before a poll", () => {
+  it("starts from the time of the last log entry, and not from the wall clock", () => {
     own.jump(HOUR_MS);
     clock = create();
     own.advance(2_000);
@@ -79,20 +79,20 @@ describe("a log clock", () => {
     },
   );
 
-  it("does not set the date back for a slow poll", () => {
+  it("does not set the date back because of a slow poll of the other nodes' clocks", () => {
     clock.polled(pollOf(START_MS));
     expect(clock.correction(pollOf(START_MS - 1_500, { ageMs: 1_500 }))).toBeNull();
   });
 
   describe("after a stop of the cluster", () => {
-    it("skips the downtime only once, minus the lag of the last entry", () => {
+    it("jumps forward over the downtime only once", () => {
       log.lagMs = 5_000;
       clock.polled(pollOf(START_MS + HOUR_MS));
       expect(clock.polled(pollOf(START_MS + 2 * HOUR_MS))).toBe(0);
       expect(clock.logTime()).toMatchObject({ timeMs: START_MS + HOUR_MS - 5_000, lagMs: 5_000 });
     });
 
-    it("reports unconfirmed downtime as a lag until the date is corrected", () => {
+    it("reports downtime that no majority confirmed as lag, until the date is corrected", () => {
       clock.polled(pollOf(START_MS - HOUR_MS, { latestMs: START_MS + 400 }));
       clock.polled(pollOf(START_MS + 400));
       expect(clock.logTime()).toMatchObject({ timeMs: START_MS, lagMs: 400 });
@@ -101,7 +101,7 @@ describe("a log clock", () => {
     });
 
     it.each([1_500, 60_000])(
-      "counts no downtime for a corrected clock that had been %i ms ahead, then behind",
+      "counts no downtime when a wall clock that was %i ms ahead is corrected",
       (aheadMs) => {
         clock = create(HOUR_MS);
         clock.polled(pollOf(START_MS + HOUR_MS - aheadMs));
@@ -117,7 +117,7 @@ describe("a log clock", () => {
       { stepMs: HOUR_MS, afterMs: 30_000, clusterVersion: 8, runningMs: null, counts: false },
       { stepMs: HOUR_MS, afterMs: 30_000, clusterVersion: 9, runningMs: START_MS, counts: false },
     ])(
-      "counts only a large, early correction as missed downtime, from cluster version 9: %j",
+      "treats a large clock correction soon after the start as downtime, from cluster version 9: %j",
       ({ stepMs, afterMs, clusterVersion, runningMs, counts }) => {
         log.clusterVersion = clusterVersion;
         clock.polled(pollOf(START_MS, { runningMs }));
@@ -141,7 +141,7 @@ describe("a log clock", () => {
     expect(clock.logTime()).toMatchObject({ timeMs: START_MS, term: 2 });
   });
 
-  it("follows the leader forwards and backwards, but not for a slow response or below the last entry", () => {
+  it("follows the leader's time, but never goes back before the last entry", () => {
     hear(START_MS + 9_000);
     expect([hear(START_MS + 8_500, 600), clock.nowMs()]).toEqual([false, START_MS + 9_000]);
     expect([hear(START_MS, 9), clock.nowMs()]).toEqual([true, START_MS + 10]);
@@ -161,7 +161,7 @@ describe("a log clock", () => {
     [8, 8],
     [20, 8],
   ])(
-    "as leader after an 8 h suspend, when a majority's clocks advanced %i h, advances %i h",
+    "on a leader that was suspended for 8 h, during which the majority's clocks advanced %i h, advances by %i h",
     (gained, counted) => {
       clock.polled(pollOf(START_MS));
       suspend(8 * HOUR_MS);
@@ -171,15 +171,18 @@ describe("a log clock", () => {
     },
   );
 
-  it.each(["an entry", "a report"])("counts a suspend only once when %s reveals it first", (how) => {
-    isReadyLeader = false;
-    suspend(8 * HOUR_MS);
-    if (how === "an entry") log.timeMs = own.nowMs();
-    else clock.follow({ timeMs: own.nowMs(), lagMs: 0, ...pollOf(own.nowMs()) });
-    clock.nowMs();
-    own.advance(2_000);
-    expect([clock.nowMs(), clock.calendarMs()]).toEqual([own.nowMs(), own.nowMs()]);
-  });
+  it.each(["an entry", "a report"])(
+    "counts a system suspend only once when %s from the leader reveals the gap first",
+    (how) => {
+      isReadyLeader = false;
+      suspend(8 * HOUR_MS);
+      if (how === "an entry") log.timeMs = own.nowMs();
+      else clock.follow({ timeMs: own.nowMs(), lagMs: 0, ...pollOf(own.nowMs()) });
+      clock.nowMs();
+      own.advance(2_000);
+      expect([clock.nowMs(), clock.calendarMs()]).toEqual([own.nowMs(), own.nowMs()]);
+    },
+  );
 
   describe("reports the calendar time", () => {
     beforeEach(() => void clock.polled(pollOf(START_MS)));
@@ -308,7 +311,7 @@ const stroke: fc.Arbitrary<Stroke> = fc.oneof(
 ) as fc.Arbitrary<Stroke>;
 
 describe("the log time of three nodes, one of whose clocks jumps by an hour", () => {
-  it("is never ahead of real time, and equals it after each node has led", () => {
+  it("never runs ahead of real time, and catches up once each node has been leader", () => {
     fc.assert(
       fc.property(at, fc.array(stroke, { minLength: 5, maxLength: 60 }), (faulty, strokes) => {
         const trio = new Trio();
@@ -318,7 +321,7 @@ describe("the log time of three nodes, one of whose clocks jumps by an hour", ()
           else trio[one.kind](one.at);
           expect(trio.logMs - trio.realMs).toBeLessThanOrEqual(0);
         }
-        // Every node leads once, which makes up for any time that one of them had missed.
+        // Let every node lead once, so that log time catches up on any time that it missed.
         for (const next of [0, 1, 2]) trio.lead(next);
         expect(trio.realMs - trio.logMs).toBe(0);
       }),

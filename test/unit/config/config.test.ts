@@ -361,7 +361,7 @@ describe("units", () => {
   );
 });
 
-describe("the spelling suggestion", () => {
+describe('the "did you mean" suggestion', () => {
   test.each([
     ["mqtt-prot", "mqtt-port"],
     ["htpp-port", "http-port"],

@@ -19,7 +19,7 @@ test.each([
   ["all subdomains", "https://*.example.org", "https://*.example.org"],
   ["all ports", "http://localhost:*", "http://localhost:*"],
   ["the origin of local files", "null", "null"],
-])("accepts and normalizes %s: %s", (_name, written, kept) => {
+])("--cors-origins accepts and normalizes %s: %s", (_name, written, kept) => {
   expect(load(written)).toMatchObject({ corsOrigins: [kept] });
 });
 

@@ -37,7 +37,7 @@ it.each<[string, object]>([
   ["election-timeout: 1500", { electionTimeoutMs: 1_500 }],
   ["max-keep-alive: 5M", { keepAliveSecondsMax: 300 }],
   ["max-keep-alive: 60", { keepAliveSecondsMax: 60 }],
-])("%s is understood, without a warning", (file, config) => {
+])("the setting %s is accepted without a warning", (file, config) => {
   expect(load(file)).toMatchObject({ config, warnings: [] });
 });
 
@@ -49,7 +49,7 @@ it.each([
   "retention-bytes: 1G500M",
   "allow-anonymous: y",
   "allow-anonymous: 2",
-])("%s is refused", (file) => {
+])("the setting %s is rejected", (file) => {
   expect(() => load(file)).toThrow("must be");
 });
 
@@ -73,7 +73,7 @@ it.each<[string, object, string]>([
   expect(load(file)).toMatchObject({ config, warnings: [expect.stringContaining(warning)] });
 });
 
-it("warnings cover flags and variables too, but only the value in effect", () => {
+it("an ambiguous value in a flag or variable also causes a warning, unless the value is overridden", () => {
   const { warnings } = load("retention-age: 6M", ["--retention-age=1h"], { JANGADA_SYS_INTERVAL: "10" });
   expect(warnings).toEqual([expect.stringMatching(/^variable JANGADA_SYS_INTERVAL: "10" is read as/)]);
   expect(load("", ["--sys-interval=10"]).warnings).toEqual([expect.stringMatching(/^flag --sys-interval/)]);

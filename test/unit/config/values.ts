@@ -1,6 +1,6 @@
 import type { ServeConfig } from "../../../src/config/config.js";
 
-/** A non-default value for every setting, as text and parsed. Flags, variables and the file must all accept it. */
+/** Gives each setting a non-default value, as text and in parsed form. Tests pass it as a flag, a variable and a file key. */
 export const other: { readonly [Key in keyof ServeConfig]: readonly [string, ServeConfig[Key]] } = {
   nodeId: ["7", "7"],
   singleNode: ["true", true],

@@ -1,4 +1,4 @@
-/** Kubernetes injects variables for each Service. Those of a Service named jangada must not be read as settings. */
+/** Tests that the variables which Kubernetes injects for a Service named jangada are not mistaken for settings. */
 import { expect, it, test } from "vitest";
 import { defaultConfig, loadConfig, type ServeConfig } from "../../../src/config/config.js";
 

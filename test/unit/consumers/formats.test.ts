@@ -51,7 +51,7 @@ it.each(COMMANDS)("the $kind command matches the golden bytes", (command) => {
   expect(decodeEnvelope(golden.get(command.kind)!).commands).toEqual([command]);
 });
 
-it("a consumer's record matches the golden bytes, fails to load if truncated, and upgrades to version 7", () => {
+it("a consumer's record from cluster version 6 matches the golden bytes, and survives the upgrade to version 7", () => {
   const driver = started({}, 6);
   driver.apply(put(driver.machine, "c", { order: "topic" }));
   const consumer = driver.machine.consumers.byName("c")!.number;
@@ -69,7 +69,7 @@ it("a consumer's record matches the golden bytes, fails to load if truncated, an
     );
   }
 
-  // In cluster version 7, its jobs move into page records and keep their states.
+  // The upgrade to cluster version 7 moves the consumer's jobs into separate records, and must keep their states.
   driver.restart();
   driver.apply({ kind: "adopt-behaviour", clusterVersion: 7 });
   driver.apply({ kind: "ack", consumer, acks: [answer({ number: 3, lease: 1 }, "done")] });

@@ -46,7 +46,7 @@ function setUp(settings: Partial<ConsumerSettings> = {}, options: MachineOptions
   };
 }
 
-/** Each lease as "position#attempt". */
+/** Formats each leased job as "position#attempt". */
 const short = (leases: Iterable<Lease>) => [...leases].map((it) => `${it.position}#${it.attempt}`).join(" ");
 const given = ({ effects }: Applied) =>
   effects.flatMap((it) => (it.kind === "leased" ? `${it.to.node}/${it.pull}: ${short(it.leases)}` : []));
@@ -83,7 +83,7 @@ describe("a consumer", () => {
     expect(view().settings.maxOpen).toBe(1);
   });
 
-  it("leaves no record, memory or due time when it is deleted", () => {
+  it("leaves no stored record, memory use or timer behind when it is deleted", () => {
     const { driver, consumer, send, pull } = setUp();
     const empty = started();
     for (const it of [driver, empty]) it.apply(publish("jobs/a"));
@@ -97,8 +97,8 @@ describe("a consumer", () => {
   });
 });
 
-describe("a lease", () => {
-  it("assigns each matching message to one pull, oldest first, up to maxOpen", () => {
+describe("a job's lease", () => {
+  it("is granted to one pull request at a time, oldest job first, up to maxOpen jobs", () => {
     const { driver, send, pull, ack } = setUp({ maxOpen: 3 });
     driver.apply(publish("other"));
     send("a", "b", "a", "b");
@@ -132,7 +132,7 @@ describe("a lease", () => {
     expect(driver.machine.nextDueMs()).toBe(0);
   });
 
-  it("uses up no attempt when it is released", () => {
+  it("does not count as a delivery attempt if the worker releases it", () => {
     const { send, pull, ack } = setUp();
     send("a");
     const [a] = pull();
@@ -140,7 +140,7 @@ describe("a lease", () => {
     expect(short(pull())).toBe("1#1");
   });
 
-  it("that ends in a retry is followed by the attempt's back-off, or by the delay that the worker gives", () => {
+  it("is granted again after the retry backoff, or after the delay that the worker requests", () => {
     const { send, pull, ack, pass } = setUp({ maxAttempts: 9 });
     send("a");
     let [job] = pull();
@@ -166,7 +166,7 @@ describe("a lease", () => {
     expect([pull(), pull(), pull()].map(short)).toEqual(["1#1 2#1", "3#1", "4#1"]);
   });
 
-  it("covers one message per topic at a time in topic order, also across a retry", () => {
+  it("is granted for only one message per topic at a time, if the consumer is ordered by topic", () => {
     const { send, pull, ack } = setUp({ order: "topic" });
     send("a", "a", "b", "b");
     const [a, b] = pull();
@@ -176,8 +176,8 @@ describe("a lease", () => {
   });
 });
 
-describe("a pull that waits", () => {
-  it("gets its messages in the entry that publishes them, after they are stored", () => {
+describe("a worker's pull request that waits for jobs", () => {
+  it("gets new messages as part of the log entry that publishes them", () => {
     const { driver, send, pullOf, consumer } = setUp();
     driver.applyFrom("2", pullOf(2, 5_000));
     driver.applyFrom("3", pullOf(2, 5_000));
@@ -215,7 +215,7 @@ describe("a pull that waits", () => {
 });
 
 describe("a consumer's backlog", () => {
-  it("starts when the job table is full, loads each range once, and ends when it has caught up", () => {
+  it("holds the messages that exceed the job limit, and turns each into a job exactly once", () => {
     const { driver, view, send, pull, fillOf } = setUp({}, { jobsMax: 2 });
     send("a", "a", "a", "a");
     expect(view()).toMatchObject({ size: 2, backlog: { after: 2, through: 4 }, wanted: 0 });
@@ -228,7 +228,7 @@ describe("a consumer's backlog", () => {
     expect([view().backlog, short(pull())]).toEqual([null, "5#1"]);
   });
 
-  it("rejects a fill command that was read for the previous filters", () => {
+  it("rejects messages that were read from the store before the consumer's filters changed", () => {
     const { driver, send, fillOf } = setUp();
     send("a");
     driver.apply(put(driver.machine, "c", {}, { seek: 0 }));
@@ -249,7 +249,7 @@ describe("a consumer's backlog", () => {
     expect(held()[0]).toBe("jobs/# 3");
   });
 
-  it("is dropped by a seek, together with the open jobs", () => {
+  it("is discarded along with the open jobs when the consumer seeks to another position", () => {
     const { driver, view, send, pull, ack } = setUp({}, { jobsMax: 1 });
     send("a", "a");
     const [a] = pull();
@@ -258,7 +258,7 @@ describe("a consumer's backlog", () => {
   });
 });
 
-describe("a consumer's message loss", () => {
+describe("a consumer's count of lost messages", () => {
   it.each([
     ["is not recorded for messages that retention removed before a seek back", [2, 2], false],
     ["is recorded for messages that retention removes after a seek back", [2, 3], true],
@@ -271,7 +271,7 @@ describe("a consumer's message loss", () => {
     expect([view().backlog?.after, view().lostAtMs > 0]).toEqual([2, isLoss]);
   });
 
-  it("is not recorded when a topic is deleted together with its jobs", () => {
+  it("does not include the jobs of a deleted topic", () => {
     const { driver, view, send, pull } = setUp({ order: "topic" });
     send("a", "b", "a", "c");
     pull(1);
@@ -281,7 +281,7 @@ describe("a consumer's message loss", () => {
 });
 
 describe("a dead letter", () => {
-  it("is published once, in the same entry that unblocks its topic's next job", () => {
+  it("is published exactly once, and the next job of the same topic then proceeds", () => {
     const { driver, view, consumer, send, pull, pullOf, ack } = setUp({ order: "topic", maxAttempts: 1 });
     send("a", "a");
     const [a] = pull();
@@ -338,7 +338,7 @@ describe("a consumer that runs as a user", () => {
     expect([short(pull()), view().backlog]).toEqual(["1#1", { after: 1, through: 2 }]);
   });
 
-  it("loses all permissions when the user is removed, despite grants to @users or to a new user of that name", () => {
+  it("loses all permissions when the user is removed, even if a new user takes the same name", () => {
     const { driver, view, send, pull } = asAnn();
     driver.apply(change(grant("@users", "read", "jobs/public"), { op: "remove-user", name: "ann" }));
     send("a");
@@ -366,7 +366,7 @@ describe("a consumer that runs as a user", () => {
 });
 
 describe("a push consumer", () => {
-  it("leases without a deadline to the node that claimed it last, and ignores the previous owner", () => {
+  it("is run by the node that took it over last, and ignores reports from the previous node", () => {
     const { driver, view, consumer, send, pullOf } = setUp(PUSHED);
     send("a");
     expect(driver.result(pullOf(1))).toMatchObject({ code: "consumer_pushed" });
@@ -389,7 +389,7 @@ describe("a push consumer", () => {
     expect(view()).toMatchObject({ size: 0, isPaused: true, lastError: { message: "410" } });
   });
 
-  it("is not paused when the stream tag changes after a crash", () => {
+  it("is not paused when the cluster changes its event id tag after a crash", () => {
     const { driver, view } = setUp(PUSHED);
     driver.apply({ kind: "genesis", streamTag: "next", afterCrash: true });
     expect(driver.machine.streamTag).toBe("next");

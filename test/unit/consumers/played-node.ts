@@ -21,7 +21,7 @@ export class Node {
   readonly store = new ArrayMessageStore();
   readonly clock = new ManualClock(START_MS);
   readonly service: ConsumerService;
-  /** The pushes that have no outcome yet. */
+  /** Lists the push deliveries that are still waiting for the test to give an outcome. */
   calls: (Push & { answer(outcome: PushOutcome): void })[] = [];
   readonly messages: StoredMessage[] = [];
   leads = true;

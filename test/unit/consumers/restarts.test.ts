@@ -1,4 +1,4 @@
-/** Random consumer histories: a state machine that is often reloaded from its records decides like one that never stops. */
+/** Tests with random consumer commands that restarting the state machine from its stored records never changes a result. */
 import { expect, it } from "vitest";
 import { decodeEnvelope } from "../../../src/commands/decode.js";
 import { ACK_OUTCOMES, type Command } from "../../../src/state-machine/command.js";

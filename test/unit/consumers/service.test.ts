@@ -12,7 +12,7 @@ import { put } from "./script.js";
 
 const jobs = (...topics: string[]) => topics.map((topic) => publish(`jobs/${topic}`));
 
-describe("a pull", () => {
+describe("a worker's pull request", () => {
   it("waits for the backlog to be read, even with a wait time of 0", async () => {
     const node = new Node();
     await node.run(...jobs("a", "b"));
@@ -26,7 +26,7 @@ describe("a pull", () => {
     expect(short(await pulled)).toBe("1#1 2#1");
   });
 
-  it("skips messages that expired, were deleted or no longer match, and counts those lost to retention", async () => {
+  it("skips messages that have expired, were deleted or no longer match the filters", async () => {
     const node = new Node();
     await node.put();
     await node.run(
@@ -114,7 +114,7 @@ describe("a pull", () => {
 });
 
 describe("a dead letter", () => {
-  it("is stored with its origin before the ack returns, and is redriven as the original message", async () => {
+  it("is stored before the worker's acknowledgement returns, and can be redelivered as the original message", async () => {
     const node = new Node();
     await node.put();
     const properties = buildMessageProperties({
@@ -149,7 +149,7 @@ describe("a dead letter", () => {
   });
 });
 
-describe("a redriven dead letter", () => {
+describe("a dead letter that is queued for redelivery", () => {
   async function buried(...commands: Parameters<Node["run"]>): Promise<Node> {
     const node = new Node();
     await node.put();
@@ -179,13 +179,16 @@ describe("a redriven dead letter", () => {
     expect(node.store.messages.slice(2).map(({ expiresAtMs }) => expiresAtMs)).toEqual([0, 0]);
   });
 
-  it.each([0, START_MS + 60_000])("keeps a publisher's own jangada-expires-at (%#)", async (expiresAtMs) => {
-    const userProperties = [["jangada-expires-at", "1"] as const];
-    const properties = buildMessageProperties({ ...ofRequest, userProperties });
-    const node = await buried(publish("jobs/a", { properties, expiresAtMs }));
-    await node.put({}, { redrives: true });
-    expect(await node.pull()).toMatchObject([{ message: { properties, expiresAtMs } }]);
-  });
+  it.each([0, START_MS + 60_000])(
+    "keeps a jangada-expires-at property that its publisher set (%#)",
+    async (expiresAtMs) => {
+      const userProperties = [["jangada-expires-at", "1"] as const];
+      const properties = buildMessageProperties({ ...ofRequest, userProperties });
+      const node = await buried(publish("jobs/a", { properties, expiresAtMs }));
+      await node.put({}, { redrives: true });
+      expect(await node.pull()).toMatchObject([{ message: { properties, expiresAtMs } }]);
+    },
+  );
 });
 
 describe("push delivery", () => {
@@ -199,7 +202,7 @@ describe("push delivery", () => {
     return node;
   }
 
-  it("runs in parallel across topics and in order within one, and leaves no timer", async () => {
+  it("runs in parallel across topics, and in order within each topic", async () => {
     const node = await pushing("a", "a", "b");
     expect([await node.answer(DONE), await node.answer(DONE)]).toEqual(["1#1 3#1", "2#1"]);
     expect([node.consumer.size, node.clock.nextTimerMs]).toEqual([0, null]);
@@ -215,7 +218,7 @@ describe("push delivery", () => {
     expect(node.consumer).toMatchObject({ size: 0, downSinceMs: 0, counts: { done: 2 } });
   });
 
-  it("backs off in an outage, tries one message at a time, and uses up no attempts", async () => {
+  it("retries one message at a time during an outage, without counting those retries as attempts", async () => {
     const node = await pushing("a", "b");
     expect(await node.answer(DOWN)).toBe("1#1 2#1");
     expect(node.consumer).toMatchObject({ downSinceMs: START_MS, lastError: { message: "refused" } });

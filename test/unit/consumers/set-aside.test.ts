@@ -1,4 +1,4 @@
-/** One bad message blocks no others: whether a failure counts against the message, deferred jobs, and expired leases. */
+/** Tests that one failing message does not block a consumer's other messages. */
 import { describe, expect, it } from "vitest";
 import type { PushOutcome } from "../../../src/services/consumers/sender.js";
 import { DEFAULT_RETRIES } from "../../../src/state-machine/consumers/consumer-view.js";
@@ -70,7 +70,7 @@ describe("a webhook's failure handling", () => {
     expect(node.consumer).toMatchObject({ size: 0, downSinceMs: 0, counts: { done: 4, retried: 0 } });
   });
 
-  it("still tries a deferred job after a change to topic order puts it behind another", async () => {
+  it("still retries a failed job after the consumer is switched to per-topic order", async () => {
     const node = new Node();
     await node.put({ ...WEBHOOK, order: "none", giveUpMs: 1_000 });
     await node.run(...jobs("a", "a"));
@@ -158,7 +158,7 @@ describe("a job that is ready to run", () => {
     [Number.POSITIVE_INFINITY, 12_001],
     [0, 12_000],
   ])(
-    "does not wait behind jobs that await a retry, as far as %d spare bytes allow",
+    "does not wait behind jobs that await a retry, if memory allows (%d bytes spare)",
     async (spareBytes, most) => {
       const node = new Node();
       node.spareBytes = spareBytes;
@@ -171,7 +171,7 @@ describe("a job that is ready to run", () => {
     },
   );
 
-  /** Pulls and cancels at once, because a pull would otherwise wait briefly for the backlog to be read. */
+  /** Returns the jobs that are available now. The pull is cancelled at once, so that it does not wait for the backlog to be read. */
   async function pullNow(node: Node) {
     const pull = node.service.pulls.pull(node.consumer, { max: 1_000, waitMs: 0 });
     await node.run();
@@ -210,7 +210,7 @@ describe("lease expiry", () => {
     expect(await node.ack(...receiptsOf(pulled, "done"))).toEqual([]);
   });
 
-  it('on the last attempt is undone by a late "done", which withdraws the dead letter', async () => {
+  it('dead-letters a job on its last attempt, but a late "done" withdraws the dead letter', async () => {
     const node = new Node();
     await node.put({ maxAttempts: 1 });
     await node.run(...jobs("a"));
@@ -224,7 +224,7 @@ describe("lease expiry", () => {
   });
 });
 
-it("deleting the dead-letter topic spares redriven letters, and removes the topic once they are done", async () => {
+it("deleting a dead-letter topic takes effect only after the letters queued for redelivery are done", async () => {
   const node = new Node();
   await node.put();
   await node.run(...jobs("a", "b", "c"));

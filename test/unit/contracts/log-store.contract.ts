@@ -33,7 +33,7 @@ export function marker(index: number, term: number): SnapshotMeta {
   return { index, term, confState };
 }
 
-/** Entries as plain values, to compare. */
+/** Converts entries to plain values so that tests can compare them. */
 export function plain(entries: readonly RaftEntry[]): unknown[] {
   return entries.map(({ index, term, kind, data }) => ({
     index,

@@ -18,7 +18,7 @@ import {
 export interface MessageStoreUnderTest {
   /** Creates an unopened store on the previous store's data. The first one is empty. */
   create(): MemberStore;
-  /** The bytes of a file that `files` named. */
+  /** Reads the contents of one of the files that the store's `files` method lists. */
   source(path: string, bytes: number): Promise<Uint8Array>;
 }
 
@@ -71,7 +71,7 @@ export function describeMessageStore(name: string, start: () => Promise<MessageS
       expect((await readAll(again)).messages.map(show)).toEqual(expected);
     });
 
-    it("finds the start of the last N messages or of those since a time, skipping expired, trimmed and deleted ones", async () => {
+    it("finds where the last N messages, or the messages since a given time, begin", async () => {
       const { store } = await opened();
       const stream = await fillInTurns(store);
       store.append([stream.message(1, { expiresAtMs: 9_500 }), stream.message(3)]);
@@ -127,7 +127,7 @@ export function describeMessageStore(name: string, start: () => Promise<MessageS
       expect((await readAll(store, { messagesMax: 1 })).messages).toHaveLength(10);
     });
 
-    it("reads up to `through`, and not past the newest message", async () => {
+    it("stops reading at the requested end position, or at the newest message", async () => {
       const { store } = await opened();
       store.append(new Stream().batch(1, 1, 1, 1));
       expect(await store.read(query({ after: 1, through: 3 }))).toMatchObject({ next: 3 });
@@ -140,7 +140,7 @@ export function describeMessageStore(name: string, start: () => Promise<MessageS
       expect(await store.read(query({ after: 3, through: 2 }))).toMatchObject({ messages: [], next: 3 });
     });
 
-    it("returns the same page from readRecent as from read", async () => {
+    it("returns the same page from its cache of recent messages as from a normal read", async () => {
       const { store } = await opened();
       const stream = new Stream();
       store.append(stream.batch(1, 2, 1, 2, 1));
@@ -199,7 +199,7 @@ export function describeMessageStore(name: string, start: () => Promise<MessageS
       await expectGone(again);
     });
 
-    it("is truncated to the mark that it is opened with, and accepts the replayed messages", async () => {
+    it("discards the messages after the checkpoint that it is opened with, and accepts them again in a replay", async () => {
       const { store, home } = await opened();
       const stream = new Stream();
       store.append(stream.batch(1, 2, 1));
@@ -217,7 +217,7 @@ export function describeMessageStore(name: string, start: () => Promise<MessageS
       expect((await readAll(again)).messages.map(show)).toEqual(stream.all.map(show));
     });
 
-    it("fails to open at a mark beyond its data", async () => {
+    it("fails to open at a checkpoint that lies beyond its data", async () => {
       const { store, home } = await opened();
       store.append(new Stream().batch(1, 1));
       const mark = await store.sync();
@@ -268,7 +268,7 @@ export function describeMessageStore(name: string, start: () => Promise<MessageS
         expect(positions(all)).toEqual([2, 4, 5, 6, 7, 8]);
       });
 
-      it("by topic size removes the oldest messages as long as the rest still fill the limit", async () => {
+      it("by topic size removes the oldest messages, but keeps at least the limit's worth of bytes", async () => {
         const { store } = await filled();
         await store.retain(policy({ topic: (id) => (id === 2 ? { ...FOREVER, bytes: 15 } : FOREVER) }));
         expect(store.stats(2)).toEqual({ messages: 2, bytes: 20, firstPosition: 6 });
@@ -278,7 +278,7 @@ export function describeMessageStore(name: string, start: () => Promise<MessageS
         expect(store.trimmedThrough({ ids: [2] })).toBe(4);
       });
 
-      it("survives a restart, and also hides replayed messages that it had removed", async () => {
+      it("keeps removed messages hidden after a restart, even if the log replay appends them again", async () => {
         const { store, home, stream } = await filled();
         const mark = await store.sync();
         store.append(stream.batch(1, 2, 1));
@@ -303,7 +303,7 @@ export function describeMessageStore(name: string, start: () => Promise<MessageS
         expect(positions(await again.read(query({ topics: { ids: [1, 2] }, after: 11 })))).toEqual([12]);
       });
 
-      it("removes all messages of a topic that the policy reports as deleted, without a gap", async () => {
+      it("removes all messages of a deleted topic, and reports no gap to readers", async () => {
         const { store } = await filled();
         await store.retain(policy({ topic: (id) => (id === 1 ? null : FOREVER) }));
         expect((await readAll(store)).messages.map(({ position }) => position)).toEqual([2, 4, 6, 8]);
@@ -330,7 +330,7 @@ export function describeMessageStore(name: string, start: () => Promise<MessageS
       });
     });
 
-    it("has the same messages, gaps and marks after its files are copied to another store", async () => {
+    it("has the same contents after its files are copied to another store", async () => {
       const { store, home } = await opened();
       const stream = new Stream();
       stream.timeMs = 1_000;

@@ -1,4 +1,4 @@
-/** The contract of every message store for held messages: those that are past a retention limit but still needed by a reader. */
+/** Tests that every message store keeps "held" messages: those past a retention limit that a reader still needs. */
 import { describe, expect, it } from "vitest";
 import type { MemberStore } from "../../../src/store/member-store.js";
 import type { RetentionPolicy } from "../../../src/store/retention-store.js";
@@ -30,10 +30,10 @@ export function describeHolds(name: string, start: () => Promise<MessageStoreUnd
     (id) =>
       above[id] ?? Number.POSITIVE_INFINITY;
   const NOTHING_LOST = { lostMessages: 0, lost: new Map() };
-  /** Positions 1 to 4 are too old. */
+  /** This retention policy makes the messages at positions 1 to 4 too old to keep. */
   const byAge = { nowMs: 9_000, topic: () => ({ ...FOREVER, ageMs: 4_000 }) };
 
-  describe(`${name}, retention with held messages`, () => {
+  describe(`${name}, retention of messages that are held for a reader that still needs them`, () => {
     it("keeps held messages that are too old, and removes the other old ones", async () => {
       const { store } = await filled();
       expect(await store.retain(policy({ ...byAge, holds: held({ 1: 1 }) }))).toEqual(NOTHING_LOST);
@@ -108,7 +108,7 @@ export function describeHolds(name: string, start: () => Promise<MessageStoreUnd
 
     it("removes no message that was appended while it was choosing what to remove", async () => {
       const { store, stream } = await filled();
-      // A reader that has everything written so far holds nothing.
+      // Simulate a reader that has received everything so far, and therefore protects no message from removal.
       const holds: Holds = async () => {
         await store.sync();
         return () => Number.POSITIVE_INFINITY;

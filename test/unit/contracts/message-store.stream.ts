@@ -26,7 +26,7 @@ export class Stream {
   readonly #offsets = new Map<number, number>();
   timeMs = 1_700_000_000_000;
 
-  /** One message to a topic; the next one is a millisecond later unless `timeMs` is set. */
+  /** Creates one message for a topic. Each message is a millisecond later than the last, unless `timeMs` is set. */
   message(topicId: number, detail: Detail = {}): StoredMessage {
     const offset = this.#offsets.get(topicId) ?? 0;
     this.#offsets.set(topicId, offset + 1);
@@ -56,7 +56,7 @@ export class Stream {
     return topicIds.map((id) => this.message(id));
   }
 
-  /** The messages after a position, which a node appends again when it replays its log from a mark. */
+  /** Returns the messages after a position, as a node would append them again when it replays its log from a checkpoint. */
   from(position: number): StoredMessage[] {
     return this.all.slice(position);
   }
@@ -104,7 +104,7 @@ export const policy = ({
   ...parts,
 });
 
-/** Rewrites until nothing is left to gain, and returns the bytes written. `commit` gets each checkpoint's mark. */
+/** Compacts the store until no more space can be freed, and returns the bytes written. `commit` is called at each checkpoint. */
 export async function rewriteAll(
   store: MemberStore,
   commit: (mark: StoreMark) => void = () => undefined,
@@ -146,7 +146,7 @@ export async function readAll(
   return { messages, gaps };
 }
 
-/** Appends eight 10-byte messages a second apart, alternating topics 1 and 2. Each is synced, as a store may trim whole writes. */
+/** Appends eight 10-byte messages, a second apart, to topics 1 and 2 in turn. Each is synced alone so it can be removed alone. */
 export async function fillInTurns(store: MemberStore): Promise<Stream> {
   const stream = new Stream();
   stream.timeMs = 1_000;

@@ -124,7 +124,7 @@ export function describeSnapshotStore(name: string, createPlace: () => Promise<S
         held?.release();
       });
 
-      it("keeps a snapshot readable after newer ones are created, until its last reader releases it", async () => {
+      it("keeps a snapshot readable until its last reader releases it, even after newer ones are created", async () => {
         const { store } = await start();
         await make(store, 3);
         const [one, two] = [store.hold()!, store.hold()!];

@@ -75,7 +75,7 @@ describeSnapshotStore("on the real disk", async () => {
   };
 });
 
-it("on disk, a held snapshot keeps its directory until its last reader releases it", async () => {
+it("on disk, a replaced snapshot's directory remains until its last reader releases the snapshot", async () => {
   const disk = new SimulatedDisk(seededRandom(1));
   const store = new FileSnapshotStore({ dir: "/snapshots", group: 0, disk });
   await store.open();

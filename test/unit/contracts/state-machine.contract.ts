@@ -9,7 +9,7 @@ import type { StateMachine } from "../../../cluster/state-machine.js";
 
 /** The storage of a state machine, and a second, empty one to restore into. */
 export interface StateMachineUnderTest {
-  /** Opens the storage: empty at first, and later as the previous instance left it, like after a kill. */
+  /** Opens the state machine. Its storage is empty the first time, and later is as a killed instance would have left it. */
   open(): Promise<StateMachine>;
   /** Opens a state machine on the second storage. */
   openElsewhere(): Promise<StateMachine>;
@@ -49,7 +49,7 @@ export function describeStateMachine(name: string, prepare: () => Promise<StateM
       expect(await under.texts(machine)).toEqual(["a", "b", "c"]);
     });
 
-    it("canRead accepts only a valid command, and does not change the state", async () => {
+    it("reports whether a command is readable, without changing the state", async () => {
       const under = await prepare();
       const machine = await under.open();
       machine.apply([entry(2, under.command("a"))]);
@@ -82,7 +82,7 @@ export function describeStateMachine(name: string, prepare: () => Promise<StateM
       expect(await under.texts(again)).toEqual(["a", "b", "c", "d"]);
     });
 
-    it("snapshots the state as of the pin, even while later entries are applied", async () => {
+    it("writes a snapshot of the state as it was when the snapshot began, even while later entries are applied", async () => {
       const under = await prepare();
       const machine = await under.open();
       machine.apply([entry(2, under.command("before"))]);

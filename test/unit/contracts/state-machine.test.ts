@@ -60,7 +60,7 @@ function replicas(
       cleanups.push(() => replica.abort());
       return replica;
     },
-    /** Each command has its own incarnation, so that a test can apply it to any replica. */
+    /** Encodes a command. Each gets a new incarnation number, so that no replica ignores it as out of sequence. */
     command(text) {
       sequence += 1;
       const encoder = new EnvelopeEncoder();

@@ -96,7 +96,7 @@ export function describeStateStore(name: string, create: () => Promise<StateStor
       },
     );
 
-    it("keeps a view unchanged by later commits", async () => {
+    it("keeps an open read view unchanged by later commits", async () => {
       const store = await (await create()).reopen();
       const many = Array.from({ length: 1_200 }, (_, i) => put(`key-${String(i).padStart(5, "0")}`, "old"));
       await store.commit(many);
@@ -111,7 +111,7 @@ export function describeStateStore(name: string, create: () => Promise<StateStor
       expect(read(store.load()).filter((entry) => entry.endsWith("=new"))).toHaveLength(1_201);
     });
 
-    it("shows the previous state in a view that is taken during a commit", async () => {
+    it("shows the previous state in a read view that is opened during a commit", async () => {
       const store = await (await create()).reopen();
       await store.commit([put("a", "1")]);
       const committing = store.commit([put("a", "2")]);
@@ -124,7 +124,7 @@ export function describeStateStore(name: string, create: () => Promise<StateStor
       later.release();
     });
 
-    it("returns a view in chunks, each entry once", async () => {
+    it("returns a read view's entries in chunks, each entry once", async () => {
       const store = await (await create()).reopen();
       const value = "v".repeat(1_000);
       await store.commit(Array.from({ length: 3_000 }, (_, i) => put(`k${i}`, value)));
@@ -150,7 +150,7 @@ export function describeStateStore(name: string, create: () => Promise<StateStor
       expect(read((await home.reopen()).load())).toEqual(["a=2", "b=2", "both=2", "c=2", "d=2"]);
     });
 
-    it("keeps a view intact that is read during a replacement", async () => {
+    it("keeps an open read view intact while all entries are replaced", async () => {
       const store = await (await create()).reopen();
       await store.commit([put("old", "1")]);
       const before = store.view();

@@ -51,7 +51,7 @@ function bulk(call: number, byteLength: number): PeerFrame {
   return { kind: "response", group: 0, call, isBulk: true, error: null, params: {}, bytes };
 }
 
-/** Compared by content: views and copies of payloads are both fine. */
+/** Converts a frame to plain values, so that payloads compare by content whether they are views or copies. */
 function plain(frame: PeerFrame): unknown {
   if (frame.kind === "raft") {
     const entries = frame.message.entries.map((entry) => ({ ...entry, data: [...entry.data] }));
@@ -90,7 +90,7 @@ export function describeTransport(name: string, connect: () => Promise<Transport
       await pair.close();
     });
 
-    test("never delivers within the call to send", async () => {
+    test("delivers a frame only after the call to send has returned", async () => {
       const pair = await started();
       pair.one.send("2", append(1));
       expect(pair.received).toEqual([]);
@@ -162,7 +162,7 @@ export function describeTransport(name: string, connect: () => Promise<Transport
       await pair.close();
     });
 
-    test("sends a small request on another lane than large proposals, and delivers it", async () => {
+    test("sends a small request on a separate connection from large proposals", async () => {
       const pair = await started();
       const small = {
         kind: "request",

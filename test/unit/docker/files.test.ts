@@ -53,7 +53,7 @@ describe("docker-compose.cluster.yml", () => {
     for (const port of ports) expect(port).toMatch(/^\$\{BIND_ADDRESS:-127\.0\.0\.1\}:/);
   });
 
-  it("has a variable for every image, and none that the node would mistake for a setting", () => {
+  it("lets a variable override each image, with names that the node cannot mistake for settings", () => {
     for (const { image } of Object.values(compose.services)) expect(image).toMatch(/^\$\{[A-Z]+_IMAGE:-/);
     expect(readText("docker-compose.cluster.yml")).not.toMatch(/\$\{JANGADA_/);
   });
@@ -79,7 +79,7 @@ it.each([
   ["docker-compose.cluster.yml"],
   ["docker-compose.cluster.yml", "docker-compose.tls.yml"],
 ])(
-  "one service builds the image, and the others that use it wait for the build and never pull it: case %#",
+  "in Compose, one service builds the broker image and the others wait for it instead of pulling (case %#)",
   (...files) => {
     const users = files
       .flatMap((file) =>
@@ -127,7 +127,7 @@ describe("the load balancer", () => {
     }
   });
 
-  it("never responds to a stream with an error status, after which an EventSource would stop reconnecting", () => {
+  it("never answers a stream request with an error status, which would stop an EventSource from reconnecting", () => {
     const [, streams = ""] = balancer.split("\nbackend streams\n");
     for (const status of [502, 503, 504]) expect(streams).toContain(`errorfile ${status} /dev/null`);
     expect(streams).toContain("http-response deny if { status 503 }");

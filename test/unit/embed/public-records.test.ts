@@ -1,4 +1,4 @@
-/** Which fields of a record an app's stream passes on to browsers. */
+/** Tests which fields of a message record an application's event stream passes on to browsers. */
 import fc from "fast-check";
 import { expect, it } from "vitest";
 import { publicRecords } from "../../../src/embed/streams/events.js";
@@ -13,11 +13,11 @@ it.each([
   ["a number", ',"hops":3'],
   ["a string", ',"origin":"a}"'],
   ["an object with a public field's name", ',"publisher":{"user":"ana","topic":"t"}'],
-])("an unknown field that holds %s is removed", (_kind, field) => {
+])("an unknown field that holds %s is removed from a record before it reaches a browser", (_kind, field) => {
   expect(publicRecords(`data: ${HEAD}${field}}\n\ndata: ${HEAD}}\n\n`)).toBe(`data: ${HEAD}}\n\n`.repeat(2));
 });
 
-it("any record keeps exactly its public fields, whatever its texts contain", () => {
+it("a record sent to a browser has exactly its public fields, whatever text they contain", () => {
   const pieces = [',"expiresAt":1', ',"a":', '"', "\\", "}", ",", "\n", "\u2028", "é", "x"];
   const text = fc.array(fc.constantFrom(...pieces), { maxLength: 4 }).map((parts) => parts.join(""));
   const pair = fc.oneof(

@@ -75,7 +75,7 @@ it("a numeric duration option is read in its documented unit", () => {
   });
 });
 
-it("messages name options instead of flags, except inside a quoted command", () => {
+it("an embedded broker's error messages name options such as dataDir instead of flags such as --data-dir", () => {
   expect(withOptionNames("stop it, or choose another with --data-dir")).toBe(
     "stop it, or choose another with dataDir",
   );

@@ -1,4 +1,4 @@
-/** Tests of a host application's event ids that need no broker. */
+/** Tests the event ids that an embedding application issues, without starting a broker. */
 import { createHash } from "node:crypto";
 import { expect, it } from "vitest";
 import { IdOrder } from "../../../src/embed/streams/id-order.js";
@@ -8,7 +8,7 @@ const hashes = (seed: string, length: number): number[] =>
   Array.from({ length }, (_, n) => createHash("sha256").update(`${seed} ${n}`).digest().readInt32BE());
 
 it.each([0, 1, 16, 17, 200])(
-  "with %i hashes unchanged, a digest recovers its members, or reports too many changes",
+  "an event id's filter digest identifies %i unchanged filters, unless too many other filters changed",
   (count) => {
     for (const removed of [0, 1, 8, 16, 17, 100])
       for (const added of [0, 1, 2, 8, 9, 15, 16, 17, 18, 100]) {

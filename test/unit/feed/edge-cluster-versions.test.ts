@@ -1,4 +1,4 @@
-/** Which edges an upgrade has to wait for. */
+/** Tests which edges a cluster version upgrade has to wait for. */
 import { expect, it } from "vitest";
 import {
   EdgeClusterVersions,
@@ -43,7 +43,7 @@ function clusterOf(...ids: string[]) {
   return { up, starting, fed, handlers, lacking, lackingLater };
 }
 
-it("an older edge blocks the upgrade at any member, and while it is disconnected until it is declared down", async () => {
+it("an edge of an older release blocks a cluster upgrade until it is declared down, even while disconnected", async () => {
   const { up, fed, lackingLater } = clusterOf("1", "2", "3");
   up.add("edge-old").add("edge-new");
   fed.set("edge-new", { member: "2", behaviour: 7 });
@@ -73,7 +73,7 @@ it("the upgrade waits for a member that does not respond, because it may have ol
   expect(await lackingLater()).toBeNull();
 });
 
-it("a single node that starts waits for the edges in its state, but not for its former workers", async () => {
+it("after a restart, a single node's upgrade waits for its known edges, but not for its former worker processes", async () => {
   const { up, starting, lacking } = clusterOf("1");
   starting.add("1");
   up.add("worker-1-1-abcdef");

@@ -1,4 +1,4 @@
-/** How a member handles the edges that the simulator lacks: those of other releases or clusters, and broken ones. */
+/** Tests how a member handles edges that are broken, or belong to another release or cluster. The simulator has no such edges. */
 import { describe, expect, it } from "vitest";
 import { encodeFrame, encodeLinkFrame, WireKind } from "../../../cluster/transport/frame-codec.js";
 import { silentLogger } from "../../../src/base/runtime/logger.js";
@@ -95,8 +95,8 @@ function member(behaviour = EDGES_SINCE, value = new Uint8Array(1)) {
   return { feeds, clock, proposed, connect, greeted };
 }
 
-describe("an edge's hello", () => {
-  it("gets the member's status, and unknown fields and later unknown notices are ignored", async () => {
+describe("an edge's opening handshake with a member", () => {
+  it("succeeds even if it has unknown fields from a later release", async () => {
     const { feeds, greeted } = member();
     const edge = await greeted({ colour: "red" });
     await edge.tell({ kind: "of-a-later-release" });
@@ -148,7 +148,7 @@ describe("an edge's hello", () => {
 });
 
 describe("a member", () => {
-  it("proposes an edge's batch, but not before its hello", async () => {
+  it("proposes an edge's batch only after the edge's handshake", async () => {
     const { proposed, connect, greeted } = member();
     const early = connect();
     await early.send(...proposalOf(TICK));
@@ -191,7 +191,7 @@ describe("a member", () => {
     expect(edge.isClosed).toBe(false);
   });
 
-  it("closes a link that never sends a hello", () => {
+  it("closes a link on which no handshake arrives", () => {
     const { clock, connect } = member();
     const edge = connect();
     clock.advance(LIMITS.edgeSilenceBeats * LIMITS.beatMs);
@@ -231,7 +231,7 @@ describe("an edge that is behind", () => {
   });
 });
 
-it("dropChanges() clears the state machine's pending changes without changing its state", () => {
+it("an edge can discard the state machine's list of unsaved changes without changing the state", () => {
   const driver = new Driver();
   driver.apply(publish("a", { retain: true }), open(0), subscribe(0, ["a"]), publish("a"));
   const { machine } = driver;

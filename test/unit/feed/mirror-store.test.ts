@@ -1,4 +1,4 @@
-/** A lagging edge learns its member's trim positions (floors) before it receives the messages that caused the trim. */
+/** Tests history reads on a lagging edge, which can learn that retention removed messages before it has received them. */
 import { expect, it, vi } from "vitest";
 import { MirrorStore } from "../../../src/replica/feed/mirror-store.js";
 import { encodeFeedPage } from "../../../src/replica/feed/protocol.js";
@@ -10,7 +10,7 @@ it.each([
   { floor: 2, positions: [], calls: 1 },
   { floor: 5, positions: [], calls: 1 },
 ])(
-  "with two messages and a trim through position $floor, an edge's read calls the member $calls times",
+  "an edge with two messages, of which retention removed those up to position $floor, asks its member $calls times for a read",
   async (expected) => {
     const driver = new Driver();
     const ask = vi.fn(async () => ({ params: { next: 2, trimmedThrough: 2 }, bytes: encodeFeedPage([]) }));

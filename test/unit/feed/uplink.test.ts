@@ -1,4 +1,4 @@
-/** How an edge handles the members that the simulator lacks: those of other releases or clusters, and broken ones. */
+/** Tests how an edge handles members that are broken, or belong to another release or cluster. The simulator has no such members. */
 import { setImmediate as nextTurn } from "node:timers/promises";
 import { describe, expect, it } from "vitest";
 import { encodeLinkFrame, WireKind } from "../../../cluster/transport/frame-codec.js";
@@ -114,7 +114,7 @@ describe("an edge", () => {
     expect(edge.member.notices).toMatchObject([{ kind: "hello", streamTag: "abcd", index: 3, term: 3 }]);
   });
 
-  it("applies small entries with large effects in steps, and processes later frames after them", async () => {
+  it("spreads expensive entries over several event loop turns, and still applies them all", async () => {
     const edge = await fed();
     const commands = [
       { kind: "adopt-behaviour", clusterVersion: NEWEST_CLUSTER_VERSION } as const,
@@ -140,7 +140,7 @@ describe("an edge", () => {
     expect(edge.member.isClosed).toBe(false);
   });
 
-  it("fails all queued reads when no member responds to the first ones", async () => {
+  it("fails all queued history reads when the first ones time out", async () => {
     const edge = await fed();
     const query = { topics: { ids: [1] }, through: 0, last: 1, sinceMs: 0, nowMs: 0, isWanted: () => true };
     const searches = Promise.allSettled(Array.from({ length: 50 }, () => edge.store.startOfHistory(query)));
@@ -204,14 +204,14 @@ describe("an edge", () => {
   });
 });
 
-describe("a member's rejection", () => {
+describe("a member's refusal of an edge", () => {
   it.each([
     ["member_unfit", "starts", false],
     ["member_too_old", "starts", true],
     ["member_too_old", "serves", false],
     ["edge_too_old", "serves", true],
     ["history_differs", "serves", true],
-  ])("with %s while the edge %s stops the edge: %s", async (code, phase, stops) => {
+  ])("with the code %s, while the edge %s, is fatal to the edge: %s", async (code, phase, stops) => {
     const edge = await (phase === "starts" ? dialling() : fed());
     await edge.member.tell({ kind: "refusal", code, text: "the remedy" });
     await edge.pass(LIMITS.beatMs);

@@ -6,7 +6,7 @@ const at = (text: string, ...path: string[]): string | null => fieldValueAt(Buff
 const idOf = (written: string): string | null => at(`{"id":${written}}`, "id");
 const TEXT = fc.string({ unit: fc.constantFrom(...'a1 é😀"\\\n,:{}[]') });
 
-it("fieldValueAt returns the same text for equal values, and different texts for different ones", () => {
+it("JSON field extraction returns the same text for equal values, and different text for different values", () => {
   const classes = [
     ["1500", "1500.0", "1.5e3", "15E+2", "150000e-2"],
     ["0", "-0", "0.00"],
@@ -18,18 +18,18 @@ it("fieldValueAt returns the same text for equal values, and different texts for
   expect(new Set([null, ...classes.flat()]).size).toBe(classes.length + 1);
 });
 
-it("fieldValueAt returns null unless a complete string or number is at the path", () => {
+it("JSON field extraction returns null unless the path leads to a complete string or number", () => {
   for (const written of ["null", "true", "{}", "[1]", "nan", "", '"\\x"', `"${"x".repeat(2_000)}"`])
     expect(idOf(written), written).toBeNull();
   for (const text of ["", "7", '{"id":12', '{"a":{"id":1}}', '{"i":1,"idx":1}', '["id",1]', "[".repeat(1e5)])
     expect(at(text, "id")).toBeNull();
 });
 
-it("fieldValueAt tolerates a byte order mark, -inf and a trailing NUL from firmware", () => {
+it("JSON field extraction tolerates firmware quirks: a byte order mark, -inf and a trailing NUL", () => {
   expect(at('\ufeff {"t":-inf,"\\u0069d":7}\0', "id")).toBe(idOf("7"));
 });
 
-it("fieldValueAt finds a field among any other values, and never a wrong value in a truncated payload", () => {
+it("JSON field extraction finds a field in any document, and never returns a wrong value from a truncated one", () => {
   const id = fc.oneof(TEXT, fc.double({ noNaN: true, noDefaultInfinity: true }));
   fc.assert(
     fc.property(fc.jsonValue({ maxDepth: 3 }), TEXT, id, fc.nat(), (other, key, value, number) => {

@@ -1,4 +1,4 @@
-/** One scan for many paths gives the same results as the search for each path in release 1.0.0. */
+/** Tests that the JSON field scanner, which finds many paths in one scan, gives the same results as release 1.0.0. */
 import fc from "fast-check";
 import { expect, it } from "vitest";
 import { ANALYSED_CHARACTERS_MAX } from "../../../common/fields.js";
@@ -50,7 +50,7 @@ function json(depth: number): fc.Arbitrary<string> {
   );
 }
 
-/** JSON in which bytes are inserted, replaced or cut off. The insertions are written in Latin-1. */
+/** Generates damaged JSON, with bytes inserted, replaced or cut off. Inserted text is encoded as Latin-1. */
 const PAYLOAD = fc
   .tuple(
     mostly([""], [" ", "\ufeff"]),
@@ -87,7 +87,7 @@ function compare(names: readonly string[], payloads: readonly Uint8Array[]): num
       const value = fields(path);
       same(value?.number ?? null, reference.numberAt(payload, path));
       same(value?.text ?? null, reference.textAt(payload, path));
-      // The `match` field of a request is never the whole payload.
+      // Skip the empty path, which means the whole payload, because request-reply never matches on the whole payload.
       if (path.length > 0) same(first.get(name)?.canonical() ?? null, reference.fieldValueAt(payload, path));
       if (value === undefined) continue;
       if (path.length > 1) nested += 1;
@@ -101,7 +101,7 @@ function compare(names: readonly string[], payloads: readonly Uint8Array[]): num
   return nested;
 }
 
-it("the scanner matches release 1.0.0 for any paths in valid and damaged payloads", () => {
+it("the JSON field scanner gives the same results as release 1.0.0 for valid and damaged payloads", () => {
   const numRuns = sample(200, 2_000);
   const names = fc.array(PATH, { minLength: 1, maxLength: 60, size: "max" });
   let nested = 0;
@@ -114,7 +114,7 @@ it("the scanner matches release 1.0.0 for any paths in valid and damaged payload
   expect(nested).toBeGreaterThan(numRuns);
 });
 
-it("the scanner matches release 1.0.0 for repeated keys, overlapping selections and the size limits", () => {
+it("the JSON field scanner gives the same results as release 1.0.0 for repeated keys, overlapping paths and size limits", () => {
   const texts = [
     '{"a":{"b":1},"a":{"c":2}}',
     '{"a":{"b" 1},"a":{"b":2},"b":3}',
@@ -129,7 +129,7 @@ it("the scanner matches release 1.0.0 for repeated keys, overlapping selections 
   );
 });
 
-it("the scanner matches release 1.0.0 for paths with more steps than it caches", () => {
+it("the JSON field scanner gives the same results as release 1.0.0 for paths too long for its cache", () => {
   const keys = ["a", "b", "c"];
   const members = keys.map((key) => `"${key}":${'{"x":0,"x":'.repeat(500)}1${"}".repeat(500)}`);
   const payload = Buffer.from(`{${members}}`);

@@ -1,4 +1,4 @@
-/** The signed event ids of an app. Browsers keep them across deploys, so later builds must accept them. */
+/** Tests the signed event ids that applications issue. Browsers keep them across deploys, so later builds must accept them. */
 import { expect, it } from "vitest";
 import { filtersOf } from "../../../src/embed/streams/options.js";
 import { type IdScope, SignedIds, type VerifiedId } from "../../../src/embed/streams/signed-ids.js";
@@ -19,19 +19,19 @@ function idsOf(topics: StreamOptions["topics"], scope: Omit<IdScope, "route"> = 
   return new SignedIds("golden-secret", { route: "/events", ...scope }, filtersOf({ topics }));
 }
 
-/** Returns the expected contents of an id in which all `topics` have the same lower bound. */
+/** Returns the expected decoded form of an event id in which all `topics` start at the same position. */
 function contents(topics: readonly string[], bound = BOUND): VerifiedId {
   const bounds = new Map(topics.map((topic) => [topic, bound]));
   return { cursor: CURSOR, suffixes: "", bounds, allBounds: [bound], removed: "none", latestDateMs: 0 };
 }
 
-it("signing and verifying match the two id forms of release 1.0.0", () => {
+it("signed event ids from release 1.0.0 are still accepted, and are still generated identically", () => {
   expect(idsOf(TOPICS).verify(storedId("simple"))).toEqual(contents(TOPICS, CURSOR));
   expect(idsOf(TOPICS).idOf(CURSOR, null)).toBe(storedId("simple"));
   expect(idsOf(TOPICS, { until: "end" }).ended).toBe(storedId("end"));
 });
 
-it("a stored id with a user verifies, also after the filters have changed", () => {
+it("a saved event id that was signed for a user is accepted, even after the stream's filters have changed", () => {
   const id = storedId("user");
   expect(idsOf(TOPICS, ANA).verify(id)).toEqual(contents(TOPICS));
   expect(idsOf(["news", "rooms/a", "rooms/c"], ANA).verify(id)).toEqual({
@@ -40,21 +40,21 @@ it("a stored id with a user verifies, also after the filters have changed", () =
   });
 });
 
-it("a stored id keeps the suffixes of its cursor", () => {
+it("a saved event id keeps its suffixes, such as ~retained, when it is verified", () => {
   const verified = idsOf(TOPICS, ANA).verify(storedId("suffixes"));
   expect(verified).toEqual({ ...contents(TOPICS), suffixes: "~retained~open" });
 });
 
-it("a stored id with a date and no user verifies", () => {
+it("a saved event id with a date and no user is accepted", () => {
   const verified = idsOf(WITH_DATE).verify(storedId("dated"));
   expect(verified).toEqual({ ...contents([...TOPICS, "rooms/b"]), latestDateMs: JOINED_MS });
 });
 
-it("a stored id with the second signature for `until` verifies", () => {
+it("a saved event id for a stream with the `until` option is accepted", () => {
   expect(idsOf(TOPICS, { ...ANA, until: "end" }).verify(storedId("until"))).toEqual(contents(TOPICS));
 });
 
-it("a stored id keeps the separate bounds of filters that are catching up", () => {
+it("a saved event id keeps a separate start position for each filter that is still catching up", () => {
   expect(idsOf(WITH_DATE, ANA).verify(storedId("catch-up"))).toEqual({
     cursor: CURSOR,
     suffixes: "",
@@ -70,10 +70,13 @@ it("a stored id keeps the separate bounds of filters that are catching up", () =
   });
 });
 
-// An id lists the hashes of up to 16 filters, and holds power sums for more.
-it.each([16, 17])("a stored id for %i filters verifies after one filter has been replaced", (length) => {
-  // The id was issued for the rooms from 0, so the first is gone and the last is new.
-  const rooms = Array.from({ length }, (_, at) => `rooms/${at + 1}`);
-  const verified = idsOf(rooms, { user: 7 }).verify(storedId(`${length}-filters`));
-  expect(verified).toEqual({ ...contents(rooms.slice(0, -1)), removed: "names" });
-});
+// An event id lists the hashes of up to 16 filters, and uses a fixed-size digest for more, so test both formats.
+it.each([16, 17])(
+  "a saved event id for %i filters is accepted after one filter has been replaced",
+  (length) => {
+    // The id was issued for a list that starts at rooms/0. This list drops that room and adds a new one at the end.
+    const rooms = Array.from({ length }, (_, at) => `rooms/${at + 1}`);
+    const verified = idsOf(rooms, { user: 7 }).verify(storedId(`${length}-filters`));
+    expect(verified).toEqual({ ...contents(rooms.slice(0, -1)), removed: "names" });
+  },
+);

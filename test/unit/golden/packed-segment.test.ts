@@ -1,4 +1,4 @@
-/** A store with a compressed segment, as cluster version 7 first wrote it. Only reading is tested, because zlib versions differ. */
+/** Tests reading a compressed segment that cluster version 7 wrote. Writing is not compared, because zlib versions differ. */
 import { expect, it } from "vitest";
 import { Stream } from "../contracts/message-store.stream.js";
 import { PackedStore } from "../store/packed-store.js";

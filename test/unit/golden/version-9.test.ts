@@ -55,19 +55,19 @@ describe("loading the state records of version 9", () => {
   const load = (): Machine => Machine.load([...golden].map(([key, value]) => ({ key, value })));
   const noGap = { gapMessages: 0, gapSinceMs: 0, isGapLong: false, hasPlaceholder: false };
 
-  it("finds the hidden topic and the budget of imported readings", () => {
+  it("reads the internal topic that stores imported readings, and their disk quota", () => {
     const { topics, retention } = load();
     expect(topics.byName(importedTopicOf("old/é"))).toMatchObject({ nextOffset: 2, newestPosition: 2 });
     expect(retention.get(IMPORT_RULE.filter)).toEqual({ ...BUDGET, bytes: 2 ** 31 });
     expect(retention.uses()).toEqual([{ filter: "$imported/#", usedBytes: 183, addedBytes: 183 }]);
   });
 
-  it("reads the tags from before and after a crash", () => {
+  it("reads the event id tags from before and after a crash", () => {
     const { clusterVersion, streamTag, formerTags } = load();
     expect([clusterVersion, streamTag, formerTags]).toEqual([9, "p4y0", [{ tag: "k3x9", through: 2 }]]);
   });
 
-  it("reads 1,024 former tags", () => {
+  it("reads a list of 1,024 former event id tags", () => {
     const tags = Array.from({ length: 1_024 }, (_, at) => String(at).padStart(4, "0"));
     expect(decodeMeta(readGolden("former-tags-v9.txt").get("m")!)).toMatchObject({
       streamTag: "k3x9",
@@ -121,7 +121,7 @@ describe("loading the state records of version 9", () => {
       order: null,
       field: { ...noGap, score: 100 },
     },
-  ])("reads and writes the alarm watch of $topic", ({ rule, ...expected }) => {
+  ])("reads and writes the alarm state of the topic $topic", ({ rule, ...expected }) => {
     const watch = load().alarms.get(rule)!.watches.get(expected.topic)!;
     expect(watch).toMatchObject(expected);
     const writer = new ByteWriter(64);
@@ -152,10 +152,10 @@ it.each<Pick<WebhookDestination, "preset" | "url" | "chat">>([
   expect(Object.keys(PRESETS)).toContain(stored.preset);
 });
 
-it("the suffix that marks a prefix in the stored list of pending erasures is unchanged", () => {
+it("the stored list of topics to erase from disk still marks a name prefix with #", () => {
   expect(ANY_SUFFIX).toBe("#");
 });
 
-it("the name of the file that marks a disputed data directory is unchanged", () => {
+it('the data directory\'s marker file is still named "disputed"', () => {
   expect(NAMES.disputed).toBe("disputed");
 });

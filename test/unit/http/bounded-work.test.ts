@@ -1,4 +1,4 @@
-/** The components that bound a request's memory. test/integration/large-requests tests them on whole nodes. */
+/** Tests the components that limit a request's memory use. test/integration/large-requests tests them in running nodes. */
 import { IncomingMessage, ServerResponse } from "node:http";
 import { Socket } from "node:net";
 import fc from "fast-check";
@@ -52,7 +52,7 @@ it("a queued request is dropped on disconnect or timeout, and a failed request f
   expect(await turns.run("a", response(), async () => "done")).toBe("done");
 });
 
-it("a response serialized in chunks equals the output of JSON.stringify", () => {
+it("a JSON response that is serialized in chunks equals the output of JSON.stringify", () => {
   const long = Array(3).fill("😀\0".repeat(5_000));
   fc.assert(
     fc.property(fc.jsonValue(), fc.boolean(), (value, isLong) => {
@@ -73,7 +73,7 @@ it("validation of a list stops at the first invalid item, even in a nested list"
   expect([...seen]).toEqual([0, 1, 2]);
 });
 
-it("a long list that matches only one option of a union is accepted in full", () => {
+it("request validation accepts a whole long list that matches only one alternative of a union type", () => {
   const list = Array(1_000).fill(1);
   expect(parsed(list, z.union([z.array(z.string()), z.array(z.number())]))).toEqual(list);
 });

@@ -6,7 +6,7 @@ import type { StoredMessage } from "../../../src/state-machine/message.js";
 
 const EMPTY = new Uint8Array();
 
-/** Each run is a message count and their spacing in positions. `looks` counts the messages that are searched or read. */
+/** Runs guessLast on a topic built from [message count, spacing] pairs. The result's `looks` counts the messages examined. */
 async function guessed(runs: readonly (readonly [number, number])[], last: number, pageMax = 2_000) {
   const all: number[] = [];
   for (const [count, distance] of runs)
@@ -32,7 +32,7 @@ async function guessed(runs: readonly (readonly [number, number])[], last: numbe
   return { found: page?.messages.map(({ position }) => position), expected: all.slice(-last), looks };
 }
 
-it("at any spacing, guessLast returns exactly the last messages, or defers to a full search", async () => {
+it("the quick search for a topic's last N messages returns exactly those messages, or defers to a full search", async () => {
   const runs = fc.array(fc.tuple(fc.nat(150), fc.constantFrom(1, 2, 3, 50, 20_000)), { maxLength: 6 });
   const outcomes = new Set<boolean>();
   await fc.assert(
@@ -51,7 +51,7 @@ it("at any spacing, guessLast returns exactly the last messages, or defers to a 
 });
 
 it.each([19_000, 20_000, 21_000])(
-  "each message is read about once when the spacing changes from 20000 to %d",
+  "the quick search for the last N messages reads each about once when their spacing changes from 20000 to %d positions",
   async (distance) => {
     const { found, expected, looks } = await guessed(
       [

@@ -1,4 +1,4 @@
-/** How history reads yield to live traffic. */
+/** Tests how history reads are scheduled so that they do not slow down live traffic. */
 import { IncomingMessage, ServerResponse } from "node:http";
 import { Socket } from "node:net";
 import { setImmediate as nextTurn } from "node:timers/promises";
@@ -50,20 +50,20 @@ it("on a quiet node, history reads run concurrently", async () => {
   expect(await pagesOf(20, TEN)).toEqual({ a: 1_000 });
 });
 
-it("a busy node reads one page at a time, without a pause between them", async () => {
+it("a busy node runs history reads one page at a time, back to back", async () => {
   expect(await pagesOf(2_000, TEN)).toEqual({ a: 100 });
 });
 
-it("a user with one reader gets as much as a user with ten", async () => {
+it("a user with one history reader gets as many pages as a user with ten", async () => {
   expect(await pagesOf(2_000, [...TEN, ["b", 10]])).toEqual({ a: 51, b: 49 });
 });
 
-it("with 200 users, requests for small pages wait at most a second, but large pages keep queuing", async () => {
+it("with 200 users reading history, each request for a small page waits at most a second", async () => {
   const crowd = Array.from({ length: 200 }, (_, user) => [String(user), 10] as const);
   expect(Object.keys(await pagesOf(2_000, crowd, 20, 1_020))).toHaveLength(200);
   expect(Object.keys(await pagesOf(2_000, crowd, 1_000, 1_020))).toHaveLength(102);
 });
 
-it("a hung read does not block the others", async () => {
+it("a hung history read does not block other history reads", async () => {
   expect(await pagesOf(2_000, [["hangs", 60_000], ...TEN])).toEqual({ a: 90 });
 });

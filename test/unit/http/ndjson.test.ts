@@ -42,7 +42,7 @@ describe("splitting a body", () => {
   });
 });
 
-it("gap and deleted notices are one line each", () => {
+it("NDJSON notices about a gap or a deleted topic are one line each", () => {
   expect(gapLine("1-0-abcd", "5-0-abcd")).toBe('{"gap":{"after":"1-0-abcd","resumedAt":"5-0-abcd"}}\n');
   expect(deletedLine('a"b')).toBe('{"deleted":{"topic":"a\\"b"}}\n');
 });

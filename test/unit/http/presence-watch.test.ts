@@ -19,7 +19,7 @@ it.each([
   ["192.0.2.2", table("010200C0:C350", "00000007"), false],
   ["192.0.2.1", null, false],
 ])(
-  "the client at %s counts as lost only if its own socket keeps retransmitting (%#)",
+  "the HTTP client at %s counts as gone only if TCP keeps retransmitting on its socket (%#)",
   async (remoteAddress, text, isLost) => {
     const clock = new ManualClock();
     const read = async (): Promise<string> => text ?? Promise.reject(new Error("no such file"));

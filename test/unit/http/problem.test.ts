@@ -12,7 +12,7 @@ import { Cors } from "../../../src/protocols/http/request/origins.js";
 
 const CODES = Object.keys(ERROR_CODES) as ErrorCode[];
 
-describe("a problem (RFC 9457)", () => {
+describe("an error response (RFC 9457 problem document)", () => {
   it.each(CODES)("for %s has a status, a title and a detail", (code) => {
     const { status, headers, body } = problemOf(code);
     expect(status).toBe(STATUS_BY_CODE[code]);

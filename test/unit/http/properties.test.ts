@@ -118,7 +118,7 @@ describe("a publish request's headers", () => {
   });
 });
 
-describe("a record", () => {
+describe("a message's JSON record", () => {
   const fields = (properties: Partial<MessageProperties>): unknown =>
     JSON.parse(`{"it":0${propertiesJson(stored(properties))}}`);
 

@@ -44,7 +44,7 @@ describe("a query", () => {
     ["/x?a=1+2%2B3", "1 2+3"],
     ["/x?%61=pra%C3%A7a", "praça"],
     ["/x?a=1#a=2", "1"],
-  ])("in %s yields the expected value for the parameter a", (url, expected) => {
+  ])('in the URL %s is parsed into the expected value of its parameter "a"', (url, expected) => {
     expect(new Query(url).one("a")).toBe(expected);
   });
 
@@ -202,7 +202,7 @@ describe("a topic in both the path and the query", () => {
     return pathname.replaceAll(/\/+/g, "/");
   };
 
-  it("is restored from the query after a proxy has normalized the path", () => {
+  it("is taken from the query if a proxy has normalized the path", () => {
     fc.assert(
       fc.property(name, part, (topic, rest) => {
         const whole = `/topics/${encodeURIComponent(topic)}${rest}${query(topic)}`;
@@ -217,14 +217,14 @@ describe("a topic in both the path and the query", () => {
   });
 
   it.each(["/topics/a/messages?topic=b", "/topics/a/messages?topic=a&topic=a"])(
-    "%s is not rewritten, because proxy normalization cannot explain it",
+    "%s is left unchanged, because a proxy could not have caused the mismatch",
     (url) => {
       expect(withTopicInPath(url)).toBe(url);
     },
   );
 });
 
-describe("a publish target", () => {
+describe("a publish request's URL", () => {
   it("without options has the defaults", () => {
     expect(publishTargetOf("/topics/a/messages")).toEqual({
       name: "a",
@@ -273,7 +273,7 @@ describe("a publish target", () => {
     );
   });
 
-  it("is cached by URL unless the URL is long, and never returned for another URL", () => {
+  it("is parsed once and cached, unless it is long", () => {
     const targets = new PublishTargets();
     expect(targets.of("/topics/a/messages")).toBe(targets.of("/topics/a/messages"));
     for (let i = 0; i < 10_000; i += 1) expect(targets.of(`/topics/${i}/messages`).name).toBe(String(i));
@@ -282,7 +282,7 @@ describe("a publish target", () => {
   });
 });
 
-it("a path allows the methods of every route that it matches", () => {
+it("the allowed HTTP methods of a path are those of all routes that match the path", () => {
   const table = new RouteTable();
   table.add("GET", "/topics/:topic");
   table.add(["PATCH", "HEAD"], "/topics/:topic");

@@ -1,4 +1,4 @@
-/** One declaration of a route validates its input, types its handler and gives its OpenAPI. */
+/** Tests that a single route declaration provides input validation, handler types and the OpenAPI description. */
 import { expect, expectTypeOf, it } from "vitest";
 import * as z from "zod";
 import { flag, queryOf } from "../../../src/protocols/http/request/query.js";
@@ -15,7 +15,7 @@ const query = {
   code: z.string().length(2, "a code has two letters").optional(),
 };
 
-it("converts parameters to their declared types, and fills in the defaults", () => {
+it("a route converts its parameters to their declared types, and fills in the defaults", () => {
   expect(queryOf("/?name=a+b&other=1", query)).toEqual({ name: "a b", limit: 3, all: false });
   expect(queryOf("/?name=7&limit=09&all=true&order=up&tag=x", query)).toEqual({
     name: "7",
@@ -37,13 +37,13 @@ it.each([
   ["name=a&all=2", "?all= is either true or false"],
   ["name=a&order=left", "?order= is one of up, down"],
   ["name=a&code=abc", "a code has two letters"],
-])("rejects the query ?%s with a specific message", (text, message) => {
+])("a route rejects the query ?%s with a specific message", (text, message) => {
   expect(() => queryOf(`/?${text}`, query)).toThrow(
     expect.objectContaining({ code: "invalid_request", message }),
   );
 });
 
-it("decodes each path segment once, and rejects an invalid one with its schema's error code", () => {
+it("a route rejects an invalid path segment with the error code that the segment's schema declares", () => {
   const fields = { ...topicParams, id: z.string().min(2, "an id has two characters") };
   const read = (url: string): object => paramsOf(url, "/topics/:topic/parts/:id", fields);
   expect(read("/topics/a%2Fb/parts/%2541?id=x")).toEqual({ topic: "a/b", id: "%41" });

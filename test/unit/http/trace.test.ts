@@ -1,4 +1,4 @@
-/** W3C Trace Context between headers and properties. */
+/** Tests the conversion of W3C Trace Context between HTTP headers and message properties. */
 import { expect, it } from "vitest";
 import { limits } from "../../../src/base/limits/limits.js";
 import { propertyHeaders } from "../../../src/protocols/http/message/properties.js";

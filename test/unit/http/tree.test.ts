@@ -36,7 +36,7 @@ function plainRows(
   });
 }
 
-it("the tree's rows match a naive implementation, at any offset and with any branches open", async () => {
+it("the topic tree's rows match a naive implementation, at any offset and with any branches open", async () => {
   const few = fc.array(anyName, { maxLength: 8 });
   const all = fc.uniqueArray(anyName.filter(Boolean), { maxLength: 40, size: "max" });
   await fc.assert(
@@ -73,7 +73,7 @@ it("the tree's rows match a naive implementation, at any offset and with any bra
   );
 });
 
-it("new topics are sorted in incrementally, and a list already returned never changes", () => {
+it("adding topics keeps the topic list sorted, and does not modify a list that was returned earlier", () => {
   const list = new TopicList();
   const add = (...names: string[]): void => {
     for (const name of names) list.add({ name } as Topic);
@@ -106,7 +106,7 @@ it("a search over many topics yields to the event loop", async () => {
   expect(turns).toBeGreaterThanOrEqual(5);
 });
 
-it("a large selection is cached briefly, only if staleness is allowed, and per set of permissions", async () => {
+it("a large topic search result is cached briefly for requests that have the same permissions and accept stale data", async () => {
   const clock = new ManualClock();
   let all = fleet(20_000);
   const selections = new Selections({ inOrder: async () => all }, clock);

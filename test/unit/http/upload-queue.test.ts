@@ -37,7 +37,7 @@ function setUp() {
   return { clock, writes, drained, reader, outcomes, upload };
 }
 
-it("with forty concurrent uploads of 4 MiB, accepts all within the memory limit", () => {
+it("forty concurrent uploads of 4 MiB all succeed without exceeding the memory limit", () => {
   const { clock, reader, outcomes, upload } = setUp();
   const senders = Array.from({ length: 40 }, () => upload(64));
   let peakBytes = 0;
@@ -51,7 +51,7 @@ it("with forty concurrent uploads of 4 MiB, accepts all within the memory limit"
   expect([reader.bytesUnderWay, clock.nextTimerMs]).toEqual([0, null]);
 });
 
-it("with 200 concurrent uploads of 192 KiB, pauses them at their first chunk and accepts all", () => {
+it("200 concurrent uploads of 192 KiB are paused at their first chunk, and all succeed later", () => {
   const { clock, outcomes, upload } = setUp();
   const senders = Array.from({ length: 200 }, () => upload(3));
   for (let ms = 0; ms < 1_000; ms += 1) {
@@ -62,7 +62,7 @@ it("with 200 concurrent uploads of 192 KiB, pauses them at their first chunk and
 });
 
 it.each(["the queue drains", "ten seconds pass"])(
-  "with a saturated write queue, pauses a large upload until %s",
+  "when the write queue is saturated, a large upload is paused until %s",
   (end) => {
     const { clock, writes, drained, outcomes, upload } = setUp();
     writes.saturated = true;
@@ -80,7 +80,7 @@ it.each(["the queue drains", "ten seconds pass"])(
   },
 );
 
-it("when many uploads have waited ten seconds for commits, still continues them one at a time", () => {
+it("uploads that have waited ten seconds for a saturated write queue continue one at a time", () => {
   const { clock, writes, outcomes, upload } = setUp();
   writes.saturated = true;
   const senders = Array.from({ length: 10 }, () => upload(8));
@@ -90,7 +90,7 @@ it("when many uploads have waited ten seconds for commits, still continues them 
   expect(outcomes).toEqual([8]);
 });
 
-it("when an upload stalls during its turn, lets the next one continue", () => {
+it("when the active upload stalls, the next waiting upload continues", () => {
   const { clock, outcomes, upload } = setUp();
   upload(200)(199);
   const send = upload(8);
@@ -101,13 +101,13 @@ it("when an upload stalls during its turn, lets the next one continue", () => {
   expect(outcomes).toEqual([8]);
 });
 
-it("accepts a single body that exceeds the shared memory limit but not its route's limit", () => {
+it("a single upload may exceed the shared memory limit if it is within its route's limit", () => {
   const { outcomes, upload } = setUp();
   upload(400)();
   expect(outcomes).toEqual([400]);
 });
 
-it("does not time out an upload while the node has paused it", () => {
+it("an upload does not time out while the node has paused it", () => {
   const clock = new ManualClock();
   const watch = new UploadWatch(clock, 30_000);
   const response = { req: new IncomingMessage(new Socket()).pause() };

@@ -48,7 +48,7 @@ async function open(): Promise<{ readonly stream: WebSocketStream; readonly sock
 
 const turn = (): Promise<void> => new Promise((resolve) => setImmediate(resolve));
 
-it("a message larger than the CONNECT limit pauses reading until the server has responded", async () => {
+it("a WebSocket message over the CONNECT size limit pauses reading until the server has responded", async () => {
   const { stream, socket } = await open();
   const message = Buffer.alloc(limits.webSocketMessageBytesMax, 3);
   const whole = bytesFrom(stream, message.length);
@@ -61,7 +61,7 @@ it("a message larger than the CONNECT limit pauses reading until the server has 
   expect((await whole).equals(message)).toBe(true);
 });
 
-it("small fragments that add up to more than the CONNECT limit also pause reading", async () => {
+it("small WebSocket fragments that add up to more than the CONNECT size limit pause reading", async () => {
   const { stream, socket } = await open();
   stream.resume();
   const fragment = clientFrame(Opcode.Continuation, Buffer.alloc(1_000), { fin: false });
@@ -71,7 +71,7 @@ it("small fragments that add up to more than the CONNECT limit also pause readin
   expect(socket.bytesRead).toBeLessThan(2 * limits.connectPacketBytesMax + 3 * CHUNK_BYTES);
 });
 
-it("complete messages do not pause reading, however many arrive", async () => {
+it("small, complete WebSocket messages never pause reading, however many arrive", async () => {
   const { stream, socket } = await open();
   const message = clientFrame(Opcode.Binary, Buffer.alloc(CHUNK_BYTES));
   for (let i = 0; i < 32; i += 1) client.write(message);

@@ -9,7 +9,7 @@ const post = (...lines: string[]): string =>
   ["POST /a?b HTTP/1.1", "Host: x", "Content-Length: 2", ...lines, "", "hi"].join("\r\n");
 const read = (text: string) => readWholePost(Buffer.from(text, "latin1"));
 
-it("the fast path parses the target, headers and body of a complete POST", () => {
+it("the fast HTTP parser reads the target, headers and body of a complete POST", () => {
   expect(read(post("connection: Keep-Alive", "X-Two: a: b"))).toEqual({
     url: "/a?b",
     headers: { host: "x", "content-length": "2", connection: "Keep-Alive", "x-two": "a: b" },
@@ -45,7 +45,7 @@ it.each([
   expect(read(text)).toBeNull();
 });
 
-/** The requests that Node's server finds in the text, or its error. */
+/** Parses the text with Node's HTTP server, and returns the requests that it finds, or its error. */
 async function readByNode(text: string): Promise<unknown[]> {
   const found: unknown[] = [];
   const server = createServer((request, response) => {
@@ -62,7 +62,7 @@ async function readByNode(text: string): Promise<unknown[]> {
   return found;
 }
 
-it("the fast path agrees with Node's parser on every request it accepts, and on where it ends", async () => {
+it("the fast HTTP parser agrees with Node's parser on every request that it accepts", async () => {
   const piece = fc.oneof(
     fc.constantFrom(
       "",

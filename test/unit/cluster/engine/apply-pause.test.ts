@@ -5,7 +5,7 @@ import { pb } from "../../../../cluster/engine/patches/engine.js";
 
 import { entriesOf, Member } from "./member.js";
 
-test("a paused state machine gets no entries, and the batch is read from the log only once", async () => {
+test("a batch of committed entries is read from the log only once, even if the state machine pauses within it", async () => {
   let isHeld = false;
   const member = await Member.start(entriesOf(2, 10), { isHeld: () => isHeld });
   const { core, log } = member;
@@ -22,7 +22,7 @@ test("a paused state machine gets no entries, and the batch is read from the log
   expect(read).toHaveBeenCalledTimes(1);
 });
 
-test("a snapshot that arrives during a pause replaces the rest of the batch", async () => {
+test("a snapshot that arrives while the state machine is paused replaces the entries that are still to be applied", async () => {
   const member = await Member.start(entriesOf(2, 10));
   member.hear({ index: 11, commit: 11 });
   member.core.ready();

@@ -1,4 +1,4 @@
-/** The search for membership changes before and after an election. */
+/** Tests how a member looks for pending membership changes in its log, before and after an election. */
 import { expect, test, vi } from "vitest";
 import { pb } from "../../../../cluster/engine/patches/engine.js";
 
@@ -9,7 +9,7 @@ function timeOut({ core }: Member): string {
   return core.status().role;
 }
 
-test("a member with 300 MiB of unapplied entries campaigns without reading them", async () => {
+test("a member with 300 MiB of unapplied entries starts an election without reading them", async () => {
   const member = await Member.start(entriesOf(2, 300, new Uint8Array(MIB)));
   member.hear({ index: 301, commit: 301 });
   const read = vi.spyOn(member.log, "entries");

@@ -1,4 +1,4 @@
-/** The engine's internals stay in one folder, so that an update of the engine has one place to check. */
+/** Checks that only one folder uses the consensus engine's internals, so that an engine update needs checking only there. */
 import { expect, test } from "vitest";
 import { readSources } from "../../../tidy/source.js";
 

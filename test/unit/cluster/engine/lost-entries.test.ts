@@ -18,7 +18,7 @@ test("a heartbeat commits entries only if the log ends in the leader's term", as
   expect(member.core.status()).toMatchObject({ term: 2, commit: 2 });
 });
 
-test("an append that contradicts a committed entry is not acknowledged, and is fatal once committed", async () => {
+test("a follower does not acknowledge an append that conflicts with its committed entries, and fails with log_diverged if the leader commits it", async () => {
   const member = await committedThrough4();
   member.hear({ term: 2, index: 2, entries: OF_TERM_2, commit: 2 });
   expect(member.core.hasReady()).toBe(false);
@@ -33,13 +33,13 @@ test("an append that repeats committed entries is acknowledged", async () => {
   expect((await member.round()).messages).toMatchObject([{ index: 4, reject: false }]);
 });
 
-test("an abstaining member does not campaign", async () => {
+test("a member that abstains from voting does not start an election", async () => {
   const member = await Member.start([], { isAbstaining: () => true });
   for (let tick = 0; tick < 30; tick += 1) member.core.tick();
   expect(member.core.status().role).toBe("follower");
 });
 
-test("a member that has given up its vote in a term rejects a candidate of that term, and persists that", async () => {
+test("a member that has given up its vote for a term rejects that term's candidates", async () => {
   const member = await Member.start([]);
   member.core.giveUpVoteIn(5);
   member.hear({ kind: MSG_VOTE, term: 5, index: 9 });

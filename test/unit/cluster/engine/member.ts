@@ -1,4 +1,4 @@
-/** One member with the real engine, to which a test sends the messages of its peer. */
+/** Runs one member on the real consensus engine. The test plays its peer by sending it messages. */
 import { vi } from "vitest";
 import {
   EMPTY_CONF_STATE,
@@ -13,7 +13,7 @@ import { type CoreOptions, type CoreReady, RaftCore } from "../../../../cluster/
 import { emptyLogImage, MemoryLog } from "../../../support/memory-log.js";
 
 export const MIB = 1024 * 1024;
-/** The smallest possible entry, of 33 bytes. Releases that do not limit the entry count put FULL_APPEND of them in a 1 MiB append. */
+/** This is the smallest possible entry. Older releases, which do not limit the count, fit FULL_APPEND of these in a 1 MiB append. */
 export const SMALL = new Uint8Array(33);
 export const FULL_APPEND = Math.floor(MIB / SMALL.length);
 
@@ -68,7 +68,7 @@ export class Member {
     return ready;
   }
 
-  /** Wins term 2 and finds that the other member has only index 1. Returns the number of entries in each append that follows. */
+  /** Makes this member the leader of a follower that has only entry 1. Returns the entry count of each append that it then sends. */
   async lead(): Promise<number[]> {
     const last = this.log.lastIndex();
     this.core.campaign();

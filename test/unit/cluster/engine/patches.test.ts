@@ -1,4 +1,4 @@
-/** Tests each of our patches to the real consensus engine. They replace its internals, so they fit only one version of it. */
+/** Tests our patches to the consensus engine. The patches replace engine internals, so they fit only one engine version. */
 import { readFileSync } from "node:fs";
 import { expect, test, vi } from "vitest";
 import { MSG_APPEND_RESPONSE, type RaftEntry } from "../../../../cluster/base/types.js";
@@ -14,7 +14,7 @@ test("the installed engine is the version that the patches were written for", ()
   expect(manifest("node_modules/@coaty/consensus.raft/package.json").version).toBe("1.0.0");
 });
 
-test("a follower applies six full appends of small entries that are queued behind an unapplied stored entry", async () => {
+test("a follower applies six 1 MiB appends of tiny entries in order, after an older entry from its stored log", async () => {
   const follower = await Member.start(entriesOf(2, 1));
   const last = 2 + 6 * FULL_APPEND;
   for (let index = 2; index < last; index += FULL_APPEND)
@@ -25,7 +25,7 @@ test("a follower applies six full appends of small entries that are queued behin
   expect(messages.at(-1)).toMatchObject({ index: last, reject: false });
 });
 
-test("applyBytesMax limits the stored and the unwritten entries of a round together", async () => {
+test("applyBytesMax limits the total size of the entries applied per round, whether or not they are on disk yet", async () => {
   const follower = await Member.start(entriesOf(2, 3), { applyBytesMax: 2 * SMALL.length });
   const rounds: number[][] = [];
   for (const index of [4, 6, 8]) {

@@ -70,7 +70,7 @@ test("messages are ignored before open() and after stop()", async () => {
   expect(core.status()).toMatchObject({ term: 1, leaderId: "" });
 });
 
-test("a panic in the engine is reported to onBroken and not thrown at the caller", async () => {
+test("an exception in the consensus engine is reported to the onBroken callback and not thrown at the caller", async () => {
   const core = await loadedCore(["1", "2", "3"]);
   core.open();
   const entries = [{ index: 1, term: 7, kind: EntryKind.Command, data: payload }];
@@ -78,7 +78,7 @@ test("a panic in the engine is reported to onBroken and not thrown at the caller
   expect(onBroken.mock.calls).toMatchObject([[{ code: "invariant" }]]);
 });
 
-test("a follower acknowledges entries and a repeated commit notice, but not the first notice", async () => {
+test("a follower responds to a commit notice only if the notice is repeated or does not match its log", async () => {
   const core = await loadedCore(["1", "2", "3"]);
   core.open();
   const entries = [{ term: 2, index: 2, kind: EntryKind.Command, data: payload }];
@@ -111,13 +111,16 @@ test.each([
   ["its leader hung up", "3", true, 3],
   ["its leader is silent", "3", false, 10],
   ["another follower hung up", "2", true, 10],
-])("when %s, a follower campaigns after the expected number of ticks", async (_, peer, hasHungUp, ticks) => {
-  const core = await follower();
-  core.reportUnreachable(peer, hasHungUp);
-  expect(ticksUntilCampaign(core)).toBe(ticks);
-});
+])(
+  "when %s, a follower starts an election after the expected number of ticks",
+  async (_, peer, hasHungUp, ticks) => {
+    const core = await follower();
+    core.reportUnreachable(peer, hasHungUp);
+    expect(ticksUntilCampaign(core)).toBe(ticks);
+  },
+);
 
-test("a follower stays with a leader that disconnected but still sends heartbeats, and returns to the full election timeout", async () => {
+test("a follower starts no election while a disconnected leader's heartbeats still arrive", async () => {
   const core = await follower();
   core.reportUnreachable("3", true);
   for (let ticks = 0; ticks < 20; ticks += 1) {
@@ -128,14 +131,14 @@ test("a follower stays with a leader that disconnected but still sends heartbeat
   expect(ticksUntilCampaign(core)).toBe(10);
 });
 
-test("after a leader disconnects, its successor gets the full election timeout", async () => {
+test("the election timeout, shortened when a leader disconnects, returns to normal under the next leader", async () => {
   const core = await follower();
   core.reportUnreachable("3", true);
   core.receive({ ...HEARTBEAT, from: "2", term: 3 });
   expect(ticksUntilCampaign(core)).toBe(10);
 });
 
-test("after the leader disconnects, an unsuccessful campaign is also retried after the shortened timeout", async () => {
+test("after the leader disconnects, a failed election is retried after the shortened election timeout", async () => {
   const core = await follower();
   core.reportUnreachable("3", true);
   for (let ticks = 0; ticks < 5; ticks += 1) core.tick();

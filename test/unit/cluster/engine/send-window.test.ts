@@ -1,4 +1,4 @@
-/** The limit on the data that a follower has not acknowledged, and recovery from lost messages. */
+/** Tests the send window, which limits the data that a follower has not acknowledged, and recovery from lost messages. */
 import { expect, test } from "vitest";
 import { EMPTY_CONF_STATE, MSG_APPEND_RESPONSE, type PeerMessage } from "../../../../cluster/base/types.js";
 import { pb } from "../../../../cluster/engine/patches/engine.js";
@@ -30,7 +30,7 @@ async function connect(leader: Member, follower: Member): Promise<void> {
 }
 
 test.each([1, 4])(
-  "with entries of %i KiB, 50 heartbeat responses add nothing to a full window",
+  "with the send window full of %i KiB entries, 50 heartbeat responses make the leader send no more entries",
   async (kib) => {
     const { leader, inFlight } = await withFullWindow(kib);
     const more = (await afterHeartbeats(leader, 50)).flatMap(({ entries }) => entries);
@@ -45,14 +45,17 @@ test.each([
   ["appends", 4],
   ["acknowledgements", 1],
   ["acknowledgements", 4],
-])("when all %s of a window of %i KiB entries are lost, the follower catches up", async (lost, kib) => {
-  const { leader, entries, inFlight } = await withFullWindow(kib);
-  const follower = await Member.start(entries.slice(0, lost === "appends" ? 1 : 1 + inFlight), { id: "2" });
-  await connect(leader, follower);
-  expect(follower.core.applied).toBe(102);
-});
+])(
+  "a follower catches up after all %s are lost for a full send window of %i KiB entries",
+  async (lost, kib) => {
+    const { leader, entries, inFlight } = await withFullWindow(kib);
+    const follower = await Member.start(entries.slice(0, lost === "appends" ? 1 : 1 + inFlight), { id: "2" });
+    await connect(leader, follower);
+    expect(follower.core.applied).toBe(102);
+  },
+);
 
-test("probes without a response stay within the window, and the follower catches up if all are lost", async () => {
+test("the leader's unanswered probes of a follower's log never exceed the send window", async () => {
   const { leader, entries } = await withFullWindow(1);
   leader.core.reportUnreachable("2");
   expect((await afterHeartbeats(leader, 50)).flatMap(({ entries }) => entries).length).toBe(16);
@@ -62,7 +65,7 @@ test("probes without a response stay within the window, and the follower catches
 });
 
 test.each([1, 4])(
-  "when the log is compacted past a full window of %i KiB entries, a snapshot is offered",
+  "the leader offers a snapshot when a full send window of unacknowledged %i KiB entries is compacted away",
   async (kib) => {
     const { leader } = await withFullWindow(kib);
     const snapshot = { index: 50, term: 1, confState: { ...EMPTY_CONF_STATE, voters: ["1", "2"] } };

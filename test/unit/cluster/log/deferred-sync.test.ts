@@ -37,7 +37,7 @@ function damaged(disk: SimulatedDisk, index: number): SimulatedDisk {
 }
 
 it.each(["fsync", "acked", "os"] as const)(
-  "a log opens with durability %s after a hole among deferred appends, and reports a possible loss",
+  "with durability %s, a log with a damaged unsynced entry opens and reports a possible loss",
   async (mode) => {
     const disk = new SimulatedDisk();
     await append(await opened(disk), "now", "deferred", "deferred", "deferred");
@@ -46,7 +46,7 @@ it.each(["fsync", "acked", "os"] as const)(
   },
 );
 
-it("the frames after a hole in a reused segment file are not recovered later", async () => {
+it("in a reused segment file, entries that followed a damaged unsynced entry never reappear", async () => {
   const disk = new SimulatedDisk();
   const first = await opened(disk);
   await append(first, ...Array<SyncTiming>(20).fill("now"));
@@ -71,13 +71,13 @@ it.each<[string, (log: SegmentLog) => Promise<void>]>([
   for (const index of [1, 2]) await expect(opened(damaged(disk, index))).rejects.toMatchObject(CORRUPT);
 });
 
-it("a hole is corruption once the node has become a member of a cluster", async () => {
+it("in a cluster member's log, a damaged unsynced entry is reported as corruption", async () => {
   const disk = new SimulatedDisk();
   await append(await opened(disk, "os"), "deferred", "never", "never");
   await expect(opened(damaged(disk, 2), "os")).rejects.toMatchObject(CORRUPT);
 });
 
-it("a possible loss is reported until it is accepted, and not after a clean shutdown", async () => {
+it("a possible loss of unsynced entries is reported at each start until the node accepts the loss", async () => {
   const first = new SimulatedDisk();
   await append(await opened(first), "deferred");
   const disk = first.afterPowerLoss();
@@ -91,7 +91,7 @@ it("a possible loss is reported until it is accepted, and not after a clean shut
   expect([last.lastIndex(), last.deferred.mayHaveLostEntries()]).toEqual([log.lastIndex(), false]);
 });
 
-it("a deferred append makes one disk call, and after a failed sync every later call fails", async () => {
+it("an append with a deferred sync makes one disk call, and all calls fail after a failed sync", async () => {
   const disk = new SimulatedDisk();
   const log = await opened(disk);
   await append(log, "deferred");
@@ -111,7 +111,7 @@ it("a frame is not counted as synced by a sync that began before it was written"
   expect(syncer.synced).toBe(1);
 });
 
-it("the empty unsynced.mark file that release 1.1.0 leaves after a crash signals a possible loss", async () => {
+it("a log reports a possible loss if it finds the empty unsynced.mark file from a crash of release 1.1.0", async () => {
   const disk = new SimulatedDisk();
   await append(await opened(disk), "now");
   expect((await opened(disk.copy())).deferred.mayHaveLostEntries()).toBe(false);

@@ -99,7 +99,7 @@ describe("the directory lock", () => {
     expect(outcomes.map(({ said }) => said).sort()).toEqual([...Array(4).fill("directory_locked"), "held"]);
   });
 
-  it("goes to one of many that try at the same moment", async () => {
+  it("goes to exactly one of many simultaneous attempts", async () => {
     for (let round = 0; round < 25; round += 1) {
       const tries = await Promise.allSettled(Array.from({ length: 8 }, () => lockDirectory(directory)));
       const held = tries.flatMap((each) => (each.status === "fulfilled" ? [each.value] : []));

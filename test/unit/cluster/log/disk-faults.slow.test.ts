@@ -85,7 +85,7 @@ it("ENOSPC while removing a spare segment is reported as disk_full, and names th
 });
 
 describe("a log whose Nth disk call fails", () => {
-  it("is tested with a script that rolls, recycles and drops segments", async () => {
+  it("is tested with a script that really creates, reuses and deletes segments", async () => {
     const disk = new SimulatedDisk(seededRandom(1));
     await live(disk);
     const names = disk.paths().map((path) => path.replace("/data/log/", ""));

@@ -1,4 +1,4 @@
-/** Tests end.mark, which records the log's end, so that a damaged last frame is corruption and is not truncated as a torn write. */
+/** Tests end.mark, the file that records where the log ends. It lets startup tell a damaged last frame from a torn write. */
 import { describe, expect, it } from "vitest";
 import { decodeEndMark, END_MARK_NAME, encodeEndMark } from "../../../../cluster/log/end-mark.js";
 import { SegmentLog } from "../../../../cluster/log/segment-log.js";
@@ -40,7 +40,7 @@ async function lastIndexOf(disk: SimulatedDisk): Promise<number> {
 const CORRUPT = { code: "log_corrupt" };
 
 describe("the log's end.mark file", () => {
-  it("turns a flipped bit in the last frame into log_corrupt, and the segment is left unchanged", async () => {
+  it("lets a flipped bit in the last frame be reported as log_corrupt instead of being truncated", async () => {
     const disk = await written(3);
     const last = disk.content(segment(1)).lastIndexOf("JNGF");
     for (let bit = 0; bit < 8 * 550; bit += 61) {
@@ -54,7 +54,7 @@ describe("the log's end.mark file", () => {
     }
   });
 
-  it("turns a zeroed last frame or a missing segment into log_corrupt", async () => {
+  it("lets a zeroed last frame or a missing segment be reported as log_corrupt", async () => {
     const zeroed = await written(3);
     const bytes = Buffer.from(zeroed.content(segment(1)));
     bytes.fill(0, bytes.lastIndexOf("JNGF"));

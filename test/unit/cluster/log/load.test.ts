@@ -36,7 +36,7 @@ async function filled(beforeRead = async (): Promise<unknown> => undefined) {
 }
 
 test.each([1, 1_500, 1e6])(
-  "loads of %i bytes give the log's entries without a blocking read",
+  "loading the log in batches of %i bytes returns all its entries without a blocking read",
   async (bytes) => {
     const { log, blocked } = await filled();
     const all = readAll(log);
@@ -52,7 +52,7 @@ test.each([1, 1_500, 1e6])(
   },
 );
 
-test("a load finishes although its segment is compacted meanwhile", async () => {
+test("loading entries succeeds even if their segment is compacted meanwhile", async () => {
   const { log } = await filled(() => nodeDisk.idle(50));
   const expected = plain(log.entries(1, 2, 1e6));
   const [loaded] = await Promise.all([log.load(1, 1), log.compact(marker(39, 39))]);

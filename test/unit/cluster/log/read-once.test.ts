@@ -1,4 +1,4 @@
-/** How many bytes the log reads from disk when its records are larger than the batches that are requested. */
+/** Tests how many bytes the log reads from disk when one record is larger than the requested batch. */
 import { mkdtemp, rm } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
@@ -11,7 +11,7 @@ import { nodeDisk } from "../../../../common/node-disk.js";
 const RECORD_BYTES = 16_000_000;
 const BATCH_BYTES = 700_000;
 
-/** Returns the real disk, which adds the size of each read to `reads`. */
+/** Wraps the real disk so that the size of each read is added to `reads`. */
 function countingDisk(reads: number[]): Disk {
   const open: Disk["open"] = async (path, mode) => {
     const file = await nodeDisk.open(path, mode);
@@ -28,7 +28,7 @@ function countingDisk(reads: number[]): Disk {
 }
 
 test.each([4_000, 500_000, 4_000_000])(
-  "a 16 MB record with entries of %i bytes is read once and in batches, before and after a restart",
+  "a 16 MB log record with entries of %i bytes is read from disk only once, in batches",
   async (entryBytes) => {
     const dir = await mkdtemp(join(tmpdir(), "jangada-read-once-"));
     const reads: number[] = [];

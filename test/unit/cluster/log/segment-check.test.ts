@@ -1,4 +1,4 @@
-/** Scrubbing a log segment that takes several reads. */
+/** Tests the background integrity check on a log segment that is too large for one read. */
 import { expect, onTestFinished, test } from "vitest";
 import { SegmentLog } from "../../../../cluster/log/segment-log.js";
 import { SimulatedDisk } from "../../../support/simulated-disk.js";
@@ -9,7 +9,7 @@ test.each([
   [100_000, 6],
   [300_000, 2],
 ])(
-  "a scrub of entries of %i bytes finds no damage until a bit of the last entry is flipped",
+  "the background check of a segment with %i-byte entries detects a flipped bit in the last entry",
   async (bytes, count) => {
     const disk = new SimulatedDisk();
     const log = new SegmentLog({

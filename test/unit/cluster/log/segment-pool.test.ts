@@ -26,7 +26,7 @@ it("when each snapshot frees two segments, the pool keeps reusing the same three
 });
 
 // Each attempt uses up the remaining space of a nearly full disk, so attempts must be rare.
-it("on a full disk, preallocating a spare is tried once, and again only after several segments were created on demand", async () => {
+it("on a full disk, a failed preallocation of a spare segment is not retried on every append", async () => {
   const disk = new SimulatedDisk(seededRandom(1));
   await disk.makeDirectory("/log");
   const open = disk.open.bind(disk);

@@ -1,4 +1,4 @@
-/** Injects each kind of fault into each disk call of taking snapshots. The last finished or the interrupted one must be intact. */
+/** Injects faults into each disk call while snapshots are taken. The latest snapshot must always be intact afterwards. */
 import { crc32 } from "node:zlib";
 import { describe, expect, it } from "vitest";
 import { FileSnapshotStore } from "../../../../cluster/log/file-snapshot-store.js";
@@ -135,7 +135,7 @@ describe("a reopened snapshot store", () => {
     ]);
   });
 
-  it("rereads a whole file once after distrust()", async () => {
+  it("reads a whole file again, once, after distrust() has cleared the known checksums", async () => {
     const disk = await withSnapshots();
     const store = storeOn(disk);
     await store.open();

@@ -94,7 +94,7 @@ describe("a handshake", () => {
     expect(outcome?.decision.refusal).toBe(code);
   });
 
-  test("ends before the proof when the acceptor has another secret", () => {
+  test("ends before the dialer sends its proof of the secret, if the two secrets differ", () => {
     expect(shake(node("1", { secret: new Uint8Array(4) }), node("2"))).toBeNull();
     expect(shake(node("1"), node("2", { secret: new Uint8Array(0) }))).toBeNull();
   });
@@ -130,7 +130,7 @@ describe("a handshake", () => {
     expect(first.verify(proof, () => null).decision.refusal).toBeNull();
   });
 
-  test("refuses the acceptor's own MAC reflected as the proof", () => {
+  test("refuses a dialer that sends the acceptor's own MAC back as its proof", () => {
     const accepting = new AcceptorHandshake(node("2"));
     const challenge = accepting.challenge(Buffer.from(new DialerHandshake(node("1"), "2", "control").hello));
     const mac = Buffer.from(challenge).subarray(-32);

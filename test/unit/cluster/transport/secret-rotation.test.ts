@@ -28,7 +28,7 @@ function outcome(dialer: HandshakeSelf, acceptor: HandshakeSelf): string {
   return dialing.verdict(Buffer.from(verdict))?.code ?? "ok";
 }
 
-it("peers connect only if they are at most one rotation step apart", () => {
+it("during a rotation of the cluster secret, two peers connect only if they are at most one step apart", () => {
   expect(STEPS.map((from) => STEPS.map((to) => outcome(node("1", from), node("2", to))))).toEqual([
     ["ok", "ok", "dialer refuses", "dialer refuses"],
     ["ok", "ok", "ok", "peer_unauthorized"],

@@ -123,7 +123,7 @@ describe("two nodes over TCP", () => {
     expect(one.hungUp).toEqual(["2", "2", "2"]);
   });
 
-  test("neither delay heartbeats nor report a dead link when bulk data saturates a slow network", async () => {
+  test("keep heartbeats on time while bulk data saturates a slow network", async () => {
     const [one, two] = [makePeer("1"), makePeer("2")];
     const proxy = await pairOf(one, two);
     await msUntilHeard(one, two);
@@ -155,7 +155,7 @@ describe("two nodes over TCP", () => {
     await until(() => here() >= 64);
   });
 
-  test("do not count their own stall as the peer's silence", async () => {
+  test("do not treat a pause of their own process as silence from the peer", async () => {
     const timings = { tickMs: 20, pingMs: 40, silenceMs: 200, acceptedSilenceMs: 200 };
     const [one, two] = [makePeer("1", { timings }), makePeer("2", { timings })];
     await pairOf(one, two);

@@ -1,4 +1,4 @@
-/** Encryption between peers, seen from a relay in the middle. */
+/** Tests encryption between peers by placing a relay between them. */
 import { once } from "node:events";
 import { type AddressInfo, connect, createServer, type Socket } from "node:net";
 import { expect, it, onTestFinished } from "vitest";
@@ -48,7 +48,7 @@ async function through(relay: Relay, one = makePeer("1"), two = makePeer("2")) {
   return { one, two, seen: () => seen };
 }
 
-it("neither a payload nor the handshake is seen on the wire", async () => {
+it("with TLS between peers, a relay can read neither the payloads nor the handshake", async () => {
   const { two, seen } = await through(wire);
   await until(() => two.received.length > 0);
   expect(seen()).not.toMatch(new RegExp(`${PAYLOAD}|clusterId`));
