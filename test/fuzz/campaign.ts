@@ -18,7 +18,7 @@ export interface CampaignOptions {
   readonly seconds?: number;
   readonly seed: number;
   readonly corpus: readonly Uint8Array[];
-  /** An input that takes longer counts as a hang. The default of ten seconds is enough even at low priority on a busy machine. */
+  /** An input that runs longer than this counts as a hang. The default of ten seconds is enough even on a busy machine. */
   readonly hangMs?: number;
   /** The campaign ends after this many crashed or hung processes, five by default. */
   readonly livesMax?: number;
@@ -31,7 +31,7 @@ export interface CampaignResult {
   readonly branches: { readonly reached: number; readonly all: number };
   readonly findings: number;
   readonly seconds: number;
-  /** Whether too many processes crashed or hung. If so, the figures are the last ones reported, and no corpus was minimized. */
+  /** Whether the run stopped early because too many processes crashed or hung. The figures are then the last ones reported. */
   readonly isCutShort: boolean;
   /** The minimized corpus, with the same coverage as all inputs. It is empty if the campaign was cut short. */
   readonly corpus: readonly Uint8Array[];
@@ -54,12 +54,12 @@ type Ending =
   | {
       readonly kind: "done";
       readonly result: Told;
-      /** When the last input was tried. Later work does not count as fuzzing time. */
+      /** The time at which the last input was tried. Work after that does not count as fuzzing time. */
       readonly endedMs: number;
     }
   | {
       readonly kind: "lost";
-      /** The results reported before the process was lost. */
+      /** The results that the process reported before it crashed or hung. */
       readonly result: Told;
       readonly input: Buffer;
       readonly tried: number;
@@ -67,7 +67,7 @@ type Ending =
       readonly lastWords: string;
     };
 
-/** The results of a process that was lost before its first report. */
+/** The results of a process that crashed or hung before its first report. */
 const NOTHING_TOLD: Told = {
   figures: { inputs: 0, corpus: 0, longestMs: 0, memoryPeak: 0, allocationPeak: 0 },
   branches: { reached: 0, all: 0 },
@@ -77,7 +77,7 @@ const NOTHING_TOLD: Told = {
 
 interface Life {
   readonly inputs: number;
-  /** The number of processes that were lost before this one. */
+  /** The number of earlier processes that crashed or hung. */
   readonly life: number;
   /** The directory for the process's temporary files. */
   readonly home: string;
@@ -85,7 +85,7 @@ interface Life {
   readonly grown: Uint8Array[];
 }
 
-/** Runs until all inputs have been tried, the time limit is reached, or too many processes have been lost. */
+/** Fuzzes one target until all inputs have been tried, the time is up, or too many processes have crashed or hung. */
 export async function runCampaign(options: CampaignOptions): Promise<CampaignResult> {
   const home = mkdtempSync(join(tmpdir(), "jangada-fuzz-"));
   try {
@@ -174,7 +174,7 @@ function runProcess(
   });
 }
 
-/** Records the child's reports. The returned function gives the results so far, and the ending if the child has finished. */
+/** Records the child's reports. Returns a function that gives the results so far, and how the child ended if it has. */
 function listen(
   child: ChildProcess,
   grown: Uint8Array[],

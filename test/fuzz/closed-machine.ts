@@ -1,4 +1,4 @@
-/** Fuzzing seeds: a state with every kind of access rule and a narrowed subscription, and commands that change it. */
+/** Seed inputs for the fuzzer: a state machine with every kind of access rule, and commands that change it. */
 import {
   type AccessChange,
   ANONYMOUS_IDENTITY,
@@ -81,7 +81,7 @@ export const ACCESS_COMMANDS: readonly Command[] = [
   change({ op: "remove-user", name: "ann" }, { op: "remove-issuer", name: "idp" }),
 ];
 
-/** Returns the state machine after log entry 1, the first proposal of node "1". */
+/** Returns a state machine that has applied one log entry, which set up the access rules. */
 export function closedMachine(): Machine {
   const machine = new Machine();
   const commands: Command[] = [

@@ -18,7 +18,7 @@ function fileOf(name: string): string {
   return join(repositoryRoot(), "test", "fuzz", "corpus", `${name}.txt`);
 }
 
-/** Reads a target's corpus, including the inputs that caused findings. Those are in a separate, append-only file. */
+/** Reads a target's saved inputs, including those that once exposed a bug, which are kept in a separate file. */
 export function readCorpus(target: string): Buffer[] {
   return [...inputsIn(fileOf(`${target}.found`)), ...inputsIn(fileOf(target))];
 }
@@ -29,7 +29,7 @@ function inputsIn(file: string): Buffer[] {
   return lines.filter((line) => line !== "").map((line) => inflateRawSync(Buffer.from(line, "base64")));
 }
 
-/** Saves an input that caused a finding, so that every later run tries it. */
+/** Saves an input that exposed a bug, so that every later run tries it. */
 export function appendFound(target: string, input: Uint8Array): string {
   const file = fileOf(`${target}.found`);
   appendFileSync(file, `${lineOf(input)}\n`);
@@ -64,7 +64,7 @@ export interface Reached {
 export function minimised(all: readonly Reached[]): Buffer[] {
   const missing = new Set(all.flatMap(({ features }) => features));
   const chosen: Buffer[] = [];
-  // An input's gain can only decrease, so a candidate that is still the best after rescoring is the best overall.
+  // The new coverage that an input adds can only shrink, so one that still ranks first after rescoring is the best of all.
   const candidates = all.map((one) => ({ ...one, worth: worthOf(one, one.features.length) }));
   candidates.sort((a, b) => a.worth - b.worth);
   for (let best = candidates.pop(); best !== undefined && missing.size > 0; best = candidates.pop()) {
@@ -81,12 +81,12 @@ export function minimised(all: readonly Reached[]): Buffer[] {
   return chosen;
 }
 
-/** An input's coverage gain relative to its length. */
+/** Scores an input by the new coverage that it adds, relative to its length. */
 function worthOf({ input }: Reached, gain: number): number {
   return gain / (32 + input.length);
 }
 
-/** Inserts a candidate into a list that is sorted by worth. */
+/** Inserts a candidate input into a list that is sorted by score. */
 function insert<T extends { readonly worth: number }>(candidates: T[], one: T): void {
   let low = 0;
   let high = candidates.length;

@@ -1,17 +1,18 @@
 /**
- * The coverage of the current input: one byte for each branch, and for each degree to which two compared values matched. Each
- * instrumented module takes a slice of one shared array when it is loaded.
+ * Measures which code the current fuzz input reaches. There is a one-byte counter for each branch. Each comparison has
+ * several counters, which show how closely its two values matched. Each instrumented module takes a slice of one shared
+ * array when it is loaded.
  */
 import { GLOBAL } from "./instrument.js";
 
 const FEATURES_MAX = 1 << 18;
-/** The counters per comparison, one for each number of matching bytes or characters. */
+/** The number of counters for each comparison. The counter that is hit shows how many bytes or characters matched. */
 const DEGREES = 16;
-/** How many recently compared, unequal values are kept for the mutator. */
+/** How many values from recent failed comparisons are kept. The mutator inserts them into inputs. */
 const COMPARED_KEPT = 128;
 const COMPARED_TEXT_MAX = 64;
 
-/** Maps a hit count to a one-bit bucket (1, 2, 3, 4+, 8+, 16+, 32+, 128+), so that more loop iterations count as new coverage. */
+/** Sorts a hit count into a bucket (1, 2, 3, 4+, 8+, 16+, 32+, 128+), so that more loop iterations count as new coverage. */
 const CLASSES = Uint8Array.from({ length: 256 }, (_, hits) => {
   if (hits <= 3) return [0, 1, 2, 4][hits] ?? 0;
   const bounds = [8, 16, 32, 128, 256];
@@ -156,7 +157,7 @@ export class Coverage {
     return isNew;
   }
 
-  /** The input's coverage, as numbers that each encode a counter and its bucket. */
+  /** Returns the current input's coverage as a list of numbers, one for each counter that was hit and its hit count bucket. */
   features(): number[] {
     const found: number[] = [];
     for (let i = 0; i < this.#used; i += 1) {

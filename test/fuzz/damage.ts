@@ -2,7 +2,7 @@
 
 const CHANGE_BYTES = 6;
 const CHANGES_MAX = 12;
-/** The maximum length parameter of one change, in bytes. */
+/** The maximum number of bytes that one change may ask to corrupt. */
 const RUN_BYTES = 64;
 
 export interface Damaged {
@@ -13,7 +13,7 @@ export interface Damaged {
   readonly isOneBit: boolean;
 }
 
-/** Applies the script's changes to copies of the files. */
+/** Returns corrupted copies of the files. `script` is the fuzz input that describes the changes. */
 export function damaged(originals: ReadonlyMap<string, Buffer>, script: Buffer): Damaged {
   const files = new Map([...originals].map(([name, bytes]) => [name, Buffer.from(bytes)] as const));
   const names = [...originals.keys()].sort();

@@ -11,7 +11,7 @@ import { type Finding, Fuzzer } from "./fuzzer.js";
 import type { Target } from "./target.js";
 import { TARGETS } from "./targets.js";
 
-/** The number of mutated inputs per target. An input to a whole server costs a hundred times as much as one to a codec. */
+/** The number of mutated inputs per target. Server targets get fewer, because their inputs are a hundred times slower. */
 const CODEC_INPUTS = sample(500, 2_000);
 const FILE_INPUTS = sample(50, 300);
 const EDGE_INPUTS = sample(20, 100);
@@ -25,8 +25,8 @@ const INPUTS: Readonly<Record<string, number>> = {
   "http-server": EDGE_INPUTS,
 };
 
-describe("the saved corpus and its mutations", () => {
-  it.each(TARGETS)("cause no findings in $name", async ({ name, module }) => {
+describe("fuzzing with the saved inputs and their mutations", () => {
+  it.each(TARGETS)("finds no bug in the target $name", async ({ name, module }) => {
     const path = fileURLToPath(new URL(`./targets/${module}.ts`, import.meta.url));
     const { target } = (await import(path)) as { target: Target };
     const kept = readCorpus(name);

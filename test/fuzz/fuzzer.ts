@@ -18,7 +18,7 @@ export interface Finding {
 export interface FuzzerOptions {
   readonly target: Target;
   readonly seed: number;
-  /** `null` turns off coverage guidance. */
+  /** The coverage that guides the fuzzer, or `null` to fuzz without guidance. */
   readonly coverage: Coverage | null;
   /** Called before each input runs, so that the input behind a hang or a crash is known. */
   readonly onInput?: (input: Buffer) => void;
@@ -37,7 +37,7 @@ export interface FuzzFigures {
   readonly allocationPeak: number;
 }
 
-/** An input that takes this long on every retry is a finding. */
+/** An input that takes this long on every retry is reported as a bug. */
 const SLOW_MS = 300;
 /** An input that takes longer than this is retried, because another process may have had the CPU. */
 const DOUBTFUL_MS = 10;
@@ -45,9 +45,9 @@ const SLOW_TRIES = 4;
 /** The number of inputs between memory checks. */
 const LOOK_EVERY = 512;
 const MEMORY_MAX_BYTES = 512 * 1024 * 1024;
-/** The limit for the whole process, including memory outside the heap. */
+/** The memory limit for the whole process, including memory outside the heap. */
 const RESIDENT_MAX_BYTES = 1024 * 1024 * 1024;
-/** The maximum attempts to shrink a failing input. More would cost more than they gain. */
+/** The maximum number of attempts to shorten a failing input. Further attempts rarely help. */
 const SHORTENING_TRIES = 400;
 const EMPTY = Buffer.alloc(0);
 

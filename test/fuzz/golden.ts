@@ -1,4 +1,4 @@
-/** Reads the repository's golden files as fuzzing seeds. */
+/** Reads the repository's golden files (saved examples of each format), to use as the fuzzer's first inputs. */
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { repositoryRoot } from "./corpus.js";

@@ -60,11 +60,11 @@ function childrenOf(node: SyntaxNode): SyntaxNode[] {
   return Object.values(node).flatMap((value) => (Array.isArray(value) ? value : [value]).filter(isNode));
 }
 
-/** The text to insert, by position. At the same position, inner insertions are closer to the code that they enclose. */
+/** Collects the text to insert into a source file, by position. Insertions at the same position nest like brackets. */
 class Insertions {
   readonly #before = new Map<number, string>();
   readonly #after = new Map<number, string>();
-  /** The end of each range to remove, by its start. */
+  /** Maps the start of each source range that is to be removed to its end. */
   readonly #gone = new Map<number, number>();
 
   /** Inserts opening text at `position`. Outer insertions come first, because parents are visited first. */
@@ -135,7 +135,7 @@ class Instrumenter {
 
   #if(node: SyntaxNode): void {
     const { consequent, alternate } = node;
-    // Add the else branch first: closing text is prepended, so the consequent's brace will end up before it.
+    // Instrument the else branch first. Later closing text goes before earlier text, so the if branch's brace precedes the else.
     if (isNode(alternate)) this.#statement(alternate);
     else this.insertions.close(node.end, ` else {${this.#counter()};}`);
     this.#statement(consequent);
@@ -194,13 +194,13 @@ class Instrumenter {
   }
 }
 
-/** Whether a comparison with this operand is not worth measuring, because a partial match means nothing. */
+/** Whether comparisons with this operand can be left uninstrumented, because a partial match with it tells the fuzzer nothing. */
 function isTrivial({ type, value, operator, name }: SyntaxNode): boolean {
   if (type === "Literal") return value === null || typeof value === "boolean" || value === "" || value === 0;
   return (type === "UnaryExpression" && operator === "typeof") || name === "undefined";
 }
 
-/** Instruments the source of an ES module or, with `isScript`, of a CommonJS one. `path` is what its branches are reported under. */
+/** Adds coverage counters to an ES module, or to a CommonJS module if `isScript` is set. `path` names it in reports. */
 export function instrument(source: string, isScript = false, path = ""): Instrumented {
   const tree: unknown = parseAst(source, { lang: "js", sourceType: isScript ? "script" : "module" });
   if (!isNode(tree)) throw new Error("the source could not be parsed");

@@ -50,7 +50,7 @@ async function fuzz(place: TargetPlace, { inputs, seconds, seed, save, modules }
     },
     onProgress: (text) => write(`${name}: ${text}`),
   });
-  // A campaign that was cut short has no minimized corpus, so keep the existing one.
+  // A run that stopped early has no minimized corpus, so keep the saved one.
   if (save && !result.isCutShort)
     write(`${name}: ${result.corpus.length} inputs kept in ${writeCorpus(name, result.corpus)}`);
   if (modules) {

@@ -1,4 +1,4 @@
-/** Mutates inputs: flips bits, changes bytes, and inserts boundary numbers, copied pieces and dictionary words. It is seeded. */
+/** Mutates inputs with seeded randomness: flips bits, changes bytes, and inserts boundary numbers, copied bytes and known words. */
 import type { Random } from "../../src/base/runtime/random.js";
 
 const INTERESTING_BYTES = [0, 1, 2, 4, 8, 16, 32, 63, 64, 100, 127, 128, 192, 254, 255];
@@ -35,7 +35,7 @@ const INTERESTING_TEXTS = [
   "\ud83d",
   "null",
 ];
-/** An input gets at most 2 to the power of this many changes. */
+/** One mutation makes at most 2 ** STACK_POWER changes to an input. */
 const STACK_POWER = 4;
 const PIECE_MAX = 64;
 /** How many bytes to search for a decimal number. */
@@ -69,7 +69,7 @@ export class Mutator {
     return from[this.below(from.length)];
   }
 
-  /** Returns a mutation of `parent`, which may include pieces of `other`. */
+  /** Returns a mutated copy of `parent`, which may include bytes from `other`. */
   mutate(parent: Buffer, other: Buffer): Buffer {
     this.#bytes = Buffer.from(parent);
     this.#other = other;

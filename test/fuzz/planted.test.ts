@@ -1,4 +1,4 @@
-/** Tests of the fuzzer itself: it finds planted bugs, and coverage guidance is what finds them. */
+/** Tests the fuzzer itself: it must find deliberately planted bugs that fuzzing without coverage guidance misses. */
 
 import { existsSync } from "node:fs";
 import { join } from "node:path";
@@ -39,7 +39,7 @@ return decode;`;
 function targetOf(source: string): Target {
   const wrapped = instrument(`(function () {${source}})()`, true).code;
   const at = wrapped.indexOf("(function ()");
-  // The inserted prefix declares the counters, and the rest is one expression.
+  // The instrumented text begins with declarations of the counters. The rest is one expression, which the function returns.
   const decode = new Function(`${wrapped.slice(0, at)} return ${wrapped.slice(at)}`)() as (
     bytes: Buffer,
   ) => unknown;
@@ -83,7 +83,7 @@ describe("coverage guidance", () => {
   });
 });
 
-it("a large allocation counts as a finding in run, but not in prepare", async () => {
+it("the fuzzer reports a huge allocation in a target's run(), but ignores one in its prepare()", async () => {
   const coverage = new Coverage();
   const takeMuch = async (): Promise<void> => coverage.allocated(1024 ** 3);
   const found: string[] = [];
@@ -113,7 +113,7 @@ describe("instrumented code", () => {
     expect(() => instrument(code)).not.toThrow();
   });
 
-  it("returns the same results as the original", () => {
+  it("returns the same results as the code without instrumentation", () => {
     new Coverage().install();
     const source =
       "(function (a) { if (a > 2) return a === 3 ? 'three' : 'more'; else return a !== 1 && 'two' || 'one'; })";

@@ -1,4 +1,4 @@
-/** Fuzzing seeds: a state with announced clients and presences, some in their grace period, and commands that change it. */
+/** Seed inputs for the fuzzer: a state machine that tracks which clients and users are online, and commands that change it. */
 
 import { PRESENCE_SINCE } from "../../src/state-machine/cluster-version.js";
 import type { Command } from "../../src/state-machine/command.js";
@@ -52,7 +52,7 @@ export const PRESENCE_COMMANDS: readonly Command[] = [
   { kind: "delete-topic", topic: "online/ann" },
 ];
 
-/** Returns the state machine after log entry 1, the first proposal of node "1". */
+/** Returns a state machine that has applied one log entry, which set up the clients and presences. */
 export function presentMachine(): Machine {
   const machine = new Machine();
   const commands: Command[] = [

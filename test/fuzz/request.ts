@@ -4,7 +4,7 @@ import { numberOf } from "../support/command-line.js";
 import type { TargetPlace } from "./target.js";
 import { TARGETS } from "./targets.js";
 
-/** The default number of inputs, which each decoder should pass before a release. */
+/** The default number of inputs. Each decoder should survive this many before a release. */
 const INPUTS = 2_000_000;
 
 export interface Request {
@@ -17,7 +17,7 @@ export interface Request {
   readonly modules: boolean;
 }
 
-/** Returns `null` for --help. The default seed is random, because repeating the same inputs would find nothing new. */
+/** Parses the options, or returns `null` for --help. The default seed is random, so that each run tries new inputs. */
 export function requestOf(args?: readonly string[]): Request | null {
   const { values } = parseArgs({
     args: args === undefined ? undefined : [...args],

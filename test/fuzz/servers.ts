@@ -15,13 +15,13 @@ import { type HttpHost, HttpTestBroker, startHttpHost } from "../support/http-ho
 import { seededRandom } from "../support/seeded-random.js";
 import { must } from "./target.js";
 
-/** The number of inputs per node. A node is then replaced, so that accumulated sessions and topics do not slow later inputs. */
+/** The number of inputs after which a node is replaced, so that accumulated sessions and topics do not slow later inputs. */
 const INPUTS_PER_NODE = { mqtt: 100, http: 500 } as const;
 const TURNS_MAX = 2_000;
 /** The event loop turns that a delivery takes: commit, apply, flush and write. */
 const DELIVERY_TURNS = 4;
 
-/** Timers up to this long fire at the end of the turn. Longer ones outlast any input. */
+/** A timer of up to this many milliseconds fires at the end of the event loop turn. A longer one never fires during an input. */
 const SHORT_MS = 250;
 
 const QUICK_CLOCK: Clock = {
@@ -144,7 +144,7 @@ export interface FuzzNode {
   close(): Promise<void>;
 }
 
-/** Starts the HTTP server without binding a port, and returns Node's server object with it. */
+/** Starts the HTTP server without binding a port, and returns it together with the underlying Node server. */
 async function startedWithoutPort(
   overrides: Partial<HttpServerOptions>,
   broker: HttpTestBroker,

@@ -15,7 +15,7 @@ export class Slate {
   readonly #record = Buffer.alloc(HEAD_BYTES + INPUT_MAX_BYTES);
   #tried = 0;
 
-  /** Creates or truncates the file. The writing process opens the same `path` with `on`. */
+  /** Creates or empties the file. The process that writes to it opens the same path with `Slate.on`. */
   constructor(path: string, flags = "w+") {
     this.path = path;
     this.#fd = openSync(path, flags);

@@ -8,11 +8,11 @@ export interface Target {
   readonly dictionary?: readonly (string | Uint8Array)[];
   /** The maximum input size, in bytes. */
   readonly inputBytesMax: number;
-  /** The largest single allocation that is allowed for an input of this size. */
+  /** Returns the largest single allocation that an input of this size may cause. */
   readonly allocationMax?: (inputBytes: number) => number;
-  /** Fixes the input's checksums in place. Checksums stop random corruption, but not deliberately forged data. */
+  /** Recomputes the input's checksums in place, so that a mutated input gets past them, as deliberately forged data would. */
   readonly repair?: (input: Buffer) => void;
-  /** Sets up the state for the next input. Its allocations are not attributed to the input. */
+  /** Sets up the state for the next input. Memory allocated here does not count against that input's limit. */
   readonly prepare?: () => Promise<void>;
   /** Runs one input. Throws if an invariant is violated, but not if the decoder rejects the input in an expected way. */
   readonly run: (input: Buffer) => void | Promise<void>;
@@ -20,7 +20,7 @@ export interface Target {
   readonly close?: () => void;
 }
 
-/** A target's module, and the sources whose coverage is measured, as path prefixes from the repository's root. */
+/** Names a fuzz target's module, and the source paths whose coverage is measured. */
 export interface TargetPlace {
   readonly name: string;
   readonly module: string;
@@ -47,7 +47,7 @@ export function must(holds: boolean, what: string): asserts holds {
   if (!holds) throw new Broken(what);
 }
 
-/** Serializes a value for comparison, ignoring whether bytes are a view or a copy, and the sign of zero. */
+/** Serializes a value for comparison. It ignores the sign of zero, and whether bytes are a view or a copy. */
 export function said(value: object): string {
   return JSON.stringify(value, function text(this: Readonly<Record<string, unknown>>, key, plain) {
     const bytes = this[key];

@@ -18,11 +18,11 @@ export interface Order {
   /** The time limit, which applies even if inputs remain. */
   readonly seconds: number;
   readonly seed: number;
-  /** The path of the `Slate` file to which each input is written. */
+  /** The path of the file to which each input is written before it runs. */
   readonly slate: string;
 }
 
-/** The one message that the parent sends. */
+/** The only message that the parent sends to this process. It says what to fuzz. */
 export interface Errand {
   readonly order: Order;
   readonly corpus: readonly Uint8Array[];
@@ -46,7 +46,7 @@ export type Report =
 const PROGRESS_EVERY = 5_000;
 const STACK_FRAMES = 4;
 
-/** Reports the size of every Buffer allocation to the coverage. */
+/** Reports the size of every Buffer allocation to `coverage`, so that the fuzzer can detect oversized ones. */
 function watchAllocations(coverage: Coverage): void {
   for (const name of ["alloc", "allocUnsafe", "allocUnsafeSlow"] as const) {
     const original = Buffer[name].bind(Buffer) as (size: number, ...rest: never[]) => Buffer<ArrayBuffer>;
@@ -75,7 +75,7 @@ async function main({ order, corpus }: Errand): Promise<void> {
     target: Target;
   };
   watchAllocations(coverage);
-  // Most inputs are rejected with an error, and capturing its stack trace is the most expensive part.
+  // Keep stack traces short, because most inputs are rejected with an error, and capturing the trace is the slowest part.
   Error.stackTraceLimit = STACK_FRAMES;
   const slate = Slate.on(order.slate);
   const fuzzer = new Fuzzer({

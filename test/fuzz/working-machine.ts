@@ -1,4 +1,4 @@
-/** Fuzzing seeds: a state with consumers, jobs in every state and delayed publishes, and commands that change it. */
+/** Seed inputs for the fuzzer: a state machine with consumers, jobs and delayed publishes, and commands that change it. */
 
 import { NEWEST_CLUSTER_VERSION } from "../../src/state-machine/cluster-version.js";
 import {
@@ -23,7 +23,7 @@ export const WORK_WORDS: readonly string[] = [
   "hall",
 ];
 
-/** The consumer numbers are odd, because a consumer's number and its revision come from the same counter. */
+/** The ids of the four consumers. They go up by two, because each consumer's revision is taken from the same counter. */
 const JOBS = 1;
 const HOOK = 3;
 const IDLE = 5;
@@ -124,7 +124,7 @@ export const WORK_COMMANDS: readonly Command[] = [
   { kind: "cancel-delay", topic: "a", key: "hall" },
 ];
 
-/** Returns the state machine after log entry 1, the first proposal of node "1". */
+/** Returns a state machine that has applied one log entry, which set up the consumers and jobs. */
 export function workingMachine(): Machine {
   const machine = new Machine();
   const commands: Command[] = [

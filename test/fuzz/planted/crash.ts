@@ -1,4 +1,4 @@
-/** A planted bug: an input that starts with "die" kills the process, like a crash in native code, once per campaign. */
+/** A planted bug: the first input of a run that starts with "die" kills the process, like a crash in native code. */
 import { existsSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";

@@ -93,7 +93,7 @@ export const target: Target = {
     if (envelope === null) return;
     const again = decodeEnvelope(encoded(envelope));
     must(said(again) === said(envelope), "an envelope changes when it is encoded again");
-    // A node stops on purpose at an unknown cluster version, as it does at a newer format.
+    // Skip a command that moves to an unknown cluster version, because a node stops on purpose when it applies one.
     if (
       envelope.commands.some(
         (it) => it.kind === "adopt-behaviour" && it.clusterVersion > NEWEST_CLUSTER_VERSION,

@@ -1,7 +1,7 @@
 /**
- * Fuzzes message segments, their indexes and the trim lists. With corrupted real files, every message must be read as it was
- * written, or `store_corrupt` must be thrown: nothing may be lost silently. A forged segment with valid checksums must give an
- * error with a code, or readable messages.
+ * Fuzzes the message store's files: segments, their indexes and the lists of removed messages. When real files are
+ * corrupted, every message must be read as it was written, or `store_corrupt` must be thrown. A forged segment with
+ * valid checksums must give readable messages, or an error with a code.
  */
 import { crc32 } from "node:zlib";
 import { FatalError } from "../../../src/base/errors.js";
@@ -29,9 +29,9 @@ const DIR = "/d";
 const SEGMENT = `${DIR}/messages/000000000001.seg`;
 const GROUP_HEADER_BYTES = 32;
 const BLOCK_HEADER_BYTES = 56;
-/** Corruption must not be mistaken for a newer format, because a checksum covers the version. */
+/** The errors allowed for corrupted files. `store_version` is not one, because a checksum protects the format version. */
 const CODES: ReadonlySet<string> = new Set(["store_corrupt"]);
-/** Only forged data with valid checksums can violate the format's own rules. */
+/** The errors allowed for forged files. Their checksums are valid, so they can also fail the checks that come after those. */
 const FORGED_CODES: ReadonlySet<string> = new Set([...CODES, "store_version", "invariant"]);
 
 function storeOn(disk: SimulatedDisk): SegmentStore {
@@ -43,11 +43,11 @@ interface Original {
   readonly mark: StoreMark;
   /** Each written message as text, by position. */
   readonly written: ReadonlyMap<number, string>;
-  /** Positions that can be read, in order. */
+  /** The positions of the messages that can be read, in order. */
   readonly readable: readonly number[];
 }
 
-/** Writes the original files: several sealed segments with indexes, the older ones compressed, an active segment and a trim list. */
+/** Writes the valid files to be corrupted: full segments with indexes, some compressed, an open segment and a list of removals. */
 async function written(mayPack = true): Promise<Original> {
   const disk = new SimulatedDisk();
   const store = storeOn(disk);
@@ -143,7 +143,7 @@ async function tryDamage(script: Buffer): Promise<void> {
   await store.close();
 }
 
-/** Walks the groups by their headers, and returns the last group's final position. */
+/** Returns the position of a segment's last message, by following the headers of its message batches. */
 function lastPositionOf(segment: Buffer): number {
   let last = 0;
   for (let at = SEGMENT_HEADER_BYTES; at + GROUP_HEADER_BYTES <= segment.length; ) {
@@ -176,7 +176,7 @@ function checkMessage({ position, offset, timestampMs, payload }: StoredMessage,
   must(payload.byteLength <= 8_192, "a payload that is longer than its segment");
 }
 
-/** Fixes the lengths and checksums of groups and their blocks. */
+/** Recomputes the lengths and checksums in a segment, so that mutated data gets past those checks. */
 function repairGroups(bytes: Buffer): void {
   for (let at = 0; at + GROUP_HEADER_BYTES + BLOCK_HEADER_BYTES <= bytes.length; ) {
     const groupBytes = Math.min(

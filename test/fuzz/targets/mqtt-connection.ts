@@ -1,7 +1,7 @@
 /**
- * Fuzzes the MQTT server with a client's raw bytes. The first byte sets the chunk size, the second selects an initial CONNECT, and
- * the third sets the point at which other clients publish. After that point, `IDS` is replaced with the packet id of a delivery.
- * No error may be logged, responses must be valid packets, and no connection may remain after the client disconnects.
+ * Fuzzes the MQTT server with a client's raw bytes. No error may be logged, responses must be valid packets, and no
+ * connection may remain after the client disconnects. An input begins with three control bytes: the chunk size, which
+ * CONNECT to send first, and the offset at which other clients publish.
  */
 import {
   connectPacket as connect4,
@@ -19,12 +19,12 @@ import { must, type Target } from "../target.js";
 
 const CONNACK = 2;
 const PUBLISH = 3;
-/** Types that servers send (MQTT 5.0, 2.1.2). */
+/** The MQTT packet types that a server may send (MQTT 5.0, 2.1.2). */
 const SENT_TYPES: ReadonlySet<number> = new Set([2, 3, 4, 5, 6, 7, 9, 11, 13, 14, 15]);
 const TURNS = 4;
-/** A flag in the second byte that skips the other clients' publishes. This halves the time of inputs that do not subscribe. */
+/** If an input's second byte has this bit, no other client publishes. That halves the time of inputs that do not subscribe. */
 const SILENT = 0x80;
-/** A marker byte. It and the next byte, n, are replaced with the packet id of the nth delivery. */
+/** In an input, this byte followed by a byte n is replaced with the packet id of the nth message that the client received. */
 const IDS = 0xfa;
 
 const GREETINGS: readonly Buffer[] = [
@@ -40,7 +40,7 @@ const nodes = new NodeForInputs({ hasHttp: false });
 
 interface Answer {
   readonly type: number;
-  /** 0 if the packet is not a PUBLISH with a packet id. */
+  /** The packet id of a PUBLISH, or 0 for any other packet and for QoS 0. */
   readonly packetId: number;
 }
 
@@ -109,7 +109,7 @@ const ack = (first: number, nth: number): Buffer => Buffer.from([first, 2, IDS, 
 function scene(greeting: number, before: readonly Buffer[], after: readonly Buffer[] = []): Buffer {
   const first = Buffer.concat(before);
   const share = Math.floor(first.length / 2);
-  // The split is at an even offset, so an odd last byte is sent with the second part.
+  // The input can be split only at an even offset, so an odd last byte of the first part is sent with the second.
   return Buffer.concat([Buffer.from([255, greeting, share]), first, ...after]);
 }
 

@@ -1,4 +1,4 @@
-/** Fuzzes node.json. Parsing must give a complete identity or one of two error codes, and an identity must survive re-encoding. */
+/** Fuzzes the parser of node.json. It must return a complete node identity that survives re-encoding, or a known error code. */
 import { FatalError } from "../../../src/base/errors.js";
 import { encodeIdentity, newIdentity, parseIdentity } from "../../../src/replica/node-identity.js";
 import { must, type Target } from "../target.js";
@@ -11,7 +11,7 @@ export const target: Target = {
   inputBytesMax: 512,
   seeds: () => [
     Buffer.from('{"version":1,"nodeId":"1"}'),
-    // A file from a release that wrote no checksum, so mutations reach the validation behind the checksum.
+    // This seed has no checksum, as in an older release, so its mutations reach the validation that follows the checksum test.
     Buffer.from('{"version":2,"nodeId":"1","tag":"00ff","incarnation":5,"ticket":null,"hasRun":true}'),
     Buffer.from(
       encodeIdentity({ ...newIdentity("1"), tag: "00ff", incarnation: 5, ticket: TICKET, hasRun: true }),

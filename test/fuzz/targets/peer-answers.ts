@@ -23,7 +23,7 @@ import { must, type Target } from "../target.js";
 
 const ANSWERS_MAX = 8;
 const TIMERS_MAX = 2_000;
-/** The microtask turns to wait for the consequences of an event. */
+/** The number of microtask turns to wait until everything that an event triggers has run. */
 const TURNS = 12;
 const BODY_BYTES_MAX = 1024 * 1024;
 const APPLIED = 9;
@@ -165,7 +165,7 @@ async function change({ calls, timers, given }: Asker, choice: number): Promise<
   else await changes.remove("3");
 }
 
-/** Every kind of request to peers, except snapshots, which have their own target. Each throws if an invariant is violated. */
+/** One function for each kind of request to a peer, except snapshots. Each sends its request, and throws on an invalid result. */
 const QUESTIONS: readonly ((asker: Asker) => Promise<void>)[] = [
   read,
   agree,

@@ -131,9 +131,9 @@ async function run(input: Buffer): Promise<void> {
     for (let turn = 0; answers.length < asked && turn < TURNS_MAX; turn += 1) await null;
   }
   must(answers.length === asked, "a call without an answer");
-  // A removal is followed by a second proposal that confirms it.
+  // Removing a member takes two proposals, because a second one confirms the removal.
   must(proposed.length <= asked + removals, "more changes than were asked for");
-  // These are checked here, because an error thrown inside `propose` would become an RPC response.
+  // Check the proposed changes here, because an error thrown inside `propose` would only become an RPC response.
   for (const change of proposed) checkChange(change, members);
   for (const [id, address] of moved) {
     must(isNodeId(id) && typeof address === "string", `a member ${id} has moved to ${address}`);

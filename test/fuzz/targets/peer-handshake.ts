@@ -43,7 +43,7 @@ function joined(choice: number, first: Uint8Array, rest: Uint8Array): Buffer {
   return Buffer.concat([head, first, rest]);
 }
 
-/** Runs the acceptor against a dialer that sends a hello, and then a valid or an arbitrary proof. */
+/** Runs the accepting side of the handshake against a peer that sends a hello, and then a valid or an arbitrary proof. */
 function accept(hello: Buffer, said: Buffer, knowsSecret: boolean): void {
   const acceptor = new AcceptorHandshake(ACCEPTOR, NONCE);
   const answer = acceptor.challenge(hello);
@@ -59,7 +59,7 @@ function accept(hello: Buffer, said: Buffer, knowsSecret: boolean): void {
   must(decision.refusal !== null || decision.peer.id !== ACCEPTOR.id, "somebody under the own id was let in");
 }
 
-/** Runs the dialer against an acceptor that sends this challenge and verdict. */
+/** Runs the connecting side of the handshake against a peer that responds with this challenge and this verdict. */
 function dial(challenge: Buffer, verdict: Buffer, knowsSecret: boolean): void {
   const dialer = new DialerHandshake(DIALER, "1", "control", NONCE);
   const mac = macOf("acceptor", dialer.hello, challenge);

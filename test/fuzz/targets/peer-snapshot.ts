@@ -34,7 +34,7 @@ const OFFER: PeerMessage = {
   rejectHint: 0,
   context: "",
 };
-/** CRC-32 of "hello" and of "world!". */
+/** The snapshot's two files, with the CRC-32 of their contents, "hello" and "world!". */
 const FILES = [
   { name: "state.bin", bytes: 5, crc: 907_060_870 },
   { name: "00000001.seg", bytes: 6, crc: 1_904_515_304 },
@@ -54,7 +54,7 @@ function soon(_delayMs: number, task: () => void): () => void {
 
 const never = (): (() => void) => () => undefined;
 
-/** Parses an input as the file listing (JSON with a u16 length prefix), followed by data pieces (u8 prefix) in request order. */
+/** Splits a fuzz input into a peer's responses: a JSON file listing, and then chunks of file data. Each has a length prefix. */
 class Script {
   readonly listing: CallParams;
   #rest: Buffer;
@@ -214,7 +214,7 @@ export const target: Target = {
       if ((choice & 1) === 0) await receive(input.subarray(1));
       else await send(input.subarray(1));
     } catch (error) {
-      // `peer_frame` comes from parsing the input itself. Input that is not a JSON object is never sent.
+      // Ignore `peer_frame`: it means that the input line is not a JSON object, so no request was sent.
       if (!(error instanceof ClusterError) || error.code !== "peer_frame") throw error;
     }
   },

@@ -21,10 +21,10 @@ import { must, type Target } from "../target.js";
 const DIR = "/log";
 const SEGMENT_BYTES = 4096;
 const FRAME_HEADER_BYTES = 24;
-/** Corruption must not be mistaken for a newer format, because a checksum covers the version. */
+/** The errors allowed for a corrupted log. "Newer format" is not one, because a checksum protects the format version. */
 const DAMAGE_CODES: ReadonlySet<string> = new Set(["log_corrupt"]);
 const FORGED_CODES: ReadonlySet<string> = new Set([...DAMAGE_CODES, "log_version"]);
-/** The file that marks the log's end. It has two slots, which are written alternately. */
+/** The file that records where the log ends. It has two slots, which are written alternately. */
 const MARK = `${DIR}/${END_MARK_NAME}`;
 const SLOT_BYTES = 20;
 const SLOT_STEP = 4096;
@@ -60,7 +60,7 @@ interface Original {
   readonly files: ReadonlyMap<string, Buffer>;
   /** Every entry that was ever written, including overwritten ones. */
   readonly written: ReadonlySet<string>;
-  /** The first index of the last write. A single flipped bit must not lose any entry before it. */
+  /** The index of the first entry in the log's last write. A single flipped bit must not lose any earlier entry. */
   readonly firstOfLastWrite: number;
 }
 
@@ -158,7 +158,7 @@ async function tryDamage(script: Buffer): Promise<void> {
   await goOn(log, disk, DAMAGE_CODES);
 }
 
-/** The first byte selects corruption or a forged log, and for a forged log, whether end mark slots precede the segments. */
+/** Whether the input corrupts a real log. Otherwise it is a forged log. The lowest bit of the first byte decides. */
 const isDamage = (input: Buffer): boolean => ((input[0] ?? 0) & 1) === 0;
 const hasMark = (input: Buffer): boolean => ((input[0] ?? 0) & 3) === 3;
 const segmentsAt = (input: Buffer): number => 1 + (hasMark(input) ? MARKS_BYTES : 0);
@@ -170,7 +170,7 @@ function markOf(slots: Buffer): Buffer {
   return file;
 }
 
-/** Builds up to three zero-padded segments from parts of the input that have a u16 length prefix, and opens them. */
+/** Builds a forged log of up to three segment files from the input, and tries to open it. */
 async function tryForged(input: Buffer): Promise<void> {
   const files = new Map<string, Buffer>();
   let rest = input.subarray(segmentsAt(input));
@@ -187,7 +187,7 @@ async function tryForged(input: Buffer): Promise<void> {
   if (log !== null) await goOn(log, disk, FORGED_CODES);
 }
 
-/** Fixes a segment's checksums: the header's, and then each frame's, along with its magic number and length. */
+/** Recomputes a segment's checksums, magic numbers and lengths, so that mutated data gets past those checks. */
 function repairSegment(bytes: Buffer): void {
   if (bytes.length < 80) return;
   const headerBytes = Math.min(bytes.readUInt32LE(12), bytes.length);
@@ -206,7 +206,7 @@ function repairSegment(bytes: Buffer): void {
   }
 }
 
-/** Fixes the magic number and checksum of an end mark slot. */
+/** Recomputes the magic number and checksum of one slot in the file that records where the log ends. */
 function repairSlot(slot: Buffer): void {
   if (slot.length < SLOT_BYTES) return;
   slot.write("JNGE", 0, "latin1");

@@ -1,6 +1,7 @@
 /**
- * Fuzzes snapshots on disk. A corrupted real snapshot must give `snapshot_corrupt`, or verify only if its files are as written. A
- * forged manifest with a valid checksum must give an error with a code, or readable files whose names stay in the directory.
+ * Fuzzes snapshots on disk. A corrupted snapshot must fail with `snapshot_corrupt`, unless its files are still as they
+ * were written. A forged manifest with a valid checksum must give an error with a code, or readable files inside the
+ * snapshot's directory.
  */
 import { crc32 } from "node:zlib";
 import { ClusterError } from "../../../cluster/base/errors.js";
@@ -14,7 +15,7 @@ import { damaged } from "../damage.js";
 import { must, type Target } from "../target.js";
 
 const DIR = "/snapshots";
-/** Corruption must not be mistaken for a newer format, because a checksum covers the version. */
+/** The errors allowed for a corrupted snapshot. "Newer format" is not one, because a checksum protects the format version. */
 const DAMAGE_CODES: ReadonlySet<string> = new Set(["snapshot_corrupt"]);
 const FORGED_CODES: ReadonlySet<string> = new Set([...DAMAGE_CODES, "log_version"]);
 const META: SnapshotMeta = {

@@ -18,7 +18,7 @@ import { WORK_COMMANDS, WORK_WORDS, workingMachine } from "../working-machine.js
 
 const CODES: ReadonlySet<string> = new Set(["snapshot_corrupt", "store_corrupt", "store_version"]);
 const GOLDEN = ["state-v1.txt", "state-v2.txt", "state-v2-shares.txt", "state-v3.txt", "state-v4-listed.txt"];
-/** A small read size, so that records span reads. */
+/** The number of bytes per read. It is small, so that records are split across reads. */
 const PIECE_BYTES = 97;
 
 function sourceOf(bytes: Buffer, pieceBytes: number): SnapshotSource {

@@ -48,7 +48,7 @@ function put(key: number, bytes: number, fill: number): Put {
   return { key: `t/${String(key).padStart(4, "0")}`, value: Buffer.alloc(bytes, fill) };
 }
 
-/** Commits that create leaf pages, a branch page, overflow pages and freed pages. */
+/** The commits that build the database. Together they create every kind of LMDB page: leaf, branch, overflow and free. */
 const COMMITS: readonly (readonly StateStoreChange[])[] = [
   Array.from({ length: 60 }, (_, i) => put(i, 90 + (i % 7), i)),
   [put(3, 9_000, 1), ...Array.from({ length: 20 }, (_, i) => put(2 * i, 120, 100 + i))],
@@ -69,7 +69,7 @@ async function written(): Promise<Original> {
   return { files, states };
 }
 
-/** A commit for the corrupted file, which takes pages from the free lists. */
+/** The changes to commit after the corruption. They make LMDB reuse free pages, which exercises its free lists. */
 const MORE: readonly Put[] = [
   put(2, 9_000, 9),
   ...Array.from({ length: 30 }, (_, i) => put(100 + i, 200, 10)),
@@ -117,7 +117,7 @@ export const target: Target = {
     // Only some inputs get a second commit and a reopen, because those are slow.
     const isWritten = input.length % 4 === 0;
     const found = await read(isWritten ? MORE : []);
-    // Without the "summed" marker file, the store cannot detect that its checksum is missing too.
+    // The "summed" file says that a checksum must exist. If it was deleted too, the store cannot be expected to notice damage.
     if (found === null || !spoilt.files.has("summed")) return;
     must(states.has(found), "the state is none that was committed");
     if (isWritten) must((await read()) === after(found, MORE), "what was committed on it is not there");

@@ -1,7 +1,7 @@
 /**
- * Fuzzes the files next to message segments: a sealed segment's index, and the list of trims. Even with valid checksums, a bad
- * index must count as missing, throw `store_corrupt`, or return rows within its bounds. A trim list must be rejected or survive
- * re-encoding.
+ * Fuzzes the message store's auxiliary files: the index of a full segment, and the list of removed messages. A bad
+ * index must be treated as missing, throw `store_corrupt`, or return rows within its bounds, even if its checksums are
+ * valid. A list of removed messages must be rejected, or survive re-encoding.
  */
 
 import { crc32 } from "node:zlib";
@@ -16,7 +16,7 @@ import { SimulatedDisk } from "../../support/simulated-disk.js";
 import { must, type Target } from "../target.js";
 
 const PATH = "/d/000000000001.idx";
-/** Limits on the queries per index, because a forged one may claim more topics than it holds. */
+/** The number of queries per index is limited, because a forged index may claim more topics than it holds. */
 const TOPICS_ASKED = 8;
 const BLOCKS_ASKED = 600;
 
@@ -72,7 +72,7 @@ async function tryTrims(bytes: Buffer): Promise<void> {
   must(again.dropped.join() === trims.dropped.join(), "dropped segments change when they are written again");
 }
 
-/** Fixes a row's checksum, with the algorithm of sidecar.ts. */
+/** Recomputes the checksum of an index row, in the same way as sidecar.ts. */
 function repairRow(bytes: Buffer, at: number): void {
   let check = 0x9e37_79b9;
   for (let i = 0; i < ROW_BYTES; i += 4) {
@@ -81,7 +81,7 @@ function repairRow(bytes: Buffer, at: number): void {
   bytes.writeUInt32LE(check >>> 0, at + 28);
 }
 
-/** Fixes the counts to match the length, and then the checksums. */
+/** Makes a mutated index consistent: adjusts its counts to its length, and then recomputes its checksums. */
 function repairIndex(bytes: Buffer): void {
   if (bytes.length < SIDECAR_HEADER_BYTES) return;
   bytes.write("JGIX", 0, "latin1");

@@ -12,14 +12,14 @@ import { serverFrames } from "../../support/websocket-frames.js";
 import { FuzzSocket, leave, turnOfLoop } from "../servers.js";
 import { must, type Target } from "../target.js";
 
-/** Much lower than the server's real limit, so that inputs can reach it. */
+/** The maximum message size. It is far below the server's real limit, so that fuzz inputs can exceed it. */
 const MESSAGE_BYTES_MAX = 300;
 const TURNS = 3;
-/** Codes that no endpoint sends (RFC 6455, 7.4.1). */
+/** The WebSocket close codes that must never be sent (RFC 6455, 7.4.1). */
 const NEVER_SENT: ReadonlySet<number> = new Set([1004, 1005, 1006, 1015]);
 const HEAD_END = "\r\n\r\n";
 
-/** Configured like the HTTP server's (websocket.ts). */
+/** A WebSocket server with the same options as the production one in websocket.ts. */
 const server = new WebSocketServer({
   noServer: true,
   maxPayload: MESSAGE_BYTES_MAX,

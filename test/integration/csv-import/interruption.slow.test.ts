@@ -1,4 +1,4 @@
-/** Tests a CSV import's progress line, and its state after a signal. */
+/** Tests a CSV import's progress line, and what has been stored when a signal interrupts the import. */
 import { readdirSync } from "node:fs";
 import { expect, it, onTestFinished } from "vitest";
 import { testDirectory } from "../../support/cleanup.js";

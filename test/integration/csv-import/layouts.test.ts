@@ -1,4 +1,4 @@
-/** How `import csv` reads the layouts of real exports, and which files it refuses. All values are made up. */
+/** Tests how `import csv` reads the layouts of real exports, and which files it refuses. All values are made up. */
 import { gzipSync } from "node:zlib";
 import { expect, it } from "vitest";
 import { importFile, preview } from "./support.js";
@@ -110,7 +110,7 @@ it.each([
   ["1737370800", BERLIN],
   ["1737370800000000123", ""],
   ["45677,5", `${BERLIN} --time-format excel`],
-])("reads the time %s", async (time, flags) => {
+])("a CSV import parses the timestamp %s", async (time, flags) => {
   expect(await preview(`time;W\n${time};1`, flags)).toMatchObject([{ time: NOON }]);
 });
 
@@ -121,7 +121,7 @@ it("a --topic template can use a column and the field name", async () => {
   ]);
 });
 
-it("reads Home Assistant's history of a thermostat and a meter", async () => {
+it("a CSV import reads Home Assistant's history of a thermostat and a meter", async () => {
   const content = `entity_id,state,last_changed,current_temperature,hvac_action
 hall,heat,${NOON},19.5,heating
 hall,off,${LATER},21,idle
@@ -152,12 +152,15 @@ it.each([
   ["--interval-end", `Horodate;Valeur\n${NOON};7`],
   ["--interval-end", `Hour Ending;kWh\n${NOON};7`],
   ["--missing=-999.0", `time;T\n${NOON};-7.5\n${LATER};-999.0`],
-])("suggests %s where it seems needed, and is silent once it is given", async (flag, content) => {
-  expect((await importFile(content, "--dry-run")).stderr).toContain(flag);
-  expect((await importFile(content, `--dry-run ${flag}`)).stderr).toBe("");
-});
+])(
+  "a CSV import suggests %s when the file seems to need it, and stops once the flag is given",
+  async (flag, content) => {
+    expect((await importFile(content, "--dry-run")).stderr).toContain(flag);
+    expect((await importFile(content, `--dry-run ${flag}`)).stderr).toBe("");
+  },
+);
 
-it("-999 among similar numbers gives no warning about missing values", async () => {
+it("a CSV import does not mistake -999 for a missing value when the other numbers are similar", async () => {
   expect((await importFile(`time;W\n${NOON};-870\n${LATER};-999`, "--dry-run")).stderr).toBe("");
 });
 
@@ -174,11 +177,14 @@ it.each([
   ["hourly", "01:00 02:00 02:00 03:00", "23:00 00:00 01:00 02:00"],
   ["sorted by local time", "02:00 02:00 02:30 02:30", "00:00 01:00 00:30 01:30"],
   ["present only once", "01:00 02:00 03:00", "23:00 00:00 02:00"],
-])("the repeated DST hour is resolved when its rows are %s", async (_, local, utc) => {
-  const rows = local.split(" ").map((clock, at) => `2024-10-27 ${clock},${at}`);
-  const readings = await preview(`time,W\n${rows.join("\n")}`, BERLIN);
-  expect(readings.map(({ time }) => time.slice(11, 16)).join(" ")).toBe(utc);
-});
+])(
+  "a CSV import tells apart the two occurrences of the repeated DST hour when the rows are %s",
+  async (_, local, utc) => {
+    const rows = local.split(" ").map((clock, at) => `2024-10-27 ${clock},${at}`);
+    const readings = await preview(`time,W\n${rows.join("\n")}`, BERLIN);
+    expect(readings.map(({ time }) => time.slice(11, 16)).join(" ")).toBe(utc);
+  },
+);
 
 it("a date whose midnight is skipped by DST is stored at the day's first instant", async () => {
   expect(await preview("date,W\n2024-09-08,1", "--zone America/Santiago")).toMatchObject([

@@ -1,4 +1,4 @@
-/** `import csv`, `json`, `ls`, `export` and `rm` against a real node. */
+/** Tests the commands `import csv`, `import json`, `import ls`, `import export` and `import rm` against a real node. */
 import { gzipSync } from "node:zlib";
 import { afterAll, beforeAll, expect, it } from "vitest";
 import { Jangada } from "../../../clients/js/src/index.js";
@@ -69,7 +69,7 @@ it.each([
   ["kWh", { kWh: 5 }],
   ["phases[1]", { phases: [4, 5, 6] }],
 ])(
-  "the field %s is skipped where live readings cover it, unless --overlap keep is given",
+  "an import skips the field %s in periods that already have live readings, unless --overlap keep is given",
   async (field, payload) => {
     await clientOf(node).publish(`both/${field}`, JSON.stringify(payload));
     const { timestamp } = JSON.parse(await output(`history 'both/${field}' --json`));
@@ -80,20 +80,20 @@ it.each([
   },
 );
 
-it("importing a file again with another zone gives a warning, but filling a gap does not", async () => {
+it("importing a file again with another time zone gives a warning, but importing a missing period does not", async () => {
   await store(METER.replace("21.01.2025;9\n", ""), "--topic zones");
   expect((await store(METER, "--topic zones")).stderr).not.toContain("twice");
   const { stderr } = await importFile(METER, `--topic zones --zone Europe/Berlin --url ${node.url}`);
   expect(stderr).toMatch(/Stand for the same period.*twice.*import rm zones/);
 });
 
-it("topics export warns that it omits imported readings", async () => {
+it("`topics export` warns that it omits imported readings", async () => {
   await clientOf(node).imports.add("moved", minutes(0, 2));
   const { stderr } = await run(["topics", "export", "moved", "--url", node.url]);
   expect(stderr).toContain("omits the topic's 2 imported readings");
 });
 
-it("the output of import export can be imported again after a removal by filter", async () => {
+it("readings saved by `import export` can be imported again after they were removed", async () => {
   const { imports } = clientOf(node);
   const nested = {
     E: { in: 1.5, list: [1, { a: null }] },
@@ -117,7 +117,7 @@ it("the output of import export can be imported again after a removal by filter"
   expect(await output("import export 'trip/#'")).toBe(exported);
 });
 
-it("import json reads PowerShell's UTF-16, and applies --topic, --rename and --scale", async () => {
+it("`import json` reads PowerShell's UTF-16, and applies --topic, --rename and --scale", async () => {
   const line = '\ufeff{"topic":"a","time":"2025-01-20 12:00:00+0100","value":{"E":{"Wh":1500}}}\r\n\r\n';
   const path = saved(Buffer.from(line, "utf16le"));
   await output(`import json '${path}' --topic 'new/{topic}' --scale E.Wh=0.001 --rename E.Wh=kWh`);
@@ -135,7 +135,7 @@ it.each([
   ["has an infinite number", '{"topic":"a","time":1737370800000,"value":1e999}', "too large"],
   ["is too deep", `{"time":1737370800000,"value":${'{"a":'.repeat(200)}1${"}".repeat(201)}`, "nested"],
   ["is too long", "[".repeat(5_000_000), "longer than"],
-])("import json refuses a line that %s", async (_, line, cause) => {
+])("`import json` refuses a line that %s", async (_, line, cause) => {
   const { code, stderr } = await run(["import", "json", saved(`\n${line}`), "--dry-run"]);
   expect(code).toBe(1);
   expect(stderr).toContain("line 2");

@@ -46,7 +46,7 @@ const ways = fc.record({
   hasEmptyColumn: fc.boolean(),
 });
 
-/** Readings in any order. They end before the repeated hour in autumn, which needs ordered rows. */
+/** Generates readings in any order. They avoid the hour that repeats when DST ends, which can be read only from sorted rows. */
 const tables = fc.uniqueArray(
   fc.record({
     timeMs: fc.nat(280 * 1_440).map((minute) => Date.UTC(2025, 0) + 60_000 * minute),
@@ -57,7 +57,7 @@ const tables = fc.uniqueArray(
   { minLength: 1, maxLength: 6, selector: ({ timeMs }) => timeMs },
 );
 
-it("a random table in a random CSV dialect is read correctly, or refused with a flag that fixes it", async () => {
+it("a random table in any CSV dialect is read correctly, or the error suggests a flag that makes it readable", async () => {
   const property = fc.asyncProperty(tables, ways, async (table, way) => {
     const { timeZone, year, useGrouping, separator } = way;
     const [locale, order, mark] = way.locale;

@@ -98,7 +98,7 @@ it("after one start with a clock a year ahead, the history is intact and the dat
   expect((await ask("GET", "/overview")).problems).toEqual([]);
 });
 
-it("when the clock jumps a week forward, dates follow it and durations survive a restart", async () => {
+it("when the clock jumps a week forward, dates jump too, but durations stay the same across a restart", async () => {
   await boot(-WEEK);
   await publish("heat", "last week");
   await publish("monday", "x", `at=${Date.now() - DAY}`);
@@ -159,7 +159,7 @@ it("when a node boots with a stale clock that is then corrected, the downtime co
   }
 });
 
-it("a 03:00 job that has run does not run again when the node boots at 02:17 and the clock is set to 03:10", async () => {
+it("a job scheduled for 03:00 does not run twice when the node reboots with its clock at 02:17, later set to 03:10", async () => {
   const threeMs = Math.ceil(Date.now() / DAY) * DAY + 3 * HOUR;
   const clockAt = (minutes: number): number => (minutesTo(threeMs) + minutes) * MINUTE;
   await boot(clockAt(-5));
@@ -171,7 +171,7 @@ it("a 03:00 job that has run does not run again when the node boots at 02:17 and
   expect(await dueOf("job")).toBe(threeMs + DAY);
   expect((await publish("job", "x", "key=k&cron=0+3+*+*+*")).due).toBe(threeMs + DAY);
   await setClock(clockAt(10));
-  // Schedules run in order of due time, so a repeat of the job would come before this one.
+  // Add a later schedule as a marker. If the 03:00 job ran again, its message would come before the marker's.
   await publish("job", "later", "key=later&every=1h&delay=0");
   await expect.poll(() => payloads("job")).toEqual(["x", "later"]);
 });
@@ -196,7 +196,7 @@ it.each([
   },
 );
 
-it("a delay is unchanged when a clock that was a month behind is corrected while the node is stopped", async () => {
+it("a delayed message keeps its delay when a clock that was a month behind is corrected while the node is stopped", async () => {
   await boot(0);
   await publish("later", "x", "delay=1h");
   await boot(-30 * DAY);
@@ -212,7 +212,7 @@ it("timestamps stay correct when the node boots with a clock in 1970", async () 
   expect(Math.abs(minutesTo((await publish("heat", "x")).timestamp))).toBeLessThan(3);
 });
 
-it("no response exposes the log time when it differs from the wall clock", async () => {
+it("when the internal log time differs from the wall clock, every response shows wall-clock time", async () => {
   await boot(YEAR);
   await boot(0);
   const answers = [await publish("heat", "21", "retain=true&expires=3600")];

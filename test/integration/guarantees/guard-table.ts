@@ -1,9 +1,9 @@
-/** A successful request for each route that changes state. guards.slow.test.ts fails if a route has none. */
+/** A table with one valid request for each route that changes state. guards.slow.test.ts fails if a route is missing here. */
 import { receiver } from "../../support/endpoints.js";
 import type { Api } from "../consumers/api.js";
 import { ISSUER, PASSWORD } from "../http/access/closed-host.js";
 
-/** The helpers that a row may use to prepare its request. */
+/** The helpers that an entry of the table may use to prepare its request. */
 export interface Scene {
   readonly api: Api;
   /** A fresh name that is valid for a topic, a consumer, a user and a client. */
@@ -14,7 +14,7 @@ export interface Scene {
 }
 
 export interface Change {
-  /** The values of the parameters that the OpenAPI has in the path or the query. */
+  /** The values for the route's path and query parameters. */
   readonly given?: Readonly<Record<string, string>>;
   readonly body?: unknown;
   readonly headers?: Readonly<Record<string, string>>;
@@ -25,7 +25,7 @@ export interface Change {
 
 type Row = (scene: Scene) => Change | Promise<Change>;
 
-/** Prepares a topic with a retained message, so that `If-None-Match: *` is false. */
+/** Prepares a topic with a retained message, so that the precondition `If-None-Match: *` fails. */
 const onTopic =
   (body?: unknown, more = {}): Row =>
   async ({ api, name }) => {
@@ -36,7 +36,7 @@ const onTopic =
 const onConsumer =
   (body?: unknown): Row =>
   async ({ api, name }) => {
-    // Use a long lease, because its expiry would change the state during a later row.
+    // Lease the job for an hour, so that the lease cannot expire and change the state while another route is tested.
     await api.add(name, { ackWaitSeconds: 3_600 });
     await api.publish(`${name}/x`, "1");
     return { given: { name }, body };
@@ -93,7 +93,7 @@ async function onLearner(scene: Scene): Promise<Change> {
 
 const IMPORT = { readings: [{ time: Date.UTC(2020, 0), value: 1 }] };
 
-/** The rows by `operationId`. A route with the name in the query uses the row of its equivalent with the name in the path. */
+/** The requests by `operationId`. Routes that differ only in taking the name from the path or the query share an entry. */
 export const CHANGES: Readonly<Record<string, Row>> = {
   publish: onTopic("2", { retain: "true" }),
   publishRecords: onTopic({ payload: "2" }, { retain: "true" }),

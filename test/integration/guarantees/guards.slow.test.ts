@@ -103,7 +103,7 @@ async function tryGuards(place: Place, operation: Operation, change: Change): Pr
   await change.after?.();
 }
 
-/** Starts a host with fake damage, because a real node with healthy peers would repair itself and have nothing to discard. */
+/** Starts a server that pretends to have damaged data. A real node would repair itself before the discard route could be tested. */
 async function damagedPlace(): Promise<Place> {
   const givenUp: string[] = [];
   const host = await startHttpHost({
@@ -151,7 +151,7 @@ async function stage() {
 }
 
 it.each(["HTTP/1.1", "HTTP/2", "an edge"] as const)(
-  "over %s, no write route changes anything under a failing precondition or a dry run, and each succeeds without one",
+  "over %s, a failing precondition or a dry run stops every write route from changing anything",
   async (way) => {
     const [{ api, ways, connect }, damaged, silent] = await Promise.all([
       stage(),

@@ -1,4 +1,4 @@
-/** Tests that a command which its sender has given up on is not applied after later commands. */
+/** Tests that a command which is stuck on a faulty node is not applied after newer commands, once its sender has given up. */
 import { beforeEach, describe, expect, it } from "vitest";
 import type { Life } from "../../sim/nodes/life.js";
 import { delayed, HOUR_MS, retained, StagedCluster } from "./staged-cluster.js";
@@ -35,7 +35,7 @@ describe.each([
     ["persistent", KEPT, 1],
     ["clean", {}, 0],
   ] as const)(
-    "a delayed publish of a %s session is not stored after those of the client's next connection",
+    "a publish of a %s session that is stuck on that node is not stored after the client's newer publishes",
     async (_, session, qos) => {
       const first = await cluster.connect(faulty(), session);
       const heal = holdUp(faulty(), fault, ms);
@@ -49,7 +49,7 @@ describe.each([
     },
   );
 
-  it("an abandoned CONNECT does not take over the client's next connection", async () => {
+  it("a CONNECT that is stuck on that node does not take over the client's newer connection", async () => {
     const heal = holdUp(faulty(), fault, ms);
     cluster.dial(faulty(), KEPT).connection.abandon();
     await cluster.pass(2_000);
@@ -72,7 +72,7 @@ it.each([
   expect(cluster.payloadsOf("door")).toEqual(["last words"]);
 });
 
-it("an abandoned CONNECT does not wipe the session of a client that has connected and left since", async () => {
+it("a CONNECT that was stuck on a partitioned node does not wipe a session that the client has created since", async () => {
   const fresh = { ...KEPT, clean: true };
   const heal = holdUp(follower, "cut-off", 6_000);
   cluster.dial(follower, fresh).connection.abandon();
@@ -100,7 +100,7 @@ it("a publish flood over a slow link gets backpressure, and no publish misses it
   expect(cluster.payloadsOf("film").length).toBe(160);
 });
 
-it("a delayed publish does not overwrite the will of its own connection", async () => {
+it("a publish that was stuck on a partitioned node does not overwrite the retained will of the same connection", async () => {
   const will = { topic: "status", payload: Buffer.from("offline"), retain: true };
   const client = await cluster.connect(follower, { will });
   const heal = holdUp(follower, "cut-off", 4_000);
@@ -148,8 +148,8 @@ it("a request that has waited in the socket of a frozen node is refused", async 
   expect(await cluster.request(follower, retained("door", "open"))).toBe("published");
 });
 
-it("a partitioned leader's node-down commands do not disconnect clients after the partition heals", async () => {
-  // As with a long election timeout, the leader declares the others down before it steps down.
+it("a partitioned leader that considered the other nodes down does not disconnect their clients after the partition heals", async () => {
+  // Make the leader declare the other nodes down before it steps down, as happens with a long election timeout.
   cluster = await new StagedCluster({ tickMs: 100, goneAfterMs: 0 }).found();
   const { raft } = cluster.leader.life!;
   const client = await cluster.connect(cluster.follower.life!);
@@ -162,7 +162,7 @@ it("a partitioned leader's node-down commands do not disconnect clients after th
   expect(client.connection.isOpen).toBe(true);
 });
 
-describe("a follower that loses only its proposals", () => {
+describe("a follower whose proposals to the leader are lost", () => {
   let isLosing: boolean;
 
   beforeEach(() => {
@@ -185,7 +185,7 @@ describe("a follower that loses only its proposals", () => {
     expect([second, cluster.payloadsOf("door")]).toEqual([["no_leader"], ["third"]]);
   });
 
-  it("writes again within two seconds of recovery, however long it has backed off", async () => {
+  it("commits writes again within two seconds after the link recovers, however long the outage was", async () => {
     cluster.send(follower, retained("door", "lost"));
     await cluster.pass(17_000);
     isLosing = false;

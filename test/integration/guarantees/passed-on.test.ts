@@ -6,7 +6,7 @@ import { OPEN_IDENTITY } from "../../../src/base/access/model.js";
 import { dialMember } from "../../../src/replica/feed/net/dial-member.js";
 import { post, started } from "../edges/stage.js";
 
-it("a forwarded deletion that was delayed for a minute deletes nothing", async () => {
+it("a deletion that an edge forwarded to a member is refused if it arrives a minute late", async () => {
   const member = await started();
   await post(member, "door", "closed");
   const deleteAfter = async (ms: number): Promise<number> => {

@@ -1,4 +1,4 @@
-/** Schedules in a cluster whose leaders die and whose clocks are wrong. */
+/** Tests that schedules stay on time in a cluster whose leaders die and whose clocks are wrong. */
 import { expect, it } from "vitest";
 import { HOUR_MS, StagedCluster } from "./staged-cluster.js";
 

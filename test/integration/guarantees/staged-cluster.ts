@@ -1,4 +1,4 @@
-/** Three members and an edge on the simulator's clock, network and disks, with production timeouts. Only the test injects faults. */
+/** A simulated cluster of three members and an edge, with production timeouts. It has no faults except those that a test injects. */
 import type { IConnectPacket, Packet } from "mqtt-packet";
 import { expect } from "vitest";
 import { OPEN_IDENTITY } from "../../../src/base/access/model.js";
@@ -23,7 +23,7 @@ import { World } from "../../sim/world/world.js";
 export const HOUR_MS = 3_600_000;
 
 const CALM: Partial<Profile> = {
-  // With users, the simulator starts no member on the first release.
+  // Enable users, because the simulator then runs every member on the current release.
   hasUsers: true,
   hasFullDisks: false,
   diskMs: 1,
@@ -60,7 +60,7 @@ export class StagedCluster {
     this.network = new SimNetwork(world, true, profile.tickMs);
     const history = new History(world, profile);
     const ledger = new Ledger(world);
-    // Turn off the simulator's checks, which know only its own clients. A node that fails still fails the test.
+    // Turn off the simulator's own checks, which do not know this test's clients. A node that crashes still fails the test.
     world.check = () => undefined;
     ledger.observe = (_who, { position, topic, payload }) => {
       this.#messages[position] = { topic: topic.name, payload: Buffer.from(payload).toString() };

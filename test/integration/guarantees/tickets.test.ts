@@ -14,7 +14,7 @@ const WRONG_CLOCKS = `
   Date.now = () => now() + hours * 3_600_000;
 `;
 
-it("a node whose clock is an hour off accepts fresh tickets and refuses expired ones", async () => {
+it("a node whose clock is an hour off accepts fresh stream tickets and refuses expired ones", async () => {
   const directory = testDirectory("tickets");
   const nodeArgs = ["--import", `data:text/javascript,${encodeURIComponent(WRONG_CLOCKS)}`];
   const cluster = await Cluster.start({

@@ -1,4 +1,4 @@
-/** Tests that no timer (session expiry, will delay, presence grace, delayed message) fires early in real time, whatever the clocks do. */
+/** Tests that timers such as session expiry and will delay never fire early in real time, even when the nodes' clocks are wrong. */
 import { beforeEach, describe, expect, it, vi } from "vitest";
 import { OPEN_IDENTITY } from "../../../src/base/access/model.js";
 import type { Life } from "../../sim/nodes/life.js";
@@ -12,7 +12,7 @@ beforeEach(() => {
   cluster = new StagedCluster();
 });
 
-/** Connects a client whose session expiry, will delay and presence grace all last `seconds`. Returns a function that disconnects it. */
+/** Connects a client whose session, will and presence each have a timer of `seconds`. Returns a function that disconnects it. */
 async function visit(life: Life, seconds: number): Promise<() => void> {
   const { connection } = await cluster.connect(life, {
     clean: false,
@@ -84,7 +84,7 @@ it.each(["member", "edge"])("no timer fires early at an idle %s whose clock is b
   );
 });
 
-it("session timers fire on time when a wrong clock hides the cluster's downtime until the last member is back", async () => {
+it("session timers fire on time after a full outage, even if one member restarts with its clock an hour behind", async () => {
   const [first, second, last] = (await cluster.found()).nodes;
   await visit(first!.life!, 25);
   for (const node of cluster.nodes) node.crash("in a power cut");
@@ -147,7 +147,7 @@ it("a leader that wakes from a long freeze does not expire a session that was re
   expect(endsOfVisit()).toEqual([false, false, false]);
 });
 
-it("session timers fire on time when all members boot a week behind a correct edge, and are then corrected", async () => {
+it("session timers fire on time when all members boot with clocks a week behind, and the clocks are then corrected", async () => {
   const weekMs = 168 * HOUR_MS;
   const { nodes, world } = await cluster.found();
   await cluster.pass(2_000);
@@ -210,7 +210,7 @@ it.each([1.08, 0.92])(
 );
 
 it.each(["follower", "leader", "cluster"] as const)(
-  "time for which the %s was suspended counts once towards session timers",
+  "the time that the %s spent suspended is counted exactly once by session timers",
   async (who) => {
     const { world } = await cluster.found();
     (await visit(cluster.edge, 60))();
@@ -227,7 +227,7 @@ it.each(["follower", "leader", "cluster"] as const)(
   },
 );
 
-it("downtime that a later clock correction reveals counts once towards message expiry, on members and edges", async () => {
+it("when a clock correction reveals an outage, members and edges shorten message expiry by that time exactly once", async () => {
   const { nodes } = await cluster.found();
   await cluster.pass(2_000);
   const expiresAtMs = cluster.edge.broker.nowMs() + 10 * HOUR_MS;
@@ -245,14 +245,14 @@ it("downtime that a later clock correction reveals counts once towards message e
   }
 });
 
-describe("a member that is elected before it has applied its log", () => {
-  /** Pauses applying for `ms` after the next entry, as a slow checkpoint would. */
+describe("a member that becomes leader before it has applied its whole log", () => {
+  /** Stops the member from applying log entries for `ms` after the next one, as a slow checkpoint would. */
   function holdEntries({ replica }: MemberLife, ms: number): void {
     const rest = (): Promise<void> => new Promise((resolve) => cluster.world.after(ms, resolve));
     vi.spyOn(replica, "rest").mockImplementationOnce(rest);
   }
 
-  /** Crashes the leader when only `successor` has its last entry, so that it is elected. Resolves with the third member. */
+  /** Gets `successor` elected, by crashing the leader when no other member has its last entry. Returns the third member. */
   async function elect(successor: MemberLife): Promise<Life> {
     const { leader, nodes, network } = cluster;
     const third = nodes.find((node) => node !== leader && node.life !== successor)!;
@@ -289,7 +289,7 @@ describe("a member that is elected before it has applied its log", () => {
     },
   );
 
-  it("does not publish early a message that is delayed just after it applies an old clock correction", async () => {
+  it("publishes a new delayed message on time, even if it has only just applied an old clock correction", async () => {
     const { follower, leader, nodes, world } = await cluster.found();
     await cluster.pass(2_000);
     const caughtUpMs = world.nowMs + 8_000;

@@ -52,7 +52,7 @@ it.each<[object, RegExp, string?]>([
   [{ filter: "a", when: "t > 8", where: ["id ="] }, /where: .* has no value/],
   [{ filter: "a", when: "t > 8", duration: "1m" }, /duration/],
   [{ filter: "a", silent: "1h" }, /an alarm's name/, "a%2Fb"],
-])("refuses %j, and names the cause", async (body, cause, name = "bad") => {
+])("the invalid alarm rule %j is refused with the cause", async (body, cause, name = "bad") => {
   const request = {
     method: "PUT",
     headers: { "content-type": "application/json" },
@@ -62,7 +62,7 @@ it.each<[object, RegExp, string?]>([
   expect([answer.status, await answer.json()]).toMatchObject([400, { detail: expect.stringMatching(cause) }]);
 });
 
-it("a new rule evaluates existing topics, and a dry run reports what it would raise", async () => {
+it("a new alarm rule checks existing topics, and a dry run reports the alarms that it would raise", async () => {
   await Promise.all(
     Array.from({ length: 600 }, (_, n) => client.publish(`shops/${n}/freezer`, { t: n === 7 ? -3 : -20 })),
   );
@@ -94,7 +94,7 @@ it("a new rule evaluates existing topics, and a dry run reports what it would ra
   expect(await alarmsOf("warm")).toEqual(["raised shops/7/freezer", "cleared shops/7/freezer"]);
 });
 
-it("a silence rule raises an alarm for a topic without messages, and at once for one that is already silent", async () => {
+it("an alarm rule for silence fires when a topic gets no messages, and at once if the topic is already silent", async () => {
   await client.publish("quiet/a", "1");
   expect((await said("alarm set never quiet/b --silent 1s")).out).toBe(
     "set never quiet/b --silent 1s\n1 topic watched; 0 raised now\n",
@@ -110,7 +110,7 @@ it("a silence rule raises an alarm for a topic without messages, and at once for
   expect(await alarmsOf("quiet")).toEqual(["raised quiet/a", "cleared quiet/a"]);
 });
 
-it("raises an alarm for a probe that is already dead, and reports it in the overview and the doctor", async () => {
+it("a new alarm rule for a missing field fires for a sensor that has already stopped sending the field", async () => {
   await client.alarms.set("thaw", { filter: "probes/+", when: "t > -15" });
   await client.publish("probes/dead", { t: -20, battery: 90 });
   for (const topic of ["probes/dead", "probes/door"]) await client.publish(topic, { battery: 90 });
@@ -124,7 +124,7 @@ it("raises an alarm for a probe that is already dead, and reports it in the over
   expect(JSON.stringify(await examineNode(new URL(node.url)))).not.toContain("field_missing");
 });
 
-it("at cluster version 8, a new rule evaluates a late last message, and cannot detect a missing field", async () => {
+it("at cluster version 8, alarm rules behave as before: a backdated message can fire one, and 'is missing' is refused", async () => {
   const { url } = await autoClose(startTestNode({ clusterVersionMax: 8 }));
   const raised: number[] = [];
   for (const base of [url, node.url]) {
@@ -145,7 +145,7 @@ it("at cluster version 8, a new rule evaluates a late last message, and cannot d
   expect(await (await fetch(`${url}/alarms/probe`, request)).text()).toContain("upgrade_pending");
 });
 
-it("the CLI points out an unquoted condition, a topic without messages and a filter that misses $alarms", async () => {
+it("the CLI warns of common alarm mistakes, such as an unquoted condition or a topic without messages", async () => {
   await expect(said("alarm set slip t --when temperature")).rejects.toThrow(/in quotes/);
   expect((await said("alarm set slip frezer --when '> 1'")).notes).toContain("no message yet");
   expect((await said("consumer add slip /#")).notes).toContain("'$alarms/#'");

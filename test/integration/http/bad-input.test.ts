@@ -61,7 +61,7 @@ describe("input that is not valid HTTP", () => {
     expect(JSON.parse(body)).toMatchObject({ status: 400, code: "invalid_request" });
   });
 
-  it("after a pending publish gets no response, which could be mistaken for that of the publish", async () => {
+  it("after an unanswered publish closes the connection silently, so that the publish does not seem rejected", async () => {
     const commit = host.broker.holdCommits();
     const raw = await RawConnection.open(host.port);
     raw.sendHead("POST /topics/a/messages HTTP/1.1", "Host: x", "Content-Length: 1");
@@ -176,7 +176,7 @@ describe("connection limits", () => {
   });
 });
 
-it("a connection over the socket limit of all protocols is closed, and is accepted once a socket is free", async () => {
+it("a connection is closed while the node is at its total socket limit, and accepted once a socket is free", async () => {
   const sockets = new SocketBudget(2);
   const small = await startHttpHost({ sockets });
   sockets.take();

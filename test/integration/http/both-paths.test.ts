@@ -1,4 +1,4 @@
-/** Sends the same requests through the publish shortcut and through Node's HTTP server, with and without TLS. The results must match. */
+/** Sends the same requests through the fast path for publishes and through Node's HTTP server. The results must match. */
 import { subscribe, unsubscribe } from "node:diagnostics_channel";
 import { Server } from "node:http";
 import { connect, type Socket } from "node:net";
@@ -30,7 +30,7 @@ function post(path: string, headers: Headers = {}, body = "x"): string {
 const withQuery = (query: string): string => post(`${PATH}?${query}`);
 const withHeader = (headers: Headers): string => post(PATH, headers);
 
-/** The requests that the shortcut has to serve itself, or the comparison would prove nothing. */
+/** The requests that must take the fast path. If Node's server handled them too, the comparison would prove nothing. */
 const TAKEN = [
   ...[PATH, `/${PATH}`, "/topics/a%2F%C3%A4/messages", "/topic/messages?topic=a/%22b"].map((path) =>
     post(path),
@@ -98,7 +98,7 @@ const OTHERS = [
   post(PATH).replaceAll("\r\n", "\n"),
 ];
 
-/** Adds a `data` listener right after that of Node's server, as a monitoring agent might. */
+/** Adds a second `data` listener to sockets, after the one that Node's HTTP server adds, as a monitoring agent might. */
 function addListenerBehindNodes(): () => void {
   const { emit } = Server.prototype;
   const spy = vi.spyOn(Server.prototype, "emit").mockImplementation(function (
@@ -125,7 +125,7 @@ async function start(): Promise<TlsNode> {
   return started;
 }
 
-/** Sends a request on a connection that has already published. Returns the response and whether Node's server saw the request. */
+/** Sends a request on a connection that can use the fast path. Returns the response, and whether Node's server handled it. */
 async function answerOf({ node, https }: TlsNode, isTls: boolean, request: string) {
   const socket = isTls ? connectTls({ ...placeOf(https), ca: root.cert }) : connect(placeOf(node.http));
   const chunks = socket.setEncoding("latin1")[Symbol.asyncIterator]();
@@ -141,7 +141,7 @@ async function answerOf({ node, https }: TlsNode, isTls: boolean, request: strin
   expect((await exchange(post(PATH))).status).toBe(201);
   let isParsed = false;
   const seen = (event: unknown): void => {
-    // Connections to two different nodes can have the same client port.
+    // Identify the connection by both ports, because connections to two different nodes can have the same client port.
     const { remotePort, localPort } = (event as { socket: Socket }).socket;
     isParsed ||= remotePort === socket.localPort && localPort === socket.remotePort;
   };
@@ -156,7 +156,7 @@ async function answerOf({ node, https }: TlsNode, isTls: boolean, request: strin
   };
 }
 
-/** Each node has its own times and its own tag in event ids; the positions and offsets must agree. */
+/** Masks the parts of a response that differ between nodes: timestamps, and the cluster-specific suffix of event ids. */
 function timeless(text: string): string {
   return text.replace(/"(timestamp|expiresAt)":\d+/g, '"$1":0').replace(/("\d+-\d+-)\w+"/g, '$1"');
 }
@@ -170,7 +170,7 @@ beforeAll(async () => {
 });
 afterAll(() => Promise.all([short.close(), long.close()]));
 
-it("when a socket has unexpected listeners, the shortcut is disabled with a warning in the log", async () => {
+it("a socket with unexpected event listeners turns off the fast path for publishes, and a warning is logged", async () => {
   const said = ({ lines }: TlsNode): number =>
     lines.filter(({ msg }) => /slower than usual/.test(String(msg))).length;
   expect([said(short), said(long)]).toEqual([0, 1]);
@@ -181,7 +181,7 @@ it("when a socket has unexpected listeners, the shortcut is disabled with a warn
 });
 
 describe.each([false, true])("with TLS: %s", (isTls) => {
-  it("both paths return the same responses and store the same messages", async () => {
+  it("the fast path for publishes and Node's HTTP server give the same responses and store the same messages", async () => {
     for (const request of [...TAKEN, ...OTHERS]) {
       const [one, other] = await Promise.all([
         answerOf(short, isTls, request),

@@ -30,7 +30,7 @@ describe("an MQTT client with the same id as an SSE stream", () => {
     return id;
   }
 
-  it("survives the first DELETE, which ends the stream, and is disconnected by the second", async () => {
+  it("stays connected after a first DELETE of the id ends the stream, and is disconnected by a second", async () => {
     const id = await twins();
     expect(await outcome(`DELETE /clients/${id}`)).toBe(204);
     await expect.poll(protocols).toEqual(["mqtt"]);
@@ -41,12 +41,15 @@ describe("an MQTT client with the same id as an SSE stream", () => {
   it.each([
     ["mqtt", "sse"],
     ["sse", "mqtt"],
-  ])("DELETE with ?edge=%s disconnects only the client of that protocol", async (protocol, other) => {
-    const line = `DELETE /clients/${await twins()}?edge=${protocol}`;
-    expect(await outcome(line)).toBe(204);
-    await expect.poll(() => outcome(line)).toBe("not_found");
-    expect(await protocols()).toEqual([other]);
-  });
+  ])(
+    "DELETE with ?edge=%s disconnects only the client of the protocol that it names",
+    async (protocol, other) => {
+      const line = `DELETE /clients/${await twins()}?edge=${protocol}`;
+      expect(await outcome(line)).toBe(204);
+      await expect.poll(() => outcome(line)).toBe("not_found");
+      expect(await protocols()).toEqual([other]);
+    },
+  );
 });
 
 const IDS = [
@@ -63,7 +66,7 @@ const IDS = [
   "é".repeat(128),
 ];
 
-describe.each(IDS)("the id %j", (id) => {
+describe.each(IDS)("a client or session with the id %j", (id) => {
   it("can be looked up, disconnected and deleted over HTTP", async () => {
     const client = await connect(id);
     const query = new URLSearchParams({ id });
@@ -103,6 +106,6 @@ it.each([
   ["DELETE /session?id=LONG", "session_not_found"],
   ["DELETE /client?id=LONG", "not_found"],
   ["POST /session?id=a", "method_not_allowed"],
-])("%s is refused with %s", async (line, code) => {
+])("the client or session request %s is refused with the error %s", async (line, code) => {
   expect(await outcome(line.replace("LONG", "x".repeat(10_000)))).toBe(code);
 });

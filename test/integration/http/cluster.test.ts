@@ -14,7 +14,7 @@ afterEach(() => host.close());
 
 const { get, send } = callsTo(() => host.url);
 
-/** Publishes as if another node had accepted the message and this node had only just applied it. */
+/** Publishes a message that this node has only just applied, as if another node had accepted it. */
 async function publishBehind(topic: string): Promise<string> {
   await host.broker.perform(publishOf(topic, "x", {}, { retain: true }));
   return host.broker.eventId(host.broker.head);
@@ -41,7 +41,7 @@ describe("GET /cluster", () => {
   });
 });
 
-describe("members", () => {
+describe("cluster members", () => {
   it("are added as learners that will become voters", async () => {
     const response = await send("POST", "/cluster/members", { id: "4", peer: "node-4:7004", tag: "abc" });
     expect(response.status).toBe(201);
@@ -55,7 +55,7 @@ describe("members", () => {
     ]);
   });
 
-  it("are added as permanent learners with learner: true, and need no tag", async () => {
+  it("are added as permanent non-voters with learner: true, and the tag field is optional", async () => {
     await send("POST", "/cluster/members", { id: "5", peer: "[::1]:7005", learner: true });
     expect(host.cluster.calls).toEqual([
       ["addMember", { id: "5", peer: "[::1]:7005", tag: "", wantsVote: false }],
@@ -90,7 +90,7 @@ describe("members", () => {
     await expectProblem(response, 415, "unsupported_media_type");
   });
 
-  it("are removed and promoted", async () => {
+  it("can be removed, and promoted to voters", async () => {
     expect((await send("DELETE", "/cluster/members/4")).status).toBe(204);
     const promoted = await send("POST", "/cluster/members/5/promote");
     expect([promoted.status, await promoted.json()]).toEqual([200, { id: "5" }]);
@@ -117,7 +117,7 @@ describe("members", () => {
     ["quorum_at_risk", 409],
     ["no_leader", 503],
     ["outcome_unknown", 504],
-  ] as const)("a refusal with %s is a %i", async (code, status) => {
+  ] as const)("a membership change that is refused with %s gets the status %i", async (code, status) => {
     host.cluster.refusal = code;
     await expectProblem(await send("DELETE", "/cluster/members/4"), status, code);
     await expectProblem(await send("POST", "/cluster/members", { id: "4", peer: "a:1" }), status, code);
@@ -196,7 +196,7 @@ describe("management reads", () => {
     ["/topics?limit=0", "invalid_request"],
     ["/topics/%23", "invalid_topic"],
     ["/topics/%23/retained", "invalid_topic"],
-  ])("%s is rejected without a read barrier", async (path, code) => {
+  ])("the invalid request %s gets a 400 without waiting for the leader", async (path, code) => {
     await expectProblem(await get(path), 400, code);
     expect(host.cluster.calls).toEqual([]);
   });
@@ -243,7 +243,7 @@ describe("the Jangada-Position header", () => {
   });
 });
 
-describe("a reader that comes from a node that is further ahead", () => {
+describe("a reader that moves from an up-to-date node to a lagging one", () => {
   it("resumes at its event id once this node has caught up", async () => {
     await publishBehind("news");
     const ahead = host.broker.eventId(host.broker.head + 1);

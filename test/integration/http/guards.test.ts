@@ -1,4 +1,4 @@
-/** Tests which undeclared parameters, headers and fields a route rejects or ignores. guarantees/guards.slow.test.ts covers all routes. */
+/** Tests which unknown parameters, headers and fields a route rejects or ignores. guarantees/guards.slow.test.ts covers all routes. */
 import { expect, it } from "vitest";
 import { autoClose } from "../../support/cleanup.js";
 import { startHttpHost } from "../../support/http-host.js";
@@ -42,13 +42,16 @@ it.each<[line: string, cause: string, headers?: Headers, body?: unknown]>([
   [PUBLISH, "its conditions are If-Match and If-None-Match", { "If-Version": "3" }],
   [PUBLISH, "jangada-if-none-match", { "Jangada-User-Property": "jangada-if-none-match=*" }],
   ["POST /topics/heat/records", '"ifVersion"', {}, { ...MESSAGE, ifVersion: "1-0-zzzz" }],
-])("%s is refused with %j", async (line, cause, headers, body) => {
-  expect(await tried(line, headers, body)).toMatchObject({
-    status: 400,
-    json: { detail: expect.stringContaining(cause) },
-    isChanged: false,
-  });
-});
+])(
+  "the request %s, whose safeguard the route cannot honour, gets a 400 that says %j",
+  async (line, cause, headers, body) => {
+    expect(await tried(line, headers, body)).toMatchObject({
+      status: 400,
+      json: { detail: expect.stringContaining(cause) },
+      isChanged: false,
+    });
+  },
+);
 
 it.each<[line: string, headers?: Headers, body?: unknown]>([
   [`${DELETE}?_=1&t=2&cb=3&nocache&1700000000&0.25`, { "If-Modified-Since": "0" }],
@@ -59,23 +62,29 @@ it.each<[line: string, headers?: Headers, body?: unknown]>([
   [`${PUBLISH}?ttl=5&source=hall&from=7&version=2.1&iface=eth0&dryer=on`, { "If-Range": "x" }],
   [PUBLISH, { "Jangada-User-Property": "if-match=1,jangada-version=2" }],
   ["POST /topics/heat/records", {}, { ...MESSAGE, id: "1-0-zzzz", receipt: "r", expiresAt: 1 }],
-])("%s is carried out", async (line, headers, body) => {
-  expect(await tried(line, headers, body)).toMatchObject({ outcome: expect.any(Number), isChanged: true });
-});
+])(
+  "the request %s succeeds, because its unknown parameters or fields are harmless",
+  async (line, headers, body) => {
+    expect(await tried(line, headers, body)).toMatchObject({ outcome: expect.any(Number), isChanged: true });
+  },
+);
 
 it.each<[line: string, headers: Headers, warning: string | null]>([
   [DELETE, { "Idempotency-Key": "k" }, "ignores Idempotency-Key"],
   [`${PUBLISH}?key=k`, {}, "send the header Idempotency-Key"],
   [PUBLISH, { "Idempotency-Key": "k" }, null],
-])("%s with %j warns only if its idempotency key is ignored", async (line, sent, warning) => {
-  const { headers, isChanged } = await tried(line, sent);
-  expect([isChanged, headers.get("jangada-warning")]).toEqual([
-    true,
-    warning && expect.stringContaining(warning),
-  ]);
-});
+])(
+  "%s with the headers %j gets a warning only if the route ignores its idempotency key",
+  async (line, sent, warning) => {
+    const { headers, isChanged } = await tried(line, sent);
+    expect([isChanged, headers.get("jangada-warning")]).toEqual([
+      true,
+      warning && expect.stringContaining(warning),
+    ]);
+  },
+);
 
-it("every JSON body in the OpenAPI rejects unknown fields, except documents that are validated later", async () => {
+it("every JSON request schema in the OpenAPI forbids unknown fields, apart from a few known exceptions", async () => {
   const { paths, components } = (await tried("GET /openapi.json")).json;
   const isOpen = (schema: unknown): boolean => {
     if (!(schema instanceof Object)) return false;
@@ -86,7 +95,7 @@ it("every JSON body in the OpenAPI rejects unknown fields, except documents that
   const open = Object.values<Record<string, { operationId: string; requestBody?: object }>>(paths)
     .flatMap((methods) => Object.values(methods))
     .filter(({ requestBody }) => isOpen(requestBody));
-  // `checkIssuer` rejects the unknown fields of an issuer, and the fields of a patch are the user's data.
+  // These routes are the exceptions: `checkIssuer` validates a token issuer later, and a patch may have any fields.
   expect(open.map(({ operationId }) => operationId)).toEqual([
     "patchRetained",
     "applyAccess",

@@ -52,7 +52,7 @@ describe("history", () => {
     expect(offsets).toEqual([0, 1, 2, 3, 4]);
   });
 
-  it("starts after an id", async () => {
+  it("begins after the given event id", async () => {
     const { messages } = await jsonOf(await get(`/topics/h%2Fa/messages?after=${ids[2]}`));
     expect(messages.map(({ payload }) => payload)).toEqual(["m3", "m4"]);
   });

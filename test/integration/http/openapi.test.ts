@@ -57,7 +57,7 @@ function valuesOf(key: string, value: unknown): unknown[] {
   ]);
 }
 
-it("the document lists every route of the API", () => {
+it("the OpenAPI document lists every route of the API", () => {
   expect(document.openapi).toBe("3.1.0");
   expect(
     operations()
@@ -146,7 +146,7 @@ it("the document lists every route of the API", () => {
   );
 });
 
-it("every operation has a unique id, a summary, its path parameters and its responses", () => {
+it("every OpenAPI operation has a unique id, a summary, its path parameters and its responses", () => {
   const ids = operations().map(([, , { operationId }]) => operationId);
   expect(new Set(ids).size).toBe(ids.length);
   for (const [method, path, { summary, tags, responses, parameters = [] }] of operations()) {
@@ -168,7 +168,7 @@ it("every operation has a unique id, a summary, its path parameters and its resp
   }
 });
 
-it("the document has no dangling $ref, and uses neither nullable nor $id", () => {
+it("the OpenAPI document has no dangling $ref, and uses neither nullable nor $id", () => {
   const references = valuesOf("$ref", document).map(String);
   expect(references.length).toBeGreaterThan(20);
   for (const reference of references) {
@@ -236,18 +236,18 @@ it("every /topics/{topic} operation has an equivalent with the topic in the quer
   }
 });
 
-it("the server URL is relative, so that it works behind a proxy", () => {
+it("the server URL in the OpenAPI document is relative, so that it works behind a proxy", () => {
   expect(document.servers).toEqual([{ url: "." }]);
 });
 
-/** The operation of a method and a path. */
+/** Returns the OpenAPI operation for a method and a path. */
 function operationOf(method: string, path: string): Operation {
   const found = document.paths[path]?.[method];
   if (found === undefined) throw new Error(`no ${method} ${path}`);
   return found;
 }
 
-it("the document lists the reads that take ?consistency", () => {
+it("the OpenAPI document lists the reads that take ?consistency", () => {
   const readsWith = operations().filter(([, , { parameters = [] }]) =>
     parameters.some(({ name, in: place }) => name === "consistency" && place === "query"),
   );
@@ -278,7 +278,7 @@ it("the document lists the reads that take ?consistency", () => {
   for (const [, , { responses }] of readsWith) expect(responses["503"]?.description).toContain("no_leader");
 });
 
-it("the document lists the responses that have a Jangada-Position header", () => {
+it("the OpenAPI document lists the responses that have a Jangada-Position header", () => {
   const telling = operations().filter(([, , { responses }]) =>
     valuesOf("Jangada-Position", responses["200"]).some((header) => typeof header === "object"),
   );
@@ -395,7 +395,7 @@ describe("for client generators", () => {
     expect(large.filter(({ format }) => format !== "double" && format !== "int64")).toEqual([]);
   });
 
-  it("a flag with an alias has no default, which generated clients would send", () => {
+  it("a boolean parameter with two spellings has no default, because generated clients would always send it", () => {
     const flags = operations().flatMap(([, , { parameters = [] }]) =>
       parameters.filter(({ name }) => valuesOf("x-alias-of", parameters).includes(name)),
     );

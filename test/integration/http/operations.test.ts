@@ -39,7 +39,7 @@ describe("health and readiness", () => {
     await expectProblem(await fetch(`${url}/topics/a/stream`), 503, "not_ready");
   });
 
-  it("a node without a leader is not ready but accepts streams, because a rejected EventSource never retries", async () => {
+  it("a node without a leader still accepts streams, because a rejected EventSource never retries", async () => {
     const { url, broker } = await host();
     broker.ready = { ready: false, reason: "the cluster has no leader", canRead: true };
     expect((await fetch(`${url}/readyz`)).status).toBe(503);
@@ -96,7 +96,7 @@ describe("clients", () => {
     await expectProblem(await fetch(`${url}/clients/%zz`, { method: "DELETE" }), 400, "invalid_request");
   });
 
-  it("of other protocols can be disconnected too", async () => {
+  it("of protocols other than HTTP can be disconnected too", async () => {
     const kicked: string[] = [];
     const { url } = await host({ clients: () => [], kick: (id) => kicked.push(id) > 0 });
     expect((await fetch(`${url}/clients/sensor%2F1%23`, { method: "DELETE" })).status).toBe(204);

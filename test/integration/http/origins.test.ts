@@ -88,7 +88,7 @@ it("a preflight for private network access is allowed", async () => {
   expect(headers.get("access-control-allow-private-network")).toBe("true");
 });
 
-it("the host of a listed web origin is accepted in Host, but that of an app origin is not", async () => {
+it("the Host header may name a listed web origin, but not the listed origin of an app or browser extension", async () => {
   const statusOf = async (name: string): Promise<number> => (await answerTo(host, { Host: name })).status;
   expect(await statusOf("shop.example.org")).toBe(101);
   expect(await statusOf("abcdefghijklmnop")).toBe(421);

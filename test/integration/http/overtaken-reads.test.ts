@@ -12,7 +12,7 @@ afterAll(() => host.close());
 
 const { publish } = callsTo(() => host.url);
 
-/** Stores message 1, and replaces it with 2 just before the first read of the store. `path` receives the id of 1. */
+/** Requests a path while retention replaces the topic's message 1 with message 2. `path` is given the id of message 1. */
 async function overtaken(path: (id: string) => string) {
   const { broker } = host;
   const oldId = await publish("car/7", "1");
@@ -46,24 +46,24 @@ it.each(
   ["/topic/messages?topic=car/7", "/messages?topic=car/%2B"].flatMap((route) =>
     ["", "&last=1", "&last=200", "&since=1h", "&before=now"].map((range) => route + range),
   ),
-)("when retention races with the read, %s returns the new message", async (path) => {
+)("when retention removes the old message during a read, %s returns the new message", async (path) => {
   const { body, position, newId } = await overtaken(() => path);
   expect(body).toMatchObject({ messages: [{ id: newId }], next: null });
   expect(position).toBe(newId);
 });
 
-it("when retention races with the read, a series has the new value", async () => {
+it("when retention removes the old message during a read, a time series has the new value", async () => {
   const { body, position, newId } = await overtaken(() => "/topic/series?topic=car/7&last=1");
   expect(body).toMatchObject({ points: [{ count: 1, last: 2 }] });
   expect(position).toBe(newId);
 });
 
-it("when retention races with the read, a range that ends before the new message is empty", async () => {
+it("when retention removes the old message during a read, a range that ends before the new message is empty", async () => {
   const { body } = await overtaken((id) => `/topic/messages?topic=car/7&before=${id}`);
   expect(body.messages).toEqual([]);
 });
 
-it("when retention races with the read, a reader with a cursor gets a gap", async () => {
+it("when retention removes the old message during a read, a reader with a cursor is told of the gap", async () => {
   const after = await publish("car/7", "0");
   const { body, oldId } = await overtaken(() => `/topic/messages?topic=car/7&after=${after}`);
   expect(body).toMatchObject({ gap: { after, resumedAt: oldId } });

@@ -59,7 +59,7 @@ describe("the page at /", () => {
 });
 
 it.each(["/assets/../../../package.json", "/assets/%2e%2e/%2e%2e/package.json", "/assets/", "/package.json"])(
-  "%s returns 404",
+  "a request for the page %s returns 404",
   async (path) => {
     const connection = await RawConnection.open(node.httpPort);
     const answer = await connection

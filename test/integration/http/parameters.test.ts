@@ -50,7 +50,7 @@ describe.each(["retain", "retained"])("?%s=true", (name) => {
   );
 });
 
-it("the route's own spelling takes precedence, and an invalid value of the alias is only reported", async () => {
+it("on a publish, ?retain wins over its alias ?retained, and an invalid ?retained is only reported in a header", async () => {
   const { host, ask } = await begin();
   await ask("POST /topics/a/messages?retain=false&retained=true");
   const { status, headers } = await ask("POST /topics/a/messages?retained=2");
@@ -85,7 +85,7 @@ it.each([
   expect(lines).toHaveLength(named?.split(", ").length ?? 0);
 });
 
-it("every route reports an unknown parameter, and none of its documented ones", async () => {
+it("every route reports an unknown query parameter, and never reports a documented one", async () => {
   const { host, ask } = await begin();
   type Paths = Record<string, Record<string, { parameters?: { name: string; in: string }[] }>>;
   const { paths } = (await (await fetch(`${host.url}/openapi.json`)).json()) as { paths: Paths };
@@ -123,7 +123,7 @@ it("an unknown parameter is logged once a minute, without its value", async () =
   expect(lines).toEqual([line, { ...line, more: 2 }]);
 });
 
-it("a flood of unknown parameters is capped in the header and in the log", async () => {
+it("when requests have very many unknown parameters, only a limited number appear in the header and the log", async () => {
   const { ask, lines } = await begin();
   for (let round = 0; round < 20; round += 1) {
     const names = Array.from({ length: 20 }, (_, nth) => `n${round}-${nth}${"x".repeat(100)}`);

@@ -8,7 +8,7 @@ import { as, closedHost, grant, revoke } from "./access/closed-host.js";
 const NDJSON = { accept: "application/x-ndjson" };
 const MINUTE_MS = 60_000;
 let host: HttpHost;
-/** The time of `a0`. The five rounds of publishes are a minute apart, and the last was a minute ago. */
+/** The timestamp of the first message, `a0`. Five rounds of messages are published a minute apart, the last a minute ago. */
 let firstMs: number;
 
 const { get, publish } = callsTo(() => host.url);
@@ -86,7 +86,7 @@ describe.each(["/topics/p%2Fa/messages?", "/topic/messages?topic=p/a&", "/messag
       expect(await pages(`${route}since=${ms + 1}`)).toEqual(["a4"]);
     });
 
-    it("continues from an `after` that is added to the first page's URL", async () => {
+    it("continues with the next page when `after` is added to the first page's URL", async () => {
       const first = `${route}last=3&limit=1`;
       const { next } = await jsonOf(await get(first));
       expect((await jsonOf(await get(`${first}&after=${next}`))).messages).toMatchObject([{ payload: "a3" }]);
@@ -171,7 +171,7 @@ describe("?before=", () => {
     expect((await backwards("/topic/messages?topic=back/big&before=now")).join(" ")).toBe("3,4 1,2 0");
   });
 
-  it("excludes both bounds of an id range, and reports no gap past the range's end", async () => {
+  it("combined with ?after= returns only the messages between the two ids, and reports no gap beyond them", async () => {
     const { broker } = host;
     const { head } = broker;
     for (const body of "1234") await publish("range", body);
@@ -258,7 +258,7 @@ describe("retained messages read by filter", () => {
       Array(6).fill(999),
     );
     expect(looks.mock.calls.length).toBe(3_005);
-    // This filter has to scan more topics than fit into one event loop turn.
+    // This filter has to scan so many topics that the search takes several event loop turns.
     expect(await pages("/retained?topic=+/999")).toEqual(["x"]);
   });
 });
@@ -280,7 +280,7 @@ it.each([
 describe.each([
   ["/messages?last=2&topic=", "matching"],
   ["/retained?limit=2&topic=", "retainedPage"],
-] as const)("%s under grants", (route, method) => {
+] as const)("%s for a user with limited permissions", (route, method) => {
   async function closed() {
     const host = await closedHost([grant("ann", "read", "s/a"), grant("ann", "read", "s/b")]);
     for (const name of "abcd") await host.admin(`POST /topic/messages?topic=s/${name}&retain=true`, name);

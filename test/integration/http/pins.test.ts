@@ -1,11 +1,11 @@
-/** Tests /pins on a real node, because the state machine has to accept the reserved topic. */
+/** Tests /pins, the charts that a user pins to the dashboard. It uses a real node, because pins are stored in a reserved topic. */
 import { expect, it } from "vitest";
 import { autoClose } from "../../support/cleanup.js";
 import { basicAuth, sendJson } from "../../support/http-calls.js";
 import { startTestNode } from "../../support/test-node.js";
 import { Admin } from "../clients/closed-node.js";
 
-it("pins are stored per user and need no grant, and cannot be published to directly or read by others", async () => {
+it("each user has private dashboard pins, which need no grant and cannot be written by a publish", async () => {
   const node = await autoClose(startTestNode());
   const ask = (route: string, login?: { user: string; password: string }, body?: object) =>
     sendJson(node.url, route, body, login && basicAuth(login.user, login.password));
@@ -32,7 +32,7 @@ it("pins are stored per user and need no grant, and cannot be published to direc
   expect(await pinsOf(ana)).toEqual({ pins: ["a#b"] });
 });
 
-it("only a user's latest pins are stored, and they are deleted with the user", async () => {
+it("only the latest version of a user's dashboard pins is stored, and it is deleted with the user", async () => {
   const node = await autoClose(startTestNode());
   const admin = await Admin.close(node.url);
   const root = basicAuth(admin.account.user, admin.account.password);

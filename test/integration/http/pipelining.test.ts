@@ -107,7 +107,7 @@ describe("pipelined requests on one connection", () => {
     raw.close();
   });
 
-  it("a malformed body closes the connection without an error that the earlier publish could be blamed for", async () => {
+  it("a malformed body closes the connection silently, so that an earlier unanswered publish does not seem rejected", async () => {
     const commit = broker.holdCommits();
     const raw = await RawConnection.open(host.port);
     const head = "POST /topics/a/messages HTTP/1.1\r\nHost: x\r\nTransfer-Encoding: chunked\r\n\r\n";
@@ -119,7 +119,7 @@ describe("pipelined requests on one connection", () => {
   it("a request over the pipelining limit gets a 503 after the earlier responses, and the connection closes", async () => {
     const open = heldHistory();
     const raw = await RawConnection.open(host.port);
-    // Send more than one read can take. Closing a socket with unread data resets it, which loses the responses in flight.
+    // Send more than the server reads at once. If it closed with data unread, the socket would reset and lose the responses.
     raw.send(HISTORY.repeat(limits.httpPipelinedMax + 3_000));
     await isRead();
     open();
@@ -130,7 +130,7 @@ describe("pipelined requests on one connection", () => {
   });
 });
 
-it("the limit across all connections is enforced, and closed connections free their part of it", async () => {
+it("pipelined requests have a total limit across all connections, and a closed connection frees its share", async () => {
   const connections = limits.httpPipelinedHeldMax / limits.httpPipelinedMax;
   for (let round = 0; round < 2; round += 1) {
     const open = heldHistory();

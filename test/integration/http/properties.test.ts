@@ -86,7 +86,7 @@ describe("properties in the headers of a publish", () => {
     bare.close();
   });
 
-  it("are compared when an Idempotency-Key is reused", async () => {
+  it("must be the same when an Idempotency-Key is reused", async () => {
     const key = ["Idempotency-Key", "k"] as const;
     const answers: number[] = [];
     for (const headers of [HEADERS, HEADERS, [], HEADERS.slice(1)]) {

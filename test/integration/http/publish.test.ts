@@ -1,4 +1,4 @@
-/** Publishing over real sockets: one message, batches, acknowledgements, refusals. */
+/** Tests HTTP publishing over real sockets: single messages, batches, acknowledgements and rejections. */
 import { gzipSync } from "node:zlib";
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
 import { ERROR_CODES, type ErrorCode } from "../../../src/base/errors.js";
@@ -103,7 +103,7 @@ describe("a single publish", () => {
     raw.close();
   });
 
-  it("passes retain, expires and qos to the broker", async () => {
+  it("passes its retain, expires and qos parameters to the broker", async () => {
     await post("options", "x", "?retain=true&expires=60&qos=2");
     expect(lastPublish()).toMatchObject({
       topic: "options",
@@ -383,7 +383,7 @@ it("a client that disconnects in the middle of a body publishes nothing", async 
   expect(host.broker.commands.length).toBe(before);
 });
 
-it("method, origin and content type are checked again for a URL that has already been published to", async () => {
+it("a second publish to the same URL still has its method, origin and content type checked", async () => {
   expect((await post("again", "x")).status).toBe(201);
   expect((await fetch(`${host.url}/topics/again/messages`, { method: "PUT", body: "x" })).status).toBe(405);
   expect((await post("again", "x", "", { origin: "https://other.example" })).status).toBe(403);

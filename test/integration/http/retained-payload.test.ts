@@ -41,7 +41,7 @@ it.each([
   ["Text/JavaScript", "text/plain"],
   ["text/plain; a=b, application/ecmascript", "text/plain"],
 ])(
-  "a payload of type %j is served as %s, with headers that stop browsers from running it",
+  "a retained payload of type %j is served as %s, with headers that stop browsers from running it",
   async (given, answered) => {
     await retain("<script>1</script>", { "Content-Type": given });
     expect(Object.fromEntries((await read()).headers)).toMatchObject({

@@ -17,7 +17,7 @@ beforeEach(async () => {
 });
 afterEach(() => client.close().then(() => host.close()));
 
-/** Publishes each report, given as the minutes since the start and the payload. */
+/** Publishes readings to a topic. Each is a pair of its time, in minutes since the start, and its payload. */
 async function report(topic: string, ...reports: (readonly [number, unknown])[]): Promise<void> {
   for (const [minutes, payload] of reports) {
     host.broker.timeMs = START_MS + minutes * MINUTE_MS;
@@ -49,7 +49,7 @@ it("readings that an offline device sends late are placed at their own timestamp
   expect(await figure("last", "late", { ...options, since: "50h", before: "1h" })).toEqual([2, 1]);
 });
 
-it("the jangada-time property sets a reading's time, even in the future, unless time=(stored)", async () => {
+it("a series uses the time in a reading's jangada-time property, unless the request has time=(stored)", async () => {
   await timed("p", "2030-03-28 01:30", "1");
   await timed("p", "2030-03-31T10:00:00+02:00", "2");
   expect(await figure("time", "p", { step: "1m", zone: "Europe/Berlin" })).toEqual(
@@ -60,7 +60,7 @@ it("the jangada-time property sets a reading's time, even in the future, unless 
   expect(await figure("count", "p", { time: "(stored)" })).toEqual([2]);
 });
 
-it("a state series is weighted by time, and has a point for an hour without messages", async () => {
+it("a series of kind=state weights each value by its duration, and has a point for an hour without messages", async () => {
   await report("plug", [0, 2_000], [6, 0]);
   host.broker.timeMs = START_MS + 2 * HOUR_MS;
   expect((await client.series("plug", { kind: "state", step: "1h" })).points).toEqual([
@@ -69,7 +69,7 @@ it("a state series is weighted by time, and has a point for an hour without mess
   ]);
 });
 
-it("a state from before the range carries over, for at most the hold duration", async () => {
+it("a series of kind=state carries a value from before its range forward, for no longer than ?hold=", async () => {
   await report("heater", [0, 100], [1, "unavailable"]);
   host.broker.timeMs = START_MS + 4 * HOUR_MS;
   const options = { kind: "state", step: "1h", since: "210m" } as const;
@@ -77,7 +77,7 @@ it("a state from before the range carries over, for at most the hold duration", 
   expect(await figure("integral", "heater", { ...options, hold: "75m" })).toEqual([50, 25]);
 });
 
-it("a counter's increase is correct across a reset, a correction and range boundaries", async () => {
+it("a series of kind=counter gives the true increase across a meter reset, a correction and range boundaries", async () => {
   await report("meter", [0, 100], [50, 103], [70, 0], [130, 2], [190, 1.9], [200, 2.1]);
   const increases = (range = {}) => figure("increase", "meter", { kind: "counter", step: "1h", ...range });
   expect(await increases()).toEqual([3, 0, 2, 0.1]);
@@ -88,7 +88,7 @@ it("a counter's increase is correct across a reset, a correction and range bound
   ]);
 });
 
-it("steps of days, weeks, months and years follow the time zone", async () => {
+it("series steps of days, weeks, months and years follow the requested time zone", async () => {
   await report("lamp", [-1, 1]);
   host.broker.timeMs = Date.parse("2030-04-01T22:00:00Z");
   const csv = async (step: string) => {
@@ -105,7 +105,7 @@ it("steps of days, weeks, months and years follow the time zone", async () => {
   expect(await csv("1y")).toEqual(["2030-01-01+01:00 70"]);
 });
 
-it("`where` selects one sensor of a shared topic and drops spikes, and a path finds an array element by name", async () => {
+it("a series can filter messages with `where`, and select an array element by name in its field path", async () => {
   await client.publishBatch(
     "rtl",
     [21, -18, 400, 23].map((t) => ({ id: t < 0 ? 8 : 7, t })),
@@ -124,7 +124,7 @@ it("`where` selects one sensor of a shared topic and drops spikes, and a path fi
   ]);
 });
 
-it("values such as OPEN, 3,7 and 238 V are parsed, and an ambiguous one gives a warning", async () => {
+it("a series parses text values such as OPEN, 3,7 and 238 V, and warns of an ambiguous one", async () => {
   await report("blind", [0, "OPEN"], [1, "CLOSE"]);
   await report("odd", [2, "0"], [3, "3,7"], [4, "238 V"], [5, "1,234"]);
   expect(await figure("last", "blind", {})).toEqual([1, 0]);
@@ -134,7 +134,7 @@ it("values such as OPEN, 3,7 and 238 V are parsed, and an ambiguous one gives a 
   });
 });
 
-it("expired messages are counted but left out, unless expired=true", async () => {
+it("a series skips expired messages and reports their number, unless expired=true is given", async () => {
   await fetch(`${host.url}/topic/messages?topic=e&retain=true&expires=60`, { method: "POST", body: "5" });
   expect(await client.series("e")).not.toHaveProperty("expired");
   host.broker.timeMs += HOUR_MS;
@@ -153,7 +153,7 @@ it("a series reports keptSince when retention has removed part of the range", as
   expect(await client.series("cut", { since: "30m" })).not.toHaveProperty("keptSince");
 });
 
-it("a cache buster named time is ignored", async () => {
+it("a series ignores ?time= when a client sets it to a timestamp to bypass caches", async () => {
   await report("b", [0, 1]);
   expect(await jsonOf(await fetch(`${host.url}/topic/series?topic=b&time=${Date.now()}`))).toEqual(
     await client.series("b"),
@@ -179,7 +179,7 @@ it("a series list has one series per topic and field, all with the same step", a
   expect(series[0]?.hint).toBe("the topic does not exist");
 });
 
-/** Sends a request as Grafana's Infinity plugin does: Grafana fills in the variables, and the plugin sorts and re-encodes the query. */
+/** Sends a request as Grafana's Infinity plugin would: with its variables filled in, and its query sorted and re-encoded. */
 async function asInfinity(recipe: string, interval: string): Promise<Record<string, string>[]> {
   const filled = recipe
     .replace(/\$\{__timeFrom\}/, String(START_MS - DAY_MS))

@@ -35,7 +35,7 @@ it.each([
   [500, 501, 5010, 502, 503],
   [0.25, 0.5, 3.4e38, 2.75, 3.25],
 ])(
-  "the readings %d, %d, %d, %d, %d, with one glitch, total 3 for any step and any split of the range",
+  "the meter readings %d, %d, %d, %d, %d include one glitch, and give an increase of 3 for any step or range split",
   async (...values) => {
     await report("m", values);
     const ask = (options = {}) => client.series("m", { kind: "counter", ...options });
@@ -60,7 +60,7 @@ it("a meter that reads zero for a long time and then recovers counts only the re
   expect(totalOf(await client.series("m", { kind: "counter", since: "3m" }))).toBe(1);
 });
 
-it("a meter reset is listed without a warning, and a replaced meter with one", async () => {
+it("a counter series reports a reset to zero without a warning, but warns when the meter seems to have been replaced", async () => {
   await report("m/daily", [7, 8, 0, 1]);
   await report("m/replaced", [9000, 9001, 250, 251]);
   const [daily, replaced] = (await client.seriesList("m/+", { kind: "counter" })).series;
@@ -79,7 +79,7 @@ it("a CSV response for many meters has the first warnings in a header", async ()
 it.each([
   [10, 10, 21],
   [60, 10, 21],
-  // A page of 1,000 messages ends in the first pass of the repeated hour, between the passes, and in the second pass.
+  // These rows end the first page of 1,000 messages in the first 02:00 hour, at the clock change, and in the second 02:00 hour.
   [1, 1_020, 1_100],
   [1, 1_000, 1_100],
   [1, 980, 1_100],
@@ -99,7 +99,7 @@ it.each([
   },
 );
 
-it("a reading that could belong to either pass of the repeated DST hour gives a warning", async () => {
+it("a series warns of a reading whose local time is ambiguous because the clocks went back", async () => {
   await client.publishBatch(
     "m",
     ["01:00", "02:30", "04:00"].map((time, v) => ({ v, at: `2029-10-28 ${time}` })),
@@ -109,7 +109,7 @@ it("a reading that could belong to either pass of the repeated DST hour gives a 
   ]);
 });
 
-it("a SenML pack with several values under one name gives a warning, also in CSV", async () => {
+it("a series warns of a SenML message that has several values under one name, also in CSV", async () => {
   await client.publishBatch("温度", [[...[20, 95, 21].map((v) => ({ n: "t", v })), { n: "rh", v: 40 }]]);
   const warning = expect.stringContaining("several values in some messages (1)");
   expect((await client.series("温度", { field: "[n=t].v" })).warnings).toEqual([warning]);
@@ -121,7 +121,7 @@ it("a SenML pack with several values under one name gives a warning, also in CSV
   }
 });
 
-it("without a zone, a yearly step begins on 1 January, and sum=true adds up the values", async () => {
+it("without a time zone, a series with yearly steps begins on 1 January, and sum=true adds up the values", async () => {
   await client.publishBatch("m", ["3", "5", "2"]);
   expect((await client.series("m", { step: "1y", sum: true })).points).toMatchObject([
     { time: Date.parse("2030-01-01"), sum: 10 },

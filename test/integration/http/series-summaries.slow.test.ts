@@ -14,7 +14,7 @@ const READINGS = 40_000;
 const chartOf = async ({ url }: { url: string }) =>
   (await fetch(`${url}/topics/meter/series?field=wh&time=time&kind=counter&step=1d`)).json();
 
-it("a series from summaries equals the one that an edge computes from the messages", {
+it("a series computed from stored summaries equals the one that an edge computes from the raw messages", {
   timeout: 90_000,
 }, async () => {
   const first = await autoClose(startTestNode());

@@ -1,4 +1,4 @@
-/** GET /topic/series. */
+/** Tests GET /topic/series, which aggregates a topic's messages into a time series. */
 import fc from "fast-check";
 import { afterAll, afterEach, beforeAll, expect, it, vi } from "vitest";
 import type { Series } from "../../../clients/js/src/series.js";
@@ -63,7 +63,7 @@ function sumsOver(records: readonly RecordAnswer[], stepMs: number): Series {
 }
 
 it("a series equals the aggregates computed directly from the history", async () => {
-  // Sums of eighths are exact in any order.
+  // The values are multiples of 1/8, because floating point adds those exactly in any order.
   const reading = fc.integer({ min: -9_999, max: 9_999 }).map((eighths) => `{"a":[{"b":${eighths / 8}}]}`);
   const junk = fc.constantFrom("7", '{"a":[{"b":null}]}', '{"a":[{"b":"warm"}]}', '{"a":[]}', '{"a":[{"b":1');
   const burst = fc.record({
@@ -179,7 +179,7 @@ it.each([
   [24, 300_000],
   [30 * 24, 3 * HOUR_MS],
   [365 * 24, 24 * HOUR_MS],
-])("values that span %d hours get a default step of %d ms", async (hours, stepMs) => {
+])("a series over values that span %d hours gets a default step of %d ms", async (hours, stepMs) => {
   const topic = `span/${topics++}`;
   await publish(topic, "1");
   host.broker.timeMs += hours * HOUR_MS;
@@ -215,15 +215,18 @@ it.each([
   ["&field=t", "neither a number nor JSON", "[".repeat(200_000)],
   ["&field=t", 'it has "1,234" in this one', '{"t":"1,234","h":2}'],
   ["&field=t", "larger than the 256KiB", '{"t":1}'.padEnd(300_000)],
-])("when the query %j finds no number, the hint contains %j", async (query, hint, payload) => {
-  const topic = `hint/${topics++}`;
-  await publish(topic, payload);
-  expect(await series(`topic=${topic}${query}`)).toMatchObject({
-    points: [],
-    skipped: 1,
-    hint: expect.stringContaining(hint),
-  });
-});
+])(
+  "when the series query %j finds no number, the response's hint contains %j",
+  async (query, hint, payload) => {
+    const topic = `hint/${topics++}`;
+    await publish(topic, payload);
+    expect(await series(`topic=${topic}${query}`)).toMatchObject({
+      points: [],
+      skipped: 1,
+      hint: expect.stringContaining(hint),
+    });
+  },
+);
 
 it.each([
   ["field=t", "?topic= is missing"],
@@ -267,7 +270,7 @@ it.each([
   });
 });
 
-it("a range without a start is rejected as soon as it has one point too many", async () => {
+it("a series without a start time is rejected as soon as it exceeds the limit on points", async () => {
   const readings = Array.from({ length: POINTS_MAX + 1 }, (_, at) => `[${1.7e12 + at},1]`);
   await publish("many", readings.slice(1, 6_000));
   await publish("many", readings.slice(6_000));
@@ -277,7 +280,7 @@ it("a range without a start is rejected as soon as it has one point too many", a
   expect((await jsonOf(await get(query))).detail).toMatch(/too many points.*a step of 1s/);
 });
 
-/** Runs `deed` after the first page has been read. */
+/** Runs `deed` in the middle of a series request, after the first page of messages has been read. */
 function duringRead({ broker }: Pick<HttpHost, "broker">, deed: () => unknown) {
   const history = broker.messages.history.bind(broker.messages);
   return vi.spyOn(broker.messages, "history").mockImplementationOnce(async (...query) => {
@@ -287,7 +290,7 @@ function duringRead({ broker }: Pick<HttpHost, "broker">, deed: () => unknown) {
   });
 }
 
-it("no further page is read after the client disconnects", async () => {
+it("a series request stops reading messages when its client disconnects", async () => {
   await publish("left", Array(5_000).fill("1"));
   const leaving = new AbortController();
   const [turns, lines] = [vi.spyOn(HistoryReads.prototype, "run"), vi.spyOn(LineReader.prototype, "read")];

@@ -327,7 +327,7 @@ describe("the clients of a node", () => {
       cursor = page.next ?? "end";
       expect(pages).toBeLessThan(4);
     }
-    // A client's view is built only for the page that lists it.
+    // The server must build each client's details only once, for the page that lists that client.
     expect(viewed).toBe(clients.length);
     expect(found).toEqual(["mqtt a", "mqtt b", "mqtt sse-1", "sse sse-1", "mqtt ç"]);
     await many.close();

@@ -1,4 +1,4 @@
-/** Tests the publish shortcut: later publishes on a keep-alive connection bypass Node's HTTP server, and clients must see no difference. */
+/** Tests the fast path, on which later publishes of a connection bypass Node's HTTP server. Clients must see no difference. */
 import { subscribe, unsubscribe } from "node:diagnostics_channel";
 import type { Socket } from "node:net";
 import { expect, it, onTestFinished } from "vitest";
@@ -68,20 +68,25 @@ it.each([
   ["a batch", { "Content-Type": "application/x-ndjson" }, PATH],
   ["an allowed origin", { Origin: "https://app.example" }, PATH],
   ["properties", { "Jangada-User-Property": "a=b,c=d", "Content-Type": "text/plain" }, PATH],
-])("%s: the shortcut gives the same command and response as Node's server", async (_name, headers, path) => {
-  const { host } = await begin({ corsOrigins: ["https://app.example"] });
-  const { ask } = await connectTo(host);
-  const [long, short] = [await ask(post("x", headers, path)), await ask(post("x", headers, path))];
-  expect([long.way, short.way]).toEqual([`${long.status} node`, `${long.status} shortcut`]);
-  const shape = ({ headers, body }: typeof long) =>
-    JSON.stringify([{ ...headers, date: "" }, body.replace(/\d/g, "0")]);
-  expect(shape(short)).toBe(shape(long));
-  expect(Date.parse(short.headers["date"]!) - Date.parse(long.headers["date"]!)).toBeOneOf([0, 1_000, 2_000]);
-  const [, one, other] = host.broker.publishes;
-  expect(other).toEqual(one);
-});
+])(
+  "%s: the fast path for publishes gives the same command and response as Node's HTTP server",
+  async (_name, headers, path) => {
+    const { host } = await begin({ corsOrigins: ["https://app.example"] });
+    const { ask } = await connectTo(host);
+    const [long, short] = [await ask(post("x", headers, path)), await ask(post("x", headers, path))];
+    expect([long.way, short.way]).toEqual([`${long.status} node`, `${long.status} shortcut`]);
+    const shape = ({ headers, body }: typeof long) =>
+      JSON.stringify([{ ...headers, date: "" }, body.replace(/\d/g, "0")]);
+    expect(shape(short)).toBe(shape(long));
+    expect(Date.parse(short.headers["date"]!) - Date.parse(long.headers["date"]!)).toBeOneOf([
+      0, 1_000, 2_000,
+    ]);
+    const [, one, other] = host.broker.publishes;
+    expect(other).toEqual(one);
+  },
+);
 
-it("an idempotency key is honoured, also with a comma", async () => {
+it("the fast path for publishes honours an idempotency key, even one that contains a comma", async () => {
   const { ask } = await begin();
   const key = { "Idempotency-Key": "a,b" };
   const [first, again] = [await ask(post("x", key)), await ask(post("x", key))];
@@ -107,7 +112,7 @@ it("invalid publishes are still rejected after a valid one, and the connection s
   expect(await way(post("x"))).toBe("disk_full shortcut");
 });
 
-it("each request is checked against its own credentials, current permissions and rate limit", async () => {
+it("on a keep-alive connection, each publish is checked against its own credentials, permissions and rate limit", async () => {
   const host = await closedHost([grant("ann", "write", "a")]);
   const { way } = await connectTo(host);
   const [ann, bob] = [post("x", as("ann")), post("x", as("bob"))];
@@ -132,7 +137,7 @@ it("a body that arrives after its headers is not parsed as a request, even if it
   expect(payloads()).toEqual(["first", inner]);
 });
 
-it("requests behind a publish that waits for its commit keep their order", async () => {
+it("requests pipelined after an uncommitted publish keep their order", async () => {
   const { host, raw, answers, payloads } = await begin();
   const commit = host.broker.holdCommits();
   raw.send(post("second"));
@@ -145,10 +150,10 @@ it("requests behind a publish that waits for its commit keep their order", async
   expect(payloads()).toEqual(["first", "second", "third"]);
 });
 
-it("a publish through the shortcut does not overtake one that Node's server has not answered yet", async () => {
+it("a publish on the fast path does not overtake an earlier one that Node's HTTP server has not answered yet", async () => {
   const { host, raw, answers, payloads } = await begin({ payloadBytesMax: 8 });
   const commit = host.broker.holdCommits();
-  // The shortcut leaves a body above the limit of one payload to Node.
+  // This body exceeds the payload limit, so the fast path leaves the request to Node's HTTP server.
   raw.send(post('"second"\n', { "Content-Type": "application/x-ndjson" }, "/topics/new/messages"));
   await until(() => payloads().length === 2);
   raw.send(post("third", {}, PATH));
@@ -216,7 +221,7 @@ it("a client that disconnects before its response is cleaned up without an error
   expect(host.errors).toEqual([]);
 });
 
-it("the shortcut handles a publish to a new topic, and leaves a malformed URL to the router", async () => {
+it("the fast path handles a publish to a new topic, and leaves a malformed URL to the ordinary router", async () => {
   const { way, host } = await begin();
   expect(await way(post("x", {}, "/topics/new%2F1/messages?qos=2"))).toBe("201 shortcut");
   expect(await way(post("x", {}, "/topic/messages?topic=new/2"))).toBe("201 shortcut");
@@ -226,7 +231,7 @@ it("the shortcut handles a publish to a new topic, and leaves a malformed URL to
   expect(await way(post("x", {}, "/topics/a/messagesx"))).toBe("not_found node");
 });
 
-it("an unsupported dry run or precondition is rejected on a keep-alive connection too, also for a cached URL", async () => {
+it("a publish with an unsupported dry run or precondition never takes the fast path, and is rejected every time", async () => {
   const { way, payloads } = await begin();
   const guarded = [post("no", {}, `${PATH}?dryRun=true`), post("no", { "If-Unmodified-Since": "yesterday" })];
   for (const request of [...guarded, ...guarded]) expect(await way(request)).toBe("invalid_request node");

@@ -6,7 +6,7 @@ import { ManualClock } from "../../support/manual-clock.js";
 import { parsedResponse, RawConnection } from "../../support/raw-http.js";
 
 const PATIENCE_MS = 5_000;
-/** The minimum data that must arrive within one timeout. */
+/** The smallest amount of body data that must arrive within one timeout period. */
 const PIECE = "x".repeat((limits.httpBodyBytesPerSecondMin * PATIENCE_MS) / 1_000);
 
 let host: HttpHost;
@@ -18,7 +18,7 @@ async function start(): Promise<void> {
   host = await startHttpHost({ clock, headersTimeoutMs: PATIENCE_MS, requestTimeoutMs: PATIENCE_MS });
 }
 
-/** Sends the pieces, and lets the server read each one before the clock advances. */
+/** Sends a body in parts, and lets the server read each part before the clock advances. */
 async function sendSlowly(raw: RawConnection, pieces: number, piece = PIECE): Promise<void> {
   for (let sent = 0; sent < pieces; sent += 1) {
     raw.send(piece);
@@ -70,7 +70,7 @@ it("the keep-alive timeout is longer than that of common proxies, so that the pr
   const raw = await RawConnection.open(host.port);
   raw.sendHead("GET /healthz HTTP/1.1", "Host: x");
   const keepAlive = /Keep-Alive: timeout=(\d+)/.exec(await raw.until((text) => text.endsWith("}")))?.[1];
-  // Google's load balancer keeps a connection for ten minutes, Caddy for two, nginx for one.
+  // The timeout must exceed that of proxies: Google's load balancer keeps an idle connection for ten minutes, Caddy for two.
   expect(Number(keepAlive)).toBeGreaterThan(600);
   raw.close();
 });

@@ -8,7 +8,7 @@ import { publishOf } from "../../unit/commands/arbitrary-command.js";
 import { StagedCluster } from "../guarantees/staged-cluster.js";
 
 it.each(["a member", "an edge"])(
-  "%s reports a gap for removed messages, also after the empty topic has expired",
+  "a stream with %s reports a gap for removed messages, also after the empty topic has expired",
   async (where) => {
     const cluster = await new StagedCluster({
       retentionAgeMs: 3_000,
@@ -54,14 +54,14 @@ it.each(["a member", "an edge"])(
     expect(await dataOf("topic=answer&until=end")).toEqual([JSON.stringify(gap), "second"]);
     expect(await dataOf("topic=answer")).toEqual(["second"]);
 
-    // The node has forgotten the names of some expired topics, so it cannot tell whether a new name was among them.
+    // Pretend that the node has forgotten some expired topics' names, so that it cannot tell whether a topic is really new.
     vi.spyOn(life.replica.machine.pastTopics, "forgottenThrough", "get").mockReturnValue(1);
     await publish("new", "second");
     expect(await dataOf("topic=new&until=end")).toEqual(["second"]);
   },
 );
 
-it("an expired topic whose name is forgotten still reports a gap, and a new topic does not", async () => {
+it("a stream reports a gap for an expired topic even after the node has forgotten its name, but not for a new topic", async () => {
   const host = await autoClose(startHttpHost());
   const { broker } = host;
   const names = Array.from({ length: PAST_TOPICS_MAX + 1 }, (_, nth) => `answers/${nth}`);

@@ -1,4 +1,4 @@
-/** Topics as resources, over real sockets. */
+/** Tests creating, reading, changing, listing and deleting topics over HTTP. */
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
 import { expectProblem, jsonOf } from "../../support/answers.js";
 import { callsTo } from "../../support/http-calls.js";

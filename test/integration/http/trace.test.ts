@@ -1,4 +1,4 @@
-/** A publisher's trace reaches subscribers, workers and webhooks. */
+/** Tests that a publisher's W3C trace context reaches subscribers, job workers and webhooks. */
 import { once } from "node:events";
 import { connect } from "node:net";
 import { afterAll, expect, it, onTestFinished } from "vitest";
@@ -28,7 +28,7 @@ it.each([
   ["patched", "PATCH /topic/retained?topic=patched", '{"a":1}', 1],
   ["part", "POST /transactions", '{"publish":[{"topic":"part","payload":"x"}]}', 1],
 ])(
-  "the publish to %s stores the trace context, and a retry from another span is deduplicated",
+  "a publish to %s stores its W3C trace context, and a retry from another span is still deduplicated",
   async (topic, line, body, count) => {
     const headers = {
       ...trace,
@@ -47,7 +47,7 @@ it.each([
   },
 );
 
-it("the trace context is stored over HTTP/2 and through the shortcut, and a malformed one is ignored", async () => {
+it("a publish's trace context is stored over HTTP/2 and on the fast path, and a malformed one is ignored", async () => {
   await ask2(await sessionAt(https), "POST /topics/ways/messages", trace, "x");
   const socket = connect(Number(new URL(url).port), "127.0.0.1");
   onTestFinished(() => void socket.destroy());
@@ -59,7 +59,7 @@ it("the trace context is stored over HTTP/2 and through the shortcut, and a malf
   expect(await propertiesIn("ways")).toEqual([pairs, pairs, undefined]);
 });
 
-it("the trace context reaches a subscriber, a worker and webhooks, unless a webhook sets that header itself", async () => {
+it("a publish's trace context reaches subscribers, job workers and webhooks, unless a webhook overrides the header", async () => {
   const { url: to, calls } = await receiver();
   const consumers = {
     worker: {},

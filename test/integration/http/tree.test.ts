@@ -1,4 +1,4 @@
-/** GET /tree: rows, last values and the search, within the reader's grants. */
+/** Tests GET /tree, which gives the dashboard its topic tree: rows, latest values, search and permissions. */
 import { expect, it } from "vitest";
 import { until } from "../../support/until.js";
 import { as, closedHost, grant, type Headers, openHost, revoke } from "./access/closed-host.js";
@@ -35,7 +35,7 @@ async function lines(host: Host, query = "", login: Headers = {}): Promise<strin
   );
 }
 
-it("lists a branch by pages, with counts, and joins levels that have one child", async () => {
+it("the topic tree lists a branch in pages with topic counts, and merges levels that have only one child", async () => {
   const host = await hostWith(
     "home/hall/lamp",
     "home/hall/lamp/set",
@@ -69,7 +69,7 @@ it("lists a branch by pages, with counts, and joins levels that have one child",
   ]);
 });
 
-it("discovery topics stay folded under any prefix, which leaves the row budget to other topics", async () => {
+it("the topic tree keeps device discovery topics collapsed, so that other topics can be expanded", async () => {
   const eight = (name: string): string[] =>
     Array.from({ length: 8 }, (_, at) => name.replace("N", String(at)));
   const discovery = [
@@ -91,7 +91,7 @@ it("discovery topics stay folded under any prefix, which leaves the row budget t
 });
 
 it.each(["", "&retain=true"])(
-  "a JSON preview lists the changing fields first, in a stable order (%s)",
+  "the topic tree previews a JSON payload with its changing fields first, in a stable order (%s)",
   async (options) => {
     const host = await openHost();
     const send = (co2: number, voc: number): Promise<void> =>
@@ -119,20 +119,20 @@ it.each(["", "&retain=true"])(
   },
 );
 
-it("an image payload is previewed with its format", async () => {
+it("the topic tree previews an image payload with its format", async () => {
   const host = await openHost();
   await publish(host, "camera", Buffer.from("ffd8ffe0", "hex"));
   expect((await tree(host)).rows[0].value).toMatchObject({ image: "jpeg", hex: "ffd8ffe0" });
 });
 
-it("empty topic levels get rows of their own", async () => {
+it("the topic tree gives an empty topic level its own row", async () => {
   const host = await hostWith("/a", "/b", "a", "a/", "a//b");
   expect(await lines(host, "unfold=10")).toEqual([" (2)", "  a", "  b", "a (2)", "   (1)", "    b"]);
   expect(await lines(host, "branch=")).toEqual(["a", "b"]);
   expect(await lines(host, "open=")).toEqual([" (2)", "  a", "  b", "a (2)"]);
 });
 
-it("`unfold` opens small branches except system ones, and `around` finds the page of a topic", async () => {
+it("in the topic tree, `unfold` expands small non-system branches, and `around` returns the page with a given topic", async () => {
   const many = Array.from({ length: 9 }, (_, n) => `fleet/${n}`);
   const host = await hostWith(
     "$SYS/broker/connection/a/state",
@@ -152,7 +152,7 @@ it("`unfold` opens small branches except system ones, and `around` finds the pag
   expect(await lines(host, "open=fleet&around=fleet/6&limit=3")).toEqual(["  5", "  6", "  7"]);
 });
 
-it("previews text, binary, empty and large payloads", async () => {
+it("the topic tree previews text, binary, empty and large payloads", async () => {
   const host = await openHost();
   await publish(host, "a", `x${"é".repeat(400_000)}`);
   await publish(host, "b", Buffer.alloc(100, 0xff));
@@ -169,7 +169,7 @@ it("previews text, binary, empty and large payloads", async () => {
   ]);
 });
 
-it("the value is the newest message, or the retained one when that is trimmed or has expired", async () => {
+it("the topic tree shows a topic's newest message, or its retained message once the newest is removed or expired", async () => {
   const host = await openHost();
   const first = async () => (await tree(host)).rows[0];
   await publish(host, "lamp", "on", "&retain=true");
@@ -187,7 +187,7 @@ it("the value is the newest message, or the retained one when that is trimmed or
   expect(await first()).toMatchObject({ retained: false, value: { bytes: 0 } });
 });
 
-it("searches for parts of names in any case, or by a filter", async () => {
+it("the topic tree can be searched by part of a name, ignoring case, or by a topic filter", async () => {
   const host = await hostWith("home/Hall/lamp", "home/hall/door", "shed/lamp", "a.*b");
   expect(await lines(host, "search=AMP")).toEqual(["home/Hall/lamp", "shed/lamp"]);
   expect(await lines(host, "search=lamp+hall")).toEqual(["home/Hall/lamp"]);
@@ -199,7 +199,7 @@ it("searches for parts of names in any case, or by a filter", async () => {
   });
 });
 
-it("a user sees no name, count or value outside their grants", async () => {
+it("the topic tree shows a user nothing about topics that the user may not read", async () => {
   const host = await closedHost([grant("ann", "read", "home/+/lamp"), grant("ann", "write", "#")]);
   for (const topic of ["home/a/lamp", "home/b/lamp"]) await publish(host, topic, "on", "", as("root"));
   const queries = [
@@ -222,7 +222,7 @@ it("a user sees no name, count or value outside their grants", async () => {
   expect(await host.outcome("GET /tree")).toBe("login_required");
 });
 
-it("a topic whose permission is revoked while its value is read is left out", async () => {
+it("the topic tree omits a topic if the user loses the permission while its value is being read", async () => {
   const host = await closedHost([grant("ann", "read", "a")]);
   await publish(host, "a", "x", "", as("root"));
   host.broker.store.recentAbove = Number.POSITIVE_INFINITY;

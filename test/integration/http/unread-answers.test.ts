@@ -1,4 +1,4 @@
-/** Tests clients that request pages and do not read them: the memory of all pending responses is bounded, and other clients queue. */
+/** Tests clients that request large responses and do not read them. Their total memory is limited, and other requests wait. */
 import { IncomingMessage, ServerResponse } from "node:http";
 import { Socket } from "node:net";
 import { beforeEach, describe, expect, it } from "vitest";
@@ -21,7 +21,7 @@ function response(): ServerResponse {
 
 const isOverloaded = expect.objectContaining({ code: "overloaded" });
 
-describe("the response budget", () => {
+describe("the memory limit for unsent responses", () => {
   let clock: ManualClock;
   let budget: ResponseBudget;
   beforeEach(() => {
@@ -29,7 +29,7 @@ describe("the response budget", () => {
     budget = new ResponseBudget(clock, 100 * MIB);
   });
 
-  /** Requests capacity. `made` lists the sizes that were admitted, and `done` finishes building the response. */
+  /** Asks for `mib` MiB of response memory. The size is added to `made` once granted, and `done` finishes the response. */
   function ask(mib: number, made: number[], answer = response()) {
     let done: () => void = () => undefined;
     const gate = new Promise<void>((resolve) => {
@@ -43,7 +43,7 @@ describe("the response budget", () => {
     return { answer, outcome, done };
   }
 
-  it("rejects a response over the limit until another closes, but always admits a single one", () => {
+  it("rejects a response that does not fit until another closes, but admits any response if it is the only one", () => {
     const [first, second] = [response(), response()];
     budget.count(first, 150 * MIB);
     expect(() => budget.count(second, MIB)).toThrow(isOverloaded);
@@ -92,7 +92,7 @@ describe("the response budget", () => {
     expect(budget.bytes).toBe(0);
   });
 
-  it("keeps a reservation until the response is built, even if its client disconnects", async () => {
+  it("keeps a response's memory reserved until the response is built, even if its client disconnects", async () => {
     const { answer, outcome, done } = ask(80, []);
     answer.destroy();
     expect(budget.bytes).toBe(80 * MIB);
@@ -127,7 +127,7 @@ describe("the response budget", () => {
     expect([await outcome, old.socket?.destroyed]).toEqual([30, true]);
   });
 
-  it("admits each waiting request at the moment when a stalled response times out", async () => {
+  it("admits a waiting request as soon as a stalled response times out", async () => {
     const made: number[] = [];
     budget.count(response(), 60 * MIB);
     clock.advance(1_000);
@@ -213,7 +213,7 @@ it.each([1, 1_000])(
   },
 );
 
-it("clients that disconnect while their pages are read release their part of the budget", async () => {
+it("clients that disconnect while the node reads their pages free the memory reserved for the responses", async () => {
   const broker = new RoomyBroker();
   const host = await startHttpHost({}, broker);
   const url = `${host.url}/topics/large/messages`;
@@ -235,7 +235,7 @@ it("clients that disconnect while their pages are read release their part of the
   await host.close();
 });
 
-it("when unread pages fill the budget, the next page waits and gets a 503, and small requests still work", async () => {
+it("when unread responses reach the memory limit, a large request waits and gets a 503, while small ones succeed", async () => {
   const clock = new ManualClock();
   const broker = new RoomyBroker();
   const host = await startHttpHost({ clock }, broker);

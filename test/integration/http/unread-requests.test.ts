@@ -68,11 +68,14 @@ it.each([
   ["topic whose slash is not escaped", "POST /topics/a/b/messages HTTP/1.1", 404, "not_found"],
   ["route that takes small bodies", "POST /topics HTTP/1.1", 413, "payload_too_large"],
   ["path that does not allow POST", "POST /topics/a HTTP/1.1", 405, "method_not_allowed"],
-])("a large body for a %s still gets its error response", async (_, line, status, code) => {
-  const host = await autoClose(startHttpHost({ clock: new ManualClock() }));
-  const [, ...headers] = LARGE_PUBLISH;
-  expect(await answerTo(host.port, [line, ...headers], LARGE)).toEqual([status, code]);
-});
+])(
+  "a client that sends a large body still receives the error response (%s)",
+  async (_, line, status, code) => {
+    const host = await autoClose(startHttpHost({ clock: new ManualClock() }));
+    const [, ...headers] = LARGE_PUBLISH;
+    expect(await answerTo(host.port, [line, ...headers], LARGE)).toEqual([status, code]);
+  },
+);
 
 it("a request that is rejected after its body was read leaves the connection open", async () => {
   const host = await autoClose(startHttpHost({ clock: new ManualClock() }));

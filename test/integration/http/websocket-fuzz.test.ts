@@ -34,7 +34,7 @@ const conversation = fc.record({
   end: fc.constantFrom("reset", "end"),
 });
 
-it("any sequence of frames leaves no open connection and no error", async () => {
+it("no sequence of WebSocket frames causes a server error or leaks a connection", async () => {
   const { host, streams } = await startServing();
   await fc.assert(
     fc.asyncProperty(conversation, async ({ frames, piece, talks, end }) => {

@@ -1,4 +1,4 @@
-/** A user cannot use up the budget for imported readings. */
+/** Tests that one user cannot use up the storage that is set aside for imported readings. */
 import { expect, it } from "vitest";
 import type { Jangada } from "../../../clients/js/src/index.js";
 import { noise } from "../../../load/lib/noise.js";
@@ -21,7 +21,7 @@ function importInto({ imports }: Jangada, topic: string): Promise<unknown> {
   return imports.add(topic, minutes(0, 1, Buffer.from(noise(7_500)).toString("base64")));
 }
 
-it("a user's imports stop at the budget of their prefix, while other imports and publishes continue", async () => {
+it("imports stop at the storage limit of their topic prefix, while other imports and publishes continue", async () => {
   const { root, ana } = await withImportBudget(200_000);
   await root.retention.set("ana/#", { bytes: 25_000 });
   await importInto(root, "other");
@@ -38,7 +38,7 @@ it("a user's imports stop at the budget of their prefix, while other imports and
   expect(await importInto(ana, "ana/5")).toMatchObject({ readings: 1 });
 });
 
-it("a user without a budget leaves a tenth of the import budget to administrators", async () => {
+it("an ordinary user can fill only 90 percent of the storage for imports, and an administrator can use the rest", async () => {
   const { root, ana } = await withImportBudget(100_000);
   for (let n = 0; n < 9; n += 1) await importInto(ana, `ana/${n}`);
   await expect(importInto(ana, "ana/9")).rejects.toMatchObject({ code: "retention_full" });

@@ -1,4 +1,4 @@
-/** Imported readings on several nodes, under retention, and in backups. */
+/** Tests imported readings on several nodes, under retention, and in backups. */
 import { expect, it } from "vitest";
 import { noise } from "../../../load/lib/noise.js";
 import { testDirectory } from "../../support/cleanup.js";

@@ -1,4 +1,4 @@
-/** No value is stored twice, however exports and imports overlap. */
+/** Tests that no value is stored twice, even when imports overlap each other or live readings. */
 import { afterAll, beforeAll, expect, it, onTestFinished, vi } from "vitest";
 import { MessageReader } from "../../../src/replica/message-reader.js";
 import { startTestNode, type TestNode } from "../../support/test-node.js";
@@ -20,7 +20,7 @@ it("an import that repeats or overlaps earlier ones adds only the missing readin
   expect((await read(imports.read("gaps"))).sort((a, b) => a.time - b.time)).toEqual(minutes(0, 70));
 });
 
-it("a second import at the same time adds new fields, keeps existing values and reports the conflict", async () => {
+it("importing a timestamp again adds new fields, keeps existing values and reports the conflict", async () => {
   const { imports } = clientOf(node);
   const first = { E: { total: 1, phases: [1, 2] }, volts: null };
   await imports.add("fields", minutes(0, 1, first));
@@ -49,7 +49,7 @@ it("corrected values can be imported after the wrong ones are removed", async ()
   expect(await read(imports.read("again"))).toEqual(minutes(0, 3, 2));
 });
 
-it("an import skips periods that live readings cover, but fills their gaps and other fields", async () => {
+it("an import skips values where live readings exist, but fills in missing periods and other fields", async () => {
   const { imports } = clientOf(node);
   for (const minute of [100, 110, 120, 300, 360]) {
     const time = START_MS + minute * 60_000 + 700;
@@ -61,13 +61,13 @@ it("an import skips periods that live readings cover, but fills their gaps and o
   expect(await imports.add("both", exported, { overlap: "keep" })).toMatchObject({ added: 82 });
 });
 
-it("a live reading without its own time is compared by the time it was stored", async () => {
+it("an import checks overlap with a live reading by its storage time if the reading has no timestamp", async () => {
   const { timestamp } = (await (await post(node, "plain", "ON")).json()) as { timestamp: number };
   const readings = [timestamp - 60_000, timestamp + 40].map((time) => ({ time, value: "ON" }));
   expect(await clientOf(node).imports.add("plain", readings)).toMatchObject({ added: 1, overlapping: 1 });
 });
 
-it("a long import is split into requests, and a later one does not reread the earlier ones", async () => {
+it("a long import is split into requests, and appending to it does not reread the stored readings", async () => {
   const { imports } = clientOf(node);
   expect(await imports.add("long", minutes(0, 5_100))).toMatchObject({ readings: 5_100 });
   const history = vi.spyOn(MessageReader.prototype, "history");
@@ -77,7 +77,7 @@ it("a long import is split into requests, and a later one does not reread the ea
   expect(await read(imports.read("long"))).toHaveLength(5_200);
 });
 
-it("?sample=true returns few readings that cover the fields of all imports", async () => {
+it("?sample=true returns a small sample of the imported readings that still includes every field", async () => {
   for (const field of ["a", "b", "c"])
     await clientOf(node).imports.add("sample", minutes(0, 200, { [field]: 1 }));
   const response = await fetch(`${node.url}/topics/sample/imported?sample=true`);

@@ -78,7 +78,7 @@ it("imported readings have the permissions of their topic", async () => {
   await expect(imports.delete("ana/meter")).rejects.toMatchObject(denied);
 });
 
-it("imported readings are erased with their topic, by prefix, or on their own", async () => {
+it("imported readings can be deleted with their topic, by topic prefix, or on their own", async () => {
   const node = await started();
   const { imports, topics } = clientOf(node);
   await post(node, "live", "1");
@@ -100,7 +100,7 @@ it("imported readings are erased with their topic, by prefix, or on their own", 
   ).toEqual([]);
 });
 
-it("an import over the budget gets a 507 with a remedy that works", async () => {
+it("an import over the storage limit gets a 507, and succeeds after the suggested remedy", async () => {
   const node = await started();
   const { imports } = clientOf(node);
   const setBudget = (size: string) =>

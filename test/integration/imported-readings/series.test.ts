@@ -12,7 +12,7 @@ afterAll(() => node.close());
 
 const YEARLY = { step: "1y", zone: "UTC" };
 
-it("a series sums imported and live readings once each after a repeated import, within the range", async () => {
+it("a series counts each imported and live reading in its range once, even after a repeated import", async () => {
   const client = clientOf(node);
   await client.publish("sum", JSON.stringify({ kWh: 100, Time: Date.now() }));
   for (const _ of [1, 2]) await client.imports.add("sum", minutes(0, 10));
@@ -39,7 +39,7 @@ it("a counter series includes readings that were imported later and out of order
   expect(points.map(({ increase }) => increase)).toEqual([3, 7]);
 });
 
-it("a series filter finds a topic with only imported readings, and the hint names its fields", async () => {
+it("a series by filter finds a topic that has only imported readings, and suggests its fields", async () => {
   const client = clientOf(node);
   await client.imports.add("old/switch", minutes(0, 2, "ON"));
   await client.imports.add("old/meter", minutes(0, 2));

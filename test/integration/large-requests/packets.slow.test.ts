@@ -14,7 +14,7 @@ interface Case {
 const longFilters = (client: number): string[] =>
   times(4_000, (at) => `${client}/${at}/+/`.padEnd(1_000, "x"));
 const repeated = (count: number, bytes: Buffer): Buffer[] => times(count, () => bytes);
-/** A client that acknowledges nothing stays stuck in the delivery of this subscription's retained messages. */
+/** A SUBSCRIBE whose retained messages never finish sending, because the test's clients acknowledge nothing. */
 const STUCK = subscribe(["#"]);
 
 const QUICK: Readonly<Record<string, Case>> = {
@@ -83,7 +83,7 @@ describe.each(sample<Role[]>(["member"], ["member", "edge", "worker"]))("the %s 
     },
   );
 
-  it("more filters than may wait for a commit, and acknowledges each packet in order", async () => {
+  it("more subscriptions than its commit queue holds, and acknowledges each packet in order", async () => {
     const { front } = await staged(role);
     const packets = [unsubscribe(times(50_000, () => "a")), subscribe(["a", "b"]), subscribe(["c"])];
     const all = await Promise.all(
@@ -105,7 +105,7 @@ describe.each(sample<Role[]>(["member"], ["member", "edge", "worker"]))("the %s 
 
   it("packets that consist almost entirely of properties", async () => {
     const { front, assertAlive } = await staged(role);
-    // Without its first byte, a packet is a length followed by bytes, which is also how properties are encoded.
+    // Build a huge property list with the packet helper: without its first byte, a packet is also a length followed by data.
     const properties = packet(0, Buffer.alloc(sample(200_000, 4_000_000), "\x26\0\0\0\0")).subarray(1);
     const bytes = packet(0x82, Buffer.from([0, 1]), properties, Buffer.from("\0\x01a\x01"));
     const hello = generate({ cmd: "connect", clientId: "", protocolVersion: 5 });

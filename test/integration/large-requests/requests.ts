@@ -2,7 +2,7 @@
 import { sample } from "../../support/effort.js";
 import { times } from "./stage.js";
 
-/** The name of the largest topic, consumer, user and so on of the filled node, so that it fits every name parameter. */
+/** The name shared by the test node's largest topic, consumer and user, so that it is valid for every name parameter. */
 export const NAME = "large";
 
 interface Schema {
@@ -47,7 +47,7 @@ export function operationsOf(openApi: string): Operation[] {
   );
 }
 
-/** `separate` excludes a route's other options, so such a route is tried once with it and once with the others. */
+/** Splits a route that has a `separate` parameter into two variants, because that parameter cannot be combined with the others. */
 export function variantsOf(operation: Operation): Operation[] {
   const { parameters = [] } = operation;
   if (!parameters.some(({ name }) => name === "separate")) return [operation];
@@ -57,7 +57,7 @@ export function variantsOf(operation: Operation): Operation[] {
   ];
 }
 
-/** Returns the most expensive value for a parameter. Callers pick different enum values, and the first omits optional ones. */
+/** Returns the parameter value that makes the node work hardest. For an enum, each concurrent caller gets a different value. */
 function greediest({ name, required, schema }: Parameter, caller: number): unknown {
   // No device replies in this test, so keep the timeout short.
   if (name === "timeout") return 0.1;
@@ -99,7 +99,7 @@ const HOLE = "<hole>";
 interface Place {
   readonly name: string;
   readonly schema: Schema;
-  /** The smallest complete body, with `HOLE` at this place. */
+  /** The smallest valid request body, with the placeholder `HOLE` where this field's value goes. */
   readonly around: unknown;
 }
 
@@ -119,10 +119,10 @@ function* placesIn(whole: Schema): Iterable<Place> {
   }
 }
 
-/** A description of a body, and the body. */
+/** A request body, with a description for failure messages. */
 export type Body = readonly [name: string, body: string | Buffer];
 
-/** The most expensive list is the longest one within the route's limit, and routes have different limits. */
+/** The list lengths to try. A list costs most when it is just within a route's limit, and those limits differ. */
 const LENGTHS = sample([59_000, 700_000], [9_900, 59_000, 130_000, 700_000, Number.POSITIVE_INFINITY]);
 const ITEMS = sample(["1"], ["1", "{}", "[]", '""']);
 const SOUND_LENGTHS = sample([9_900], [9_900, 60_000, 130_000]);
@@ -143,7 +143,7 @@ function* fillings({ type, items = {} }: Schema, bytes: number): Iterable<readon
     yield [`${length} sound items`, `[${times(length, sound)}]`];
 }
 
-/** Yields bodies of up to `bytesMax` that each maximize one place in the schema, and then some that match no schema. */
+/** Yields request bodies of up to `bytesMax`. Each makes one field of the schema as large as possible; the last ones are invalid. */
 export function* bodiesOf(schema: Schema, bytesMax: number): Iterable<Body> {
   const bytes = bytesMax - 512;
   let texts = sample(1, Number.POSITIVE_INFINITY);

@@ -1,4 +1,4 @@
-/** Calls every route of /openapi.json on a well-filled node with a heap of 256 MiB. Only the setup names routes explicitly. */
+/** Sends the largest possible requests to every route of /openapi.json, on a node with much data and a heap of 256 MiB. */
 import { setMaxListeners } from "node:events";
 import { gzipSync } from "node:zlib";
 import { expect, it } from "vitest";
@@ -98,7 +98,7 @@ function isAnswer(status: number): boolean {
   return (status >= 200 && status < 500) || [503, 504, 507].includes(status);
 }
 
-/** All callers send their requests at once. In the small sample, the rest disconnect after this many response bytes. */
+/** In a quick run, a caller disconnects after reading this many bytes of its response, to save time. */
 const ENOUGH_BYTES = sample(2 * MIB, Number.POSITIVE_INFINITY);
 
 async function askForMost({ front, admin, assertAlive }: Filled, operation: Operation): Promise<void> {
@@ -120,7 +120,7 @@ async function askForMost({ front, admin, assertAlive }: Filled, operation: Oper
     });
     if (signal.aborted) return;
     statuses.push(answer?.statusCode ?? 0);
-    // Streams stay unread, and so does the response of the first caller.
+    // Do not read event streams, or the first caller's response, so that the node has to hold them in memory.
     const length = Number(answer?.headers["content-length"] ?? 0);
     if (caller > 0 && length > 0) answer?.resume();
     bytes += length;
@@ -137,7 +137,7 @@ async function askForMost({ front, admin, assertAlive }: Filled, operation: Oper
     )
     .toEqual([]);
   if (method !== "GET" || !("200" in responses) || statuses.includes(200)) return;
-  // A busy node may reject all callers with 503. Any other error means that nothing is named `NAME`, so the route was not tested.
+  // No caller got a 200. That is fine if the node was busy (503); another error means that the request missed the test data.
   expect(statuses, name).toContain(503);
   const alone = async () =>
     (await begin(front, { method, path: targetOf(operation), headers: admin }))?.destroy().statusCode;
@@ -197,11 +197,11 @@ it.each(sample<Role[]>(["member"], ["member", "edge", "worker"]))(
     const node = await filled(await staged(role));
     const all = operationsOf((await ask(node.front, { method: "GET", path: "/openapi.json" })).text);
     expect(all.length).toBeGreaterThan(60);
-    // Deletions come last, so that the other routes find the node full.
+    // Run the deletions last, so that the other routes are tested while the node still has all its data.
     const rank = ({ method }: Operation): number => Number(method !== "GET") + Number(method === "DELETE");
     for (const listed of all.flatMap(variantsOf).sort((one, other) => rank(one) - rank(other))) {
       const operation = { ...listed, path: listed.path.replace("/jobs/{id}", `/jobs/${node.job}`) };
-      // These operations repeat another route with the name in the query, so the small sample skips them.
+      // A quick run skips these operations, because each only repeats another route with the name in the query.
       if (sample(operation.operationId.endsWith("InQuery"), false)) continue;
       await askForMost(node, operation);
       if (operation.method !== "GET") await sendMost(node, operation);
@@ -216,7 +216,7 @@ it.each(sample<Role[]>(["member"], ["member", "edge", "worker"]))(
   },
 );
 
-it("an ack with 700,000 items gets a 403 without permission, and a count error with it", async () => {
+it("a job acknowledgement with 700,000 items gets a 403 for a stranger, and a too-many-items error for an admin", async () => {
   const { front } = await staged("member");
   const root = await Administrator.first(front.http);
   const admin = { authorization: basic(root.account) };
@@ -234,7 +234,7 @@ it("an ack with 700,000 items gets a 403 without permission, and a count error w
   expect((await ack("jobs", admin, 59_000)).text).toContain("retry.0: must be a receipt");
 });
 
-it("pages of control characters are cut short, and their links lead to every message", async () => {
+it("payloads that grow hugely as JSON are split over several pages, and every message is still returned", async () => {
   const { front } = await staged("member");
   const topics = times(8, (at) => `t/${at}`);
   await converse(front, [connectPacket("publisher"), ...topics.map((topic) => retain(topic, CONTROLS))]);
@@ -256,7 +256,7 @@ it("a user name of several megabytes gets a 400", async () => {
   expect((await ask(front, { method: "PUT", path: "/access", body })).status).toBe(400);
 });
 
-it("a batch whose headers would be stored as 150 MB is refused", async () => {
+it("a batch is refused if copying its headers to every message would store 150 MB", async () => {
   const { front } = await staged("member");
   const headers = { "content-type": "application/x-ndjson", "jangada-response-topic": "x".repeat(15_000) };
   const publish = (lines: number) =>

@@ -63,7 +63,7 @@ export interface Asked {
 /** Resolves when the response headers arrive, leaving the body unread, or with `null` if the connection ends first. */
 export function begin({ http }: Server, { body, signal, ...asked }: Asked): Promise<IncomingMessage | null> {
   return new Promise((resolve) => {
-    // Use 100-continue, because otherwise an error response could be lost when the upload is reset.
+    // Use 100-continue, so that an early error response is not lost when the node resets the upload.
     const headers = {
       ...(body && { expect: "100-continue", "content-length": Buffer.byteLength(body) }),
       ...asked.headers,
@@ -113,13 +113,13 @@ export function retain(topic: string, payload = "x"): Buffer {
 
 export interface Conversation {
   readonly socket: Socket;
-  /** The bodies of the responses. There are fewer than the packets sent if the node has closed the connection. */
+  /** The bodies of the node's response packets. Some are missing if the node closed the connection. */
   readonly answers: readonly Buffer[];
   /** The topics of the messages received so far. */
   readonly topics: readonly string[];
 }
 
-/** Sends packets that each get one response, and waits for those. It acknowledges no message, and stays connected. */
+/** Sends MQTT packets, and waits for one response to each. The client acknowledges no message, and stays connected. */
 export function converse({ mqtt }: Server, packets: readonly Buffer[]): Promise<Conversation> {
   const socket = connect(mqtt).on("error", () => undefined);
   onTestFinished(() => void socket.destroy());

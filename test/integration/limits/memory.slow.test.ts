@@ -1,4 +1,4 @@
-/** A real node with a small heap, from the first refusal through a kill to recovery. `load/campaigns/memory/main.ts` is the long run. */
+/** Fills a real node's small heap until it refuses data, then kills it and checks that it recovers. */
 import { connect } from "node:net";
 import { generate } from "mqtt-packet";
 import { expect, it, onTestFinished } from "vitest";
@@ -8,10 +8,10 @@ import { askOnce } from "../../../load/lib/http-client.js";
 import { removeDirectory, temporaryDirectory } from "../../../load/lib/support.js";
 import { LoopbackTestbed } from "../../../load/lib/testbed.js";
 
-/** With the default young generation and such a small old one, V8 spends half of its time on full collections. */
+/** Shrink V8's young generation too. Otherwise V8 would spend half of its time on full collections with so small a heap. */
 const SMALL_HEAP = ["--max-old-space-size=56", "--max-semi-space-size=1"];
 
-it("a node with a full heap refuses growth, restarts with all that it accepted, and recovers after deletions", async () => {
+it("a node with a full heap refuses new data, loses nothing in a restart, and recovers after deletions", async () => {
   const directory = temporaryDirectory("memory");
   const place = await new LoopbackTestbed(directory).place(1);
   const node = new ClusterNode(1, place, [], SMALL_HEAP);
@@ -42,7 +42,7 @@ it("a node with a full heap refuses growth, restarts with all that it accepted, 
   expect(outcome).toBe("closed");
   await old.endAsync(true);
 
-  // A subscriber that does not acknowledge retained messages makes the node keep its list of them.
+  // The memory held for clients. It grows while a subscriber has retained messages left to receive.
   const clientBytes = async () => Number(/holder="clients"} (\d+)/.exec(await get("/metrics"))?.[1]);
   const reader = connect(node.mqtt).on("error", () => undefined);
   const limited = {
@@ -58,7 +58,7 @@ it("a node with a full heap refuses growth, restarts with all that it accepted, 
   reader.destroy();
   await expect.poll(clientBytes).toBeLessThan(20 * fleet.acknowledged.size);
 
-  // Filters use up the allowance for clients.
+  // Subscribe to so many filters that the memory limit for clients is reached.
   const client = await connectTo(node);
   onTestFinished(() => client.endAsync(true));
   await client.subscribeAsync(Array.from({ length: 5_000 }, (_, at) => `filter/${at}`));

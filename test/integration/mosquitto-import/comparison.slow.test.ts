@@ -1,4 +1,4 @@
-/** A small sample of `npm run campaign bridge-comparison`. */
+/** Compares an imported bridge with mosquitto's own, in a few of the cases of `npm run campaign bridge-comparison`. */
 import { expect, it } from "vitest";
 import { compare } from "../../../load/campaigns/bridge-comparison/comparison.js";
 import { emptyFolder } from "../cli/pseudo-terminal.js";
@@ -10,7 +10,7 @@ it.for([
   ["clean", "3.1.1"],
   ["notification-topic", "3.1.1"],
 ] as const)(
-  "an imported bridge leaves both brokers in the same state as mosquitto's own: %s over MQTT %s",
+  "a bridge imported from mosquitto has the same effect on both brokers as the original: %s over MQTT %s",
   async ([set, protocol], { skip }) => {
     mosquittoOr(skip);
     const plan = { set, protocol, seed: 1, rounds: 1, faults: ["cut"], program: PROGRAM } as const;

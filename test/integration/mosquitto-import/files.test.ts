@@ -33,7 +33,7 @@ async function certified(): Promise<Site> {
   return site;
 }
 
-it("the report has a verdict for every option, on or off, alone or in a listener or a bridge", () => {
+it("the import report says what happened to every mosquitto option, whatever its value or section", () => {
   const site = new Site(FILES);
   const around = [
     "",
@@ -124,7 +124,7 @@ describe("authentication", () => {
     expect(said).toMatch(/more open than mosquitto: .*the password alone/);
   });
 
-  it("two listeners with different rules get the stricter ones", () => {
+  it("two listeners with different authentication rules are imported with the stricter rules", () => {
     const { grants, said, plan } = planned(`per_listener_settings true
 listener 1883\npassword_file @/passwd\nacl_file @/acl
 listener 9001 127.0.0.1\nprotocol websockets\nallow_anonymous true\npassword_file @/others\nacl_file @/wide`);
@@ -277,11 +277,14 @@ describe("the options of a bridge", () => {
     ['topic $SYS/# in 0 "" r/', "SYS/#", "r/$SYS/#"],
     ["topic # out 1 $aws/ $aws/", "aws/#", "$aws/#"],
     ["topic $one in 1", "one", "$one"],
-  ])("the unsupported %j gets a suggested line with the same remote topic", (line, local, remote) => {
-    const [, offered = ""] = /write the line as: (.*)/.exec(bridgeOf(line).said) ?? [];
-    const { pattern, localPrefix, prefix } = bridgeOf(offered).plan.bridges[0]?.body.mappings?.[0] ?? {};
-    expect([`${localPrefix}${pattern}`, `${prefix}${pattern}`]).toEqual([local, remote]);
-  });
+  ])(
+    "the unsupported line %j gets a suggested replacement that keeps the remote topic",
+    (line, local, remote) => {
+      const [, offered = ""] = /write the line as: (.*)/.exec(bridgeOf(line).said) ?? [];
+      const { pattern, localPrefix, prefix } = bridgeOf(offered).plan.bridges[0]?.body.mappings?.[0] ?? {};
+      expect([`${localPrefix}${pattern}`, `${prefix}${pattern}`]).toEqual([local, remote]);
+    },
+  );
 });
 
 it.each([
@@ -295,12 +298,12 @@ it.each([
   ["restart_timeout 600", "works differently"],
   ["bridge_session_expiry_interval 60", "works differently"],
   ["bridge_tls_version tlsv1.3", "more open than mosquitto"],
-])("the report flags %j, which changes the behavior", (line, verdict) => {
+])("the import report points out that %j behaves differently after the migration", (line, verdict) => {
   expect(planned(`connection c\naddress h\ntopic #\n${line}`).said).toContain(`${line}\n    ${verdict}: `);
 });
 
 describe("jangada import mosquitto", () => {
-  it("reads a container's volume with a BOM, CRLF and tabs, and included files in mosquitto's order", async () => {
+  it("reads a container's config files despite a BOM, CRLF and tabs, and follows includes in mosquitto's order", async () => {
     const site = new Site({
       "config/mosquitto.conf":
         "\ufeff# a comment\r\nlistener\t1884\r\n  password_file /mosquitto/config/passwd \r\ninclude_dir /mosquitto/config/conf.d\r\nmax_connections 7\r\n",

@@ -43,7 +43,7 @@ async function hears(heard: readonly string[], line: string): Promise<void> {
   expect(await waitUntil(() => heard.includes(line), PATIENCE_MS), `${line} in ${heard}`).toBe(true);
 }
 
-/** Runs the page's commands in the site's folder. The node's HTTP ports, which mosquitto did not have, are chosen freely. */
+/** Runs the manual's commands in the test's folder. The node's HTTP ports are replaced with free ones. */
 function shellOf(site: Site, plain: number) {
   const place = { cwd: site.folder, env: { PATH: process.env["PATH"] ?? "" } };
   const typed = (command: string): string =>
@@ -94,7 +94,7 @@ it("the documented steps migrate a mosquitto with TLS, passwords, an ACL, retain
   const sensor = await clientOf(asSensor);
   const atSensor = await hearing(sensor, "commands/#");
   await (await clientOf(asAdmin)).publishAsync("config/rate", "10", { qos: 1, retain: true });
-  // mosquitto sends a retained message twice if it comes before its bridge is connected.
+  // Wait for a first message to cross the bridge, because mosquitto duplicates retained messages published before it connects.
   await sensor.publishAsync("sensors/heat", "first", { qos: 1 });
   await hears(atHub, "site-7/sensors/heat first");
   await sensor.publishAsync("sensors/heat", "before", { qos: 1, retain: true });
@@ -106,7 +106,7 @@ it("the documented steps migrate a mosquitto with TLS, passwords, an ACL, retain
   );
   await hub.publishAsync("site-7/commands/a", "to mosquitto", { qos: 1 });
   await hears(atSensor, "commands/a to mosquitto");
-  // When this message arrives, mosquitto's earlier acknowledgement of the command has also reached the hub.
+  // Once this message reaches the hub, mosquitto's earlier acknowledgement of the command has reached it too.
   await sensor.publishAsync("sensors/heat", "last", { qos: 1 });
   await hears(atHub, "site-7/sensors/heat last");
   expect(stop).toBe("sudo systemctl disable --now mosquitto");

@@ -14,7 +14,7 @@ async function nodeOf(site: Site, more: Parameters<typeof startTestNode>[0] = {}
   return { node, admin };
 }
 
-it("a second import disconnects no client, and keeps a password that was changed on the node", async ({
+it("a second mosquitto import disconnects no client, and keeps a password that was changed on the node", async ({
   skip,
 }) => {
   mosquittoOr(skip);
@@ -36,7 +36,7 @@ it("a second import disconnects no client, and keeps a password that was changed
   expect(ann.connected).toBe(true);
 });
 
-it("a second import adds new users and grants, but restores removed ones only with --replace", async ({
+it("a second mosquitto import adds new users and grants, but restores removed ones only with --replace", async ({
   skip,
 }) => {
   mosquittoOr(skip);
@@ -124,7 +124,7 @@ it("the import reports why a bridge is down, and --replace applies the corrected
   expect((await site.import(["--replace"])).out.match(/is connected/g)).toHaveLength(3);
 });
 
-it("an imported bridge stays paused while mosquitto runs, and imported retained messages do not enter its backlog", async ({
+it("an imported bridge stays paused while mosquitto runs, and does not queue the imported retained messages", async ({
   skip,
 }) => {
   const program = mosquittoOr(skip);

@@ -9,7 +9,7 @@ import { sample } from "../../support/effort.js";
 import { startTestNode } from "../../support/test-node.js";
 import { clientOf, mosquittoOr, OWN_ACCOUNT, PATIENCE_MS, Site, startMosquitto } from "./support.js";
 
-/** Both counts far exceed this mosquitto's queue. The larger also exceeds MQTT's limit of 65,535 messages in flight. */
+/** The number of retained messages. It far exceeds mosquitto's queue, and in a full run also MQTT's 65,535 packet ids. */
 const MANY = sample(2_000, 100_000);
 
 async function openMosquitto(program: string) {
@@ -35,7 +35,7 @@ async function retainedAt(port: number, count: number): Promise<ReadonlyMap<stri
   return found;
 }
 
-it("--from copies every retained message once, with its QoS, bytes and properties", {
+it("`import mosquitto --from` copies every retained message once, with its QoS, bytes and properties", {
   timeout: 300_000,
 }, async ({ skip }) => {
   const { site, node, flags, old } = await openMosquitto(mosquittoOr(skip));
@@ -79,7 +79,7 @@ it("--from copies every retained message once, with its QoS, bytes and propertie
   expect([before === null, await position()]).toEqual([false, before]);
 });
 
-it("--from keeps the node's own retained message without --replace, and reports those that the node rejects", async ({
+it("`import mosquitto --from` overwrites a retained message only with --replace, and reports rejected messages", async ({
   skip,
 }) => {
   const { site, node, flags, old } = await openMosquitto(mosquittoOr(skip));
@@ -106,7 +106,7 @@ it("--from keeps the node's own retained message without --replace, and reports 
   expect(await lamp()).toBe("old");
 });
 
-it("--from with a wrong address, password or certificate gives the cause and remedy, and changes nothing", async ({
+it("`import mosquitto --from` explains a wrong address, password or certificate, and changes nothing", async ({
   skip,
 }) => {
   const program = mosquittoOr(skip);

@@ -75,7 +75,7 @@ export function mosquittoOr(skip: TestContext["skip"]): string {
   return process.env["MOSQUITTO"] ?? findProgram("mosquitto") ?? skip("mosquitto is not installed here");
 }
 
-/** Started by root, mosquitto would change to an account that cannot read the test's files. */
+/** A config line that keeps mosquitto on the current account. Run as root, it would switch to one that cannot read the files. */
 export const OWN_ACCOUNT = `user ${userInfo().username}`;
 
 function listens(port: number): Promise<boolean> {

@@ -18,7 +18,7 @@ import {
 } from "./support/v5.js";
 
 let server: TestServer;
-/** The delays that the MQTT server has requested, in milliseconds. Its monotonic clock is frozen. */
+/** The delays that the MQTT server has asked its clock for, in milliseconds. The clock itself does not advance. */
 let waits: number[];
 beforeEach(async () => {
   waits = [];
@@ -54,7 +54,7 @@ it.each([
   ["clean", CLEAN],
   ["persistent", RESUMED],
 ])(
-  "a %s session on # follows grant changes, and is disconnected only if a grant that it uses is revoked",
+  "a %s session subscribed to # follows grant changes, and is disconnected only if a grant that it uses is revoked",
   async (_, options) => {
     await set(user("a"), grant("a", "read", "x"), grant("a", "read", "$SYS/#"));
     const client = await connected(server.port, "c", options);
@@ -68,7 +68,7 @@ it.each([
   },
 );
 
-it("after a revocation, an in-flight QoS 2 message of that topic is closed with PUBREL, and the others are resent", async () => {
+it("a resumed session gets only PUBREL for an unfinished QoS 2 message of a revoked topic, and gets the others again", async () => {
   await set(user("a"), grant("a", "read", "x"), grant("a", "read", "y"));
   const first = await connected(server.port, "c", RESUMED);
   await subscribe(first, "#", 2);
@@ -80,7 +80,7 @@ it("after a revocation, an in-flight QoS 2 message of that topic is closed with 
   await second.expect("62 02 00 01");
 });
 
-it("a session from before the first user resumes with credentials, and gets only the readable part of its backlog", async () => {
+it("a session created before the node had users can resume with credentials, and gets only the messages that it may read", async () => {
   const first = await connected(server.port, "c", RESUMED);
   await subscribe(first, "#", 1);
   await set(user("a"));
@@ -147,7 +147,7 @@ it("resuming a session is refused if its subscriptions would exceed the user's l
   await answered("one", RESUMED, "20 03 00 97 00");
 });
 
-it("offline persistent sessions count towards the connection limit only for a new persistent session", async () => {
+it("a user's offline persistent sessions can block a new persistent session, but not a clean or resumed one", async () => {
   await set(user("a"), limit("a", { connections: 2 }));
   for (const id of ["one", "two"]) await (await connected(server.port, id, RESUMED)).leave();
   await until(() => server.broker.state.sessions.awayOf("a") === 2);

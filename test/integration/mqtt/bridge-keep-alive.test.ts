@@ -5,7 +5,7 @@ import { generate, parser } from "mqtt-packet";
 import { expect, it } from "vitest";
 import { startTestNode } from "../../support/test-node.js";
 
-/** Sending these takes longer than 1.5 times the keep-alive of one second. */
+/** The number of messages. Sending them all takes longer than the keep-alive timeout of 1.5 seconds. */
 const MESSAGES = 20;
 const GAP_MS = 100;
 

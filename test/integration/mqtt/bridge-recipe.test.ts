@@ -97,7 +97,7 @@ it.for(Object.entries(FORMS))(
         expect(heard.toSorted()).toEqual(all.map((line) => prefix + line).sort());
       });
     await expectAll();
-    // Each message arrives on both sides before the next is sent, so an echo would arrive before the later messages.
+    // Wait for each message on both sides before sending the next, so that an unwanted echo would show up between them.
     for (const [payload, retain] of [
       ["kept", true],
       ["passing", false],

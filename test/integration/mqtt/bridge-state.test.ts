@@ -28,7 +28,7 @@ async function connect(name: string, filters: readonly string[], options: IClien
   return { client, heard };
 }
 
-it("a monitor sees the state 1, then 0 when the bridge dies, and a subscriber of # sees neither", async () => {
+it("a bridge's state topic shows 1 and then 0 when the bridge dies, and a subscriber of # sees neither", async () => {
   const topic = stateOf("site");
   const early = await connect("early", ["$SYS/#"], { clean: false, protocolVersion: 4 });
   await early.client.subscribeAsync("$SYS/broker/connection/#", { qos: 1 });
@@ -49,7 +49,7 @@ it("a monitor sees the state 1, then 0 when the bridge dies, and a subscriber of
   await eventually(() => expect(new Set(reader.heard)).toEqual(new Set(["end x"])));
 });
 
-it("a client may publish its own state if it may write #, and any state topic with a grant for it", async () => {
+it("publishing a bridge state needs a grant on that topic, or write access to # for the client's own state", async () => {
   const wide = await connect("wide", ["#"]);
   await wide.client.publishAsync(stateOf("wide"), "1", RETAINED);
   await expect(wide.client.publishAsync(stateOf("other"), "1", RETAINED)).rejects.toMatchObject({
@@ -63,7 +63,7 @@ it("a client may publish its own state if it may write #, and any state topic wi
   await narrow.client.publishAsync(stateOf("narrow"), "1", RETAINED);
 });
 
-it("the state topic is not listed for a reader of #, and `access why` explains the bridge's permission", async () => {
+it("a bridge's state topic is hidden from a user with access to #, and `access why` explains who may write it", async () => {
   const { client } = await connect("far", ["#"]);
   await client.publishAsync(stateOf("far"), "1", RETAINED);
   await client.publishAsync("plain", "1", RETAINED);
@@ -96,7 +96,7 @@ it("an administrator can list and delete the state topic of a retired bridge", a
   expect(await admin.ask("GET", listing)).toMatchObject({ topics: [] });
 });
 
-it("the state machine rejects the state topic before cluster version 6", () => {
+it("the state machine rejects a publish to a bridge's state topic before cluster version 6", () => {
   const driver = new Driver();
   const publish = publishOf(stateOf("a"), "1");
   const create = { kind: "create-topic", topic: stateOf("b"), retention: {}, ifMissing: false } as const;
@@ -108,7 +108,7 @@ it("the state machine rejects the state topic before cluster version 6", () => {
   expect(driver.result(create).kind).not.toBe("failed");
 });
 
-it("the state machine checks the same permission if the rules changed after the MQTT server's check", () => {
+it("the state machine rechecks the permission for a bridge's state topic if the access rules have just changed", () => {
   const driver = new Driver();
   driver.apply({ kind: "adopt-behaviour", clusterVersion: 6 }, change(user("a"), grant("a", "write", "#")));
   driver.apply(open("site", { identity: loginOf("a") }), change(user("b")));

@@ -73,7 +73,7 @@ describe.each([
   });
 });
 
-it("a bridge's persistent session keeps its bridge options after a restart, without another SUBSCRIBE", async () => {
+it("a bridge's persistent session is still treated as a bridge after a restart, without another SUBSCRIBE", async () => {
   const site = await bridge(KEPT_BRIDGE);
   await subscribeToAll(site);
   site.send("e0 00");
@@ -88,7 +88,7 @@ it("a bridge's persistent session keeps its bridge options after a restart, with
   await back.expectNothing();
 });
 
-it("a client without the bridge bit gets its own messages, with the retain flag cleared (MQTT-3.3.1-9)", async () => {
+it("a client that does not connect as a bridge gets its own messages, with the retain flag cleared (MQTT-3.3.1-9)", async () => {
   await subscribeToAll(other);
   other.send(publishPacket("a", "x", 0, RETAIN));
   await other.expect(publishPacket("a", "x"));

@@ -31,7 +31,7 @@ function crowdOf(count: number, perSecond = 400) {
   return { clock, admission, entered, pass, warn };
 }
 
-it("without an admission rate, clients are admitted without any wait", async () => {
+it("without a limit on the connection rate, clients are admitted at once", async () => {
   const server = await startMqtt({ clock: new ManualClock() });
   const publisher = await RawClient.connected(server.port, "publisher");
   await publisher.publish("a", "x");
@@ -43,7 +43,7 @@ it("without an admission rate, clients are admitted without any wait", async () 
 });
 
 it.each([1, 7, 400, 900])(
-  "with an admission rate of %i, that many clients are admitted each second",
+  "with a connection rate limit of %i, that many clients are admitted each second",
   (perSecond) => {
     const { entered, pass } = crowdOf(4 * perSecond, perSecond);
     expect(entered).toHaveLength(1 + Math.floor(perSecond / 10));
@@ -52,7 +52,7 @@ it.each([1, 7, 400, 900])(
   },
 );
 
-it("the oldest connection is admitted first, but the newest once the wait is long", () => {
+it("queued connections are admitted oldest first, but newest first once the wait gets long", () => {
   const { entered, pass } = crowdOf(4_000);
   pass(10_000);
   expect(entered.slice(0, 1_200)).toEqual([...Array(1_200).keys()]);
@@ -60,7 +60,7 @@ it("the oldest connection is admitted first, but the newest once the wait is lon
   expect(new Set(entered).size).toBe(4_000);
 });
 
-it("a wait of over ten seconds is logged with its remedy", () => {
+it("a wait of over ten seconds in the connection queue is logged with the remedy", () => {
   expect(crowdOf(4_000).warn).not.toHaveBeenCalled();
   expect(crowdOf(4_100).warn.mock.calls).toEqual([
     [{ waiting: 4_001, perSecond: 400 }, expect.stringContaining("--admission-rate")],
@@ -92,7 +92,7 @@ it("devices that time out after 10 s and reconnect are still admitted at the ful
   expect(connected).toBe(3_000);
 });
 
-it("after an event loop stall, at most 100 ms worth of connections are admitted at once", () => {
+it("after an event loop stall, queued connections are admitted in a burst of at most 100 ms of the rate limit", () => {
   const { clock, entered } = crowdOf(1_000);
   entered.length = 0;
   clock.spend(500);
@@ -100,7 +100,7 @@ it("after an event loop stall, at most 100 ms worth of connections are admitted 
   expect(entered).toHaveLength(41);
 });
 
-/** Starts a server that has used up its admissions. The next one is due in a second. */
+/** Starts a server that has reached its connection rate limit. It admits the next connection in one second. */
 async function crowdedServer(options = {}) {
   const clock = new ManualClock();
   const sockets = new SocketBudget(20);
@@ -145,10 +145,10 @@ it.each([
   ["CONNECT and DISCONNECT", Buffer.from("e000", "hex"), 0],
   ["CONNECT and PUBLISH", publishPacket("b", "x", 1), 1],
 ])(
-  "a queued client that sends %s and leaves is admitted only if it has published",
+  "a client that sends %s and disconnects while queued is processed only if it has published",
   async (_name, rest, entering) => {
     const { clock, sockets, server, publish, clients } = await crowdedServer();
-    // The length of this CONNECT takes two bytes.
+    // The long client id makes the packet's length field take two bytes.
     const bytes = Buffer.concat([connectPacket("x".repeat(200)), rest]);
     await once(connect(server.port, "127.0.0.1").end(bytes).resume(), "finish");
     for (let trips = 0; trips < 4; trips += 1) await publish();
@@ -161,7 +161,7 @@ it.each([
   },
 );
 
-it("a client that gave up while its socket was queued unread never reaches the MQTT server", async () => {
+it("a client that disconnects while waiting in the connection queue never reaches the MQTT server", async () => {
   const [clock, sockets] = [new ManualClock(), new SocketBudget(20)];
   const entered: string[] = [];
   let isBusy = true;

@@ -45,7 +45,7 @@ it.for([
     expect(lines).toContainEqual(
       expect.objectContaining({ msg: "a will was dropped", clientId, topic, code }),
     );
-    // A takeover publishes the earlier connection's will before it is acknowledged.
+    // Take over the connection. If the forbidden will had been kept, it would be published before this CONNACK.
     await mqttAt(url, { clientId });
     await monitor.publishAsync("state", "end");
     await eventually(() => expect(heard).toEqual(["end"]));
@@ -60,7 +60,7 @@ it("a password without a user name is ignored, unless it is a token", async () =
   await expect(mqttAt(url, { username: "who", password: "x" })).rejects.toMatchObject({ code: 0x86 });
 });
 
-it("placeholder credentials beside a client certificate are ignored, but real ones are checked", async () => {
+it("a client with a certificate may send a placeholder user name and password, but real credentials are checked", async () => {
   const secure = `mqtts://${mqtts}`;
   expect(await userOf(secure, { ...device, username: "DVES_USER", password: "DVES_PASS" })).toBe("dev");
   expect(await userOf(secure, { ...device, username: "dev", password: "x" })).toBe("dev");

@@ -98,22 +98,22 @@ describe("a client is disconnected", () => {
   });
 });
 
-describe("the MQTT server stops", () => {
+describe("a stopping MQTT server", () => {
   it.each([
     ["0x8b if there is no other node", null, "e0 01 8b"],
     ["0x9c and the address of another node (4.11)", "b:1883", "e0 0b 9c 09 1c 00 06 'b:1883'"],
-  ])("and sends DISCONNECT with %s", async (_what, elsewhere, disconnect) => {
+  ])("sends DISCONNECT with %s", async (_what, elsewhere, disconnect) => {
     const leaving = await startMqtt();
     leaving.broker.elsewhere = elsewhere;
     const client = await connected(leaving.port, "me", KEPT);
     await leaving.close();
     await client.expect(disconnect);
     await client.expectClosed();
-    // The end of the connection was committed before the MQTT server finished stopping.
+    // The session was recorded as offline before the MQTT server finished stopping.
     expect(leaving.broker.state.sessions.byClientId("me")?.owner).toBeNull();
   });
 
-  it("and sends CONNACK, then DISCONNECT, to a client whose session was still being opened", async () => {
+  it("sends CONNACK, then DISCONNECT, to a client whose session was still being opened", async () => {
     const leaving = await startMqtt();
     const commit = leaving.broker.holdCommits();
     const client = await RawClient.open(leaving.port);

@@ -1,4 +1,4 @@
-/** Tests that subscribers of an expired empty topic, online or offline, get its messages when it is created again. */
+/** Tests that subscribers, online or offline, get a topic's messages when it is created again after expiring. */
 import { afterEach, beforeEach, expect, it } from "vitest";
 import { RawClient } from "./support/raw-client.js";
 import { startMqtt, type TestServer } from "./support/server.js";

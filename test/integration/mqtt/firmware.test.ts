@@ -1,4 +1,4 @@
-/** One large message for a fleet of slow devices. */
+/** Tests sending one large message, such as a firmware image, to many slow devices. */
 import { Duplex } from "node:stream";
 import { expect, it } from "vitest";
 import { autoClose } from "../../support/cleanup.js";

@@ -82,7 +82,7 @@ describe("a subscriber that does not read", () => {
       publisher.send(publishPacket("big", body, 1));
     }
     await publisher.take(4 * total);
-    // The socket's buffers and ours hold only a small part of what was published.
+    // The subscriber must fall behind, because the socket's and the server's buffers hold only a small part of the messages.
     await until(() => views().some(({ id, behind }) => id === "slow" && behind));
     expect(server.metrics.of("bytesOut")).toBeLessThan((total * body.length) / 2);
     slow.read();
@@ -92,7 +92,7 @@ describe("a subscriber that does not read", () => {
     }
   });
 
-  it("its PINGRESPs is not read from until it does", async () => {
+  it("has its input paused once its PINGRESPs pile up, until it reads them", async () => {
     const socket = connect({ host: "127.0.0.1", port: server.port });
     socket.write(connectPacket("rude"));
     const pings = Buffer.from("c000".repeat(16 * 1024), "hex");
@@ -108,7 +108,7 @@ describe("a subscriber that does not read", () => {
       });
     };
     writeOn();
-    // The socket buffers fill in both directions. After that no write completes, however many event loop turns pass.
+    // Wait until the client's writes stop completing, which happens once the socket buffers are full in both directions.
     const other = await RawClient.connected(server.port, "other");
     for (let turns = 0, before = -1; turns < 50; turns = written === before ? turns + 1 : 0) {
       before = written;
@@ -125,7 +125,7 @@ describe("a subscriber that does not read", () => {
   });
 });
 
-describe("a publisher that is faster than the log", () => {
+describe("a publisher that sends faster than the node commits", () => {
   it("is paused at the limit of in-flight publishes, and all are acknowledged in the end", async () => {
     const publisher = await RawClient.connected(server.port, "publisher");
     const other = await RawClient.connected(server.port, "other");

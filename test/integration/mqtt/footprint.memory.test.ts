@@ -1,4 +1,4 @@
-/** The heap of an idle MQTT client that has published and received, including its session, but no socket. */
+/** Measures the heap that an idle MQTT client and its session use, without the socket. */
 import { Duplex } from "node:stream";
 import { expect, it, onTestFinished } from "vitest";
 import { heapBytes } from "../../support/garbage.js";
@@ -9,7 +9,7 @@ const CLIENTS = 3_000;
 const CONNECT_FLAGS_AT = 9;
 const PUBLISH_QOS_1 = 0x32;
 
-/** A client that acknowledges messages. They must be empty, so that they end with the packet identifier. */
+/** A fake client that acknowledges messages. It needs empty payloads, because it reads the packet id from the last two bytes. */
 class Device extends Duplex {
   writes = 0;
 
@@ -28,30 +28,33 @@ class Device extends Duplex {
 it.each([
   { session: "persistent", flags: 0, bytesMax: 5_000 },
   { session: "clean", flags: 2, bytesMax: 5_400 },
-])("a client with a $session session takes under $bytesMax bytes", async ({ flags, bytesMax }) => {
-  const { mqttServer, broker, close } = await startMqtt({ connectionsMax: 2 * CLIENTS });
-  const devices = Array.from({ length: 2 * CLIENTS }, () => new Device());
-  onTestFinished(async () => {
-    for (const device of devices) device.destroy();
-    await close();
-  });
-  const heapWith = async (from: number): Promise<number> => {
-    const some = devices.slice(from, from + CLIENTS);
-    const send = async (packetOf: (name: string) => Buffer, writes: number): Promise<void> => {
-      for (const [nth, device] of some.entries()) device.push(packetOf(`d${from + nth}`));
-      await expect.poll(() => some.every((device) => device.writes === writes)).toBe(true);
+])(
+  "an idle MQTT client with a $session session uses less than $bytesMax bytes of heap",
+  async ({ flags, bytesMax }) => {
+    const { mqttServer, broker, close } = await startMqtt({ connectionsMax: 2 * CLIENTS });
+    const devices = Array.from({ length: 2 * CLIENTS }, () => new Device());
+    onTestFinished(async () => {
+      for (const device of devices) device.destroy();
+      await close();
+    });
+    const heapWith = async (from: number): Promise<number> => {
+      const some = devices.slice(from, from + CLIENTS);
+      const send = async (packetOf: (name: string) => Buffer, writes: number): Promise<void> => {
+        for (const [nth, device] of some.entries()) device.push(packetOf(`d${from + nth}`));
+        await expect.poll(() => some.every((device) => device.writes === writes)).toBe(true);
+      };
+      for (const device of some) mqttServer.attach(device, "127.0.0.1:1");
+      await send((name) => connectPacket(name, 600).fill(flags, CONNECT_FLAGS_AT, CONNECT_FLAGS_AT + 1), 1);
+      await send((name) => subscribePacket(1, 1, name), 2);
+      await send((name) => publishPacket(name, "", 2), 4);
+      const isAcknowledged = (nth: number): boolean =>
+        flags !== 0 || (broker.state.sessions.byClientId(`d${from + nth}`)?.live.through ?? 0) > from + nth;
+      await expect.poll(() => some.every((_, nth) => isAcknowledged(nth))).toBe(true);
+      broker.commands.length = 0;
+      return heapBytes();
     };
-    for (const device of some) mqttServer.attach(device, "127.0.0.1:1");
-    await send((name) => connectPacket(name, 600).fill(flags, CONNECT_FLAGS_AT, CONNECT_FLAGS_AT + 1), 1);
-    await send((name) => subscribePacket(1, 1, name), 2);
-    await send((name) => publishPacket(name, "", 2), 4);
-    const isAcknowledged = (nth: number): boolean =>
-      flags !== 0 || (broker.state.sessions.byClientId(`d${from + nth}`)?.live.through ?? 0) > from + nth;
-    await expect.poll(() => some.every((_, nth) => isAcknowledged(nth))).toBe(true);
-    broker.commands.length = 0;
-    return heapBytes();
-  };
-  // The first batch of clients is a warm-up, because its heap includes compiled code.
-  const before = await heapWith(0);
-  expect(((await heapWith(CLIENTS)) - before) / CLIENTS).toBeLessThan(bytesMax);
-});
+    // The first batch of clients is a warm-up, because its heap includes compiled code.
+    const before = await heapWith(0);
+    expect(((await heapWith(CLIENTS)) - before) / CLIENTS).toBeLessThan(bytesMax);
+  },
+);

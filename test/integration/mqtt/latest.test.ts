@@ -1,4 +1,4 @@
-/** Latest-value delivery over MQTT 5.0, at a member and at an edge. */
+/** Tests MQTT 5.0 subscriptions that get only each topic's latest value, at a member and at an edge. */
 import type { MqttClient } from "mqtt";
 import type { ISubackPacket } from "mqtt-packet";
 import { afterAll, beforeAll, expect, it } from "vitest";
@@ -35,7 +35,7 @@ const publish = (topic: string, ...lines: number[]) =>
   });
 
 it.each(["member", "edge", "websocket"])(
-  "jangada-latest sends the retained message, then only the newest ones: %s",
+  "a latest-value subscription (jangada-latest) gets the retained message, then only the newest values: %s",
   async (way) => {
     await publishMessage(node.url, `${way}/1`, "retained", "?retain=true");
     const { mqttPort } = way === "edge" ? await edgeOf([node]) : node;
@@ -51,7 +51,7 @@ it.each(["member", "edge", "websocket"])(
   },
 );
 
-it("jangada-latest keeps a pending value across an interval change, survives a topic deletion, and ends on UNSUBSCRIBE", async () => {
+it("a latest-value subscription keeps working after an interval change and a topic deletion, until UNSUBSCRIBE", async () => {
   const { client, receives } = await reader();
   await subscribe(client, "a", "1h");
   await publish("a", 1);
@@ -71,7 +71,7 @@ it("jangada-latest keeps a pending value across an interval change, survives a t
   await receives("1", "3", "5", "8");
 });
 
-it("pending values are sent once when a jangada-latest filter becomes an ordinary subscription", async () => {
+it("when a latest-value subscription becomes an ordinary one, its waiting values are sent once", async () => {
   const { client, receives } = await reader();
   await subscribe(client, "plain/+", "1h");
   await publish("plain/1", 1);
@@ -87,7 +87,7 @@ it("pending values are sent once when a jangada-latest filter becomes an ordinar
   await receives("1", "3", "4", "5", "6", "8");
 });
 
-it("an ordinary subscription that overlaps a jangada-latest one still gets every message", async () => {
+it("an ordinary subscription that overlaps a latest-value subscription still gets every message", async () => {
   const { client, got } = await reader();
   await client.subscribeAsync("both/1", { qos: 1 });
   await subscribe(client, "both/+", "10ms");
@@ -95,7 +95,7 @@ it("an ordinary subscription that overlaps a jangada-latest one still gets every
   await expect.poll(() => got.toSorted()).toEqual(["1", "2", "3", "3"]);
 });
 
-it("an invalid use of jangada-latest is rejected with the remedy", async () => {
+it("an invalid request for latest values (jangada-latest) is rejected with the remedy", async () => {
   const { client } = await reader();
   const persistent = (await reader(node.mqttPort, { sessionExpiryInterval: 60 })).client;
   const rejects = async (reason: string, ...request: Parameters<typeof subscribe>) =>

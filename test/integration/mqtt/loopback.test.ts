@@ -24,7 +24,7 @@ async function occupy(host: string, port: number): Promise<Server> {
   return server;
 }
 
-/** Starts either protocol server on its own, with a logger for its warnings. */
+/** Functions that start only the MQTT server or only the HTTP server, with a logger that receives its warnings. */
 const SERVERS = {
   MQTT: (host: string, port: number, logger: Logger) => startMqtt({ host, port, logger }),
   HTTP: (host: string, port: number, logger: Logger) => startHttpHost({ host, port, logger }),
@@ -65,7 +65,7 @@ describe("on a machine with IPv6", () => {
     ["::1", "127.0.0.1"],
   ] as const)("--host %s listens only on that address", async ([host, other], context) => {
     if (host === "127.0.0.2") needsLinux(context, "all addresses of 127.0.0.0/8");
-    // A port that the system picks for one address may be in use by another test on the other address.
+    // Choose the ports here, because a port that the system picks on 127.0.0.1 may be in use by another test on ::1.
     const node = await startTestNode({ host, mqttPort: await freePort(), httpPort: await freePort() });
     expect([await accepts(node.mqttPort, host), await accepts(node.httpPort, host)]).toEqual([true, true]);
     expect([await accepts(node.mqttPort, other), await accepts(node.httpPort, other)]).toEqual([

@@ -1,4 +1,4 @@
-/** Tests thousands of subscriptions per client. Over the limit each filter gets a reason code (MQTT-3.8.4-6), and the client stays. */
+/** Tests thousands of subscriptions per client. Filters over the limit are refused one by one (MQTT-3.8.4-6), without a disconnect. */
 import { afterEach, expect, it } from "vitest";
 import { type Clock, systemClock } from "../../../src/base/runtime/clock.js";
 import { silentLogger } from "../../../src/base/runtime/logger.js";
@@ -72,7 +72,7 @@ it.each(SESSIONS)(
   },
 );
 
-it("after a slow SUBSCRIBE the client is paused, while others are served", async () => {
+it("a client whose SUBSCRIBE took long to process is paused briefly, so that other clients are served", async () => {
   let nowMs = 0;
   let wake = (): void => undefined;
   const clock: Clock = {

@@ -41,7 +41,7 @@ async function listenerOn(port: number): Promise<{ readonly client: MqttClient; 
 it.for([
   ["with the default protocol", ""],
   ["over MQTT 5.0", "bridge_protocol_version mqttv50"],
-] as const)("a bridge %s relays each message once", async ([, more], { skip, onTestFinished }) => {
+] as const)("a mosquitto bridge %s relays each message once", async ([, more], { skip, onTestFinished }) => {
   const program = findProgram("mosquitto") ?? skip("mosquitto is not installed here");
   const node = await startTestNode();
   onTestFinished(() => node.close());

@@ -1,4 +1,4 @@
-/** MQTT 3.1 (`MQIsdp`): where it differs from 3.1.1, and real clients on every port. */
+/** Tests where MQTT 3.1 (`MQIsdp`) differs from 3.1.1, and that real 3.1 clients work on every port. */
 import { execFile } from "node:child_process";
 import { promisify } from "node:util";
 import { afterEach, beforeEach, describe, expect, it, onTestFinished } from "vitest";
@@ -86,7 +86,7 @@ describe("MQTT 3.1 packets", () => {
     },
   );
 
-  it("a bridge does not get its own messages, and gets the retain flag of others", async () => {
+  it("a bridge does not get its own messages back, and gets other messages with their retain flag", async () => {
     const site = await connect("02", "00 04 'site'", { level: "83" });
     site.send(subscribePacket(1, 0, "#"));
     await site.expect("90 03 00 01 00");

@@ -25,7 +25,7 @@ function arrived(): string[] {
   return server.broker.store.messages.map(({ payload }) => Buffer.from(payload).toString());
 }
 
-/** Polls, because at QoS 0 a client may exit before the MQTT server has read everything. */
+/** Waits until the messages have arrived on one connection. At QoS 0 a client may exit before the server has read them all. */
 async function onOneConnection(): Promise<void> {
   await expect.poll(arrived).toEqual(ARRIVED);
   expect(server.metrics.of("connections")).toBe(1);
@@ -90,7 +90,7 @@ function feed(program: string, args: readonly string[]): Promise<void> {
   });
 }
 
-/** Publishes each line of its input. Arguments: port, version, QoS, topic. */
+/** A Python program that publishes each line of its input with paho-mqtt. Its arguments are port, version, QoS and topic. */
 const PAHO = `
 import sys
 import paho.mqtt.client as mqtt

@@ -33,7 +33,7 @@ function opens(): number {
   return server.broker.commands.filter(({ kind }) => kind === "open-session").length;
 }
 
-describe("while the session is not committed", () => {
+describe("while a CONNECT waits for its commit", () => {
   it("nothing is sent to the client, and its further packets wait (MQTT-3.1.4-4)", async () => {
     const commit = server.broker.holdCommits();
     const client = await asked("eager");
@@ -55,7 +55,7 @@ describe("while the session is not committed", () => {
     }
   });
 
-  it("a client that disconnects has its connection closed in the session, and its will published (MQTT-3.1.2-8)", async () => {
+  it("a client that disconnects is marked offline afterwards, and its will is published (MQTT-3.1.2-8)", async () => {
     const watcher = await connected(server.port, "watcher");
     await subscribe(watcher, "wills", 0);
     const commit = server.broker.holdCommits();
@@ -72,7 +72,7 @@ describe("while the session is not committed", () => {
     ["one log entry give only the second a CONNACK", 1],
   ])("two CONNECTs with one client id in %s (MQTT-3.1.4-3)", async (_what, entries) => {
     const commit = server.broker.holdCommits();
-    // While one entry is being committed, later commands are batched into the next.
+    // Start another commit first, so that both CONNECTs have to wait and are batched into one log entry.
     if (entries === 1) void server.broker.perform({ kind: "tick" });
     const first = await asked("twin");
     await until(() => opens() === 1);
@@ -143,7 +143,7 @@ describe("when opening the session is rejected", () => {
     },
   );
 
-  it("because CONNACK exceeds the client's maximum packet size, the session is closed again (MQTT-3.1.2-24)", async () => {
+  it("because CONNACK would exceed the client's maximum packet size, the new session is closed (MQTT-3.1.2-24)", async () => {
     const client = await asked("a", { properties: "27 00 00 00 0f" });
     await client.expectClosed();
     await until(() => server.broker.state.sessions.byClientId("a") === undefined);

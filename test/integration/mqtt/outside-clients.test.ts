@@ -71,7 +71,7 @@ describe.each(["mqttv311", "mqttv5"])("mosquitto_pub and mosquitto_sub, %s,", (v
     const will = ["--will-topic", topicOf("will"), "--will-payload", "gone", "--will-qos", "1"];
     await publish(context, "alive", "yes", "-q", "1", "-r");
     const mortal = spawn(sub, [...common(), "-t", topicOf("alive"), ...will]);
-    // Its first output shows that it has connected.
+    // The subscriber's first output shows that it has connected.
     await new Promise((resolve) => mortal.stdout.once("data", resolve));
     mortal.kill("SIGKILL");
     expect(await subscribe(sub, ...session, ...print, "-C", "1")).toEqual(["1 0 gone"]);

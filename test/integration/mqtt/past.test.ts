@@ -1,4 +1,4 @@
-/** Tests replay by `jangada-last` and `jangada-since` in SUBSCRIBE. test/unit/mqtt/delivery/exactly-once.isolated.test.ts adds faults. */
+/** Tests the replay of stored messages that a SUBSCRIBE requests with the user properties `jangada-last` and `jangada-since`. */
 import {
   generate,
   type IConnectPacket,
@@ -138,7 +138,7 @@ class Reader {
 describe.each([
   ["clean", {}],
   ["persistent", KEPT],
-])("replay for a %s session", (_, session) => {
+])("history replay on SUBSCRIBE, in a %s session", (_, session) => {
   const connect = (more: IConnectPacket["properties"] = {}, login = {}) =>
     Reader.connect({ ...session, ...more }, login);
 
@@ -186,7 +186,7 @@ describe.each([
     expect(positions(await reader.rest("a"))).toEqual(all);
   });
 
-  it("continues with live messages on an empty node", async () => {
+  it("delivers live messages if the node has no history", async () => {
     const reader = await connect();
     await reader.subscribe("a", last(5));
     expect(await reader.rest("a")).toEqual([]);
@@ -238,7 +238,7 @@ describe.each([
     expect(positions(await reader.rest("a"))).toEqual([2, 4, 5, 3]);
   });
 
-  it("does not repeat for an existing filter until it is unsubscribed", async () => {
+  it("is not repeated when the client subscribes to the same filter again, unless it unsubscribes first", async () => {
     await publish("a b", { retain: true });
     const reader = await connect();
     await reader.subscribe("a", ALL);
@@ -259,7 +259,7 @@ describe.each([
     expect(positions(await reader.rest("a"))).toEqual([1, 3, 4]);
   });
 
-  it("sends the backlog of an overlapping subscription first, then the history under the new identifier", async () => {
+  it("first delivers what an overlapping subscription has pending, then the history with the new subscription identifier", async () => {
     await publish("a");
     const reader = await connect({ receiveMaximum: 1 });
     await reader.subscribe("#");
@@ -308,7 +308,7 @@ describe.each([
     expect(positions(await reader.rest("a"))).toEqual([1]);
   });
 
-  it("continues when retention overtakes it, and counts the dropped messages", async () => {
+  it("continues when retention removes messages that are not yet sent, and counts them as dropped", async () => {
     await publish("a a a a a", { payload: Buffer.from("1".padEnd(300_000)) });
     await publish("a");
     const reader = await connect({ receiveMaximum: 1 });
@@ -351,7 +351,7 @@ describe.each([
     });
   });
 
-  it("is refused for a shared subscription, but not for the other filters", async () => {
+  it("is refused for a shared subscription, but works for the other filters of the same SUBSCRIBE", async () => {
     await publish("a");
     const reader = await connect();
     expect(await reader.subscribe("$share/g/a $SYS/# a", ALL)).toMatchObject({
@@ -364,7 +364,7 @@ describe.each([
     expect(positions(await reader.rest("a"))).toEqual([1]);
   });
 
-  it("alternates with a busy shared subscription", async () => {
+  it("takes turns with the deliveries of a busy shared subscription", async () => {
     await publish(Array(20).fill("a").join(" "));
     const reader = await connect({ receiveMaximum: 1 });
     await reader.subscribe("$share/g/s");
@@ -385,7 +385,7 @@ describe.each([
   });
 });
 
-describe("a persistent session that disconnects during a replay", () => {
+describe("a persistent session that is disconnected during a history replay", () => {
   async function begun(login = {}): Promise<Reader> {
     const reader = await Reader.connect({ ...KEPT, receiveMaximum: 1 }, login);
     await reader.subscribe("#", ALL);
@@ -407,7 +407,7 @@ describe("a persistent session that disconnects during a replay", () => {
     expect(got.map(({ dup }) => dup)).toEqual([true, false, false, false]);
   });
 
-  it("because of a revocation gets the rest without the revoked topic", async () => {
+  it("by a revocation gets the rest of the history on reconnect, without the revoked topic", async () => {
     await publish("x y x y x");
     await server.broker.perform(change(user("a"), grant("a", "read", "x"), grant("a", "read", "y")));
     const first = await begun(LOGIN);
@@ -417,7 +417,7 @@ describe("a persistent session that disconnects during a replay", () => {
     expect(positions(await reader.rest("x"))).toEqual([3, 5]);
   });
 
-  it("frees the packet id of a removed message when the next message needs it", async () => {
+  it("can reuse the packet id of an unacknowledged message that retention has removed", async () => {
     await server.close();
     server = await startMqtt({ packetIds: 1 });
     await publish("a a a");
@@ -426,7 +426,7 @@ describe("a persistent session that disconnects during a replay", () => {
     expect(positions(await (await Reader.connect(KEPT)).rest("a"))).toEqual([3]);
   });
 
-  it("because of a takeover serves its shared subscriptions before the replay ends", async () => {
+  it("by a takeover gets messages of its shared subscriptions before the replay ends", async () => {
     await publish(Array(50).fill("a").join(" "));
     await begun();
     await publish("a");
@@ -437,7 +437,7 @@ describe("a persistent session that disconnects during a replay", () => {
     expect(got.slice(0, got.indexOf(50))).toContain(52);
   });
 
-  it("gets jangada-lost for the messages that retention removed meanwhile", async () => {
+  it("is told in jangada-lost how many messages retention removed meanwhile", async () => {
     await publish("a a a a");
     await (await begun()).leave();
     trim("a", 3);
@@ -447,7 +447,7 @@ describe("a persistent session that disconnects during a replay", () => {
   });
 });
 
-describe("a replay request is refused", () => {
+describe("a request for history in SUBSCRIBE is refused", () => {
   it.each([
     ...["", "-1", "1.5", "1e3", "ten", "100001"].map((text): [UserProperties, string] => [
       { "jangada-last": text },
@@ -469,7 +469,7 @@ describe("a replay request is refused", () => {
     expect(await reader.rest("c")).toEqual([]);
   });
 
-  it("for oversized user properties, which an ordinary SUBSCRIBE may have", async () => {
+  it("if its user properties are oversized, although an ordinary SUBSCRIBE with them is accepted", async () => {
     const reader = await Reader.connect();
     const other = Array(3).fill("x".repeat(30_000));
     expect((await reader.subscribe("a", { other, ...ALL })).properties?.reasonString).toContain(
@@ -498,7 +498,7 @@ describe("a replay request is refused", () => {
     expect(positions(await clean.rest("a"))).toEqual([1]);
   });
 
-  it("when the history search fails, and a retryable failure closes the connection", async () => {
+  it("when reading the history fails: by SUBACK, or by DISCONNECT if the failure is temporary", async () => {
     vi.spyOn(server.broker.store, "startOfHistory")
       .mockRejectedValueOnce(new Error("EIO"))
       .mockRejectedValueOnce(new JangadaError("not_ready", "paused"));

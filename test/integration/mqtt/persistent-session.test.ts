@@ -112,7 +112,7 @@ describe("the subscriptions of a persistent session", () => {
     expect(filters("me")).toEqual(["a"]);
   });
 
-  it("are made although a SUBACK above the client's maximum packet size is not sent (MQTT-3.1.2-24)", async () => {
+  it("take effect even if the SUBACK is withheld for exceeding the client's maximum packet size (MQTT-3.1.2-24)", async () => {
     const narrow = await connected(server.port, "narrow", {
       ...KEPT,
       properties: `${KEPT.properties} 27 00 00 00 10`,
@@ -148,7 +148,7 @@ describe("the subscriptions of a persistent session", () => {
   });
 });
 
-describe("changes that need a commit", () => {
+describe("session changes that need a commit", () => {
   it.each([
     ["a persistent session's subscription", KEPT, "a"],
     ["a shared subscription", {}, "$share/g/a"],
@@ -165,7 +165,7 @@ describe("changes that need a commit", () => {
     },
   );
 
-  it("a client with too many pending SUBSCRIBEs is not read from until they commit", async () => {
+  it("the server stops reading from a client with too many pending SUBSCRIBEs, until they commit", async () => {
     const client = await connected(server.port, "me", KEPT);
     const commit = server.broker.holdCommits();
     const total = 3 * limits.subscribesInFlightMax;
@@ -183,7 +183,7 @@ describe("changes that need a commit", () => {
     expect(subscribes()).toBe(total);
   });
 
-  it("a rejected commit gives a failure code in SUBACK and UNSUBACK, but closes a 3.1.1 client on UNSUBSCRIBE", async () => {
+  it("a rejected commit gives a failure code in SUBACK or UNSUBACK, and disconnects a 3.1.1 client that unsubscribes", async () => {
     const client = await connected(server.port, "me", KEPT);
     const other = await older();
     server.broker.refusal = "overloaded";

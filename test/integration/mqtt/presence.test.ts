@@ -56,8 +56,8 @@ describe("jangada-presence", () => {
   });
 });
 
-describe("$clients/", () => {
-  it("once enabled, reports the connected clients, then every connect and disconnect with its reason", async () => {
+describe("client events under $clients/", () => {
+  it("once enabled, report the connected clients, then every connect and disconnect with its reason", async () => {
     const clientId = "hall/lamp#1";
     const topic = "$clients/hall%2Flamp%231";
     await connect({}, { clientId });
@@ -86,7 +86,7 @@ describe("$clients/", () => {
     });
   });
 
-  it("is not matched by #, rejects publishes, and clears its retained messages when disabled", async () => {
+  it("are not matched by #, cannot be published by clients, and are cleared when disabled", async () => {
     await announce(true);
     const client = await connect({}, { clientId: "watcher" });
     const topics: string[] = [];
@@ -104,7 +104,7 @@ describe("$clients/", () => {
     );
   });
 
-  it("still accepts a client when the topic limit prevents creating its topic", async () => {
+  it("do not block a client from connecting when the topic limit leaves no room for its event topic", async () => {
     await node.close();
     node = await startTestNode({ topicsMax: 1 });
     await announce(true);

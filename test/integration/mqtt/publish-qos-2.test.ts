@@ -1,4 +1,4 @@
-/** Tests inbound QoS 2 byte for byte (MQTT 3.1.1 and 5.0, 4.3.3): a packet identifier is published only once until PUBREL. */
+/** Tests QoS 2 publishes byte for byte (MQTT 3.1.1 and 5.0, 4.3.3). A message that is resent before PUBREL is stored only once. */
 import { afterEach, beforeEach, describe, expect, it } from "vitest";
 import { limits } from "../../../src/base/limits/limits.js";
 import { FIRST_CLUSTER_VERSION } from "../../../src/state-machine/cluster-version.js";
@@ -208,7 +208,7 @@ describe("many unacknowledged publishes (MQTT-3.3.4-9)", () => {
     ["clean", {}],
     ["persistent", KEPT],
   ])(
-    "a %s session may have 65,535 unreleased QoS 2 messages, as Receive Maximum says",
+    "a %s session may have 65,535 QoS 2 messages waiting for PUBREL, as Receive Maximum says",
     async (_what, options) => {
       await server.broker.perform({ kind: "adopt-behaviour", clusterVersion: 2 });
       const client = await connected(server.port, "publisher", options);
@@ -267,7 +267,7 @@ describe("QoS 2 in an MQTT 5.0 persistent session while the broker rejects publi
     expect(published()).toEqual([]);
   });
 
-  it("a message over the session's limit of unreleased ones is refused, and accepted after a PUBREL", async () => {
+  it("a message is refused while too many others wait for PUBREL, and accepted after a PUBREL", async () => {
     await server.close();
     server = await startMqtt({ broker: new FakeBroker(undefined, FIRST_CLUSTER_VERSION) });
     const lost = await connected(server.port, "publisher", KEPT);

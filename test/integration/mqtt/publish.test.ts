@@ -90,7 +90,7 @@ describe("a QoS 1 publish", () => {
     },
   );
 
-  it("that follows a retention_full failure is acknowledged only if it is for another topic", async () => {
+  it("that follows one refused with retention_full gets a PUBACK only if it is for a different topic", async () => {
     const broker = new UndecidedBroker();
     const undecided = await startMqtt({ broker });
     const other = await RawClient.connected(undecided.port, "publisher");

@@ -1,4 +1,4 @@
-/** What happens to an MQTT client's publishes and connection while its user is over a rate limit. */
+/** Tests what happens to an MQTT client's publishes and connection while its user is over a rate limit. */
 import { afterEach, assert, beforeEach, describe, expect, it } from "vitest";
 import type { AccessChange } from "../../../src/base/access/model.js";
 import { limits } from "../../../src/base/limits/limits.js";
@@ -17,7 +17,7 @@ import * as v5 from "./support/v5.js";
 
 type Level = 4 | 5;
 
-/** The number of publishes that pass without a delay at ten per second. */
+/** The number of publishes that a limit of ten per second lets through before it delays any. */
 const BURST = 11;
 const DISCONNECT = bytes("e0 00");
 
@@ -89,53 +89,56 @@ function takeOverElsewhere(): void {
   server.broker.performElsewhere("2", { ...open, ...(identity && { identity }) });
 }
 
-describe.each<Level>([4, 5])("a backlog at QoS 0, protocol level %i", (level) => {
-  it("followed by DISCONNECT and a reconnect is stored completely, without the will", async () => {
-    const client = await upload(level, 200);
-    client.send(DISCONNECT);
-    clock.advance(2_000);
-    await upload(level, 0);
-    await expect.poll(stored).toEqual(readings(200));
-  });
-
-  it("that is larger than the publish window is stored at DISCONNECT", async () => {
-    (await upload(level, 3_000)).send(DISCONNECT);
-    await closed();
-    expect(stored()).toEqual(readings(3_000));
-  });
-
-  it("is stored at the allowed rate while the client stays connected", async () => {
-    const client = await upload(level, 600);
-    clock.advance(30_000);
-    await expect.poll(stored).toEqual(readings(BURST + 300));
-    clock.advance(30_000);
-    await expect.poll(stored).toEqual(readings(600));
-    await client.expectNothing();
-  });
-
-  it.each<[string, (client: RawClient) => unknown]>([
-    ["a closed socket", (client) => client.drop()],
-    ["a reset", (client) => client.dropWhenSent()],
-    ["a protocol error", (client) => client.send("c1 00")],
-    ["a keep-alive timeout", () => clock.advance(3_001)],
-    ["a takeover", () => upload(level, 0)],
-    ["a kick", () => server.mqttServer.kick("dev")],
-    ["a shutdown", () => server.close()],
-  ])("is stored before the will after %s", async (_, end) => {
-    await end(await upload(level, 200, "dev", 2));
-    await expect.poll(stored).toEqual([...readings(200), "will"]);
-  });
-
-  it("is stored when a WebSocket closes after DISCONNECT", async () => {
-    const { host } = await startServing({
-      serveMqtt: (stream, address) => server.mqttServer.attach(stream, address),
+describe.each<Level>([4, 5])(
+  "a burst of QoS 0 publishes queued by the rate limit, at protocol level %i",
+  (level) => {
+    it("followed by DISCONNECT and a reconnect is stored completely, without the will", async () => {
+      const client = await upload(level, 200);
+      client.send(DISCONNECT);
+      clock.advance(2_000);
+      await upload(level, 0);
+      await expect.poll(stored).toEqual(readings(200));
     });
-    const socket = await openUpgraded(host);
-    socket.send(binary(Buffer.concat([connectPacket(level), backlog(level, readings(200)), DISCONNECT])));
-    await socket.send(clientFrame(Opcode.Close)).closed();
-    await expect.poll(stored).toEqual(readings(200));
-  });
-});
+
+    it("is stored at DISCONNECT even if it exceeds the limit of in-flight publishes", async () => {
+      (await upload(level, 3_000)).send(DISCONNECT);
+      await closed();
+      expect(stored()).toEqual(readings(3_000));
+    });
+
+    it("is stored at the allowed rate while the client stays connected", async () => {
+      const client = await upload(level, 600);
+      clock.advance(30_000);
+      await expect.poll(stored).toEqual(readings(BURST + 300));
+      clock.advance(30_000);
+      await expect.poll(stored).toEqual(readings(600));
+      await client.expectNothing();
+    });
+
+    it.each<[string, (client: RawClient) => unknown]>([
+      ["a closed socket", (client) => client.drop()],
+      ["a reset", (client) => client.dropWhenSent()],
+      ["a protocol error", (client) => client.send("c1 00")],
+      ["a keep-alive timeout", () => clock.advance(3_001)],
+      ["a takeover", () => upload(level, 0)],
+      ["a kick", () => server.mqttServer.kick("dev")],
+      ["a shutdown", () => server.close()],
+    ])("is stored before the will after %s", async (_, end) => {
+      await end(await upload(level, 200, "dev", 2));
+      await expect.poll(stored).toEqual([...readings(200), "will"]);
+    });
+
+    it("is stored when a WebSocket closes after DISCONNECT", async () => {
+      const { host } = await startServing({
+        serveMqtt: (stream, address) => server.mqttServer.attach(stream, address),
+      });
+      const socket = await openUpgraded(host);
+      socket.send(binary(Buffer.concat([connectPacket(level), backlog(level, readings(200)), DISCONNECT])));
+      await socket.send(clientFrame(Opcode.Close)).closed();
+      await expect.poll(stored).toEqual(readings(200));
+    });
+  },
+);
 
 describe("after a takeover on another node", () => {
   beforeEach(async () => {
@@ -192,8 +195,8 @@ it("a QoS 2 publish that is retransmitted while it waits is stored once", async 
   expect(stored()).toEqual([...readings(BURST), "x"]);
 });
 
-describe("an MQTT 5 publish at QoS 1", () => {
-  it("behind 600 readings gets rate_limited after five seconds, and the readings are stored", async () => {
+describe("an MQTT 5 publish at QoS 1 from a rate-limited user", () => {
+  it("gets rate_limited after waiting five seconds behind 600 QoS 0 messages, which are all stored", async () => {
     const client = await upload(5, 600);
     client.send(v5.publishPacket("alarm", "fire", { id: 1 }));
     await client.expectNothing();
@@ -221,7 +224,7 @@ describe("an MQTT 5 publish at QoS 1", () => {
     expect(stored()).toHaveLength(110 + 1);
   });
 
-  it("that waits for a saturated node does not get rate_limited, then or afterwards", async () => {
+  it("is not rejected as rate_limited for time that it spent waiting on an overloaded node", async () => {
     const client = await upload(5, 40);
     client.send(v5.publishPacket("alarm", "fire", { id: 1 }));
     await client.expectNothing();
@@ -235,7 +238,7 @@ describe("an MQTT 5 publish at QoS 1", () => {
     expect(stored()).toEqual([...readings(40), "fire"]);
   });
 
-  it("that is rejected redefines a topic alias only for later publishes", async () => {
+  it("that is rejected still changes its topic alias, but not for the publishes queued before it", async () => {
     const client = await upload(5, 100);
     const properties = "23 00 01";
     for (const [topic, id] of [
@@ -252,7 +255,7 @@ describe("an MQTT 5 publish at QoS 1", () => {
     await expect.poll(topics).toEqual(["old", "old", "new"]);
   });
 
-  it("in a long upload that keeps being acknowledged is only delayed", async () => {
+  it("is delayed but not rejected during a long upload, as long as earlier publishes keep being acknowledged", async () => {
     const client = await upload(5, BURST);
     for (let id = 1; id <= 200; id += 1)
       client.send(Buffer.concat([v5.publishPacket("t", "m", { id }), v5.publishPacket("t", "m")]));
@@ -262,7 +265,7 @@ describe("an MQTT 5 publish at QoS 1", () => {
   });
 });
 
-it("80 clients of one user share its rate at QoS 0, and none is disconnected", async () => {
+it("80 clients of one user share the user's rate limit at QoS 0, and none is disconnected", async () => {
   await Promise.all(readings(80).map((id) => upload(5, 3, id)));
   clock.advance(10_000);
   await expect.poll(stored).toHaveLength(BURST + 100);
@@ -271,7 +274,7 @@ it("80 clients of one user share its rate at QoS 0, and none is disconnected", a
   expect(server.mqttServer.clientCount).toBe(80);
 });
 
-it("messages that each exceed the byte rate many times are only delayed", async () => {
+it("messages that are each far larger than the bytes-per-second limit are delayed, not rejected", async () => {
   await set(limit("a", { bytesPerSecond: 100 }));
   const client = await upload(5, 0);
   const pictures = ["a".repeat(2_000), "b".repeat(2_000)];
@@ -281,7 +284,7 @@ it("messages that each exceed the byte rate many times are only delayed", async 
   await expect.poll(stored).toEqual(pictures);
 });
 
-it("when a connection with a full queue is closed, each unread publish is counted", async () => {
+it("when a connection with a full rate limit queue is closed, each unread publish is counted as dropped", async () => {
   const client = await upload(4, 0);
   client.send(backlog(4, readings(20_000)));
   await until(isQueueFull);
@@ -319,7 +322,7 @@ function isQueueFull(): boolean {
   return server.mqttServer.clients().some((client) => client instanceof Client && client.isPaused());
 }
 
-it("ten devices of one user upload, disconnect and reconnect without a loss or a will", async () => {
+it("ten devices of one rate-limited user upload and reconnect without losing a message or triggering a will", async () => {
   for (const id of readings(10)) {
     const client = await upload(5, 200, id);
     client.send("c0 00 e0 00");
@@ -330,7 +333,7 @@ it("ten devices of one user upload, disconnect and reconnect without a loss or a
   expect(stored()).toEqual(readings(10).flatMap(() => readings(200)));
 });
 
-describe("a user that is 20 seconds beyond its rate limit's overdraft", () => {
+describe("a user who is barred from connecting for 20 seconds after far exceeding the rate limit", () => {
   const first = readings((limits.userBurstMs + limits.userOverdraftMs) / 1_000 + 20);
   let other: RawClient;
   beforeEach(async () => {
@@ -356,7 +359,7 @@ describe("a user that is 20 seconds beyond its rate limit's overdraft", () => {
     expect(server.metrics.of("refused rate_limited")).toBe(1);
   });
 
-  it("has a CONNECT delayed if at most five seconds remain, and loses nothing sent after it", async () => {
+  it("has a CONNECT delayed instead of refused in the last five seconds, and loses nothing sent after it", async () => {
     const [connected] = server.mqttServer.clients();
     assert(connected instanceof Client);
     clock.advance(15_000);

@@ -167,7 +167,7 @@ it("a topic alias is set even by a message that is too large (MQTT 5.0, 3.3.2.3.
   expect(server.broker.store.messages.map(({ topic }) => topic.name)).toEqual(["a/b"]);
 });
 
-it("an oversized resend of a stored QoS 2 message gets a successful PUBREC, so its identifier stays in use (MQTT-4.3.3-9)", async () => {
+it("a stored QoS 2 message that is resent with an oversized payload still gets a successful PUBREC (MQTT-4.3.3-9)", async () => {
   const client = await connected(server.port, "culprit", { flags: 0, properties: "11 00 00 0e 10" });
   client.send(publishPacket(5, 2, 7, { topic: "a", payload: "x" }));
   await client.expect("50 02 00 07");

@@ -1,4 +1,4 @@
-/** Retained messages (MQTT 3.1.1, 3.3.1.3), byte for byte. */
+/** Tests retained messages (MQTT 3.1.1, 3.3.1.3), byte for byte. */
 import { afterEach, beforeEach, describe, expect, it, vi } from "vitest";
 import { limits } from "../../../src/base/limits/limits.js";
 import { ManualClock } from "../../support/manual-clock.js";
@@ -57,7 +57,7 @@ it("a SUBSCRIBE gets only the retained messages of its own filters", async () =>
   await client.expect("90 03 00 02 00  31 04 00 01 'b' '2'");
 });
 
-it("a retained message is replaced by the next, and deleted by an empty one that subscribers get too (MQTT-3.3.1-10)", async () => {
+it("a retained message is replaced by the next one, and deleted by an empty one, which is also delivered (MQTT-3.3.1-10)", async () => {
   await retain("a", "1");
   await retain("a", "2");
   client.send(subscribePacket(1, 0, "a"));
@@ -77,7 +77,7 @@ it("a message without RETAIN does not change the retained one (MQTT-3.3.1-12)", 
 });
 
 describe("the lookup of retained messages", () => {
-  it("runs once for all SUBSCRIBEs in a chunk of input", async () => {
+  it("runs only once for SUBSCRIBEs that arrive together", async () => {
     await retain("a", "1");
     const looked = vi.spyOn(server.broker.messages, "retained");
     const rounds = 5_000;
@@ -93,7 +93,7 @@ describe("the lookup of retained messages", () => {
     // The last retained message may arrive after PINGRESP.
     expect(count.suback).toBe(rounds);
     expect(count.retained).toBeLessThan(10);
-    // There is one lookup per chunk, and one for each message that is sent.
+    // The server looks up retained messages once per chunk of input and once per message sent, not once per SUBSCRIBE.
     expect(looked.mock.calls.length).toBeLessThan(20);
   });
 

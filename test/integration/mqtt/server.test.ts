@@ -8,7 +8,7 @@ import { until } from "../../support/until.js";
 import { connectPacket, publishPacket, RawClient, subscribePacket } from "./support/raw-client.js";
 import { startMqtt } from "./support/server.js";
 
-it("a port in use fails with an error that names the port and --mqtt-port", async () => {
+it("starting the MQTT server on a port in use fails with an error that names the port and --mqtt-port", async () => {
   const holder = createServer();
   await new Promise<void>((resolve) => holder.listen(0, "127.0.0.1", resolve));
   const { port } = holder.address() as AddressInfo;
@@ -20,7 +20,7 @@ it("a port in use fails with an error that names the port and --mqtt-port", asyn
   await new Promise((resolve) => holder.close(resolve));
 });
 
-it("an address that is not local fails with listen_failed", async () => {
+it("starting the MQTT server on an address of another machine fails with listen_failed", async () => {
   const failure = await startMqtt({ host: "192.0.2.1" }).catch((error: unknown) => error);
   expect(failure).toMatchObject({ code: "listen_failed" });
 });
@@ -41,7 +41,7 @@ it("after stopAccepting, new connections are refused and existing ones are serve
   await client.expectClosed();
 });
 
-it("stop() acknowledges pending publishes once they commit, and reads no new ones", async () => {
+it("a stopping MQTT server acknowledges pending publishes once they commit, and reads no new ones", async () => {
   const server = await startMqtt();
   const client = await RawClient.connected(server.port, "busy");
   const idle = await RawClient.connected(server.port, "idle");
@@ -60,7 +60,7 @@ it("stop() acknowledges pending publishes once they commit, and reads no new one
   expect(server.broker.publishes.length).toBe(1);
 });
 
-it("stop() completes despite a stuck commit and a client that does not read", async () => {
+it("the MQTT server stops despite a stuck commit and a client that does not read", async () => {
   const server = await startMqtt();
   const client = await RawClient.connected(server.port, "stuck");
   client.send(subscribePacket(1, 0, "big"));
@@ -90,7 +90,7 @@ it("a socket beyond the limit of pending handshakes is closed before CONNECT", a
   await server.close();
 });
 
-it("a socket over the limit of all protocols is closed at once, and is accepted once another closes", async () => {
+it("a socket is closed at once while the node is at its total socket limit, and accepted once another closes", async () => {
   const server = await startMqtt({ sockets: new SocketBudget(2) });
   const first = await RawClient.connected(server.port, "first");
   await RawClient.connected(server.port, "second");

@@ -1,4 +1,4 @@
-/** Tests an offline session on a real node with short retention: its backlog is kept up to the cap, and any loss is reported. */
+/** Tests that an offline session's messages outlast a short retention, up to the backlog size limit, and that any loss is reported. */
 import mqtt, { type IConnackPacket, type IPublishPacket, type MqttClient } from "mqtt";
 import { afterEach, describe, expect, it } from "vitest";
 import { ageMessages } from "../../support/log-time.js";
@@ -15,7 +15,7 @@ async function restart(overrides: Parameters<typeof startTestNode>[0], once = fa
   if (overrides?.retentionAgeMs !== undefined) await ageMessages(node, overrides.retentionAgeMs);
   await node.stop();
   node = await startTestNode({ ...overrides, dataDir });
-  // After a start with stricter settings, removals wait for a grace period. Apply them now.
+  // After a restart with stricter retention settings, the node postpones removing messages. Make it remove them now.
   const applied = await fetch(`${node.url}/retention/apply`, { method: "POST" });
   const { members } = (await applied.json()) as { members: unknown[] };
   if (members.length > 0 && !once) await restart(overrides);
@@ -119,11 +119,11 @@ describe("a backlog above the node's retention size", () => {
     expect(await lostInMetrics()).toBe(0);
   });
 
-  it("loses its oldest messages above the cap, reports and counts the loss, and delivers the rest in order", async () => {
+  it("loses its oldest messages once it exceeds the backlog cap, reports the loss, and delivers the rest in order", async () => {
     node = await startTestNode(small);
     await away("me", "a");
     await publish(messages);
-    // A second restart would reset the counter of lost messages.
+    // Restart only once, because a second restart would reset the counter of lost messages.
     await restart({ ...small, sessionBacklogBytes: 1_000_000 }, true);
     await expect.poll(lostInMetrics).toBeGreaterThan(0);
     const counted = await lostInMetrics();
@@ -134,7 +134,7 @@ describe("a backlog above the node's retention size", () => {
     expect(lost).toBeGreaterThanOrEqual(missing);
     expect(counted).toBeGreaterThanOrEqual(missing);
     expect(counted).toBeLessThan(names.length);
-    // The cap applies: more data remains than the node's own retention size allows.
+    // The session kept more data than the node's retention size allows, so the larger backlog limit is what applied.
     expect(received.length * PAYLOAD.length).toBeGreaterThan(small.retentionBytes);
   });
 });

@@ -6,7 +6,7 @@ import { packet, publishPacket, RawClient, subscribePacket, text } from "./suppo
 import { startMqtt, type TestServer } from "./support/server.js";
 
 const KIB = 1024;
-/** The most data that may be queued ahead of a response. It is a quarter of this, unless a busy machine makes the client seem idle. */
+/** The most data that may be queued ahead of a response. This is four times the usual amount, to allow for a busy machine. */
 const UNDER_WAY_MAX = 64 * KIB;
 const MESSAGES = 1_500;
 const PINGRESP = Buffer.from("d000", "hex");
@@ -66,7 +66,7 @@ it("a client that resumes with a large backlog gets its PINGRESP after only a fe
   const client = await RawClient.open(proxy.address.port);
   proxy.pause("client");
   client.send(connectPacket("c", false));
-  // The server has sent all that it will send once two PINGRESPs arrive with nothing between them.
+  // Ping until two PINGRESPs arrive with nothing between them, which shows that the server has nothing more to send.
   for (let before = 0, now = 4; before < 100 || now > before + PINGRESP.length; ) {
     before = now;
     client.send("c0 00");

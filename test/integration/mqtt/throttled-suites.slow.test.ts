@@ -1,7 +1,7 @@
 /**
- * Runs the tests of sessions, wills and keep-alive again, with every client over its rate limit. A backlog of
- * publishes is put ahead of everything that a client sends. Their topic is reserved, so they wait
- * for the rate limit like any others, but leave the broker's state as the tests expect it.
+ * Runs the tests of sessions, wills and keep-alive again, with every client over its rate limit. To get there, filler
+ * publishes are inserted before everything that a client sends. The fillers use a reserved topic, so they wait for the
+ * rate limit but are never stored.
  */
 import { afterAll, afterEach, beforeEach, describe, expect, vi } from "vitest";
 import { NO_LIMITS } from "../../../src/base/access/model.js";
@@ -13,24 +13,24 @@ import { bytes } from "./support/raw-client.js";
 
 const SUITES = ["will", "v5-will", "kept-session", "v5-session", "session-backlog", "displaced", "time"];
 const LIMITED = new Permissions(["#"], ["#"], { ...NO_LIMITS, publishesPerSecond: 500 }, true);
-/** The last byte is an empty list of properties in MQTT 5, and the payload in MQTT 3.1.1. */
+/** The body of a filler publish. Its last byte is an empty property list in MQTT 5, and the payload in MQTT 3.1.1. */
 const FILLER = bytes("00 07 '$filler' 00");
 const BACKLOG = 5;
 const { frame, resume } = Client.prototype;
 
 /** For each client of the running suite, whether the rate limit has delayed one of its publishes. */
 const throttled = new Map<Client, boolean>();
-/** The clients that have received a backlog since the current chunk of input began. */
+/** The clients for which filler publishes have already been inserted in the current chunk of input. */
 const filled = new Set<Client>();
 
 function addBacklog(client: Client): void {
   if (filled.has(client)) return;
   filled.add(client);
   queueMicrotask(() => filled.delete(client));
-  // The queue must move even in a test that stops the server's clock.
+  // Give the rate limiter the real clock, so that queued publishes proceed even in a test that stops the server's clock.
   Object.assign(client.context.gate.usage, { clock: systemClock });
   const { account } = client.access;
-  // Freeze the clock, so that a busy machine cannot let the backlog through unthrottled.
+  // Freeze the clock, so that the filler publishes exceed the rate limit even on a slow machine.
   const frozen = vi.spyOn(systemClock, "monotonicMs").mockReturnValue(systemClock.monotonicMs());
   while (account.waitMs === 0) account.publish(1, 0);
   const { slowed } = account;
@@ -53,7 +53,7 @@ beforeEach(() => {
 
 afterEach(() => void vi.restoreAllMocks());
 
-// The query string creates a separate module instance, because this process may also run the file on its own.
+// Import each suite with a query string to get a fresh module, because this process may also run the same file on its own.
 describe.each(SUITES)("%s, throttled", async (suite) => {
   afterAll(() => {
     const results = new Set(throttled.values());

@@ -57,7 +57,7 @@ it("a CONNECT that keeps arriving on a slow link is accepted, however long it ta
   line.destroy();
 });
 
-it("when silent connections fill the handshake limit, a shorter timeout frees slots for other clients", async () => {
+it("when too many connections have not yet sent CONNECT, they time out sooner to make room for other clients", async () => {
   const full = CONNECTIONS_MAX + limits.handshakesMax;
   const lines = Array.from({ length: full }, stranger);
   const refused = await RawClient.open(server.port);
@@ -69,7 +69,7 @@ it("when silent connections fill the handshake limit, a shorter timeout frees sl
   for (const line of lines) line.destroy();
 });
 
-it("a client that pings stays connected, and is closed after 1.5 times the keep-alive of silence (MQTT-3.1.2-24)", async () => {
+it("pings keep a client connected, and silence for 1.5 times the keep-alive disconnects it (MQTT-3.1.2-24)", async () => {
   const client = await RawClient.connected(server.port, "alive", 10);
   for (let i = 0; i < 5; i += 1) {
     clock.advance(14_900);

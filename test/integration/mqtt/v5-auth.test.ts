@@ -41,7 +41,7 @@ it.each([
   await client.expectClosed();
 });
 
-it("AUTH right after a CONNECT without a method is refused after CONNACK", async () => {
+it("AUTH sent right after a CONNECT without an authentication method is refused, after the CONNACK", async () => {
   const client = await RawClient.open(server.port);
   client.send(Buffer.concat([connectPacket("a"), bytes(AUTH)]));
   await client.expect(connack(0));

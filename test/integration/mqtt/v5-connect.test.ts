@@ -1,4 +1,4 @@
-/** CONNECT and CONNACK of MQTT 5.0 (3.1, 3.2), byte for byte, and how a connection ends (3.14, 4.13). */
+/** Tests MQTT 5.0 CONNECT and CONNACK (3.1, 3.2) byte for byte, and how a connection ends (3.14, 4.13). */
 import { afterEach, beforeEach, describe, expect, it } from "vitest";
 import { ManualClock } from "../../support/manual-clock.js";
 import { until } from "../../support/until.js";
@@ -265,7 +265,7 @@ describe("the server sends DISCONNECT", () => {
 
   it("without a reason string if that would exceed the client's maximum packet size (MQTT-3.1.2-24)", async () => {
     const client = await RawClient.open(server.port);
-    // The limit fits the 16 bytes of CONNACK. DISCONNECT exceeds it with a reason string, and takes three bytes without one.
+    // The client's maximum packet size of 16 bytes fits the CONNACK, but fits a DISCONNECT only without a reason string.
     client.send("10 14 00 04 'MQTT' 05 02 00 3c 05 27 00 00 00 10 00 02 'ab'");
     await client.expect(connack(0));
     server.mqttServer.kick("ab");
@@ -294,7 +294,7 @@ describe("a client's DISCONNECT (3.14)", () => {
     },
   );
 
-  it("that sets a session expiry after a CONNECT with 0 is a protocol error (3.14.2.2.2)", async () => {
+  it("is a protocol error if it sets a session expiry although CONNECT asked for none (3.14.2.2.2)", async () => {
     const client = await connected(server.port, "a");
     client.send("e0 07 00 05 11 00 00 00 01");
     await client.expect("e0 01 82");

@@ -230,7 +230,7 @@ describe("properties (3.3.2.3)", () => {
     );
   });
 
-  it("are forwarded even if only a payload format of 0 is set (3.3.2.3.2)", async () => {
+  it("are forwarded even if the only one is a Payload Format Indicator of 0 (3.3.2.3.2)", async () => {
     await subscribe(subscriber, "a", 0);
     await publish(publisher, "a", "hi", { properties: "01 00" });
     await subscriber.expect(publishPacket("a", "hi", { properties: "01 00" }));
@@ -318,7 +318,7 @@ describe("delivery to a client", () => {
   });
 });
 
-it("sends one PUBLISH per identifier of overlapping subscriptions, each at its own QoS (MQTT-3.3.4-2 to 3.3.4-5)", async () => {
+it("the server sends one PUBLISH per identifier of overlapping subscriptions, each at its own QoS (MQTT-3.3.4-2 to 3.3.4-5)", async () => {
   await subscribe(subscriber, "a/+", 1, "0b 01");
   await subscribe(subscriber, "a/#", 0, "0b 80 01");
   await subscribe(subscriber, "a/b", 0);
@@ -330,13 +330,13 @@ it("sends one PUBLISH per identifier of overlapping subscriptions, each at its o
   await subscriber.expect(publishPacket("a", "yo", { properties: "0b 80 01" }));
 });
 
-it("sends one PUBLISH per subscription when several share an identifier (3.3.4)", async () => {
+it("the server sends one PUBLISH per subscription when several share an identifier (3.3.4)", async () => {
   for (const filter of ["a/+", "a/b", "+/b"]) await subscribe(subscriber, filter, 0, "0b 07");
   await publish(publisher, "a/b", "hi");
   for (const _ of [1, 2, 3]) await subscriber.expect(publishPacket("a/b", "hi", { properties: "0b 07" }));
 });
 
-it("does not remember its topic aliases after a reconnect (MQTT-3.3.2-7)", async () => {
+it("the server forgets the topic aliases that it assigned when the client reconnects (MQTT-3.3.2-7)", async () => {
   await publish(publisher, "a", "1", { properties: "23 00 01" });
   publisher.send("e0 00");
   await publisher.expectClosed();

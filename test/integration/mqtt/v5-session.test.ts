@@ -59,7 +59,7 @@ describe("a client that resumes its session", () => {
     await again.expectNothing();
   });
 
-  it("gets only PUBREL again for a message whose PUBREC it has sent (MQTT-4.3.3-5)", async () => {
+  it("gets PUBREL, not the message again, if it had already sent PUBREC (MQTT-4.3.3-5)", async () => {
     publisher.send(publishPacket("a/1", "one", { id: 1, qos: 2 }));
     await client.expect(publishPacket("a/1", "one", { id: 1, qos: 2 }));
     client.send("50 02 00 01");
@@ -125,7 +125,7 @@ describe("a client that resumes its session", () => {
   });
 
   it.each([1, 2] as const)(
-    "gets no message of QoS %d that expired while its packet waited for a commit",
+    "does not get a QoS %d message that expired while its delivery waited for a commit",
     async (qos) => {
       await lose(client);
       await publish(publisher, "a/1", "short", { properties: "02 00 00 00 02" });
@@ -134,7 +134,7 @@ describe("a client that resumes its session", () => {
       await publish(publisher, "a/3", "lasting");
       const { broker } = server;
       broker.timeMs += 3_000;
-      // The packets wait for the commit of the progress report that skips the first message.
+      // Deliveries wait for a `progress` command to commit. Advance the clock during that wait, so that another message expires.
       const submit = broker.submit.bind(broker);
       broker.submit = (command, ...rest) => {
         if (command.kind === "progress") broker.timeMs += 10_000;
@@ -151,7 +151,7 @@ describe("a client that resumes its session", () => {
     },
   );
 
-  it("while still connected takes the session over, with its unacknowledged messages (MQTT-3.1.4-3)", async () => {
+  it("from a second connection replaces the first connection, and gets its unacknowledged messages (MQTT-3.1.4-3)", async () => {
     await publish(publisher, "a/1", "one");
     await client.expect(publishPacket("a/1", "one", { id: 1 }));
     const again = await resumed();
@@ -188,7 +188,7 @@ describe("a client that reconnects and sends PUBREC for a message before the ser
     again.send(connectPacket("sleeper", { ...KEPT, properties: `${KEPT.properties} 21 00 01` }));
     await again.expect(connack(1));
     await again.expect(publishPacket("a/1", "x", { id: 1, qos: 2, dup: true, retain }));
-    // A PUBREL now would make the client deliver the message, and treat the resent copy as a new one.
+    // The server must not answer with PUBREL yet, or the client would treat the copy that is about to be resent as a new message.
     again.send("50 02 00 02");
     await again.expectNothing();
     again.send("50 02 00 01");

@@ -1,4 +1,4 @@
-/** SUBSCRIBE and UNSUBSCRIBE of MQTT 5.0 (3.8 to 3.11, 4.8), byte for byte. */
+/** Tests MQTT 5.0 SUBSCRIBE and UNSUBSCRIBE (3.8 to 3.11, 4.8), byte for byte. */
 import { afterEach, beforeEach, describe, expect, it } from "vitest";
 import { limits } from "../../../src/base/limits/limits.js";
 import type { RawClient } from "./support/raw-client.js";
@@ -7,7 +7,7 @@ import { connected, KEPT, publish, publishPacket, subscribe, subscribePacket } f
 
 let server: TestServer;
 let client: RawClient;
-/** A separate publisher, because the order of a client's acknowledgements and its deliveries is not fixed. */
+/** A second client publishes, because on one connection a PUBACK and a delivery could arrive in either order. */
 let publisher: RawClient;
 beforeEach(async () => {
   server = await startMqtt({ denySubscribe: ["secret/#"] });
@@ -150,7 +150,7 @@ describe("subscription options (3.8.3.1)", () => {
 });
 
 describe("shared subscriptions (4.8.2)", () => {
-  it("give each message to one member", async () => {
+  it("give each message to only one of the subscribers", async () => {
     const other = await connected(server.port, "other");
     for (const member of [client, other]) await subscribe(member, "$share/g/a/+", 1);
     const got: string[] = [];

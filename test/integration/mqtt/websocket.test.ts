@@ -81,14 +81,14 @@ describe("MQTT packets are parsed regardless of WebSocket message boundaries (MQ
     expect(all().startsWith(CONNACK)).toBe(true);
   });
 
-  it("one message in several fragments", async () => {
+  it("a WebSocket message that is split into several fragments is accepted", async () => {
     const { socket, all } = await open();
     for (const piece of pieces(5)) socket.send(piece, { fin: false });
     socket.send(Buffer.alloc(0), { fin: true });
     await until(() => all().includes("d000"));
   });
 
-  it("and the server responds with binary messages", async () => {
+  it("the server responds with binary WebSocket messages", async () => {
     const { socket } = await open();
     const first = once(socket, "message");
     socket.send(connectPacket("binary"));

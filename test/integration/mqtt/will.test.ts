@@ -1,4 +1,4 @@
-/** Wills (MQTT 3.1.1, 3.1.2.5): published when a connection ends without DISCONNECT, whatever the reason. */
+/** Tests that a will is published whenever a connection ends without DISCONNECT (MQTT 3.1.1, 3.1.2.5). */
 import { afterEach, beforeEach, describe, expect, it } from "vitest";
 import { limits } from "../../../src/base/limits/limits.js";
 import { ManualClock } from "../../support/manual-clock.js";

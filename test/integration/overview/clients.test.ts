@@ -57,7 +57,7 @@ async function send(port: number, bytes: Buffer): Promise<void> {
   await once(socket, "close");
 }
 
-it("the search finds clients that other nodes refused, distinguishes a wrong password from an unknown user, and shows no password", async () => {
+it("the client search finds clients that other nodes refused, and gives the reason without showing a password", async () => {
   const password = "hunter2-secret";
   for (const _ of [1, 2])
     await expect(join(second, "Porch-Lamp", { password })).rejects.toThrow("Bad username");
@@ -138,7 +138,7 @@ it("the report on a connected client shows only the topics that the requesting u
   expect(JSON.stringify(limited)).not.toMatch(/safe|office/);
 });
 
-it("the search finds an offline session, with its lag and the reason for its disconnection", async () => {
+it("the client search finds an offline session, with its lag and the reason for its disconnection", async () => {
   const sleeper = await join(third, "sleeper", { clean: false });
   await sleeper.subscribeAsync("house/news", { qos: 1 });
   sleeper.stream.destroy();
@@ -152,20 +152,20 @@ it("the search finds an offline session, with its lag and the reason for its dis
   });
 });
 
-it("the report diagnoses two devices that use the same client id on two nodes", async () => {
+it("the client report detects two devices that use the same client id on two nodes", async () => {
   for (const node of [second, third, second, third]) await join(node, "twin");
   await soon(async () =>
     expect((await report("twin")).diagnosis.reason).toContain("thrown each other out 3 times"),
   );
 });
 
-it("the search names the cause for missing credentials, a bad id, an unknown protocol version, a refused will and a keep-alive timeout", async () => {
+it("the client search names the cause of each kind of failed connection, such as missing credentials or a bad id", async () => {
   await send(second.mqttPort, connectPacket("odd-anonymous"));
   await send(second.mqttPort, connectPacket("odd-\u0007", true, device));
   await send(second.mqttPort, packet(0x10, Buffer.from("\0\x04MQTT\x02\x02\0\0\0\x07odd-old", "latin1")));
   await join(second, "odd-will", { will: { topic: "office/x", payload: Buffer.from("x") } });
   const silent = connectPacket("odd-silent", true, device);
-  // The keep-alive follows the fixed header, the protocol's name and level, and the flags.
+  // Set the keep-alive to one second. That field is at byte 10 of the CONNECT packet.
   silent.writeUInt16BE(1, 10);
   await send(second.mqttPort, silent);
   const { clients } = await search("search=odd-&sort=id");
@@ -178,7 +178,7 @@ it("the search names the cause for missing credentials, a bad id, an unknown pro
   ]);
 });
 
-it("the search distinguishes SSE streams with the same id on two nodes, and finds a refused request by its user", async () => {
+it("the client search tells apart SSE streams with the same id on two nodes, and finds a refused request by its user", async () => {
   for (const node of [second, third]) {
     const stream = await ask(`/stream?topic=house/${node.node.nodeId}`, device, node);
     onTestFinished(() => stream.body?.cancel());

@@ -66,7 +66,7 @@ it("the overview and the metrics show each node's release and supported cluster 
   );
 });
 
-it("lag counts only the matching messages that are still pending", async () => {
+it("a subscriber's lag counts only the undelivered messages that match its filters", async () => {
   await publish("quiet/a", 20);
   (await device("away", "quiet/#")).destroy();
   await device("healthy", "fast");
@@ -135,7 +135,7 @@ it("the overview and the topic list show only the topics that the user may read"
   expect(page).toMatchObject({ topics: [{ name: "quiet/a" }], next: null });
 });
 
-it("a user who is near a limit is reported only to administrators", async () => {
+it("the overview warns only administrators that a user is near a limit", async () => {
   const headers = { "content-type": "application/json", ...login() };
   const body = JSON.stringify({ connections: 1, subscriptions: 10 });
   await fetch(`${second.url}/access/limits?to=watcher`, { method: "PATCH", headers, body });

@@ -1,4 +1,4 @@
-/** Every member's diagnosis of hung disks, slow disks and broken links, on real nodes in this process. */
+/** Tests that every member reports hung disks, slow disks and broken links, on real nodes in this process. */
 import { setTimeout as sleep } from "node:timers/promises";
 import { expect, it, onTestFinished, vi } from "vitest";
 import { nodeDisk } from "../../../common/node-disk.js";
@@ -12,7 +12,7 @@ import { run } from "../cli/support.js";
 /** The kinds of problem that these tests cause. A busy machine may add others. */
 const KINDS = /^(?:no_leader|member_down|disk_hung|link_broken|quorum_at_risk)$/;
 
-/** Returns a map in which a test sets how long the log writes of a node take. `Infinity` hangs until it is changed. */
+/** Returns a map from each node to the delay of its log writes. A test can set `Infinity` to hang the writes until it changes that. */
 function delayLogWrites(): Map<TestNode, number> {
   const delays = new Map<TestNode, number>();
   const open = nodeDisk.open.bind(nodeDisk);
@@ -90,7 +90,7 @@ async function handovers(nodes: readonly TestNode[]): Promise<number[]> {
   return texts.map((text) => Number(/^jangada_raft_slow_disk_handovers_total (\d+)/m.exec(text)?.[1]));
 }
 
-it("a follower's hung disk is named by every member and by doctor, until the write completes", async () => {
+it("every member and the doctor command report a follower's hung disk, until the write completes", async () => {
   const { nodes, delays } = await startCluster(3);
   await allSay(nodes, "tolerates 1");
   delays.set(nodes[2], Number.POSITIVE_INFINITY);
@@ -125,7 +125,7 @@ it.each([
   ["two followers, in one direction", ["3>2"], "2 3"],
   ["the leader and a follower", ["1>2", "2>1"], "1 2"],
 ])(
-  "a broken link between %s is named by every member, and no member is called down",
+  "every member reports a broken link between %s, and does not report any member as down",
   async (_, cut, ends) => {
     const { nodes, blocked } = await startCluster(3);
     for (const connection of cut) blocked.add(connection);

@@ -1,4 +1,4 @@
-/** Tests rates, history, lag and ranking with a manual clock. */
+/** Tests the overview's figures (rates, history, subscriber lag and rankings) with a manual clock. */
 import fc from "fast-check";
 import { expect, it, onTestFinished } from "vitest";
 import { createMetrics } from "../../../src/base/runtime/metrics.js";
@@ -50,7 +50,7 @@ function stage(isWide = false) {
   return { clock, broker, lagOf };
 }
 
-it("lag equals a count of the matching messages, with overlapping filters too", () => {
+it("a subscriber's lag equals the number of matching messages, even if its filters overlap", () => {
   const topics = fc.array(fc.constantFrom("a", "a/b", "a/c", "d/b"), { minLength: 20, maxLength: 40 });
   const filters = fc.subarray(["#", "a/#", "+/b", "a", "none"]);
   const property = fc.asyncProperty(
@@ -81,7 +81,7 @@ it("lag over 1,500 topics is a close estimate, and is marked as inexact", async 
   expect(Math.abs(Number(lag?.lag) - 1_999)).toBeLessThan(10);
 });
 
-it("the lag trend is derived from the rates at the first sample, and then from the change in lag", async () => {
+it("the trend of a subscriber's lag is first estimated from message rates, and later from the change in lag", async () => {
   const { broker, clock, lagOf } = stage();
   publish(broker, "a", 100);
   expect(await lagOf(0, "a")).toEqual({ lag: 100, lagExact: true, lagTrend: 20 });
@@ -89,7 +89,7 @@ it("the lag trend is derived from the rates at the first sample, and then from t
   expect(await lagOf(70, "a")).toEqual({ lag: 30, lagExact: true, lagTrend: -7 });
 });
 
-it("a rate is averaged over two sampling steps, and an idle publisher is forgotten", () => {
+it("a publisher's message rate is averaged over two samples, and an idle publisher is dropped from the list", () => {
   const clock = new ManualClock();
   const meters = new Meters(clock);
   const rates = [100, 300, 0].map((count) => {
@@ -103,7 +103,7 @@ it("a rate is averaged over two sampling steps, and an idle publisher is forgott
   expect([rates, meters.clients.size, meters.httpPublishers.size]).toEqual([[20, 40, 30], 0, 0]);
 });
 
-it("the history keeps one hour of points, each with its own rate and latency", async () => {
+it("the overview keeps one hour of data points, each with its own message rate and latency", async () => {
   const clock = new ManualClock();
   const history = new History({ metrics, clock, meters: new Meters(clock), clientCount: () => 3 });
   for (let step = 1; step <= 730; step += 1) {

@@ -20,7 +20,7 @@ async function listedAt({ url }: TestNode): Promise<string[]> {
   return problems.map(({ severity, kind }) => `${severity} ${kind}`).sort();
 }
 
-/** Returns one item for each problem that the gauge counts, or `null` if the node does not export it. */
+/** Lists the problems that a node's metrics report, or returns `null` if the node does not export that gauge. */
 async function countedAt({ url }: TestNode, gauge = "problems"): Promise<string[] | null> {
   const text = await (await fetch(`${url}/metrics`)).text();
   if (!text.includes(`# TYPE jangada_${gauge} gauge`)) return null;
@@ -47,7 +47,7 @@ it("a new node reports no problem in the overview or the metrics, although it ha
     expect(problems?.filter((problem) => !ofMachine(problem))).toEqual([]);
 });
 
-it("a flooding client is reported by doctor and by every member, but is a node problem only on its own node", async () => {
+it("every member reports a flooding client as a cluster problem, but only the client's node counts it as its own", async () => {
   const [first, second] = await threeMembers();
   const init = {
     method: "POST",
@@ -64,7 +64,7 @@ it("a flooding client is reported by doctor and by every member, but is a node p
   });
 });
 
-it("a scrape requests the lightweight report from each member once, and builds no overview", async () => {
+it("a metrics scrape asks each member once for a short report, instead of building the full overview", async () => {
   const [first] = await threeMembers();
   await soon(async () => expect(await listedAt(first!)).not.toContain("critical quorum_at_risk"));
   const [nodeReport, report] = [
@@ -78,7 +78,7 @@ it("a scrape requests the lightweight report from each member once, and builds n
   expect([recent.mock.calls.length, report.mock.calls.length]).toEqual([3, 0]);
 });
 
-it("without a leader, the metrics count what the overview lists, and doctor exits with 1", async () => {
+it("without a leader, the metrics and the overview report the same problems, and doctor exits with 1", async () => {
   const [first, ...others] = await threeMembers();
   await Promise.all(others.map((node) => node.stop()));
   await soon(async () => {
@@ -102,7 +102,7 @@ it("--max-cluster-version is reported as holding back the cluster version, until
   );
 });
 
-it("messages dropped at an edge are reported by the members, and by the edge for itself only", async () => {
+it("messages dropped at an edge are reported as a cluster problem by the members, and as a node problem by the edge", async () => {
   const member = await started();
   const edge = await edgeOf([member]);
   const client = await clientAt(edge, { protocolVersion: 5, properties: { maximumPacketSize: 200 } });

@@ -13,7 +13,7 @@ test.each([
   [400, 200, 0, ""],
   [3_000, 7, 3_000, ""],
 ])(
-  "a client sending %i messages a second, among %i others that send %i each, is flooding only if it stands out",
+  "a client at %i messages a second, among %i others at %i each, is reported as flooding only if it far exceeds them",
   (messagesIn, others, each, expected) => {
     const client = { node: "2", id: "x", edge: "mqtt", user: "", rates: { messagesIn, bytesIn: 0 } };
     const now = { messagesIn: messagesIn + others * each, bytesIn: 0 };
@@ -27,13 +27,13 @@ test.each([
   ["ok", 19, "warning disk_low 3"],
   ["full", 5, "critical disk_full 3"],
 ])(
-  "a disk in state %s with %i of 100 bytes free gets the matching problem, if any",
+  "a disk in state %s with %i of 100 bytes free is reported as a problem only if space is short",
   (state, freeBytes, expected) => {
     expect(told(rules.diskProblems(new Map([["3", { state, freeBytes, totalBytes: 100 }]])))).toBe(expected);
   },
 );
 
-it("an early removal of messages is reported for an hour, with the topic names in a field and not in the text", () => {
+it("messages removed before their retention age are reported for an hour, with the topic names in a separate field", () => {
   const latest = [{ topic: "audit", isProtected: true, atMs: 0, messages: 1, bytes: 1 }];
   const at = (nowMs: number) => [...removalProblems("1", { latest, lost: 0, nowMs })];
   const cause = expect.not.stringContaining("audit");

@@ -20,7 +20,7 @@ async function closedNode(settings = { payloadBytesMax: 100 }) {
   return { node, admin, grant, device };
 }
 
-it("a reply needs credentials and the exact reply topic, which appears in no log or monitoring page", async () => {
+it("replying to a request needs credentials and the exact reply topic, which no log or monitoring page reveals", async () => {
   const { node, admin, device } = await closedNode();
   const asked = call(node, "now", "", CALLER);
   const request = await device.next();
@@ -46,7 +46,7 @@ it("a reply needs credentials and the exact reply topic, which appears in no log
   expect(await said(again)).toBe("over HTTP");
 });
 
-it("?client= and ?reply= need read permission until the reply, and a waiting request counts as a connection", async () => {
+it("a request with ?client= or ?reply= needs read permission while it waits, and counts towards the connection limit", async () => {
   const { node, admin, grant, device } = await closedNode();
   for (const query of ["client=dev-7", "client=away", "reply=stat/7"])
     expect(await said(call(node, "refused", query, CALLER))).toBe("403 not_authorized");
@@ -88,7 +88,7 @@ it("one user's replies to made-up reply topics do not evict the cached replies o
   expect(await said(call(node, "now", "timeout=5", keyed))).toBe("done");
 });
 
-it("a worker without a grant can finish its job and reply in one transaction, but only while it holds the lease", async () => {
+it("a job worker can finish its job and reply in one transaction without a grant, but only while its lease lasts", async () => {
   const { node, admin } = await closedNode();
   await admin("POST /access/users", { name: "worker", password, groups: [] });
   await admin("PUT /consumers/work", { filters: ["dev/#"], workers: ["worker"] });

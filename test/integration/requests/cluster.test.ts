@@ -40,7 +40,7 @@ it("replies reach callers on other members and an edge, and survive a stop of th
   expect(await Promise.all(BODIES.map((body, nth) => said(call(places[nth % 3]!, body))))).toEqual(BODIES);
 });
 
-it("replies reach callers on other worker processes, and the metric counts the waiting requests of all", async () => {
+it("replies reach callers on other worker processes, and the metric of waiting requests sums all the workers", async () => {
   const node = await autoClose(startWithWorkers(2));
   const device = await deviceAt({ mqttPort: node.mqtt.port }, { clientId: "dev-7" });
   const asked = BODIES.map((body) => said(call(node, body, "client=dev-7")));

@@ -1,4 +1,4 @@
-/** Tests that a responder's error reaches the caller, even if it or the other properties are very long. */
+/** Tests that a responder's error message reaches the caller, even if that message or another property is very long. */
 import { expect, it } from "vitest";
 import { Jangada } from "../../../clients/js/src/index.js";
 import { started } from "../edges/stage.js";
@@ -10,7 +10,7 @@ it.each([
   ["beside", { stack: TRACE, "jangada-error": "the pump is dry" }],
   ["within", { "jangada-error": `the pump is dry${TRACE}` }],
 ])(
-  "request() rejects with the responder's error when a long stack trace comes %s it",
+  "request() rejects with the responder's error message even if a long stack trace comes %s that message",
   async (_where, userProperties) => {
     const node = await started();
     const device = await deviceAt(node);

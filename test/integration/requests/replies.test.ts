@@ -1,4 +1,4 @@
-/** Requests at one node, with real MQTT and HTTP responders. */
+/** Tests request-reply on one node, with real MQTT and HTTP responders. */
 import { describe, expect, it } from "vitest";
 import { until } from "../../support/until.js";
 import { clientAt, post, started, subscribed } from "../edges/stage.js";
@@ -7,7 +7,7 @@ import { call, deviceAt, manage, replyTopicIn, said, waitingAt } from "./stage.j
 const KEYED = { headers: { "idempotency-key": "once" } };
 const KEPT = { clientId: "dev-7", clean: false, properties: { sessionExpiryInterval: 600 } };
 
-describe("a request", () => {
+describe("an HTTP request to a device (request-reply)", () => {
   it("gets the bytes, content type and properties of a reply at any QoS, and the reply is not stored", async () => {
     const node = await started({ autoCreate: false, corsOrigins: ["https://app.example"] });
     expect(await said(call(node, "now"))).toBe("404 topic_not_found");
@@ -52,7 +52,7 @@ describe("a request", () => {
     });
   });
 
-  it("returns an empty reply, with a sandbox policy and a valid content type", async () => {
+  it("returns an empty reply with a sandboxing Content-Security-Policy and a valid content type", async () => {
     const node = await started();
     const device = await deviceAt(node);
     for (const [contentType, served] of [
@@ -68,7 +68,7 @@ describe("a request", () => {
     }
   });
 
-  it("can be replied to by a consumer's worker, as a message or a record", async () => {
+  it("can be answered by a job worker, with a plain publish or a JSON record", async () => {
     const node = await started();
     await manage(node, "PUT /consumers/work", { filters: ["dev/#"] });
     for (const [route, body] of [
@@ -197,8 +197,8 @@ describe("a request that has timed out with no_reply is not delivered", () => {
   });
 });
 
-describe("with ?reply=", () => {
-  it("the next message is the reply, never a retained or earlier one, and a retry gets the same", async () => {
+describe("a request that names its reply topic with ?reply=", () => {
+  it("takes the next message as its reply, never an earlier one, and a retry gets the same reply", async () => {
     const node = await started();
     const { client, next } = await deviceAt(node, { protocolVersion: 4 });
     const state = (payload: string) => client.publishAsync("stat/7", payload, { qos: 1, retain: true });
@@ -210,7 +210,7 @@ describe("with ?reply=", () => {
     expect(await said(call(node, "now", "reply=stat/7", KEYED))).toBe("next");
   });
 
-  it("a message after the timeout is the reply to a retry only if it matches by ?match=", async () => {
+  it("accepts a reply that arrived between a timeout and the retry only if ?match= identifies it", async () => {
     const node = await started();
     const ask = (key: string, more = "") =>
       said(
@@ -229,7 +229,7 @@ describe("with ?reply=", () => {
     await expect.poll(() => ask("plain")).toBe("424 no_reply");
   });
 
-  it("a filter takes the reply from any matching topic, which Jangada-Topic names, also on a retry", async () => {
+  it("may use a filter, and the Jangada-Topic header then names the topic of the reply, also on a retry", async () => {
     const node = await started();
     const device = await deviceAt(node);
     const ask = async (init = {}): Promise<unknown[]> => {
@@ -246,7 +246,7 @@ describe("with ?reply=", () => {
     expect(await ask()).toEqual(["now", null]);
   });
 
-  it("?match= gives each caller the reply with its own field value, in any order", async () => {
+  it("gets, with ?match=, the reply that has the same field value, whatever the order of the replies", async () => {
     const node = await started();
     const { client, got } = await deviceAt(node, { protocolVersion: 4 });
     const ids = ["9007199254740992", "9007199254740993", "7", '"7"'];
@@ -258,7 +258,7 @@ describe("with ?reply=", () => {
     expect(await Promise.all(asked)).toEqual(replies);
   });
 
-  it("a reply with another request's Correlation Data is skipped", async () => {
+  it("skips a reply that has another request's Correlation Data", async () => {
     const node = await started();
     const device = await deviceAt(node);
     const asked = ["a", "b"].map((body) => said(call(node, body, "reply=stat/7")));

@@ -1,4 +1,4 @@
-/** Callers and responders for the tests of requests. */
+/** Helpers that send requests and reply to them, for the request-reply tests. */
 import type { IClientOptions, IClientPublishOptions, IPublishPacket } from "mqtt";
 import { expect } from "vitest";
 import { until } from "../../support/until.js";

@@ -13,7 +13,7 @@ async function nodeWithTen(): Promise<string> {
   return node.url;
 }
 
-it("retention set refuses a small --bytes without a unit, and does not prompt in a script", async () => {
+it("`retention set` refuses a small --bytes without a unit, and does not prompt in a script", async () => {
   const url = await nodeWithTen();
   const set = (...flags: string[]) => run(["retention", "set", "heat", ...flags, "--url", url]);
   expect(await set("--bytes", "20")).toMatchObject({
@@ -26,7 +26,7 @@ it("retention set refuses a small --bytes without a unit, and does not prompt in
   await expect.poll(() => payloadsOf(url, "heat")).toEqual(["9"]);
 });
 
-it("in a terminal, retention set asks for confirmation only if most messages would be removed", async (context) => {
+it("in a terminal, `retention set` asks for confirmation only if most messages would be removed", async (context) => {
   needs(context, "script");
   const url = await nodeWithTen();
   const set = (...flags: string[]) =>

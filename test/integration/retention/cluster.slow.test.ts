@@ -33,7 +33,7 @@ async function scratch(): Promise<string> {
   return directory;
 }
 
-it("three retention rules hold on every node after a flood, a restart and a restore, and the audit topic loses nothing", {
+it("retention rules still apply on every node after a flood, a restart and a restore, and a protected topic loses nothing", {
   timeout: 300_000,
 }, async () => {
   const directory = await scratch();
@@ -44,7 +44,7 @@ it("three retention rules hold on every node after a flood, a restart and a rest
   await putRule(url, "dev/+/position", { last: 100 });
   const audit = ["before its rule"];
   await publishTo(url, "audit/log", "before its rule");
-  // This node is down when the audit rule is added, so it restarts without that rule.
+  // Stop this node before the audit topic's retention rule is added, so that it later starts without knowing the rule.
   await absent.kill();
   await putRule(url, "audit/#", { age: "forever", bytes: "256KiB", whenFull: "refuse" });
   const writeAudit = async (at: string): Promise<string> => {
@@ -77,7 +77,7 @@ it("three retention rules hold on every node after a flood, a restart and a rest
       const rounds = (await payloadsOf(at, "dev/1/telemetry")).map((payload) => Number.parseInt(payload, 10));
       expect(rounds).toEqual(rounds.map((_, n) => ROUNDS + 1 - 2 * (rounds.length - n)));
       expect([rounds.length >= 25, rounds.length < 40]).toEqual([true, true]);
-      // Compression may have freed space for a few more entries.
+      // Keep writing until the audit topic is full again, because compression may have freed some space.
       await eventually(async () => expect(await writeAudit(at)).toBe("507 retention_full"));
       expect(await payloadsOf(at, "audit/log")).toEqual(audit);
     }
@@ -97,7 +97,7 @@ it("three retention rules hold on every node after a flood, a restart and a rest
   await cluster.close();
   for (const id of [1, 2, 3])
     await said(`restore ${backup} --data-dir ${join(directory, "second", `node-${id}`)}`);
-  // By the node's default retention age, everything in the backup is too old.
+  // Restore with a default retention age of one second, so that only the backup's retention rules can keep its messages.
   const restored = await clusterIn(join(directory, "second"), [...SMALL, "--retention-age", "1s"]);
   await expectRulesToHold(restored);
   const last = urlOf(restored.node(3));
@@ -105,7 +105,7 @@ it("three retention rules hold on every node after a flood, a restart and a rest
   expect(await writeAudit(last)).toBe("stored");
 });
 
-it("worker processes share one retention budget", { timeout: 120_000 }, async () => {
+it("the worker processes of a node share one retention size limit", { timeout: 120_000 }, async () => {
   const cluster = await clusterIn(await scratch(), WORKER_FLAGS, 1);
   await waitForWorkers(cluster);
   const node = cluster.node(1);

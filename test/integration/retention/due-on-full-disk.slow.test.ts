@@ -1,4 +1,4 @@
-/** A real node whose disk fills up while delayed messages wait. A preloaded module makes the disk look full while a file exists. */
+/** Tests a real node whose disk fills up while delayed messages wait. A preloaded module fakes the full disk. */
 import { rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { expect, it, onTestFinished } from "vitest";
@@ -16,7 +16,7 @@ const preload = (marker: string): string => `
     ({ ...(await statfs(path)), bsize: 4096, frsize: 4096, blocks: 76_800, bavail: fs.existsSync(${JSON.stringify(marker)}) ? 5_000 : 60_000 });
   syncBuiltinESMExports();`;
 
-it("on a full disk a node starts and accepts deletions, and due messages wait until space is free", async () => {
+it("on a full disk a node starts and accepts deletions, and delayed messages wait until space is free", async () => {
   const directory = temporaryDirectory("due");
   const marker = join(directory, "full");
   const place = await new LoopbackTestbed(directory).place(1);

@@ -1,4 +1,4 @@
-/** A dead letter's payload is served by no route, process or cache once its source topic is deleted. */
+/** Tests that a dead letter's payload cannot be read anywhere once the topic that it came from is deleted. */
 import { readdirSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 import { expect, it, vi } from "vitest";
@@ -17,7 +17,7 @@ const READS = [
   "/topic/series?topic=$dead/mail&field=iban&since=1h",
 ];
 
-/** Returns the whole response, or a stream up to the end of the second dead letter. */
+/** Returns the body of a response. An event stream is read only as far as the second dead letter. */
 async function read(url: string): Promise<string> {
   let text = "";
   for await (const chunk of (await fetch(url)).body!) {
@@ -32,7 +32,7 @@ it.each([
   ["has ended", "/topic?topic=users/7/mail"],
   ["has ended", "/topics?prefix=users/7/"],
 ])(
-  "a dead letter's payload is erased when its source topic %s and is deleted with %s",
+  "a dead letter's payload is erased when its source topic, which %s, is deleted with %s",
   async (state, deletion) => {
     const submit = vi.spyOn(Submitter.prototype, "submit").mockClear();
     const node = await autoClose(startTestNode());
@@ -49,7 +49,7 @@ it.each([
     });
     await expect.poll(() => payloadsOf(edge.url, "$dead/mail")).toHaveLength(2);
     if (state === "has ended") {
-      // The leader sends this ten minutes after retention has emptied the topic.
+      // Expire the topics now. The leader would submit this command ten minutes after retention has emptied them.
       const topics = [1, 2].map((topicId) => ({ id: topicId, newestPosition: Number.parseInt(id, 10) }));
       await new Promise((done) => submitter.submit({ kind: "end-topics", topics }, done));
       expect((await fetch(`${node.url}/topic?topic=users/7/mail`)).status).toBe(404);

@@ -1,4 +1,4 @@
-/** Tests that after an erasure no file and no new backup contains a deleted topic's payloads, and that other data is unchanged. */
+/** Tests that a deleted topic's payloads are wiped from every file and every new backup, and that other data is unchanged. */
 
 import { mkdtempSync, readdirSync, readFileSync, rmSync, statSync } from "node:fs";
 import { tmpdir } from "node:os";
@@ -15,13 +15,13 @@ const SIZES = { logSegmentBytes: 64 * 1024, messageSegmentBytes: 64 * 1024, snap
 const ROUNDS = 12;
 const BATCH = 50;
 
-/** Searches for the secret without parsing any format. In a compressed file it tries to inflate from every offset. */
+/** Searches a file's raw bytes for the secret payload. For a compressed file, it tries to decompress from every offset. */
 function formOf(bytes: Buffer, mayBePacked: boolean): string | null {
   if (bytes.includes(SECRET)) return "plain";
   Error.stackTraceLimit = 0;
   onTestFinished(() => void Object.assign(Error, { stackTraceLimit: 10 }));
   for (let at = 0; mayBePacked && at < bytes.length; at += 1) {
-    // A final deflate block with dynamic or fixed Huffman codes starts with one of these three-bit values.
+    // Skip offsets that cannot begin a final deflate block. Its first three bits are 5 (dynamic codes) or 3 (fixed codes).
     if (![5, 3].includes(bytes[at]! & 7)) continue;
     try {
       if (inflateRawSync(bytes.subarray(at), { chunkSize: 256 }).includes(SECRET)) return "packed";
@@ -115,7 +115,7 @@ class Stage {
     return messages.map(({ payload }: { payload: string }) => payload);
   }
 
-  /** Returns where a node's files contain the secret, such as "messages packed" and "log plain". */
+  /** Lists the kinds of file in which a node has the secret, and whether compressed, such as "messages packed" or "log plain". */
   places(id: string): string[] {
     const directory = join(this.root, id);
     const places = (readdirSync(directory, { recursive: true }) as string[]).flatMap((name) => {
@@ -141,7 +141,7 @@ it.for([
   { by: "the log", roundsMeanwhile: 0 },
   { by: "a snapshot", roundsMeanwhile: ROUNDS },
 ])(
-  "an erasure reaches all three nodes, including one that was down and catches up from $by",
+  "a deleted topic's payloads are wiped from the files of all three nodes, even one that was down and catches up from $by",
   async ({ roundsMeanwhile }) => {
     const stage = await Stage.of("1", "2", "3");
     await stage.fill();
@@ -176,7 +176,7 @@ it.for([
   },
 );
 
-it("an erasure after a restart spares the dead letters of a new topic with the same name, and a redrive skips erased ones", async () => {
+it("wiping a deleted topic's dead letters after a restart spares those of a new topic with the same name", async () => {
   const stage = await Stage.of("1");
   await stage.fill();
   await stage.ask("DELETE /topic?topic=customer/ann");

@@ -1,4 +1,4 @@
-/** Tests that a camera's large messages evict neither other topics nor a persistent session's backlog, on a real node. */
+/** Tests that a camera's large messages do not push other topics, or an offline session's messages, out of storage. */
 import { createCipheriv } from "node:crypto";
 import mqtt, { type MqttClient } from "mqtt";
 import { afterEach, expect, it, vi } from "vitest";
@@ -122,7 +122,7 @@ it.each([
   [1, 0, 20],
   [0, 1, 0],
 ] as const)(
-  "a QoS %i subscription skips the QoS %i pictures that it missed",
+  "a resumed QoS %i subscription does not read the QoS %i messages that were published while it was offline",
   async (qos, pictureQos, events) => {
     node = await startTestNode();
     await goOffline(qos);

@@ -1,4 +1,4 @@
-/** Tests the retention grace period on real nodes: one start with an empty settings file must not remove the history. */
+/** Tests that a node postpones stricter retention, so that one start with an empty settings file does not remove the history. */
 import { rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { expect, it, onTestFinished, vi } from "vitest";
@@ -51,7 +51,7 @@ async function home() {
 }
 
 it.each(["this", "an older"])(
-  "the history written by %s release survives starts with an empty settings file, with a warning",
+  "starting with an empty settings file logs a warning, and keeps the history written by %s release",
   async (release) => {
     const { dataDir, runWith } = await home();
     if (release === "an older") rmSync(join(dataDir, "groups/0/retention.json"), { force: true });
@@ -84,7 +84,7 @@ it("a restore without the settings file keeps the history", async () => {
   await runWith("", check, restored);
 });
 
-it("retention apply ends the grace period on all members, and deleting a topic does not wait for it", async () => {
+it("`retention apply` makes all members enforce stricter settings at once, and deleting a topic never has to wait", async () => {
   const folder = emptyFolder();
   const file = join(folder, "settings.yaml");
   writeFileSync(file, "retention-age: 30d\n");

@@ -70,7 +70,7 @@ it.each([
   ["cam/image", false],
   ["cam/image", true],
 ])(
-  "QoS 0 images held for a stalled consumer do not evict a session's events in %s (restart: %s)",
+  "QoS 0 images kept for a stalled consumer do not push an offline session's messages in %s out of storage (restart: %s)",
   async (topic, restarts) => {
     let node = await started(restarts ? { ...SMALL, retentionBytes: 1e8 } : SMALL);
     await goOffline(node);
@@ -101,7 +101,7 @@ it.each([
   { qos: 0, connects: "after", lost: undefined },
   { qos: 1, connects: "before", lost: "50" },
 ] as const)(
-  "an edge that connects $connects QoS $qos messages are removed reports $lost as lost",
+  "an edge that connects $connects the removal of a session's QoS $qos messages reports jangada-lost as $lost",
   async ({ qos, connects, lost }) => {
     const member = await started({ ...SMALL, retentionBytes: 1, sessionBacklogBytes: 0 });
     const early = connects === "before" ? await edgeOf([member]) : null;

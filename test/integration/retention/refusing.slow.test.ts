@@ -15,7 +15,7 @@ async function fullNode() {
   return { node, ensureCapacity: makeRoom };
 }
 
-it("under a full rule, a member and an edge refuse HTTP and MQTT publishes until a deletion frees space", async () => {
+it("when a retention rule with whenFull=refuse is full, members and edges refuse publishes until a deletion frees space", async () => {
   const { node, ensureCapacity } = await fullNode();
   const edge = await edgeOf([node]);
   for (const at of [node, edge]) {
@@ -42,7 +42,7 @@ it("under a full rule, a member and an edge refuse HTTP and MQTT publishes until
 });
 
 it.each([1, 2] as const)(
-  "a 3.1.1 client that is refused at QoS %i does not duplicate its other messages when it retries",
+  "a 3.1.1 client that retries a QoS %i publish refused by a full retention rule does not duplicate its other messages",
   async (qos) => {
     const { node, ensureCapacity } = await fullNode();
     const client = await clientAt(node, {
@@ -66,7 +66,7 @@ it.each([1, 2] as const)(
   },
 );
 
-it("a bridge that is blocked by a full rule still delivers the QoS 0 messages of other topics", async () => {
+it("a bridge that is blocked by a full retention rule still delivers the QoS 0 messages of other topics", async () => {
   const [{ node }, other] = await Promise.all([fullNode(), started()]);
   const api = new Api(node.url);
   await connectBridge(api, "site", {
@@ -81,7 +81,7 @@ it("a bridge that is blocked by a full rule still delivers the QoS 0 messages of
   await eventually(async () => expect(await payloadsOf(node.url, "sensor")).toEqual(["0", "1"]));
 });
 
-it("a bridge that is blocked by a full rule delivers its messages in order once space is free", async () => {
+it("a bridge that is blocked by a full retention rule delivers its messages in order once space is free", async () => {
   const [{ node, ensureCapacity }, other] = await Promise.all([fullNode(), started()]);
   const api = new Api(node.url);
   await connectBridge(api, "site", { to: `mqtt://${other.node.mqtt}`, filters: [], in: ["audit/#"] });

@@ -1,4 +1,4 @@
-/** Many event streams that end at once. */
+/** Tests that closing many event streams at once does not block the event loop. */
 import { once } from "node:events";
 import { connect } from "node:net";
 import { setImmediate as nextTurn } from "node:timers/promises";
@@ -19,6 +19,6 @@ it("streams that end at once are closed over several event loop turns, so that h
     await nextTurn();
     closedInTurn.push(before - open());
   }
-  // Node may run the close callbacks of two turns together.
+  // The bound is loose, because Node may run the close callbacks of two event loop turns together.
   expect(Math.max(...closedInTurn)).toBeLessThanOrEqual(110);
 });

@@ -1,7 +1,7 @@
 /**
- * Tests that an `EventSource` has a last event id from the first bytes on (WHATWG HTML, 9.2), even if it ignores an
- * id without data, as Firefox, WebKit and the `eventsource` package do. Other clients get no events besides the
- * messages.
+ * Tests that an `EventSource` gets an event id to resume from as soon as its stream opens (WHATWG HTML, 9.2). Firefox,
+ * WebKit and the `eventsource` package ignore an id without data, so they get it in an extra event. Other clients get
+ * no extra events.
  */
 import { EventSource } from "eventsource";
 import { afterAll, afterEach, beforeAll, describe, expect, it } from "vitest";
@@ -27,7 +27,7 @@ afterAll(async () => {
 
 const { publish } = callsTo(() => host.url);
 
-/** The headers that Fetch gives the request of an `EventSource`. */
+/** The request headers that a browser's `EventSource` sends. */
 const EVENT_SOURCE = { accept: "text/event-stream", "cache-control": "no-cache", pragma: "no-cache" };
 
 async function stream(path: string, headers: Record<string, string>): Promise<StreamClient> {
@@ -46,7 +46,7 @@ const STREAMS = [
 ] as const;
 
 describe.each(STREAMS)("a stream of %s", (_name, path) => {
-  it("sends an EventSource a position event at once, and again after each idle period", async () => {
+  it("sends an EventSource the current event id in a `position` event at once, and after each idle period", async () => {
     const client = await stream(path, EVENT_SOURCE);
     const began = here();
     const opening = `retry: 1000\n:\nevent: position\nid: ${began}\ndata:\n\n`;
@@ -64,7 +64,7 @@ describe.each(STREAMS)("a stream of %s", (_name, path) => {
       "problem documents too, as our own clients do,",
       { ...EVENT_SOURCE, accept: "text/event-stream, application/problem+json" },
     ],
-  ])("sends a client that asks for %s bare ids instead of position events", async (_asked, headers) => {
+  ])("when a client asks for %s it gets only id lines, and no `position` events", async (_asked, headers) => {
     const client = await stream(path, { "user-agent": "Mozilla/5.0", ...headers });
     const began = here();
     await client.until(({ text }) => text.endsWith(`id: ${began}\n\n`));
@@ -78,17 +78,20 @@ describe.each(STREAMS)("a stream of %s", (_name, path) => {
     { accept: "text/event-stream" },
     { accept: "text/event-stream", "cache-control": "no-cache" },
     { accept: "application/json, text/event-stream" },
-  ])("sends a client with the headers %j bare ids without blank lines", async (headers) => {
-    const client = await stream(path, headers as Record<string, string>);
-    const began = here();
-    await client.until(({ text }) => text.includes(began));
-    clock.advance(15_000);
-    await client.until(({ text }) => text.includes(`:${began}`));
-    expect(client.text).toBe(`retry: 1000\n:\nid: ${began}\n:${began}\nid: ${began}\n`);
-  });
+  ])(
+    "sends only id lines, with no blank line after them, if the client has the headers %j",
+    async (headers) => {
+      const client = await stream(path, headers as Record<string, string>);
+      const began = here();
+      await client.until(({ text }) => text.includes(began));
+      clock.advance(15_000);
+      await client.until(({ text }) => text.includes(`:${began}`));
+      expect(client.text).toBe(`retry: 1000\n:\nid: ${began}\n:${began}\nid: ${began}\n`);
+    },
+  );
 });
 
-describe("an EventSource that drops ids without data", () => {
+describe("an EventSource that ignores an event id if the event has no data", () => {
   interface Page {
     readonly source: EventSource;
     /** The data that `onmessage` got. */
@@ -122,7 +125,7 @@ describe("an EventSource that drops ids without data", () => {
     await expect.poll(() => messages).toEqual(["missed", "then"]);
   });
 
-  it("gets the missed messages and no duplicates when the connection ends after the retained ones", async () => {
+  it("resumes without gaps or duplicates when the connection ends just after the retained messages", async () => {
     await publish("kept/1", "state", "?retain=true");
     const { source, messages } = await follow("/topics/kept%2F%2B/stream?retained=true");
     await expect.poll(() => messages).toHaveLength(1);

@@ -139,7 +139,7 @@ describe("keep-alive comments", () => {
   });
 
   it.each([0, 1, 5_000, 14_999])(
-    "follow within 15 seconds of the last message, which was sent %i ms after a comment",
+    "are sent within 15 seconds of a message that came %i ms after the previous comment",
     async (phaseMs) => {
       const raw = await newStream("phases");
       clock.advance(15_000);
@@ -175,7 +175,7 @@ describe("keep-alive comments", () => {
 });
 
 describe("the end of a stream", () => {
-  it("after its topic is deleted is a deleted event and a terminating chunk", async () => {
+  it("when its topic is deleted, the stream sends a `deleted` event and a terminating chunk", async () => {
     await post("dead", "x");
     const raw = await request("GET /topics/dead/stream HTTP/1.1", "Host: x");
     await raw.until((text) => text.includes("retry:"));
@@ -197,7 +197,7 @@ describe("the end of a stream", () => {
     await raw.until((text) => text.endsWith('{"status":"ok"}'));
   });
 
-  it("by a client disconnect removes the client from the server", async () => {
+  it("when the client disconnects, the server removes the client", async () => {
     const raw = await request("GET /topics/left/stream HTTP/1.1", "Host: x");
     await raw.until((text) => text.includes("retry:"));
     expect(host.httpServer.clients()).toHaveLength(1);

@@ -1,4 +1,4 @@
-/** Tests that a presence is subject to the same checks as a publish, and that a replay loses no retained message. */
+/** Tests that a stream's presence (online status) is checked like a publish, and that a replay loses no retained message. */
 import { expect, it } from "vitest";
 import { autoClose } from "../../support/cleanup.js";
 import { startHttpHost } from "../../support/http-host.js";
@@ -13,7 +13,7 @@ async function openHost() {
 }
 
 it.each([{ origin: "https://other.example" }, { "sec-fetch-site": "cross-site" }])(
-  "a foreign page with %j may read a node without users, but needs a ticket for a presence",
+  "on a node without users, a cross-origin page with %j may open a stream, but needs a ticket to appear as online",
   async (page) => {
     const node = await autoClose(startTestNode());
     const { status } = siteAt(() => node.url);
@@ -23,7 +23,7 @@ it.each([{ origin: "https://other.example" }, { "sec-fetch-site": "cross-site" }
   },
 );
 
-it("a new presence counts towards the user's rate limit, and a second stream of the same presence does not", async () => {
+it("opening a stream with a new presence counts towards the user's rate limit, but joining an existing presence does not", async () => {
   const host = await closedHost([grant("ann", "write", "on/#"), limit("ann", { bytesPerSecond: 10 })]);
   const { stream, status } = siteAt(() => host.url);
   const queryOf = (name: string) => `presence=on/${name}&info=${"x".repeat(1_000)}`;
@@ -31,7 +31,7 @@ it("a new presence counts towards the user's rate limit, and a second stream of 
   expect([await status(queryOf("a"), as("ann")), await status(queryOf("b"), as("ann"))]).toEqual([200, 429]);
 });
 
-it("of concurrent streams, only those within the user's connection limit create a presence", async () => {
+it("a stream that is refused at the user's connection limit creates no presence, even among concurrent requests", async () => {
   const node = await autoClose(startTestNode());
   const admin = await Admin.close(node.url);
   const root = as("root", admin.account.password);
@@ -50,7 +50,7 @@ async function closed(answer: Response): Promise<Response> {
   return answer;
 }
 
-it("a retained message that was trimmed from the history comes first, although it is newer than the replay's start", async () => {
+it("a stream with a replay first sends a retained message that retention has removed from the history", async () => {
   const { host, publish, stream } = await openHost();
   await publish("r/b", "kept");
   const id = await publish("r/c&retain=true", "state");

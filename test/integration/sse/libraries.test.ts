@@ -123,17 +123,20 @@ async function follow(read: Reader, query = ""): Promise<string[]> {
   return messages;
 }
 
-it.each(Object.entries(READERS))("%s gets a message for each publish, and no other", async (_name, read) => {
-  await publish("a", "kept", "?retain=true");
-  const messages = await follow(read, "?retained=true");
-  const payloads = ['{"n":1}', "two\nlines", "", "last"];
-  for (const payload of payloads) {
-    clock.advance(15_000);
-    await publish("a", payload);
-  }
-  await expect.poll(() => messages.at(-1)).toBe("last");
-  expect(messages).toEqual(["kept", ...payloads]);
-});
+it.each(Object.entries(READERS))(
+  "the SSE library %s gets exactly one message for each publish",
+  async (_name, read) => {
+    await publish("a", "kept", "?retain=true");
+    const messages = await follow(read, "?retained=true");
+    const payloads = ['{"n":1}', "two\nlines", "", "last"];
+    for (const payload of payloads) {
+      clock.advance(15_000);
+      await publish("a", payload);
+    }
+    await expect.poll(() => messages.at(-1)).toBe("last");
+    expect(messages).toEqual(["kept", ...payloads]);
+  },
+);
 
 describe.each(Object.entries(RECONNECTING))("%s misses nothing when the connection breaks", (_name, read) => {
   it.each([
@@ -157,7 +160,7 @@ it.each([
   ["aiohttp-sse-client", { "user-agent": "Python/3.13 aiohttp/3.12", "cache-control": "no-cache" }],
   ["OkHttp", { "user-agent": "okhttp/4.12.0" }],
 ])(
-  "%s, which follows the standard, gets its first event id followed by a blank line",
+  "the standard-conforming SSE library %s gets its first event id followed by a blank line",
   async (_name, headers) => {
     const asked = get(`${host.url}/topics/a/stream`, {
       headers: { accept: "text/event-stream", ...headers },

@@ -1,4 +1,4 @@
-/** The probes that detect a slow link even though the kernel's buffers hide it. */
+/** Tests the probes that detect a slow connection even though the kernel's send buffer hides it. */
 import { once } from "node:events";
 import { type AddressInfo, connect, createServer, type Socket } from "node:net";
 import { expect, it, onTestFinished } from "vitest";
@@ -24,7 +24,7 @@ it("the TCP probe detects bytes that the kernel has accepted but the peer has no
   peer.resume();
   await expect.poll(() => probe.isDrained()).toBe(true);
 
-  // A large write waits for a sample even on a link that is not known to be slow.
+  // After a large write, even a new probe reports undelivered data until it has checked the socket.
   const fresh = new TcpProbe(socket);
   fresh.wrote(100_000);
   expect(fresh.isDrained()).toBe(false);

@@ -1,4 +1,4 @@
-/** Named events and streams that end, on two real nodes. */
+/** Tests named SSE events, and streams that end after a final message, on two real nodes. */
 import { EventSource } from "eventsource";
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from "vitest";
 import { ProxyNetwork } from "../../../load/lib/proxy-network.js";
@@ -109,7 +109,7 @@ describe("named events", () => {
     expect(await read("copy")).toEqual(["own 1", "row 2", end("copy")]);
   });
 
-  it("are compared when an idempotency key is reused", async () => {
+  it("must have the same name when an idempotency key is reused", async () => {
     const headers = { "idempotency-key": "k" };
     const id = await publish("once&event=a", "x", headers);
     expect(await publish("once&event=a", "x", headers)).toBe(id);
@@ -125,7 +125,7 @@ describe("named events", () => {
 });
 
 describe("a stream with until=end", () => {
-  it("stops at the first end marker, even within a batch, while other streams continue", async () => {
+  it("stops at the first message published with end=true, even within a batch, while other streams continue", async () => {
     const [ending, lasting] = [await stream("topic=e/%23&format=raw&until=end"), await stream("topic=e/%23")];
     await post("/topics/e%2F1/records", '{"payload":"1"}\n{"payload":"2","end":true}\n{"payload":"3"}');
     expect(told(await ending.ended())).toEqual(["message 1", "message 2", end("e/1")]);
@@ -136,7 +136,7 @@ describe("a stream with until=end", () => {
     ]);
   });
 
-  it("is ended by an MQTT publisher, and in NDJSON finishes with an end line", async () => {
+  it("can be ended by an MQTT publisher, and in NDJSON its last line reports the end", async () => {
     const reader = await stream("topic=by-mqtt&until=end", { accept: NDJSON });
     await (await device())("by-mqtt", "done", { "jangada-end": "true" });
     const [record, last, ...more] = (await reader.ended()).lines as [{ id: string }, { end: { id: string } }];
@@ -150,7 +150,7 @@ describe("a stream with until=end", () => {
   });
 
   it.each(["topic=r/1", "topic=r/%2B&retained=true", "topic=r/1&topic=x&from=earliest", "topic=r/1&last=5"])(
-    "(%s) returns 204 on every node to a reconnect with the id of the last message or the end event",
+    "(%s) returns 204 on any node when a client reconnects after the end",
     async (asked) => {
       const before = await publish("r/1", "1");
       const last = await publish("r/1&end=true", "2");
@@ -173,7 +173,7 @@ describe("a stream with until=end", () => {
     expect(await status("topic=gone&until=end", { "last-event-id": events[1]!.id! })).toBe(204);
   });
 
-  it("resumes normally if it began right after an earlier end, or at the end of another topic", async () => {
+  it("resumes normally from an event id that belongs to an earlier end, or to the end of another topic", async () => {
     const earlier = await publish("again&end=true", "first");
     const first = await stream("topic=again&until=end");
     const places = [await placeOf(first), first.response.headers.get("jangada-position")!];
@@ -185,7 +185,7 @@ describe("a stream with until=end", () => {
     expect(await status("topic=unrelated&until=end", { "last-event-id": earlier })).toBe(200);
   });
 
-  it("ends after the retained messages if one is an end marker, but first replays any requested history", async () => {
+  it("ends after sending the retained messages and any requested history, if a retained message has end=true", async () => {
     await publish("job/log", "1");
     await publish("job/progress&retain=true", "2");
     await publish("job/done&retain=true&end=true", "3");

@@ -7,7 +7,7 @@ const origin = "https://app.test";
 const { https, close } = await startTlsNode({ corsOrigins: [origin] });
 afterAll(close);
 
-it("an HTTP/2 stream that ends releases only its own presence, and its reconnect gets a 204 with CORS headers", async () => {
+it("an HTTP/2 stream that ends removes only its own presence, and a reconnect gets a 204 with CORS headers", async () => {
   const session = await sessionAt(https);
   const follow = (path: string) => new Exchange(session, `GET ${path}`).answered();
   const watcher = await follow("/stream?topic=on/%2B&event=topic&format=raw&presence=on/watcher&grace=0");

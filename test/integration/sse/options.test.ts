@@ -1,4 +1,4 @@
-/** Tests stream options: replay, presence, trimmed and expired end markers, and invalid values. */
+/** Tests the options of a stream: history replay, presence (online status), until=end, and invalid values. */
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from "vitest";
 import { expectProblem } from "../../support/answers.js";
 import { type HttpHost, startHttpHost } from "../../support/http-host.js";
@@ -19,7 +19,7 @@ const { publish, stream, status } = siteAt(() => host.url);
 const trim = (topic: string, id: string): void =>
   host.broker.store.trim(host.broker.topics.get(topic)!.id, host.broker.positionOf(id));
 
-describe("a stream with a replay", () => {
+describe("a stream that replays history", () => {
   it("gets the last messages across all its filters, oldest first, and then live ones", async () => {
     for (const [nth, topic] of ["p/a", "p/b", "other", "p/a", "p/b"].entries())
       await real.publish(topic, `${nth}`);
@@ -38,7 +38,7 @@ describe("a stream with a replay", () => {
   });
 
   it.each(["last=2", "since=1h"])(
-    "(%s) reports no gap for trimmed history, and resumes if it disconnects before its first message",
+    "(%s) reports no gap for messages that retention removed, and can resume from before its first message",
     async (past) => {
       const topic = past.slice(0, 4);
       const query = `topic=${topic}&format=raw&${past}`;
@@ -71,8 +71,8 @@ describe("a stream with a replay", () => {
   });
 });
 
-describe("an end marker", () => {
-  it("that was trimmed from the history but is still retained ends the stream", async () => {
+describe("a message published with end=true", () => {
+  it("ends the stream if it is still retained, even after retention has removed it from the history", async () => {
     const id = await publish("short&retain=true&end=true", "done");
     trim("short", id);
     const query = "topic=short&format=raw&until=end&retained=true";
@@ -90,10 +90,10 @@ describe("an end marker", () => {
   });
 });
 
-describe("a stream's presence", () => {
+describe("a stream's presence (online status)", () => {
   const payloads = ({ data }: { data: string[] }) => data.map((it) => it && JSON.parse(it).info);
 
-  it("is shared by several streams, is visible to its own stream, and ends with the last of them", async () => {
+  it("can be shared by several streams, and ends when the last of them closes", async () => {
     const watcher = await real.stream("topic=online/%2B&format=raw");
     const first = await real.stream("topic=online/%2B&format=raw&presence=online/ann&info=Ann&grace=0");
     const second = await real.stream("presence=online/ann&info=again&grace=0");
@@ -109,7 +109,7 @@ describe("a stream's presence", () => {
     expect(payloads(await watcher.count(3))).toEqual(["Ann", "Bob", ""]);
   });
 
-  it("is not created by a HEAD or a 204, and is released when the stream ends", async () => {
+  it("is not created by a HEAD request or a 204 response, and is removed when the stream ends", async () => {
     const watcher = await real.stream("topic=w/%2B&format=raw");
     const id = await real.publish("work&end=true", "x");
     const query = "topic=work&until=end&from=earliest&grace=0&presence=w/";
@@ -119,7 +119,7 @@ describe("a stream's presence", () => {
     expect(payloads(await watcher.count(2))).toEqual(["reads", ""]);
   });
 
-  it("ends the stream when its write permission is revoked, and is not created for a stream over the quota", async () => {
+  it("needs write permission and a free connection, and revoking the permission ends the stream", async () => {
     const closed = await closedHost([grant("ann", "write", "on/#"), limit("ann", { connections: 1 })]);
     const site = siteAt(() => closed.url);
     const holder = await site.stream("presence=on/1", as("ann"));
@@ -133,7 +133,7 @@ describe("a stream's presence", () => {
     expect(await closed.outcome("GET /stream?presence=on/1", as("ann"))).toBe("not_authorized");
   });
 
-  it("fails the request if it is rejected, but is retried later if there is no leader", async () => {
+  it("makes the stream request fail if the broker rejects it, but is retried later if there is no leader", async () => {
     onTestFinished(() => {
       host.broker.refusal = null;
     });
@@ -165,7 +165,7 @@ it.each([
   ["POST /topics/a/messages?end=2", "?end= is either true or false"],
   ["POST /topics/a/messages?event=a&event=b", "?event= is given more than once"],
   ["POST /topics/a/records", "end is either true or false"],
-])("%s is refused: %s", async (line, cause) => {
+])("the invalid request %s is refused with the message: %s", async (line, cause) => {
   const [method = "", path] = line.split(" ");
   const body = method === "POST" ? '{"payload":"","end":"yes"}' : null;
   const answer = await fetch(`${host.url}${path}`, { method, body, headers: { accept: NDJSON } });

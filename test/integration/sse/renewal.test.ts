@@ -1,4 +1,4 @@
-/** HTTP/1.1 has no ping, so the node ends a stream with a presence every minute, and a live client reconnects. Tests that renewal. */
+/** Tests how a node detects dead clients over HTTP/1.1: it ends each stream with a presence every minute, and a live client reconnects. */
 import { EventSource } from "eventsource";
 import { expect, it, onTestFinished, vi } from "vitest";
 import { follow } from "../../../clients/js/src/follow.js";
@@ -38,7 +38,7 @@ async function start() {
   return { ...host, commit, passMinute, presentAfter, ids: () => httpServer.clients().map(({ id }) => id) };
 }
 
-it("an EventSource that does not reconnect after a renewal loses its presence, and other streams stay open", async () => {
+it("when the node ends a stream to check that its client is alive, a client that does not reconnect loses its presence", async () => {
   const { url, httpServer, passMinute, presentAfter } = await start();
   await StreamClient.open(`${url}/stream?presence=page&grace=0`, AS_EVENT_SOURCE);
   await StreamClient.open(`${url}/stream?presence=curl`);
@@ -48,7 +48,7 @@ it("an EventSource that does not reconnect after a renewal loses its presence, a
   expect([await presentAfter(1_000), httpServer.clientCount]).toEqual([["curl"], 2]);
 });
 
-it("an EventSource reconnects after a renewal without losing messages or its presence, even with grace=0", async () => {
+it("when the node ends a stream to check that its client is alive, an EventSource keeps its messages and presence", async () => {
   const { url, commit, passMinute, presentAfter, ids } = await start();
   const source = new EventSource(`${url}/stream?topic=%23&retained=true&presence=ana&grace=0`);
   onTestFinished(() => source.close());
@@ -63,7 +63,7 @@ it("an EventSource reconnects after a renewal without losing messages or its pre
   expect([topics, await presentAfter(10_000)]).toEqual([["ana", "meanwhile"], ["ana"]]);
 });
 
-it("the JS client in a browser reconnects after a renewal without reporting a lost connection", async () => {
+it("when the node ends a stream to check that its client is alive, the JS client reconnects without reporting an outage", async () => {
   const { url, commit, passMinute, ids } = await start();
   vi.stubGlobal("location", { origin: url });
   onTestFinished(() => void vi.unstubAllGlobals());
@@ -88,7 +88,7 @@ it("the JS client in a browser reconnects after a renewal without reporting a lo
   }
 });
 
-it("a stream is not renewed while the node would refuse its presence", async () => {
+it("the node does not end a stream to check on its client while a full disk would make the reconnect fail", async () => {
   const { url, broker, httpServer, passMinute } = await start();
   await StreamClient.open(`${url}/stream?presence=ana`, AS_EVENT_SOURCE);
   const full = vi

@@ -61,7 +61,7 @@ describe("a stream begins", () => {
     expect((await client.count(2)).data).toEqual(["0", "1"]);
   });
 
-  it("at the cursor with the highest precedence: the header, then lastEventId, then from", async () => {
+  it("at the first cursor given among the Last-Event-ID header, ?lastEventId= and ?from=", async () => {
     const ids = await publish("s/strong", ["0", "1", "2"]);
     const header = await stream(`/topics/s%2Fstrong/stream?lastEventId=${ids[0]}&from=earliest`, {
       "last-event-id": ids[1]!,
@@ -122,7 +122,7 @@ describe("a stream begins", () => {
   });
 });
 
-describe("trimmed history", () => {
+describe("history that retention has removed", () => {
   it("is reported as a gap to a reader with an event id, but not for ?from=earliest", async () => {
     const ids = await publish("s/trim", ["0", "1", "2"]);
     const topic = host.broker.topics.get("s/trim");
@@ -156,7 +156,7 @@ describe("retained messages", () => {
     ]);
   });
 
-  it("are sent again if the connection broke among them, and a message published meanwhile arrives once", async () => {
+  it("are sent again if the connection broke while they were being sent, and a newer message arrives once", async () => {
     await publish("k/old", ["state"], "?retain=true");
     const path = "/topics/k%2F%2B/stream?retained=true";
     const client = await stream(path);
@@ -209,7 +209,7 @@ describe("formats", () => {
     expect(json.events[0]?.id).toBe(id);
   });
 
-  it("a filter, and /stream, stream JSON records", async () => {
+  it("a wildcard filter or the /stream route sends JSON records", async () => {
     for (const path of ["/topics/s%2Fform%2F%23/stream", "/stream?topic=s/form"]) {
       const client = await stream(`${path}${path.includes("?") ? "&" : "?"}from=earliest`);
       expect(JSON.parse((await client.count(1)).data[0]!)).toMatchObject({

@@ -8,7 +8,7 @@ import { RawConnection } from "../../support/raw-http.js";
 import { StreamClient } from "../../support/stream-client.js";
 import { publishOf } from "../../unit/commands/arbitrary-command.js";
 
-/** Lets a test see the sinks of the server. */
+/** A broker that exposes the server's subscriber objects (sinks), so that a test can inspect them. */
 class WatchedBroker extends HttpTestBroker {
   readonly sinks: SubscriberSink[] = [];
 

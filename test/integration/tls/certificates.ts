@@ -1,4 +1,4 @@
-/** Certificates of every kind that the tests need, also those that `jangada certs` refuses to make. */
+/** Creates the certificates that the tests need, including kinds that `jangada certs` refuses to make. */
 import "reflect-metadata";
 import { createPrivateKey, generateKeyPairSync, type KeyPairKeyObjectResult, webcrypto } from "node:crypto";
 import { isIP } from "node:net";

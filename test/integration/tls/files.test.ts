@@ -63,7 +63,7 @@ test("a missing file, a folder and a client CA without a CA certificate are refu
   expect(() => authoritiesOf(file(cert))).toThrow("no certificate of an authority");
 });
 
-test("the watcher follows symlink swaps and separate writes, keeps the last valid certificate, and warns before expiry", async () => {
+test("the certificate watcher picks up replaced files, keeps the last valid certificate, and warns before expiry", async () => {
   const mount = (name: string, pair: Pair): void => {
     mkdirSync(join(folder, name));
     for (const part of ["cert", "key"] as const) writeFileSync(join(folder, name, part), pair[part]);
@@ -106,7 +106,7 @@ test("the watcher follows symlink swaps and separate writes, keeps the last vali
   expect(lines.map(({ level }) => level)).toEqual([30, 50, 30, 50, 40]);
 });
 
-test("reload() reads the files at once, and reports changes and failures", async () => {
+test("reload() rereads the certificate files at once, and reports changes and failures", async () => {
   const [tlsCert, tlsClientCa] = [join(folder, "reloaded.pem"), join(folder, "reloaded-ca.pem")];
   writeFileSync(tlsCert, cert + key);
   writeFileSync(tlsClientCa, root.cert);

@@ -45,7 +45,7 @@ async function start(
   return { ...host, https, clock };
 }
 
-test("streams with a presence end within 40 s when their client stops answering PINGs, and other streams stay", async () => {
+test("an HTTP/2 client that stops answering PINGs loses its streams with a presence within 40 s, and keeps the others", async () => {
   const { https, httpServer, clock, broker } = await start();
   await new Promise((done) =>
     broker.submit({ kind: "adopt-behaviour", clusterVersion: NEWEST_CLUSTER_VERSION }, done),
@@ -66,7 +66,7 @@ test("streams with a presence end within 40 s when their client stops answering 
   await until(() => [...broker.machine.presences.all()].every(({ holders }) => holders.size === 0));
 });
 
-test("a stream that is not read falls behind without delaying others, and catches up without loss", async () => {
+test("an HTTP/2 stream that is not read falls behind without delaying others, and catches up without loss", async () => {
   const { https, httpServer } = await start();
   const session = await sessionAt(https);
   const [slow, quick] = [await follow2(session, "a"), await follow2(session, "a")];
@@ -81,7 +81,7 @@ test("a stream that is not read falls behind without delaying others, and catche
   expect((await slow.through("<29>")).text.match(/<\d+>/g)).toEqual(marks);
 });
 
-test("a kick ends one stream: cleanly if it keeps up, otherwise by a reset", async () => {
+test("disconnecting a client closes only its HTTP/2 stream, and resets the stream if the client is not reading", async () => {
   const { https, httpServer } = await start();
   const session = await sessionAt(https);
   const [stalled, kicked, spared] = [
@@ -100,7 +100,7 @@ test("a kick ends one stream: cleanly if it keeps up, otherwise by a reset", asy
   await until(() => httpServer.clientCount === 1 && httpServer.connectionsOpen === 1);
 });
 
-test("each stream counts towards the connection limit until it closes", async () => {
+test("each HTTP/2 stream counts towards the connection limit until it closes", async () => {
   const { https, httpServer } = await start({ connectionsMax: 3 });
   const session = await sessionAt(https);
   const streams = await Promise.all([1, 2, 3].map(() => follow2(session, "a")));
@@ -116,7 +116,7 @@ test("each stream counts towards the connection limit until it closes", async ()
   await until(() => httpServer.connectionsOpen === 0 && httpServer.clientCount === 0);
 });
 
-test("a stalled body gets a 408 and blocks no other publish, and a slow one is accepted", async () => {
+test("over HTTP/2, a stalled body gets a 408 without blocking other publishes, and a slow body is accepted", async () => {
   const { https, clock, broker } = await start({ requestTimeoutMs: 6_000 });
   const session = await sessionAt(https);
   const [stalled, slow] = [new Exchange(session, PUBLISH), new Exchange(session, PUBLISH)];
@@ -134,7 +134,7 @@ test("a stalled body gets a 408 and blocks no other publish, and a slow one is a
   expect([stalled.status, slow.status, broker.publishes.length]).toEqual([408, 201, 2]);
 });
 
-test("a connection without requests, or idle for too long, is closed, but one with an open stream stays", async () => {
+test("an unused or idle HTTP/2 connection is closed, but one with an open stream stays open", async () => {
   const { https, clock } = await start();
   const [mute, idle, busy] = [await sessionAt(https), await sessionAt(https), await sessionAt(https)];
   await ask2(idle, "GET /healthz");
@@ -166,7 +166,7 @@ async function bare(https: string): Promise<TLSSocket> {
   return socket.on("error", () => undefined).resume();
 }
 
-/** GET, https, :authority and :path in HPACK. */
+/** The HPACK-encoded headers of a request for GET /topics/a/stream. */
 const STREAM = Buffer.from("\x82\x87\x01\x01x\x04\x10/topics/a/stream", "latin1");
 const request = (nth: number): Buffer => frame(1, 5, 2 * nth + 1, STREAM);
 const CANCEL = Buffer.from([0, 0, 0, constants.NGHTTP2_CANCEL]);
@@ -209,7 +209,7 @@ test("a connection that resets its streams as fast as it opens them (rapid reset
   const resets = Array.from({ length: 5_000 }, (_, nth) => [request(nth), frame(3, 0, 2 * nth + 1, CANCEL)]);
   socket.write(Buffer.concat([...resets.flat(), request(resets.length)]));
   const goAway = frame(7, 0, 0).subarray(3);
-  // Whether Node's limit or ours is reached first depends on the Node version.
+  // Accept a GOAWAY or a close, because the Node version decides whether Node's limit or ours is reached first.
   await until(() => Buffer.concat(chunks).includes(goAway) || socket.readableEnded || socket.destroyed);
   await expectServed(other);
   await until(() => httpServer.clientCount === 1);

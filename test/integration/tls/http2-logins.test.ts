@@ -17,7 +17,7 @@ for (const name of ["ana", "bob", "eve"])
   await admin.ask("POST", "/access/users", { name, password: PASSWORD });
 await admin.grant("@users", "%u", ["read", "write"]);
 
-test("each stream is authenticated by its own credentials", async () => {
+test("each HTTP/2 stream is authenticated by its own credentials", async () => {
   const session = await sessionAt(https);
   for (let round = 0; round < 2; round += 1) {
     const logins = [as("ana"), {}, as("bob"), as("ana", "wrong")];
@@ -49,7 +49,7 @@ test("a client certificate authenticates all streams of its connection, except c
   expect((await ask2(stranger, "GET /topics")).json).toMatchObject({ code: "login_failed" });
 });
 
-test("streams have the address from the PROXY header", async () => {
+test("HTTP/2 streams get their client address from the connection's PROXY header", async () => {
   const socket = connect(placeOf(https));
   await new Promise((done) => socket.write("PROXY TCP4 192.0.2.15 192.0.2.1 9 80\r\n", done));
   const createConnection = (): ReturnType<typeof connectTls> =>

@@ -151,7 +151,7 @@ test("a truncated body is not published", async () => {
   begun[0]!.destroy();
   begun[1]!.destroy(new Error("given up"));
   lost.destroy();
-  // The HTTP/2 library of Node 24 ends the whole connection for a wrong length.
+  // Use a separate connection, because Node 24 closes the whole HTTP/2 connection when a Content-Length is wrong.
   await ask2(await sessionAt(https), request, { "content-length": 9 }, "short");
   await ask2(session, request, {}, "whole");
   expect((await ask2(session, "GET /topics/cut/messages")).json["messages"]).toMatchObject([
@@ -174,7 +174,7 @@ test("invalid requests get their error status, and the connection stays usable",
   expect((await ask2(session, request, own)).status).toBe(201);
 });
 
-test("a cancelled pull takes no job, and a completed one keeps its lease", async () => {
+test("over HTTP/2, a cancelled pull request takes no job, and a completed one keeps its job leased", async () => {
   const session = await sessionAt(https);
   await ask2(session, "PUT /consumers/work", JSON_TYPE, JSON.stringify({ filters: ["work"] }));
   const pull = "POST /consumers/work/pull";
@@ -189,7 +189,7 @@ test("a cancelled pull takes no job, and a completed one keeps its lease", async
   expect((await ask2(session, `${pull}?wait=0`)).json["messages"]).toEqual([]);
 });
 
-test("a backup has the same header and about the same size as over HTTP/1.1", async () => {
+test("a backup downloaded over HTTP/2 has the same header and about the same size as over HTTP/1.1", async () => {
   const { text, status, stream } = await ask2(await sessionAt(https), "POST /backup");
   const old = await buffer(await ask(https, "/backup", { method: "POST" }));
   expect([status, stream.rstCode, text.slice(0, 8)]).toEqual([200, 0, old.toString("latin1", 0, 8)]);

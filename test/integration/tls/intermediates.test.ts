@@ -1,4 +1,4 @@
-/** `--tls-client-ca` and `--ca` with intermediate authorities. */
+/** Tests `--tls-client-ca` and `--ca` with intermediate certificate authorities. */
 import { createPrivateKey, createPublicKey } from "node:crypto";
 import { once } from "node:events";
 import { renameSync, writeFileSync } from "node:fs";
@@ -94,7 +94,7 @@ test.each<[string, Pair[], string[]]>([
   expect(users.filter((user) => user !== undefined)).toEqual(admitted);
 });
 
-test("MQTTS, WSS and resumed TLS sessions admit only the clients of a listed intermediate", async () => {
+test("MQTTS, WSS and resumed TLS sessions admit only clients issued by a trusted intermediate CA", async () => {
   const agents = (["TLSv1.2", "TLSv1.3"] as const).flatMap((maxVersion) =>
     [CLIENTS.below, CLIENTS.cousin].map((pair) => new Agent({ ...pair, maxVersion })),
   );
@@ -118,22 +118,22 @@ test("MQTTS, WSS and resumed TLS sessions admit only the clients of a listed int
   expect(lines).toContainEqual(expect.objectContaining({ authorities: ["CN=root"] }));
 });
 
-test("a client of another intermediate with the same name as a listed one is refused", async () => {
+test("a client certificate is refused if its intermediate CA only has the same name as a trusted one", async () => {
   await useCa(root, middle);
   const namesake = await client("namesake", await authority("middle", root), root);
-  // A wrong signature may already end the handshake.
+  // The node may reject the wrong signature during the handshake, so a connection error also counts as a refusal.
   const answer = await askJson(https, "/login", namesake).catch(({ code }) => ({ code }));
   expect(answer).toMatchObject({ code: expect.stringMatching(/^(login_failed|ECONNRESET|EPIPE)$/) });
 });
 
-test("the refusal names an expired intermediate as the cause", async () => {
+test("a client whose intermediate CA has expired is refused with that cause", async () => {
   await useCa(expired);
   expect(await askJson(https, "/login", CLIENTS.late)).toMatchObject({
     detail: expect.stringMatching(/issuer.* has expired/),
   });
 });
 
-test("an intermediate that expires while the node runs admits no further client", async () => {
+test("an intermediate CA that expires while the node runs admits no further client", async () => {
   const clock = new ManualClock(Date.now());
   const files = {
     tlsCert: join(folder, "server.pem"),
@@ -160,7 +160,7 @@ test("an intermediate that expires while the node runs admits no further client"
   expect(await verdict()).toBe("refused");
 });
 
-test("doctor explains that a root listed beside an intermediate admits clients only through it", async () => {
+test("doctor explains that a client CA file with a root and an intermediate admits only that intermediate's clients", async () => {
   const tlsClientCa = join(folder, "both.pem");
   writeFileSync(tlsClientCa, pem(root, middle));
   const texts: string[] = [];
@@ -181,7 +181,7 @@ test.each<[string, Pair[], boolean]>([
   ["another intermediate", [sibling], false],
   ["another intermediate and the root", [sibling, root], true],
 ])(
-  "with --ca naming %s, the server is trusted only if its chain is covered",
+  "with --ca naming %s, the server is trusted only if its certificate chains to a listed CA",
   async (_name, listed, isTrusted) => {
     writeFileSync(join(folder, "trusted.pem"), pem(...listed));
     const secureContext = await clientContext(join(folder, "trusted.pem"));
@@ -192,7 +192,7 @@ test.each<[string, Pair[], boolean]>([
   },
 );
 
-test("doctor warns that a root admits all its intermediates when the listed chain has a gap", async () => {
+test("doctor warns that a root CA admits all its intermediates when the client CA file skips a level of the chain", async () => {
   const tlsClientCa = join(folder, "gap.pem");
   writeFileSync(tlsClientCa, pem(lower, root));
   const warnings: string[] = [];

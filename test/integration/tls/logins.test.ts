@@ -1,4 +1,4 @@
-/** Client certificates and the PROXY protocol at a node with users. */
+/** Tests client certificates and the PROXY protocol on a node with users. */
 import { once } from "node:events";
 import { writeFileSync } from "node:fs";
 import { Agent } from "node:https";
@@ -26,7 +26,7 @@ const auth = `${username}:${password}`;
 const device = await certify("O=devices, O=admins, O=São Paulo, CN=joão", { by: root });
 const stranger = await certify("CN=joão", { by: await certify("CN=root") });
 
-test("a certificate's CN is the user and each O a group, except @admins, and a password or cookie takes precedence", async () => {
+test("a client certificate's CN names the user and its O fields the groups, except @admins; a password or cookie overrides it", async () => {
   expect(await askJson(https, "/login", device)).toMatchObject({
     user: "joão",
     groups: ["@São Paulo", "@devices"],

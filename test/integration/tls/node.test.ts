@@ -1,4 +1,4 @@
-/** The TLS ports of a whole node without users. */
+/** Tests the TLS ports of a real node without users. */
 import { generateKeyPairSync, randomBytes, X509Certificate } from "node:crypto";
 import { once } from "node:events";
 import { renameSync, writeFileSync } from "node:fs";

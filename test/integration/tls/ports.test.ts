@@ -62,12 +62,12 @@ test.each([
   expect(readProxyHeader(Buffer.from(header))).toBe("malformed");
 });
 
-test("a network matches its addresses, also in IPv4-mapped IPv6 form", () => {
+test("a network range matches its addresses, also in IPv4-mapped IPv6 form", () => {
   const addresses = ["10.0.0.9", "::ffff:10.0.0.9", "fd00::1", "10.0.1.9", "::1", ""];
   expect(addresses.filter(inNetworks(["10.0.0.0/24", "fd00::/8"]))).toEqual(addresses.slice(0, 3));
 });
 
-test("handshakes use a bounded part of each event loop turn, and alternate between the protocol servers", async () => {
+test("queued TLS handshakes are spread over event loop turns, and MQTT and HTTP take turns", async () => {
   const clock = new ManualClock();
   const queue = new HandshakeQueue(clock);
   const begun: string[] = [];
@@ -119,7 +119,7 @@ async function openPorts(socketsMax = 2, perSecond = 0) {
   return { clock, lines, refused, accepted, service, sockets, plain, dial };
 }
 
-test("silent sockets count towards the limit, start no handshake, and are closed after five seconds", async () => {
+test("sockets that send nothing count towards the socket limit, and are closed after five seconds without a handshake", async () => {
   const { clock, lines, refused, service, sockets, dial } = await openPorts();
   const handshake = vi.spyOn(service, "handshake");
   const release = vi.spyOn(sockets, "release");
@@ -138,8 +138,8 @@ test("silent sockets count towards the limit, start no handshake, and are closed
   await eventually(() => expect(release).toHaveBeenCalledTimes(2));
 });
 
-test("a ClientHello queued by the admission rate does not time out, and an abandoned one uses no slot", async () => {
-  // The second admission is due after six seconds.
+test("a TLS handshake does not time out while the connection rate limit delays it, and an abandoned one does not count", async () => {
+  // The rate limit admits one connection every six seconds.
   const { clock, refused, service, dial } = await openPorts(99, 1 / 6);
   const queued = vi.spyOn(service.queue, "add").mockReturnValue(vi.fn());
   const hello = async (): Promise<Socket> => {

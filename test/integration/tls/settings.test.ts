@@ -10,7 +10,7 @@ test.each([
   ["--tls-cert=c --mqtt-advertise=a:1883", "name the TLS port (8883)"],
   ["--proxy-protocol-from=balancer", "must be IP addresses or networks"],
   ["--proxy-protocol-from=10.0.0.0/33", "must be IP addresses or networks"],
-])("%s is refused", (flags, reason) => {
+])("the invalid flags %s are refused with the reason", (flags, reason) => {
   expect(() => loadConfig({ argv: flags.split(" "), environment: {}, readFile: () => "" })).toThrow(reason);
 });
 

@@ -3,7 +3,7 @@ import { limits } from "../../../src/base/limits/limits.js";
 import { StreamWindow } from "../../../src/protocols/mqtt/delivery/stream-window.js";
 import { ManualClock } from "../../support/manual-clock.js";
 
-test("over TLS a stream's send window grows when bytes drain quickly, and shrinks on a slow link", () => {
+test("over TLS, a stream may have more bytes in flight when they drain quickly, and fewer on a slow link", () => {
   const { backlogBytesStart: start, subscriberBufferBytesMax: most, lineWaitMs } = limits;
   const clock = new ManualClock();
   const window = new StreamWindow(clock, true);

@@ -1,4 +1,4 @@
-/** A whole node with a certificate, and clients for it. */
+/** Helpers that start a real node with a TLS certificate, and connect clients to it. */
 import { once } from "node:events";
 import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import type { IncomingMessage } from "node:http";

@@ -1,4 +1,4 @@
-/** Versions, conditions, patches and transactions on a whole node. */
+/** Tests message versions, conditional writes, patches and transactions over HTTP, on a real node. */
 import { cpSync } from "node:fs";
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
 import { replyTopicOf } from "../../../src/services/requests/reply-topic.js";
@@ -26,7 +26,7 @@ const many = <Item>(length: number, make: (n: number) => Item): Item[] =>
   Array.from({ length }, (_, n) => make(n));
 
 describe("a conditional write", () => {
-  it("has one winner among concurrent writers, and the others get a 412 with its version", async () => {
+  it("succeeds for only one of several concurrent writers, and the others get a 412 with the new version", async () => {
     const { id } = (await put("race", "0", { "If-None-Match": "*" })).json;
     const answers = await Promise.all(many(20, (n) => put("race", `${n}`, { "If-Match": `"${id}"` })));
     const now = await read("race");
@@ -71,13 +71,13 @@ describe("a conditional write", () => {
   });
 });
 
-it("a message that becomes due when a copied data directory starts gets a version with the copy's tag", async () => {
+it("a delayed retained message that is published when a copied data directory starts gets an event id of the copy", async () => {
   const original = await autoClose(startTestNode());
   const before = new Api(original.url);
   await eventually(() => before.do("POST /transactions", {}));
   const { due } = await before.do("POST /topics/v/messages?retain=true&delay=1", "due");
   await original.stop();
-  // On a busy machine the message may have become due in the original, and then correctly has the original's tag.
+  // On a busy machine the original node may already have published the message, which then rightly has the original's event id.
   const wasWaiting = Date.now() < due - 200;
   const dataDir = `${original.dataDir}-copy`;
   cpSync(original.dataDir, dataDir, { recursive: true });
@@ -114,7 +114,7 @@ describe("a patch", () => {
 });
 
 describe("a transaction", () => {
-  it("publishes in order, gives a retry the same response, and names a failed condition", async () => {
+  it("publishes in order, gives a retry the same response, and says which condition failed", async () => {
     const body = {
       if: [{ topic: "t/a", absent: true }],
       publish: [
@@ -141,7 +141,7 @@ describe("a transaction", () => {
     expect(stale).toMatchObject({ status: 412, json: { part: "if[1]", version: first.id } });
   });
 
-  it("lets only the holder of a job publish, and finishes the job once", async () => {
+  it("publishes only for the worker that has leased its job, and finishes the job once", async () => {
     await api.add("work");
     await api.add("other");
     await api.publish("work/1", "job");

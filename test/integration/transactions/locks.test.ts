@@ -1,4 +1,4 @@
-/** A retained message with an expiry as a lock. */
+/** Tests using a retained message with an expiry as a lock. */
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
 import { autoClose } from "../../support/cleanup.js";
 import { StreamClient } from "../../support/stream-client.js";
@@ -28,7 +28,7 @@ describe("a retained publish with an empty body", () => {
     expect((await put("nothing", "", ABSENT)).status).toBe(201);
   });
 
-  it("and an expiry is refused as a way to take a lock", async () => {
+  it("and an expiry cannot be used to take a lock", async () => {
     const expiry = "&expires=30";
     expect(await put(`free${expiry}`, "", ABSENT)).toMatchObject(REFUSED);
     const line = `POST /topic/records?retain=true&topic=free${expiry}`;
@@ -49,7 +49,7 @@ describe("a retained publish with an empty body", () => {
     expect((await read("plain")).status).toBe(404);
   });
 
-  it("in a transaction cannot take a lock, but clears a given version with a warning", async () => {
+  it("cannot take a lock in a transaction, but can clear a given version, with a warning", async () => {
     const topic = "updated";
     expect(await transact({ topic, absent: true }, { topic, payload: "", expires: 30 })).toMatchObject(
       REFUSED,
@@ -66,7 +66,7 @@ describe("a retained publish with an empty body", () => {
 });
 
 describe("a message's expiry", () => {
-  it("is shown by every kind of read, and is removed with a warning by a renewal that omits it", async () => {
+  it("is shown by every kind of read, and is removed with a warning when a new publish omits it", async () => {
     await api.add("shown");
     const { id, timestamp } = (await put("shown/a&expires=600", "me", ABSENT)).json;
     const stream = await autoClose(StreamClient.open(`${node.url}/stream?topic=shown/a&retained=true`));
@@ -87,7 +87,7 @@ describe("a message's expiry", () => {
     expect((await read("shown/a")).json).not.toHaveProperty("expiresAt");
   });
 
-  it("is not copied when a transaction republishes the record: it warns, and refuses to take a lock that way", async () => {
+  it("is dropped with a warning when a transaction republishes a message as it was read, so that cannot take a lock", async () => {
     await put("original&expires=600", "1");
     const { id, offset, timestamp, ...record } = (await read("original")).json;
     const copy = { ...record, topic: "copy" };

@@ -70,7 +70,7 @@ it.each([
   },
 );
 
-it("only a subscriber that asks gets versions, and conditions are forwarded to none", async () => {
+it("only subscribers that ask for message versions get them, and no subscriber gets a publish's conditions", async () => {
   const plain = await device({ properties: { requestProblemInformation: false } });
   const asking = await device({ properties: { userProperties: { "jangada-versions": "true" } } });
   expect(await plain.put("v", "1", { ...ABSENT, own: "1" })).toEqual({ reason: 0 });
@@ -85,7 +85,7 @@ it("only a subscriber that asks gets versions, and conditions are forwarded to n
   await expect.poll(() => plain.got).toEqual([{ own: "1" }, {}, {}]);
 });
 
-it("a malformed condition, or one on a non-retained, delayed or will message, is refused", async () => {
+it("a malformed publish condition is refused, and so is a condition on a non-retained, delayed or will message", async () => {
   const { put } = await device();
   const refused = (cause: string) => ({ reason: 0x83, text: expect.stringContaining(cause) });
   expect(await put("bad", "1", { "jangada-if-match": "3" })).toEqual(refused("not a version"));
@@ -132,7 +132,7 @@ it("a client's own user properties, and those copied from a received message, ar
   );
 });
 
-it("a lock is refused with an empty payload, or with jangada-expires instead of a Message Expiry", async () => {
+it("taking a lock is refused with an empty payload, or with jangada-expires instead of a Message Expiry", async () => {
   const { put } = await device();
   const lock = (text: string, userProperties: Record<string, string>) =>
     put("empty", text, {}, { properties: { userProperties, messageExpiryInterval: 600 } });
@@ -145,7 +145,7 @@ it("a lock is refused with an empty payload, or with jangada-expires instead of 
   expect(await versionOf("empty")).toBe(version);
 });
 
-it("a condition needs read permission, and a receipt needs permission to pull", async () => {
+it("a conditional publish needs read permission, and finishing a job in a transaction needs permission to pull jobs", async () => {
   await root.do("POST /access/users", { name: "blind", password: PASSWORD });
   await root.do("POST /access/grants", { to: "blind", rights: ["write"], filter: "#" });
   await root.do("POST /access/grants", { to: "blind", rights: ["read"], filter: "own/%c" });
@@ -159,7 +159,7 @@ it("a condition needs read permission, and a receipt needs permission to pull", 
   await root.publish("jobs/1", "1");
   const [{ receipt } = { receipt: "" }] = await root.pull("jobs");
   const blind = new Api(node.url, { ...as("blind"), "If-None-Match": "*" });
-  // The second request on a connection takes the shortcut.
+  // Send the request twice, because the second one on a connection takes the fast path for publishes.
   for (const _ of [1, 2])
     expect((await blind.ask("POST /topics/secret/messages?retain=true", "1")).status).toBe(403);
   for (const list of ["if", "done"])

@@ -25,7 +25,7 @@ async function webhook() {
   return { own, to, send, pushed, made };
 }
 
-it("custom headers are sent, survive other changes, and their values are never shown or logged", async () => {
+it("a webhook's custom headers are sent and survive other changes, but their values are never shown or logged", async () => {
   const { own, to, send, pushed, made } = await webhook();
   const answers = [
     made,
@@ -59,7 +59,7 @@ it("moving a webhook to another origin requires giving its header values again",
   expect(await pushed(calls)).toMatchObject({ authorization: "Bearer other" });
 });
 
-it("invalid headers and rates are refused with the cause, without echoing a header value", async () => {
+it("invalid webhook headers and rate limits are refused with the cause, without echoing a header value", async () => {
   const { to, send } = await webhook();
   const many = Object.fromEntries(Array.from({ length: 33 }, (_, at) => [`X-${at}`, "sesame"]));
   const cases: [object, string][] = [

@@ -1,4 +1,4 @@
-/** A storm of real silence alarms in a cluster of real processes, whose leader is killed. */
+/** Tests that notifications for many simultaneous alarms are all sent, even if the cluster's leader is killed. */
 import { expect, it } from "vitest";
 import { Cluster } from "../../../load/lib/cluster.js";
 import { LoopbackTestbed } from "../../../load/lib/testbed.js";

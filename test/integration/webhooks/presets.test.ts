@@ -1,4 +1,4 @@
-/** Presets and test messages at a real node, with mock services. */
+/** Tests webhook presets (the formats of notification services such as Telegram) and test messages, with mock services. */
 import { expect, it } from "vitest";
 import { PRESET_NAMES, PRESETS } from "../../../common/notification-presets.js";
 import type { ServeConfig } from "../../../src/config/config.js";
@@ -44,7 +44,7 @@ it.each(PRESET_NAMES)(
   },
 );
 
-it("a plain webhook gets a signed test message, and a preset can be added and removed", async () => {
+it("a plain webhook gets a signed test message, and can be switched to a notification service's format and back", async () => {
   const { api } = await started();
   const { url, calls } = await receiver();
   const { secret = "" } = await api.add("a", { to: `${url}/a`, body: "payload", headers: { "X-Key": "1" } });
@@ -77,7 +77,7 @@ it("a plain webhook gets a signed test message, and a preset can be added and re
 it.each<[Partial<ServeConfig>, string]>([
   [{ clusterVersionMax: 8 }, "needs cluster version 9"],
   [{ pushNetworks: ["public"] }, "--push-networks"],
-])("with %j, adding and testing a preset webhook are refused", async (config, cause) => {
+])("with %j, a webhook for a notification service can be neither added nor tested", async (config, cause) => {
   const { api } = await started(config);
   const { address: to, statuses } = await notificationService("ntfy");
   const added = await api.ask("PUT /consumers/a", { filters: ["a"], to, preset: "ntfy" });
@@ -86,7 +86,7 @@ it.each<[Partial<ServeConfig>, string]>([
   expect([tested.json.detail, statuses]).toEqual([added.json.detail, []]);
 });
 
-it("consumer test fails with the service's error, and succeeds once the chat is corrected", async () => {
+it("`consumer test` shows Telegram's error for a wrong chat id, and succeeds once the id is corrected", async () => {
   const { api } = await started();
   const { address, chat, texts } = await notificationService("telegram");
   const cli = (line: string) => run(`consumer ${line} --url ${api.url}`.split(" "));

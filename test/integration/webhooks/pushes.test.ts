@@ -36,7 +36,7 @@ async function consumer(name: string, settings: object, url = node.url) {
   };
 }
 
-it("a topic's messages are pushed in order, and a slow one does not block other topics", async () => {
+it("a webhook gets each topic's messages in order, and a slow topic does not block the others", async () => {
   let release = (): unknown => undefined;
   const { url, calls } = await receiver((call, response) => {
     if (payloadOf(call) !== "a1") return 200;
@@ -54,7 +54,7 @@ it("a topic's messages are pushed in order, and a slow one does not block other 
   expect(calls.filter((call) => !isSigned(call, secret))).toEqual([]);
 });
 
-it("an endpoint outage uses up no attempt, and neither the error nor the log shows a secret", async () => {
+it("an outage of a webhook's endpoint uses up no delivery attempts, and no secret appears in the error or the log", async () => {
   const own = await autoClose(startTlsNode());
   let status = 503;
   const { url, calls } = await receiver((_, response) => {
@@ -68,7 +68,7 @@ it("an endpoint outage uses up no attempt, and neither the error nor the log sho
   await publish("2");
   const shown = await shows({ state: "down", lastError: { message: expect.stringContaining("503") } });
   status = 200;
-  // Changing the consumer ends the Retry-After pause.
+  // Change the consumer, so that it retries now instead of waiting for the endpoint's Retry-After.
   await send("PATCH /consumers/outage", { maxOpen: 2 });
   await shows({ state: "active", done: 2, dead: 0, retried: 0 });
   expect(calls.map((call) => `${payloadOf(call)}#${call.headers["jangada-attempt"]}`)).toEqual([
@@ -81,7 +81,7 @@ it("an endpoint outage uses up no attempt, and neither the error nor the log sho
   for (const hidden of ["sesame", secret]) expect(seen).not.toContain(hidden);
 });
 
-it("a 410 pauses the consumer, and the message is pushed again when it is resumed", async () => {
+it("a 410 from the endpoint pauses the webhook, and the message is sent again when the webhook is resumed", async () => {
   const statuses = [410, 200];
   const { url, calls } = await receiver(() => statuses.shift());
   const { publish, shows, send } = await consumer("gone", { to: url, maxAttempts: 1 });
@@ -92,7 +92,7 @@ it("a 410 pauses the consumer, and the message is pushed again when it is resume
   expect(calls.map(payloadOf)).toEqual(["1", "1"]);
 });
 
-it("repeated 500s make a dead letter, and the webhook-id stays the same across attempts and a redrive", async () => {
+it("repeated 500s turn a message into a dead letter, and its webhook-id stays the same in every retry", async () => {
   const statuses = [500, 500, 200];
   const { url, calls } = await receiver(() => statuses.shift());
   const { publish, shows, send } = await consumer("bad", { to: url, maxAttempts: 2, backoffSeconds: [0] });
@@ -110,7 +110,7 @@ it("repeated 500s make a dead letter, and the webhook-id stays the same across a
   expect(new Set(calls.map(({ headers, body }) => `${headers["webhook-id"]} ${body}`)).size).toBe(1);
 });
 
-it("a rotation signs with both secrets during its grace period, and only with the new one if that is 0", async () => {
+it("after a webhook's secret is rotated, requests are signed with both secrets until the grace period ends", async () => {
   const { url, calls } = await receiver();
   const { secret, publish, send } = await consumer("rotate", { to: url, body: "payload" });
   const secrets = [secret];
@@ -125,7 +125,7 @@ it("a rotation signs with both secrets during its grace period, and only with th
   ]);
 });
 
-it("an endpoint that hangs uses up the attempts, and one with an endless response is disconnected", async () => {
+it("a webhook endpoint that hangs uses up the delivery attempts, and one with an endless response is disconnected", async () => {
   const hanging = await rawEndpoint(() => undefined);
   const endless = await rawEndpoint(withoutEnd("HTTP/1.1 200 OK\r\n\r\n", "a".repeat(4_096)));
   const first = await consumer("hangs", { to: hanging.url, ackWaitSeconds: 1, maxAttempts: 1 });
@@ -136,7 +136,7 @@ it("an endpoint that hangs uses up the attempts, and one with an endless respons
   await until(() => [...hanging.sockets, ...endless.sockets].every(({ destroyed }) => destroyed));
 });
 
-it("--push-networks refuses a new webhook outside it, and an existing one goes down but keeps its backlog", async () => {
+it("a webhook outside --push-networks cannot be added, and an existing one stops but keeps its backlog", async () => {
   const { url, sockets } = await receiver();
   const before = await startTestNode();
   const settings = { filters: ["#"], to: url };

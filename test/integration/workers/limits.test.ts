@@ -64,7 +64,7 @@ function device(account: Account, options: IClientOptions = {}): Device {
   return made;
 }
 
-/** Connects devices until each worker has one. Open connections make the node send later ones to the other worker. */
+/** Connects devices until each worker has one. The node gives each new connection to the worker that has fewer. */
 async function devicesAtBoth(account: Account): Promise<readonly [Device, Device]> {
   const byWorker = new Map<unknown, Device>();
   for (let number = 0; byWorker.size < 2; number += 1) {
@@ -107,7 +107,7 @@ describe("a user's connection limit", () => {
     expect(await usageOf("single")).toMatchObject({ connections: 1, refused: 7, limits: { connections: 1 } });
   });
 
-  it("counts an MQTT client against streams and pulls at every worker", async () => {
+  it("counts MQTT clients, streams and job pulls together, across all workers", async () => {
     const account = await userWith("mixed", { connections: 1 });
     await manage("PUT /consumers/mixed", { filters: ["mixed/#"] });
     expect(await device(account).connected).toBe(0);
@@ -128,7 +128,7 @@ describe("a user's connection limit", () => {
     onTestFinished(() => streams.forEach((stream) => void stream.destroy()));
     expect(await usageOf("early")).toMatchObject({ connections: 4, subscriptions: 4 });
     await manage("PATCH /access/limits?to=early", { connections: 5 });
-    // Ask twice: a worker answers the first request after it has learnt of the limit, and the second after it has reported its usage.
+    // Ask twice, so that the worker has both learned of the new limit and reported its usage before the test goes on.
     for (const _ of [1, 2]) expect(await usageOf("early")).toMatchObject({ limits: { connections: 5 } });
     expect([await device(account).connected, await device(account).connected]).toEqual([0, QUOTA_EXCEEDED]);
   });
@@ -147,7 +147,7 @@ describe("a user's connection limit", () => {
   });
 });
 
-it("a user's subscription limit is shared by the workers, filter by filter", async () => {
+it("a user's subscription limit counts the filters at all workers together", async () => {
   const [one, other] = await devicesAtBoth(await userWith("reader", { subscriptions: 4 }));
   const subscribe = ({ client }: Device, filters: string[]): Promise<unknown[]> =>
     new Promise((resolve) => {
@@ -182,14 +182,14 @@ it("a publish rate exceeded at one worker also throttles the other, until the li
     await eventually(async () => expect(await statusOf(lane, path, headers, "1")).toBe(201));
 });
 
-it("wrong passwords at both workers count together, and then even the right one is throttled at both", async () => {
+it("wrong passwords at two workers count together, and then both workers throttle even the right password", async () => {
   await manage("POST /access/users", { name: "guessed", password: "chosen by a person" });
   const attempt = (at: number, password: string) =>
     statusOf(lanes[at % 2] as Agent, "GET /login", headersOf({ name: "guessed", password }));
   expect([await attempt(0, "chosen by a person"), await attempt(1, "chosen by a person")]).toEqual([
     200, 200,
   ]);
-  // Repeating the same outdated password counts as one guess, at whichever worker.
+  // Repeating the same wrong password counts as one guess, even across workers, so it is not throttled.
   for (let at = 0; at < 12; at += 1) expect(await attempt(at, "outdated")).toBe(401);
   const statuses = await Promise.all(Array.from({ length: 16 }, (_, at) => attempt(at, `guess ${at}`)));
   // On a slow machine, the throttle may have allowed a few more attempts meanwhile.
@@ -240,7 +240,7 @@ describe("a login from one worker is valid at the other", () => {
       const cookie = {
         cookie: String((await send(lanes[0], "POST /login", bearer)).resume().headers["set-cookie"]),
       };
-      // The worker forwards this route, so the node's main process has to know the key too.
+      // A worker forwards this route to the main process, so this checks that the main process accepts the login too.
       for (const headers of [cookie, bearer])
         expect(await statusOf(lanes[1], "GET /topics", headers)).toBe(200);
     }

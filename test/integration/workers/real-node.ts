@@ -1,4 +1,4 @@
-/** A node with workers as real processes of the built program. `startTestNode({ workers })` keeps the node in the test's process. */
+/** Starts a node and its workers as separate processes. (`startTestNode({ workers })` runs the node inside the test's process.) */
 import { execFileSync } from "node:child_process";
 import { mkdtemp, rm } from "node:fs/promises";
 import { tmpdir } from "node:os";
@@ -6,7 +6,7 @@ import { join } from "node:path";
 import { type Server, type ServerOptions, startServer } from "../../../load/lib/server.js";
 
 export interface NodeWithWorkers extends Server {
-  /** `http://127.0.0.1:port` */
+  /** The node's HTTP address, as `http://127.0.0.1:port`. */
   readonly url: string;
   readonly mqttUrl: string;
   readonly dataDir: string;

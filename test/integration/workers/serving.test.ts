@@ -132,7 +132,7 @@ describe("a node with two workers", () => {
     const first = holder.worker;
     for (let nth = 0; holder.worker === first; nth += 1) {
       const reason = reasonOf(holder.client);
-      // Add an idle connection, in case the first worker has fewer connections.
+      // Add an idle connection, so that the next one goes to the other worker even if this worker had fewer.
       if (nth % 2 === 1) await mqttAt(node.mqttUrl);
       holder = await clientOf(node, "mover", kept);
       expect(await reason).toBe(0x8e);
@@ -143,7 +143,7 @@ describe("a node with two workers", () => {
     await eventually(() => expect(got).toEqual(["follows"]));
   });
 
-  it("responds to a half-closed client, refuses a remote edge by its PROXY address, and serves a local edge", async () => {
+  it("handles proxied connections: it answers a half-closed client, and admits a local edge but not a remote one", async () => {
     const upgrade =
       "GET /cluster/edges HTTP/1.1\r\nHost: localhost\r\nConnection: Upgrade\r\nUpgrade: jangada-edge";
     const proxied = "PROXY TCP4 192.0.2.7 127.0.0.1 40000 80\r\n";
@@ -173,7 +173,7 @@ describe("a node with two workers", () => {
     expect(node.lines.filter(({ msg }) => msg === "the new TLS certificate is served")).toHaveLength(1);
   });
 
-  it("lets the workers accept directly during a connection storm, and takes the port back afterwards", async () => {
+  it("hands its port to the workers during a connection storm, and takes it back afterwards", async () => {
     await floodUntilLent(node);
     await eventually(() => expect(count(node, TAKEN_BACK)).toBe(count(node, LENT)));
     expect(await statusOf(`${node.url}/readyz`)).toBe(200);
@@ -189,7 +189,7 @@ describe("a node with two workers", () => {
     for (const pid of before) process.kill(pid, "SIGKILL");
     await eventually(() => expect(count(node, /a worker has ended/)).toBe(2));
 
-    // The node still holds the MQTT port. It reopens the HTTP port, which it had handed to the workers.
+    // Both ports must work again: the node kept the MQTT port, and reopens the HTTP port that the dead workers had taken over.
     const { client } = await clientOf(node, "after");
     expect(await eventually(() => statusOf(`${node.url}/readyz`))).toBe(200);
     await eventually(() => expect(count(node, /a worker has started/)).toBe(2));
@@ -213,7 +213,7 @@ describe("a node with two workers", () => {
   });
 });
 
-it("a node with users serves its local administrator, a joining node and an edge through a worker, which exits with it", async () => {
+it("a worker process serves the local administrator, a joining node and an edge, and exits when its node does", async () => {
   const clusterSecretFile = secretFile();
   const flags = [...SMALL, "--peer-port", "0", "--cluster-secret-file", clusterSecretFile];
   const node = await autoClose(startWithWorkers(1, flags));

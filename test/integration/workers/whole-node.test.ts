@@ -30,7 +30,7 @@ async function device(options: IClientOptions): Promise<MqttClient> {
   return client;
 }
 
-/** Each connection goes to the worker that has the fewest, so both have devices and streams. */
+/** Connects devices and streams to both workers. The node gives each connection to the worker that has the fewest. */
 beforeAll(async () => {
   node = await startWithWorkers(2, ["--sys-interval", "1s"]);
   await fetch(`${node.url}/topics`, { method: "POST", headers: JSON_TYPE, body: '{"name":"t"}' });
@@ -86,7 +86,7 @@ it("/clients pages through all workers, sorted by id or by a rate", async () => 
   expect((await idsOf("sort=messagesIn")).slice(0, 3)).toEqual(["e", "d", "a"]);
   const ids = await idsOf("");
   expect([ids.slice(0, 6), new Set(ids).size]).toEqual([IDS, 10]);
-  // Stream ids identify their worker, which shows that this test has used both.
+  // A stream's id has a prefix for its worker, so two distinct prefixes show that both workers were used.
   expect(new Set(ids.slice(6).map((id) => id.replace(/\d+$/, ""))).size).toBe(2);
 });
 
@@ -101,7 +101,7 @@ it("/metrics sums over the workers, and has the same metrics as a node without w
     jangada_retained_messages: 1,
     jangada_raft_voters: 1,
   });
-  // Each connection is a command, and so are the publishes that a client sends together.
+  // The metric counts commands. Each connect is one, and publishes that a client sends together may share one.
   expect(series["jangada_publish_seconds_count"]).toBeGreaterThanOrEqual(9);
   expect(series['jangada_publish_seconds_bucket{le="+Inf"}']).toBe(series["jangada_publish_seconds_count"]);
   const types = async ({ url }: { url: string }) =>
@@ -117,7 +117,7 @@ it("$SYS shows the totals of the whole node at every worker", async () => {
   await eventually(() => expect(boards).toMatchObject(IDS.map(() => ({ "clients/maximum": "7" }))));
 });
 
-it("the refusals of one client at several workers count together, and $clients names the node", async () => {
+it("one client's refused connections at several workers are counted together, under the node's id", async () => {
   await fetch(`${node.url}/presence/clients`, {
     method: "PUT",
     headers: JSON_TYPE,

@@ -1,4 +1,4 @@
-/** An HTTP server with the real gate and authenticator, a manual clock, and the users root (in @admins), ann and bob. */
+/** An HTTP server with real authentication and permission checks, a manual clock, and the users root (an admin), ann and bob. */
 import { createHmac } from "node:crypto";
 import { expect, onTestFinished } from "vitest";
 import type { AccessChange } from "../../../../src/base/access/model.js";

@@ -13,7 +13,7 @@ const ANN = { user: "ann", password: PASSWORD };
 const cookieIn = ({ headers }: Pick<Response, "headers">): string =>
   headers.get("set-cookie")?.split(";")[0] ?? "";
 
-it("registering a route that declares no access requirement throws", () => {
+it("registering a route throws if the route does not declare who may call it", () => {
   const app = Fastify();
   guardRoutes(app, {} as HttpContext);
   expect(() => app.get("/new", async () => "")).toThrow("GET /new declares no requirement");
@@ -45,7 +45,7 @@ it("every non-public route rejects a client without credentials or permission, a
     "POST /logout",
   ];
   expect(passed[401]?.sort()).toEqual(open);
-  // These routes reject an incomplete request before they check permissions. The access matrix sends them complete ones.
+  // These routes reject an empty request before they check permissions. test/integration/access tests them with valid requests.
   const incomplete = [
     "POST /login",
     "POST /tickets",
@@ -78,14 +78,14 @@ it("monitoring routes need a grant on $SYS/#, and protected responses are sent w
   expect((await host.admin("GET /topics/missing")).headers.get("cache-control")).toBe("no-store");
 });
 
-it("a node without users ignores credentials, and adds no Cache-Control and no audit line", async () => {
+it("a node without users ignores credentials, and sends no Cache-Control header", async () => {
   const host = await openHost();
   const { status, headers } = await host.ask("POST /topics", { authorization: "Negotiate x" }, { name: "a" });
   expect([status, headers.get("cache-control"), host.lines]).toEqual([201, null, []]);
   expect((await host.ask("GET /login")).json).toMatchObject({ open: true, user: null, admin: true });
 });
 
-it("common forms of Authorization are accepted, and only non-browser clients get a Basic challenge", async () => {
+it("the common forms of the Authorization header are accepted, and browsers get no Basic challenge", async () => {
   const host = await closedHost([user("josé"), { op: "set-user", name: "bob", blocked: true }]);
   const cases: [Headers, unknown, string?][] = [
     [as("josé"), 200],
@@ -125,7 +125,7 @@ it("requests of different users on one proxy connection are authenticated separa
   }
 });
 
-it("a lagging node catches up before it denies a request, and uses its local rules without a leader", async () => {
+it("a lagging node catches up before it denies a request, or uses its own access rules if there is no leader", async () => {
   const host = await closedHost();
   host.cluster.onBarrier = () => host.change(user("new"), grant("new", "write", "a"));
   expect(await host.outcome("POST /topics/a/messages", as("new"))).toBe(201);
@@ -153,7 +153,7 @@ it("the login cookie is HttpOnly, has a name per cluster, and is invalidated by 
   expect((await host.ask("GET /login", { cookie })).json).toMatchObject({ user: null, read: ["a"] });
 });
 
-it("the login cookie is accepted from the node's own pages and listed origins, but not through '*'", async () => {
+it("the login cookie is accepted from the node's own pages and listed origins, but not from origins allowed by '*'", async () => {
   const named = "https://app.example";
   const host = await closedHost([grant("ann", "write", "a")], { corsOrigins: ["*", "null", named] });
   const cookie = cookieIn(await host.ask("POST /login", {}, ANN));

@@ -90,7 +90,7 @@ it("grants and limits can be set, explained and removed", async () => {
   ]);
 });
 
-it("applying an access document changes only the differences, and keeps the secrets that it omits", async () => {
+it("applying a document of users and grants changes only what differs, and keeps the secrets that it omits", async () => {
   const host = await closedHost([
     grant("ann", "read", "a"),
     grant("bob", "read", "b"),
@@ -134,7 +134,7 @@ it("a password file and an access document with 50,000 users are accepted", asyn
   expect((await host.admin("PUT /access", (await host.admin("GET /access")).json)).json.changes).toEqual([]);
 });
 
-it("a lagging node shows the newest rules, and rejects a demoted administrator", async () => {
+it("a lagging node shows the newest access rules, and rejects a user who is no longer an administrator", async () => {
   const host = await closedHost();
   host.cluster.onBarrier = () => host.change(grant("ann", "read", "a"));
   expect((await host.admin("GET /access/grants")).json.grants).toHaveLength(1);
@@ -143,7 +143,7 @@ it("a lagging node shows the newest rules, and rejects a demoted administrator",
   expect(host.broker.topics.get("a")).toBeUndefined();
 });
 
-it("every admin action is audited even at log level error, and repeated denials once a minute", async () => {
+it("the audit log records every admin action even at log level error, and repeated denials once a minute", async () => {
   const host = await closedHost();
   await host.ask("POST /topics", { ...as("root"), "x-forwarded-for": "192.0.2.1" }, { name: "a" });
   await host.admin("GET /access/users");
@@ -168,7 +168,7 @@ it("every admin action is audited even at log level error, and repeated denials 
   ]);
 });
 
-it("a misspelt dryRun changes nothing", async () => {
+it("an access request with a misspelt dryRun parameter changes nothing", async () => {
   const host = await closedHost();
   const document = { users: [{ name: "root", groups: ["@admins"] }] };
   for (const name of ["dryrun", "dry-run", "dry_run", "preview"])
@@ -176,7 +176,7 @@ it("a misspelt dryRun changes nothing", async () => {
   expect(host.broker.state.access.user("ann")).toBeDefined();
 });
 
-it("a deeply nested record is rejected before it is parsed", async () => {
+it("a deeply nested JSON body for an access route is rejected before it is parsed", async () => {
   const host = await closedHost();
   const { json } = await host.admin("POST /topics/a/records", "[".repeat(1_000_000));
   expect(json.detail).toContain("nested more than 32 levels");

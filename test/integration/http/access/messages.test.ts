@@ -39,7 +39,7 @@ it("pipelined publishes keep their order while the first waits for authenticatio
   expect(host.broker.store.messages.map(({ payload }) => Buffer.from(payload)).join("")).toBe("0123");
 });
 
-it("an idempotency key is scoped to its user, and is not replayed after a revocation", async () => {
+it("an idempotency key belongs to one user, who cannot get the saved response after losing the permission", async () => {
   const host = await closedHost([grant("@users", "write", "a")]);
   const send = (name: string, body: string) =>
     host.ask(PUBLISH, { ...as(name), "idempotency-key": "k" }, body);
@@ -54,7 +54,7 @@ it("an idempotency key is scoped to its user, and is not replayed after a revoca
   expect((await send("ann", "x")).outcome).toBe("not_authorized");
 });
 
-it("a stream delivers only readable topics, follows new grants, and ends only if a grant that it uses is revoked", async () => {
+it("an open stream follows changes to its user's grants, and ends only if a grant that it uses is revoked", async () => {
   const host = await closedHost([grant("ann", "read", "r/1"), grant("ann", "read", "other")]);
   const publish = async (payload: string): Promise<void> => {
     for (const room of [2, 1])
@@ -85,7 +85,7 @@ it("a stream delivers only readable topics, follows new grants, and ends only if
   );
 });
 
-it("the connection of a revoked stream serves the next request", async () => {
+it("after a revocation ends a stream, the same connection can send another request", async () => {
   const host = await closedHost([grant("@everyone", "read", "a")]);
   const pooled = await RawConnection.open(host.port);
   await pooled.sendHead("GET /stream?topic=a HTTP/1.1", "Host: x").untilWord("retry:");
@@ -108,7 +108,7 @@ it("a stream ends when the first user is created, and when its token expires", a
 });
 
 it.each(["/stream", "/messages", "/retained", ""])(
-  "GET /topics/a%s is denied if the permission is revoked while the node catches up",
+  "GET /topics/a%s is denied if the permission is revoked while the node catches up with the leader",
   async (part) => {
     const host = await closedHost([grant("ann", "read", "a")], { autoCreate: false });
     host.cluster.onBarrier = () => {
@@ -120,7 +120,7 @@ it.each(["/stream", "/messages", "/retained", ""])(
   },
 );
 
-it("the topic list fills its pages with readable topics, and ends at the last of them", async () => {
+it("the topic list has only topics that the user may read, in full pages without an empty last one", async () => {
   const host = await closedHost(["a/#", "a/b/+", "d/+/x", "m"].map((filter) => grant("ann", "read", filter)));
   const hidden = ["0", "a-", "ab", "m2", "z", ...Array.from({ length: 600 }, (_, at) => `d/${at}/y`)];
   const readable = ["a", "a/b/c", "a/c", "d/0/x", "d/99/x", "m"];

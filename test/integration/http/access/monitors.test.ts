@@ -1,4 +1,4 @@
-/** Tests that monitoring routes show a filter or a shared subscription only to a user who may read all of it. */
+/** Tests that monitoring routes show a subscription only to a user who may read every topic that its filter matches. */
 import { connectAsync } from "mqtt";
 import { afterAll, beforeAll, expect, it } from "vitest";
 import { StreamClient } from "../../../support/stream-client.js";
@@ -48,25 +48,30 @@ it.each([
   ["root", /./],
   ["partial", /open/],
   ["watcher", /^$/],
-])("the user %s sees only the filters that match %s", async (user, seen) => {
-  const get = async (path: string) => (await ask(node.url, `GET ${path}`, as(user))).json;
-  const only = (names: readonly string[]): string[] => names.filter((name) => seen.test(name));
-  const [clients, session, overview] = [
-    await get("/clients"),
-    await get("/sessions/device"),
-    await get("/overview"),
-  ];
-  expect(clients.clients.map((client: { subscriptions: string[] }) => client.subscriptions)).toEqual([
-    only(FILTERS),
-    only(["open/a", "secret/a"]),
-  ]);
-  expect(session.subscriptions).toBe(FILTERS.length);
-  expect(session.filters.map(({ filter }: { filter: string }) => filter).sort()).toEqual(only(FILTERS));
-  expect(overview.shares.map(({ name }: { name: string }) => name).sort()).toEqual(only(FILTERS.slice(1, 3)));
-  expect(overview.problems).toContainEqual(expect.objectContaining({ kind: "slow_share" }));
-  const rest = [await get("/clients?sort=lag"), await get("/sessions"), await get("/topics")];
-  const metrics = await (await fetch(`${node.url}/metrics`, { headers: as(user) })).text();
-  expect(JSON.stringify([clients, session, overview, rest, metrics]).includes("secret/")).toBe(
-    user === "root",
-  );
-});
+])(
+  "in monitoring routes, the user %s sees only the subscription filters that match %s",
+  async (user, seen) => {
+    const get = async (path: string) => (await ask(node.url, `GET ${path}`, as(user))).json;
+    const only = (names: readonly string[]): string[] => names.filter((name) => seen.test(name));
+    const [clients, session, overview] = [
+      await get("/clients"),
+      await get("/sessions/device"),
+      await get("/overview"),
+    ];
+    expect(clients.clients.map((client: { subscriptions: string[] }) => client.subscriptions)).toEqual([
+      only(FILTERS),
+      only(["open/a", "secret/a"]),
+    ]);
+    expect(session.subscriptions).toBe(FILTERS.length);
+    expect(session.filters.map(({ filter }: { filter: string }) => filter).sort()).toEqual(only(FILTERS));
+    expect(overview.shares.map(({ name }: { name: string }) => name).sort()).toEqual(
+      only(FILTERS.slice(1, 3)),
+    );
+    expect(overview.problems).toContainEqual(expect.objectContaining({ kind: "slow_share" }));
+    const rest = [await get("/clients?sort=lag"), await get("/sessions"), await get("/topics")];
+    const metrics = await (await fetch(`${node.url}/metrics`, { headers: as(user) })).text();
+    expect(JSON.stringify([clients, session, overview, rest, metrics]).includes("secret/")).toBe(
+      user === "root",
+    );
+  },
+);

@@ -1,4 +1,4 @@
-/** Tests access control in a cluster that grows to three real nodes with --join. A revocation at the first node applies at the third. */
+/** Tests access control on three real nodes, for example that a revocation made at the first node applies at the third. */
 import { mkdtemp, rm, writeFile } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
@@ -34,7 +34,7 @@ async function start(id: number, joinUrl: string | null): Promise<string> {
     peerPort: peer.port,
     peerAdvertise,
     clusterSecretFile: join(folder, "secret"),
-    // The long election timeout keeps the third node a follower, and lets it accept publishes for a while in a partition.
+    // With a long election timeout, the third node stays a follower, and keeps accepting publishes for a while in a partition.
     ...(id === 3 && { electionTimeoutMs: 10_000 }),
   });
   nodes.push(node);
@@ -63,7 +63,7 @@ afterAll(async () => {
   await rm(folder, { recursive: true });
 });
 
-it("a join without the right secret fails with the remedy, and a join proof is valid only for its own request", async () => {
+it("a node that joins with a wrong cluster secret is told the remedy, and a proof of the secret cannot be reused", async () => {
   const member = { id: "4", peer: nodes[0]?.node.peer ?? "", tag: "t", wantsVote: true };
   await expect(joinCluster(first, member, silentLogger)).rejects.toThrow(/has none.*--cluster-secret-file/);
   await expect(joinCluster(first, member, silentLogger, Buffer.from("other"))).rejects.toThrow(/has another/);
@@ -102,7 +102,7 @@ it("a login cookie from one node is valid on another, but not for a WebSocket", 
   );
 });
 
-it("a ticket works on every node, and logging out its cookie ends it on all of them", async () => {
+it("a stream ticket works on every node, until the login that issued it logs out", async () => {
   const cookie = (await admin("POST /login")).headers.get("set-cookie")?.split(";")[0] ?? "";
   const { search } = new URL((await ask(first, "POST /tickets", { cookie }, { topics: ["mine"] })).json.url);
   const streams = await Promise.all(nodes.map(({ url }) => StreamClient.open(`${url}/stream${search}`)));
@@ -140,7 +140,7 @@ async function writer(name: string) {
 
 const stored = async (topic: string) => (await ask(third, `GET /topics/${topic}`, root)).json.messages;
 
-/** Makes the third node accept and propose the request from `begin` before it has learned of the change. */
+/** Makes an access change, and has the third node accept the request from `begin` before that node learns of the change. */
 async function behindItsBack<Answer>(change: () => Promise<unknown>, begin: () => Promise<Answer>) {
   await network.cut(3, "hearing");
   await change();
@@ -153,7 +153,7 @@ async function behindItsBack<Answer>(change: () => Promise<unknown>, begin: () =
   return answer;
 }
 
-it("a publish that a node accepted before it learned that the user is blocked is rejected", async () => {
+it("a publish is rejected if its user was blocked first, even if the receiving node did not know that yet", async () => {
   const password = await writer("eve");
   const { outcome } = await behindItsBack(
     () => admin("PATCH /access/users?name=eve", { blocked: true }),

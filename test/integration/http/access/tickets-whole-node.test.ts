@@ -1,4 +1,4 @@
-/** Tests tickets on a real node: certificates, tokens with many groups or a withdrawn key, presence, restarts and logging. */
+/** Tests stream tickets (URLs that open a stream without a login) on a real node, with certificates, JWTs and restarts. */
 import { randomUUID, X509Certificate } from "node:crypto";
 import { once } from "node:events";
 import { connect } from "node:http2";
@@ -31,7 +31,7 @@ async function follow(url: string): Promise<StreamClient> {
   return autoClose(StreamClient.open(url));
 }
 
-it("a ticket issued for a client certificate works without it, and expires no later than it", async () => {
+it("a stream ticket issued to a certificate user works without the certificate, and does not outlive it", async () => {
   await admin.grant("@fleet", "devices/%u/#");
   const { cert, key } = await certify("CN=dev-17, O=fleet", { by: root });
   const body = JSON.stringify({ topics: ["devices/dev-17/#"], expiresSeconds: 604_800 });
@@ -62,7 +62,7 @@ it("over HTTP/2 a ticket authenticates only its own request, not others on the c
   expect(await headOf(`/stream${search}&topic=other`)).toMatchObject({ ":status": 403 });
 });
 
-it("a ticket's holder can add last, event and until=end, and a foreign origin can read the final 204", async () => {
+it("a stream ticket's URL accepts extra options such as last and until=end, also from a page of another origin", async () => {
   const url = `${await ticketOf(ROOT, { topics: ["job"] })}&last=2&event=name&format=raw&until=end`;
   for (const [text, more] of [
     ["1", ""],
@@ -78,7 +78,7 @@ it("a ticket's holder can add last, event and until=end, and a foreign origin ca
   expect([status, headers.get("access-control-allow-origin")]).toEqual([204, origin]);
 });
 
-it("a back end issues a presence ticket per user, and the page can set the info if the ticket does not", async () => {
+it("a back end can issue a ticket that marks a user as online, and the page may add the user's details", async () => {
   const shop = as("shop", (await admin.addUser("shop", "online/#")).password);
   const watcher = await follow(await ticketOf(shop, { topics: ["online/+"] }));
   const ann = await follow(
@@ -98,7 +98,7 @@ it("a back end issues a presence ticket per user, and the page can set the info 
   ]);
 });
 
-it("a token with 200 groups gives a short ticket URL that keeps the relevant permissions and limits", async () => {
+it("a JWT with 200 user groups gets a short ticket URL that still has the relevant permissions and limits", async () => {
   const issuer = { audience: "broker", algorithms: ["RS256"], keys: [RSA.jwk], groupsClaim: "groups" };
   await admin.ask("PUT", "/access/issuers?name=idp", issuer);
   const ids = Array.from({ length: 200 }, () => randomUUID());
@@ -130,7 +130,7 @@ it("a token with 200 groups gives a short ticket URL that keeps the relevant per
   for (const stream of streams) await stream.ended();
 });
 
-it("withdrawing a signing key invalidates the tickets issued for its tokens, also after a restart", async () => {
+it("removing a JWT signing key invalidates the stream tickets issued for its tokens, also after a restart", async () => {
   const provider = await startProvider([RSA]);
   const first = await autoClose(startTestNode());
   const owner = await Admin.close(first.url);
@@ -152,7 +152,7 @@ it("withdrawing a signing key invalidates the tickets issued for its tokens, als
   await follow(newer.replace(first.url, second.url));
 });
 
-it("the first ticket on a node without users disconnects no client, and survives a restart", async () => {
+it("issuing the first stream ticket on a node without users disconnects no client, and the ticket survives a restart", async () => {
   const first = await autoClose(startTestNode());
   const client = await mqttAt(`mqtt://127.0.0.1:${first.mqttPort}`);
   const plain = await follow(`${first.url}/stream?topic=news`);

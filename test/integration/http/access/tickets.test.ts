@@ -1,4 +1,4 @@
-/** Tests POST /tickets, and what a ticket URL does and does not give access to. */
+/** Tests POST /tickets, which issues a URL that opens one stream without a login, and what that URL gives access to. */
 import { describe, expect, it } from "vitest";
 import type { AccessChange } from "../../../../src/base/access/model.js";
 import { autoClose } from "../../../support/cleanup.js";
@@ -54,8 +54,8 @@ async function publish(host: Host, ...topics: string[]): Promise<void> {
 
 const topicsOf = ({ data }: StreamClient): string[] => data.map((text) => JSON.parse(text).topic);
 
-describe("a ticket URL", () => {
-  it("streams exactly its filters, and resumes after a reconnect", async () => {
+describe("a stream ticket's URL", () => {
+  it("streams only the ticket's filters, and resumes after a reconnect", async () => {
     const host = await closedHost(RULES);
     const { url } = await ticketOf(host, ANN, { topics: ["ann/+/a", "ann/b c&topic=é/#"] });
     expect(url).toMatch(new RegExp(`^${host.url}/stream\\?ticket=[\\w.-]{1,300}$`));
@@ -101,7 +101,7 @@ describe("a ticket URL", () => {
   });
 
   it.each([[[]], [["*"]], [["https://named.example"]]])(
-    "and its errors can be read from any origin, with --cors-origins %j",
+    "can be read from any origin, even if it returns an error, with --cors-origins %j",
     async (corsOrigins: string[]) => {
       const host = await closedHost(RULES, { corsOrigins });
       const { url, get } = await ticketOf(host, ANN);
@@ -131,7 +131,7 @@ describe("a ticket URL", () => {
     [{ forwarded: 'for=x;host="[::1]:81";proto=https, host=inner;proto=http' }, "https://[::1]:81"],
     [{ "x-forwarded-host": 'a.example/"><', "x-forwarded-proto": "javascript" }, "http://HOST"],
     [{ origin: "https://named.example" }, "http://HOST"],
-  ])("requested with the headers %j begins with %s", async (headers, start) => {
+  ])("with the request headers %j gives a stream that begins with %s", async (headers, start) => {
     const host = await closedHost(RULES, { corsOrigins: ["https://named.example"] });
     const { url, value } = await ticketOf(host, { ...ANN, ...headers });
     expect(url).toBe(`${start.replace("HOST", new URL(host.url).host)}/stream?ticket=${value}`);
@@ -167,7 +167,7 @@ describe("a ticket is refused", () => {
     expect(await host.outcome(`${get}&ticket=${value}`)).toBe("invalid_request");
   });
 
-  it("with a filter or a presence that the holder adds, even if its user has the permission", async () => {
+  it("if the client adds a filter or a presence to the URL, even one that the ticket's user is allowed", async () => {
     const host = await closedHost(RULES);
     const plain = await ticketOf(host, ANN);
     const fixed = await ticketOf(host, ANN, { presence: { topic: "online/ann", info: "Ann", grace: 0 } });
@@ -261,7 +261,7 @@ describe("a ticket and its stream end", () => {
     expect(await host.outcome(get)).toBe(code);
   });
 
-  it("when its own cookie is logged out, while the user's other tickets stay valid", async () => {
+  it("when the login that issued the ticket logs out, while the user's other tickets stay valid", async () => {
     const host = await closedHost(RULES);
     const cookie = await cookieOf(host, ANN);
     const [ended, other] = [await ticketOf(host, cookie), await ticketOf(host, await cookieOf(host, ANN))];
@@ -272,7 +272,7 @@ describe("a ticket and its stream end", () => {
     await follow(other.url);
   });
 
-  it("on a node without users, when it expires or the first user is created", async () => {
+  it("on a node without users, when the ticket expires or the first user is created", async () => {
     const host = await openHost();
     const [brief, { url, get }] = await Promise.all([
       ticketOf(host, {}, { ...NEWS, expiresSeconds: 1 }),
@@ -350,20 +350,23 @@ describe("/login", () => {
     [{ origin: "http://pages.example", "x-forwarded-host": "broker.pages.example:8080" }, false],
     [{ origin: "http://127.0.0.1:5173" }, false],
     [{}, false],
-  ])("for %j, warns that the cookie will not be sent: %s", async (headers, warns) => {
-    const corsOrigins = ["https://pages.example", "http://pages.example", "http://127.0.0.1:5173"];
-    for (const host of [await closedHost([], { corsOrigins }), await openHost({ corsOrigins })])
-      for (const line of ["POST /login", "GET /login"]) {
-        const { status, json } = await host.ask(line, { ...ANN, ...headers });
-        expect([status, /not send the login cookie.*POST \/tickets/.test(json.warning)]).toEqual([
-          200,
-          warns,
-        ]);
-      }
-  });
+  ])(
+    "with the headers %j, warns that the browser will not send the login cookie back: %s",
+    async (headers, warns) => {
+      const corsOrigins = ["https://pages.example", "http://pages.example", "http://127.0.0.1:5173"];
+      for (const host of [await closedHost([], { corsOrigins }), await openHost({ corsOrigins })])
+        for (const line of ["POST /login", "GET /login"]) {
+          const { status, json } = await host.ask(line, { ...ANN, ...headers });
+          expect([status, /not send the login cookie.*POST \/tickets/.test(json.warning)]).toEqual([
+            200,
+            warns,
+          ]);
+        }
+    },
+  );
 
   it.each([[[]], [["*"]]])(
-    "suggests tickets when it refuses a foreign origin, with --cors-origins %j",
+    "refuses a page of another origin and suggests stream tickets instead, with --cors-origins %j",
     async (corsOrigins: string[]) => {
       const host = await closedHost([], { corsOrigins });
       const { json } = await host.ask("POST /login", { ...ANN, ...ELSEWHERE });

@@ -15,10 +15,10 @@ export interface ConnectOptions {
   readonly rest?: string;
 }
 
-/** Request Problem Information 0 (3.1.2.11.7). It turns off reason strings, so that the bytes of errors are predictable. */
+/** The property Request Problem Information = 0 (3.1.2.11.7). It turns off reason strings, so that error packets are predictable. */
 const NO_WORDS = "17 00";
 
-/** CONNECT (3.1). */
+/** Builds a CONNECT packet (3.1). */
 export function connectPacket(id: string, options: ConnectOptions = {}): Buffer {
   const { flags = 0x02, keepAlive = 0, properties: asked = "", rest = "" } = options;
   const head = Buffer.from([5, flags, keepAlive >> 8, keepAlive & 255]);
@@ -28,7 +28,7 @@ export function connectPacket(id: string, options: ConnectOptions = {}): Buffer 
 /** The limits in every CONNACK of this server: Receive Maximum, Maximum Packet Size and Topic Alias Maximum (3.2.2.3). */
 const LIMITS = { receiveMax: "21 ff ff", packetBytesMax: "27 0f ff ff ff", topicAliasMax: "22 00 40" };
 
-/** Builds a successful CONNACK (3.2). `first`, `middle` and `last` insert further properties in the server's order. */
+/** Builds a successful CONNACK (3.2). Extra properties go in `first`, `middle` or `last`, to match the server's order. */
 export function connack(sessionPresent: 0 | 1, { first = "", middle = "", last = "" } = {}): Buffer {
   const { receiveMax, packetBytesMax, topicAliasMax } = LIMITS;
   const all = `${first} ${receiveMax} ${packetBytesMax} ${middle} ${topicAliasMax} ${last}`;
@@ -43,11 +43,11 @@ export async function connected(port: number, id: string, options: ConnectOption
   return client;
 }
 
-/** A session that lasts for an hour. */
+/** The CONNECT options for a persistent session that lasts an hour. */
 export const KEPT: ConnectOptions = { flags: 0x00, properties: "11 00 00 0e 10" };
 
 export interface PublishOptions {
-  /** A packet id makes it QoS 1, unless `qos` says otherwise. */
+  /** The packet id. Giving one makes the publish QoS 1, unless `qos` says otherwise. */
   readonly id?: number;
   readonly qos?: 0 | 1 | 2;
   readonly retain?: boolean;
@@ -55,7 +55,7 @@ export interface PublishOptions {
   readonly properties?: string;
 }
 
-/** PUBLISH (3.3), as it is sent in either direction. */
+/** Builds a PUBLISH packet (3.3), which has the same format in both directions. */
 export function publishPacket(topic: string, payload: string | Buffer, options: PublishOptions = {}): Buffer {
   const { id = 0, qos = id === 0 ? 0 : 1, retain = false, dup = false, properties: own = "" } = options;
   const first = 0x30 | (dup ? 8 : 0) | (qos << 1) | (retain ? 1 : 0);
@@ -63,7 +63,7 @@ export function publishPacket(topic: string, payload: string | Buffer, options: 
   return packet(first, text(topic), ...idBytes, properties(own), Buffer.from(payload));
 }
 
-/** SUBSCRIBE (3.8); each filter with its options. */
+/** Builds a SUBSCRIBE packet (3.8) from filters and their options. */
 export function subscribePacket(
   id: number,
   filters: readonly (readonly [filter: string, options: number])[],
