@@ -52,7 +52,7 @@ export function describeHolds(name: string, start: () => Promise<MessageStoreUnd
       expect(await left(store)).toEqual([7, 8]);
     });
 
-    it("asks for holds only if something would be removed, and only for the affected topics", async () => {
+    it("asks which messages are held only for topics from which it would remove something", async () => {
       const { store } = await filled();
       const asked: ReadonlyMap<number, number>[] = [];
       const holds: Holds = async (wouldGo) => {
@@ -74,7 +74,7 @@ export function describeHolds(name: string, start: () => Promise<MessageStoreUnd
       expect(await left(store)).toEqual([]);
     });
 
-    it("removes no message that was appended after it asked for holds", async () => {
+    it("removes no message that was appended after it asked which messages are held", async () => {
       const { store, stream } = await filled();
       const topic = () => ({ ...FOREVER, bytes: 10 });
       const holds: Holds = async () => {
@@ -88,7 +88,7 @@ export function describeHolds(name: string, start: () => Promise<MessageStoreUnd
       expect(await left(store)).toEqual([8, 9]);
     });
 
-    it("removes no more than it asked about, even if the store has grown meanwhile", async () => {
+    it("removes only messages that it has checked with the readers, even if the store has grown meanwhile", async () => {
       const { store, stream } = await filled();
       let asked = 0;
       const holds: Holds = async (wouldGo) => {

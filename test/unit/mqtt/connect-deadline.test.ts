@@ -34,7 +34,7 @@ it("a connection that sends nothing times out after 30 seconds", () => {
   expect(clock.nextTimerMs).toBeNull();
 });
 
-it("incoming bytes restart the timeout, up to five minutes in total", () => {
+it("each incoming byte restarts the CONNECT timeout, up to five minutes in total", () => {
   const { stream } = open("slow");
   for (let second = 25; second < 300; second += 25) {
     clock.advance(25_000);
@@ -47,7 +47,7 @@ it("incoming bytes restart the timeout, up to five minutes in total", () => {
   expect(over).toEqual(["slow"]);
 });
 
-it("above the limit on pending connections, the oldest time out after five seconds", () => {
+it("when too many connections await their CONNECT, the oldest ones time out after five seconds", () => {
   for (let index = 0; index < limits.handshakesMax + 2; index += 1) open(`stranger ${index}`);
   clock.advance(4_999);
   expect(over).toEqual([]);
@@ -60,7 +60,7 @@ it("above the limit on pending connections, the oldest time out after five secon
   expect(pending.waiting).toBe(0);
 });
 
-it("a cancelled deadline removes its listener and never fires", () => {
+it("a cancelled CONNECT timeout never fires, and stops listening to the socket", () => {
   const { stream, deadline } = open("known");
   deadline.cancel();
   deadline.cancel();

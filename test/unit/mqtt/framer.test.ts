@@ -35,7 +35,7 @@ describe("complete packets", () => {
     ["two packets", Buffer.concat([packet(0xc0), packet(0x40, Buffer.from([0, 1]))]), ["c0 ", "40 0001"]],
     ["a non-minimal Remaining Length", Buffer.from([0x40, 0x82, 0x00, 0, 1]), ["40 0001"]],
   ];
-  it.each(rows)("are framed from a chunk with %s", (_what, bytes, frames) => {
+  it.each(rows)("are split out of a chunk with %s", (_what, bytes, frames) => {
     const log: Log = { headers: [], frames: [] };
     framerInto(log).push(bytes);
     expect(log.frames).toEqual(frames);
@@ -53,7 +53,7 @@ describe("complete packets", () => {
   });
 });
 
-it("any chunking yields the same packets, and each header is checked once", () => {
+it("the same packets are found however the byte stream is split into chunks", () => {
   const packets = fc.array(fc.tuple(fc.integer({ min: 0x10, max: 255 }), fc.uint8Array({ maxLength: 300 })), {
     minLength: 1,
     maxLength: 12,
@@ -129,11 +129,11 @@ describe("when only a packet's prefix is wanted", () => {
   });
 });
 
-describe("a header is refused before anything is buffered", () => {
+describe("a packet is refused before its body is buffered", () => {
   it.each([
     ["in one chunk", [Buffer.from([0x10, 0xff, 0xff, 0xff, 0x7f])]],
     ["byte by byte", [0x10, 0xff, 0xff, 0xff, 0x7f].map((byte) => Buffer.from([byte]))],
-  ])("above the size limit, %s", (_how, chunks) => {
+  ])("if it exceeds the size limit, %s", (_how, chunks) => {
     const framer = framerInto({ headers: [], frames: [] }, 1_000);
     expect(() => {
       for (const chunk of chunks) framer.push(chunk);
@@ -143,7 +143,7 @@ describe("a header is refused before anything is buffered", () => {
   it.each([
     ["in one chunk", [Buffer.from([0x30, 0x80, 0x80, 0x80, 0x80])]],
     ["byte by byte", [0x30, 0x80, 0x80, 0x80, 0x80].map((byte) => Buffer.from([byte]))],
-  ])("with a Remaining Length of more than four bytes (2.2.3), %s", (_how, chunks) => {
+  ])("if its Remaining Length has more than four bytes (2.2.3), %s", (_how, chunks) => {
     const framer = framerInto({ headers: [], frames: [] });
     expect(() => {
       for (const chunk of chunks) framer.push(chunk);
@@ -189,7 +189,7 @@ describe("a framer paused between packets", () => {
           const all = Buffer.concat(bodies.map((body) => packet(0x30, Buffer.from(body))));
           for (const chunk of split(all, cuts)) {
             framer.push(chunk);
-            // Every second pause lasts until after the next chunk.
+            // On every second packet, stay paused until the next chunk has arrived.
             if (frames.length % 2 === 0) continue;
             while (isHeld) {
               isHeld = false;

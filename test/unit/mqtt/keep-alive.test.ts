@@ -19,7 +19,7 @@ function create(keepAliveSeconds: number): {
   return { clock, keepAlive, silences, paused };
 }
 
-it("the timeout fires once, after 1.5 times the keep-alive (MQTT-3.1.2-24)", () => {
+it("the keep-alive timeout fires once, after 1.5 times the keep-alive interval (MQTT-3.1.2-24)", () => {
   const { clock, silences } = create(2);
   clock.advance(2_999);
   expect(silences).toEqual([]);
@@ -27,7 +27,7 @@ it("the timeout fires once, after 1.5 times the keep-alive (MQTT-3.1.2-24)", () 
   expect(silences).toEqual([3_000]);
 });
 
-it("each packet restarts the timeout", () => {
+it("each packet restarts the keep-alive timeout", () => {
   const { clock, keepAlive, silences } = create(2);
   for (let i = 0; i < 10; i += 1) {
     clock.advance(1_000);
@@ -37,7 +37,7 @@ it("each packet restarts the timeout", () => {
   expect(silences).toEqual([13_000]);
 });
 
-it("the timeout does not fire while the server has paused reading", () => {
+it("the keep-alive timeout does not fire while the server has paused reading", () => {
   const { clock, silences, paused } = create(2);
   paused.is = true;
   clock.advance(10_000);
@@ -55,7 +55,7 @@ it("stopping the keep-alive cancels its timer", () => {
   expect(clock.nextTimerMs).toBeNull();
 });
 
-it("a thousand clients share one timer", () => {
+it("the keep-alive timeouts of a thousand clients share one timer", () => {
   const clock = new ManualClock();
   const after = vi.spyOn(clock, "after");
   const timer = new KeepAliveTimer(clock);

@@ -66,7 +66,7 @@ describe("acknowledgements", () => {
     expect(window.isEmpty).toBe(true);
   });
 
-  it("are not sent for QoS 0 or a rejected 3.1.1 publish, and only stored messages are counted", () => {
+  it("are not sent for a QoS 0 publish or a rejected MQTT 3.1.1 publish", () => {
     const { window, refused } = create();
     window.open(0, 0, 5)(PUBLISHED);
     window.open(Puback, 1, 6)(FAILED);
@@ -93,7 +93,7 @@ describe("acknowledgements", () => {
 });
 
 describe("with QoS 2", () => {
-  it("PUBREC, PUBACK and PUBCOMP share one order, and PUBCOMP does not count as a message", () => {
+  it("PUBREC, PUBACK and PUBCOMP are sent in the order of the packets that they answer", () => {
     const { window } = create();
     const settles = ([Pubrec, Puback, Pubcomp] as const).map((type, i) => window.open(type, i + 1, 3));
     for (const settle of settles.slice(0, 2)) settle(PUBLISHED);
@@ -155,7 +155,7 @@ it("sent acknowledgements are garbage collected even if the window is never empt
   expect(window.isEmpty).toBe(false);
 });
 
-describe("the publish window", () => {
+describe("the window of a client's unacknowledged publishes", () => {
   it("is full at its message limit, and has capacity again at half of it", () => {
     const { window } = create(4);
     const settles = [1, 2, 3, 4].map((id) => window.open(Puback, id, 0));
@@ -180,7 +180,7 @@ describe("the publish window", () => {
   });
 });
 
-it("the window requests a flush when a publish completes", () => {
+it("the publish window asks to send its acknowledgements when a publish completes", () => {
   const { window, asked } = create();
   const settle = window.open(Puback, 1, 1);
   expect(asked()).toBe(0);

@@ -25,12 +25,12 @@ it.each([
   ["a\uffff", "malformed_packet"],
   ["$SYS/a", null],
   ["a".repeat(1_025), null],
-])("the topic %j has the same result when uncached and when cached", (topic, wanted) => {
+])("the topic name %j decodes the same way with and without a cache hit", (topic, wanted) => {
   const cache = new TopicCache();
   expect([1, 2].map(() => answer(cache, Buffer.from(topic)))).toEqual([wanted, wanted]);
 });
 
-it("a cached name is unaffected by later changes to the source buffer", () => {
+it("a cached topic name is unaffected by later changes to the source buffer", () => {
   const cache = new TopicCache();
   const chunk = Buffer.from("a/b a/b");
   expect(cache.read(chunk, 0, 3)).toBe("a/b");
@@ -39,7 +39,7 @@ it("a cached name is unaffected by later changes to the source buffer", () => {
   expect(cache.read(chunk, 0, 3)).toBe("c/b");
 });
 
-it("a warm cache returns the same result as an empty one for any bytes", () => {
+it("a filled topic name cache decodes any bytes the same way as an empty cache", () => {
   const cache = new TopicCache();
   const bytes = fc.oneof(
     fc.uint8Array({ maxLength: 6 }),
@@ -53,7 +53,7 @@ it("a warm cache returns the same result as an empty one for any bytes", () => {
   );
 });
 
-it("a known name is not matched by its Latin-1 bytes, an empty topic or a different topic", () => {
+it("the topic name cache never returns the previous topic for Latin-1 bytes, an empty name or a different name", () => {
   const cache = new TopicCache();
   expect(() => cache.read(Buffer.from("praça", "latin1"), 0, 5, "praça")).toThrow("not UTF-8");
   expect(() => cache.read(Buffer.alloc(0), 0, 0, "")).toThrow("without a topic name");

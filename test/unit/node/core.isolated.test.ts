@@ -95,7 +95,7 @@ async function becomeMemberOf(voters: readonly string[]): Promise<void> {
 describe("a node without a peer port", () => {
   const alone = { peerHost: null, peerPort: null };
 
-  test("whose directory belongs to a cluster does not start: it names the members and the flags", async () => {
+  test("refuses to start on a cluster member's directory, and names the flags that it needs", async () => {
     const first = await startNode(configOf(alone), { logger: silentLogger });
     await first.stop();
     await becomeMemberOf(["1", "2", "3"]);
@@ -118,7 +118,7 @@ describe("a node without a peer port", () => {
   });
 });
 
-test("a pending start keeps the process alive until it settles", async () => {
+test("the process stays alive until the node's start has succeeded or failed", async () => {
   const timers = (): number => process.getActiveResourcesInfo().filter((kind) => kind === "Timeout").length;
   const timersBefore = timers();
   const lifecycle = new Lifecycle(systemClock);

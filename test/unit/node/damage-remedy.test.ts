@@ -30,6 +30,6 @@ test.each<[string, string]>([
   expect(message).toContain(documented[0]);
 });
 
-test("the member_wiped refusal says that an older copy of the directory will not work", () => {
+test("the member_wiped error explains that restoring an older copy of the data directory will not help", () => {
   expect(refusalText("member_wiped")).toMatch(/no older copy of it, or remove the member/);
 });

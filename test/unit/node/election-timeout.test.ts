@@ -10,7 +10,7 @@ test.each([
   [1_010, 21, 1_010],
   [10_000, 200, 10_000],
 ])(
-  "an election timeout of %i ms is %i heartbeats, and lets a link be silent for %i ms",
+  "an election timeout of %i ms equals %i heartbeats, and allows a peer link to be silent for %i ms",
   (timeoutMs, electionTicks, silenceMs) => {
     const config = { ...defaultConfig(), electionTimeoutMs: timeoutMs };
     expect(raftLimits(config, 0)).toMatchObject({ tickMs: 50, heartbeatTicks: 1, electionTicks });

@@ -1,4 +1,4 @@
-/** The decisions of a node with `--auto-replace` and no data, given the handshakes that it sees. */
+/** Tests what a node with `--auto-replace` and no data decides to do, based on its handshakes with peers. */
 import { expect, test } from "vitest";
 import type { InboundDial, PeerIdentity, ProbeResult } from "../../../cluster/transport/handshake.js";
 import { silentLogger } from "../../../src/base/runtime/logger.js";
@@ -89,24 +89,27 @@ test.each<[string, Partial<ServeConfig>, Handshake[], string]>([
   ],
   ["its join is refused", JOINER, [], "join_refused"],
   ["its join is refused and a member dials it", JOINER, [dial("1", "old")], "waits"],
-])("an empty node makes the expected decision if %s", async (_name, config, handshakes, outcome) => {
-  expect(await start(config)(handshakes)).toBe(outcome);
-});
+])(
+  "a node without data decides whether to found a cluster, wait or fail when %s",
+  async (_name, config, handshakes, outcome) => {
+    expect(await start(config)(handshakes)).toBe(outcome);
+  },
+);
 
-test("an outdated handshake with another empty founder does not count towards bootstrapping", async () => {
+test("a node without data does not found a cluster based on an outdated handshake with another empty node", async () => {
   const see = start(FOUNDERS);
   await see([empty("2")]);
   await see([]);
   expect(await see([empty("3")])).toBe("waits");
 });
 
-test("a member that still counts as alive just after its crash is not treated as a duplicate", async () => {
+test("a wiped node that restarts before its peers notice the crash waits, instead of failing as a duplicate", async () => {
   const see = start(FOUNDERS);
   await see([running("2", "member_exists")], REDIAL_MS);
   expect(await see([running("2", "member_wiped")])).toBe("waits");
 });
 
-test("a founder remembers across a restart that it has lost its data", async () => {
+test("a founding member remembers across a restart that it has lost its data", async () => {
   const disk = { hasMarker: false };
   await start(FOUNDERS, disk)([dial("1", "old")], 5);
   expect(await start(FOUNDERS, disk)([empty("2"), empty("3")])).toBe("waits");

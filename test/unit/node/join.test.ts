@@ -56,7 +56,7 @@ afterEach(async () => {
   await new Promise((resolve) => server.close(resolve));
 });
 
-test("a join posts the node's identity, and returns the cluster id and the members", async () => {
+test("a request to join a cluster sends the node's identity, and returns the cluster id and the members", async () => {
   answers = [json(201, { ...TICKET, andMore: "of a newer release" })];
   expect(await joinCluster(url, MEMBER, silentLogger)).toEqual(TICKET);
   expect(requests).toEqual([
@@ -69,7 +69,7 @@ test("a join posts the node's identity, and returns the cluster id and the membe
 });
 
 test.each(["", "/", "/behind/a/proxy", "/behind/a/proxy/"])(
-  "a join appends its route to the base path %j",
+  "a request to join a cluster appends its route to the URL's base path %j",
   async (path) => {
     answers = [json(201, TICKET)];
     await joinCluster(`${url}${path}`, { ...MEMBER, wantsVote: false }, silentLogger);
@@ -78,7 +78,7 @@ test.each(["", "/", "/behind/a/proxy", "/behind/a/proxy/"])(
   },
 );
 
-test("a join is retried after no_leader, a dropped connection and change_pending", async () => {
+test("a request to join a cluster is retried after no_leader, change_pending or a dropped connection", async () => {
   answers = [
     problem(503, "no_leader"),
     (response) => response.destroy(),
@@ -95,7 +95,7 @@ test.each([
   ["a request that is not valid", problem(400, "invalid_request"), "invalid_request"],
   ["a server that is not a node", json(404, { message: "nothing here" }), "http_404"],
   ["a malformed response", json(200, { welcome: true }), "http_200"],
-])("a join fails without a retry for %s", async (_what, answer, text) => {
+])("a request to join a cluster fails without a retry for %s", async (_what, answer, text) => {
   answers = [answer];
   const joined = joinCluster(url, MEMBER, silentLogger);
   await expect(joined).rejects.toMatchObject({ code: "join_refused" });

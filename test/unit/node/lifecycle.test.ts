@@ -21,7 +21,7 @@ test("a starting node is not ready, but accepts commands from its own components
   expect(lifecycle.refusal()).toBeNull();
 });
 
-test("a node stays ready during a short election, and refuses with no_leader once that lasts too long", () => {
+test("a node stays ready during a short election, but rejects requests with no_leader during a long one", () => {
   lifecycle.phase = "serving";
   lifecycle.setLeader("2");
   clock.advance(60_000);
@@ -42,7 +42,7 @@ test("a node that never had a leader counts the leaderless time from its start",
   expect(lifecycle.refusal()).toBe("no_leader");
 });
 
-test("each leaderless period is timed separately", () => {
+test("the time without a leader is counted from zero each time the node loses its leader", () => {
   lifecycle.phase = "serving";
   for (let nth = 0; nth < 5; nth += 1) {
     lifecycle.setLeader("");
@@ -60,7 +60,7 @@ test("a draining node is not ready, but still accepts its clients' commands", ()
   expect(lifecycle.refusal()).toBeNull();
 });
 
-test("after a failure, a node keeps the first error and refuses with shutting_down, even with a leader", async () => {
+test("a failed node rejects requests with shutting_down, and remembers its first error", async () => {
   lifecycle.phase = "serving";
   lifecycle.setLeader("1");
   const first = new Error("the disk is gone");
@@ -75,7 +75,7 @@ test("after a failure, a node keeps the first error and refuses with shutting_do
   });
 });
 
-test("a stop request aborts a starting node, and does not change the phase of a serving one", async () => {
+test("a stop request aborts a node's startup, but leaves a running node's lifecycle state unchanged", async () => {
   lifecycle.stopAsked();
   expect(await lifecycle.failed).toBeInstanceOf(StoppedEarly);
   const other = new Lifecycle(clock);

@@ -81,15 +81,18 @@ describe("a group of one", () => {
       TICKET,
       "1=h1:7001,4=127.0.0.1:7004",
     ],
-  ])("without a peer port, whose node %s", (_what, voters, ticket, told) => {
-    const { side } = sideOf({ nodeId: "5" }, { ticket });
-    const members = Object.fromEntries(
-      voters.map((id) => [id, { peer: `h${id}:1`, tag: "", wantsVote: true }]),
-    );
-    const check = () => side.assertReaches({ voters, roster: { clusterId: "c", members, removed: [] } });
-    if (told === null) expect(check).not.toThrow();
-    else expect(check).toThrow(`--initial-cluster ${told}, or`);
-  });
+  ])(
+    "checks its membership at startup if it has no peer port: a node that %s",
+    (_what, voters, ticket, told) => {
+      const { side } = sideOf({ nodeId: "5" }, { ticket });
+      const members = Object.fromEntries(
+        voters.map((id) => [id, { peer: `h${id}:1`, tag: "", wantsVote: true }]),
+      );
+      const check = () => side.assertReaches({ voters, roster: { clusterId: "c", members, removed: [] } });
+      if (told === null) expect(check).not.toThrow();
+      else expect(check).toThrow(`--initial-cluster ${told}, or`);
+    },
+  );
 
   test("with a peer port records its address, so that it can grow", async () => {
     const { side } = sideOf({ peerHost: "127.0.0.1", peerPort: 7005, nodeId: "5" });
@@ -116,7 +119,7 @@ describe("a group of one", () => {
   });
 });
 
-describe("founders", () => {
+describe("the founding members of a cluster", () => {
   test("create the same first entry, whatever the order of --initial-cluster", async () => {
     const [one, two] = await Promise.all([
       sideOf({ nodeId: "1", initialCluster: FOUNDERS }).side.origin(),
@@ -179,7 +182,7 @@ describe("a joining node", () => {
     ["4", "127.0.0.1:7004"],
   ]);
 
-  test("requests to join, stores the response, and founds no cluster", async () => {
+  test("stores the response to its join request, and does not found a cluster of its own", async () => {
     const { url } = await cluster();
     const { side, kept } = sideOf(joining(url));
     expect(await side.origin()).toEqual({ peer: "127.0.0.1:7004", founding: null, contacts });

@@ -47,7 +47,7 @@ it.each([
   ["collection", { runningMs: 60, collectingMs: 290 }],
   ["processor", { runningMs: 40, collectingMs: 290, waitingMs: 260 }],
   ["suspended", { runningMs: 30, waitingMs: 10 }],
-])("a stall's cause is %s for %o", async (cause, parts) => {
+])("an event loop stall is attributed to %s for the measurements %o", async (cause, parts) => {
   const { lines, metrics, stall } = script();
   stall(99, { runningMs: 99 });
   stall(300, parts);
@@ -85,7 +85,7 @@ it("a stall's log line names the job whose single step took most of the stall", 
   expect(lines.map(({ job }) => job)).toEqual(["MQTT packets", undefined]);
 });
 
-it("each event loop delay appears in one scrape, and that of an idle loop only in the maximum", async () => {
+it("an event loop delay appears in the next metrics scrape only", async () => {
   const { clock, metrics, load, stall } = script();
   const delays = async () => {
     const { text } = await metrics.expose();
@@ -103,7 +103,7 @@ it("each event loop delay appears in one scrape, and that of an idle loop only i
   expect(await delays()).toEqual(["0.00", "0.00", "2.50"]);
 });
 
-it("for a second after a long stall, unreadMs reports how long a request may have waited unread", () => {
+it("for a second after a long event loop stall, the node reports how long a request may have waited unread", () => {
   const { clock, sensor, stall } = script();
   stall(900);
   expect(sensor.unreadMs()).toBe(0);
@@ -129,7 +129,7 @@ it("a slow write is attributed to the disk only if the event loop kept running",
   expect(lines.map(({ cause }) => cause)).toEqual(["suspended", "suspended", "disk"]);
 });
 
-it("at most 20 stalls a minute are logged, but all are counted", async () => {
+it("at most 20 event loop stalls a minute are logged, but all are counted", async () => {
   const { clock, lines, metrics, stall } = script();
   for (let n = 0; n < 50; n += 1) stall(100);
   clock.advance(60_000);
@@ -137,7 +137,7 @@ it("at most 20 stalls a minute are logged, but all are counted", async () => {
   expect([lines.length, await metrics.values("stalls_total")]).toEqual([21, [0, 0, 0, 51, 0]]);
 });
 
-it("the sensor samples once a second when idle, and not at all after it is stopped", () => {
+it("the event loop stall sensor samples once a second when idle, and not at all after it is stopped", () => {
   const { clock, load, sensor } = script();
   expect(clock.nextTimerMs).toBe(20);
   load.share = 0.01;

@@ -55,14 +55,17 @@ describe("the store of client events", () => {
   it.each([
     ["refused", WRONG],
     ["admitted", ARRIVED],
-  ])("evicts only that address's clients when one address floods it with %s ids", (_, happening) => {
-    note("neighbour", happening, "10.0.0.2");
-    for (let at = 0; at < 5_000; at += 1) note(`made-up-${at}`, happening);
-    expect(["neighbour", "made-up-0", "made-up-4999"].map((id) => eventsOf(id).length)).toEqual([1, 0, 1]);
-    expect(events.bytes).toBeLessThanOrEqual(BYTES_MAX);
-  });
+  ])(
+    "evicts only clients from the flooding address when one address sends many %s client ids",
+    (_, happening) => {
+      note("neighbour", happening, "10.0.0.2");
+      for (let at = 0; at < 5_000; at += 1) note(`made-up-${at}`, happening);
+      expect(["neighbour", "made-up-0", "made-up-4999"].map((id) => eventsOf(id).length)).toEqual([1, 0, 1]);
+      expect(events.bytes).toBeLessThanOrEqual(BYTES_MAX);
+    },
+  );
 
-  it("keeps admitted clients when refused ids come from many addresses, and evicts the oldest refused ones", () => {
+  it("evicts refused clients before admitted ones when many addresses flood it", () => {
     note("lamp", ARRIVED);
     note("lamp", WRONG);
     for (let at = 0; at < 5_000; at += 1) note(`made-up-${at}`, WRONG, `10.1.${at >> 8}.${at & 255}`);
@@ -86,7 +89,7 @@ describe("the store of client events", () => {
   });
 });
 
-describe("the diagnosis", () => {
+describe("the diagnosis of a client's connection problem", () => {
   const session = { user: "u", kept: true, since: 0, expirySeconds: null, endsAt: null, inFlight: 0 };
   /** Returns the state and the diagnosis of client "it". `since` is when it connected to node 2, if it is connected. */
   function verdict(since?: number): string {
@@ -97,7 +100,7 @@ describe("the diagnosis", () => {
     return `${state}: ${diagnosis.reason}`;
   }
 
-  it("names the wrong password, and not the throttle that followed", () => {
+  it("names the wrong password, and not the login rate limit that followed", () => {
     note("it", WRONG);
     note("it", { kind: "connect_refused", code: "rate_limited" });
     expect(verdict()).toBe("refused: It could not connect because its password is wrong.");
@@ -121,7 +124,7 @@ describe("the diagnosis", () => {
     expect(verdict()).toBe("refused: One of its messages was refused because no grant allows it.");
   });
 
-  it("distinguishes two devices with one id from a single reconnect, and only while the takeovers continue", () => {
+  it("reports two devices with the same client id only while they keep disconnecting each other", () => {
     const takeOver = (host: string): void => {
       note("it", left("taken_over"), host);
       note("it", ARRIVED);

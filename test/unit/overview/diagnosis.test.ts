@@ -1,4 +1,4 @@
-/** The problems and the fault tolerance that follow from the members' views. */
+/** Tests how the cluster's problems and fault tolerance are derived from each member's view of the cluster. */
 import fc from "fast-check";
 import { describe, expect, it, test } from "vitest";
 import { catchUpProblems, diagnose } from "../../../src/services/overview/diagnosis.js";
@@ -119,12 +119,12 @@ test.each<[string, number, Faults, string]>([
   expect(listed(count, faults)).toBe(expected);
 });
 
-it("a learner neither adds to the tolerance nor reduces it when it is down", () => {
+it("a learner does not affect the cluster's fault tolerance, whether it is up or down", () => {
   expect(listed(4, {}, ["4"])).toBe("tolerates 1");
   expect(listed(4, { down: ["4"] }, ["4"])).toBe("tolerates 1, warning member_down 4");
 });
 
-it("a node that reaches no majority does not advise removing the others", () => {
+it("a node that cannot reach a majority does not advise removing the unreachable members", () => {
   const remedies = (down: string[]) =>
     diagnose(statusOf(3), viewsOf(3, { down })).problems.map(({ remedy }) => remedy);
   expect(remedies(["2"]).join()).toContain("cluster remove 2");
@@ -159,7 +159,7 @@ describe("the fault tolerance", () => {
     expect(toleranceOf(idsOf(count), viewsOf(count, faults)).summary).toBe(summary);
   });
 
-  it("is one less than the smallest set of failures that leaves no member with a majority", () => {
+  it("is one less than the fewest failures that leave no member able to reach a majority", () => {
     const cases = fc.integer({ min: 1, max: 7 }).chain((count) => {
       const ids = idsOf(count);
       const pairs = ids.flatMap((one, at) => ids.slice(at + 1).map((other) => `${one}-${other}`));

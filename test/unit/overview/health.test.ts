@@ -52,7 +52,7 @@ function sampled() {
   return { metrics, history, pass };
 }
 
-it("sustained overload refusals are a problem for up to a minute, while one burst and other codes are not", async () => {
+it("overload is reported as a problem only if requests keep being refused, and clears after a minute", async () => {
   const { metrics, history, pass } = sampled();
   await pass(MINUTE_MS, () => metrics.protocol("http").refused("not_found"));
   await pass(2 * STEP_MS, () => metrics.protocol("http").refused("overloaded"));
@@ -65,7 +65,7 @@ it("sustained overload refusals are a problem for up to a minute, while one burs
   expect(named(overloadProblems("1", history))).toBe("");
 });
 
-it("dropped messages are listed by reason for a minute, except those for offline sessions", async () => {
+it("dropped messages are reported as a problem for a minute, unless they were for offline sessions", async () => {
   const { metrics, history, pass } = sampled();
   const { dropped } = metrics.protocol("mqtt");
   await pass(STEP_MS, () => dropped("offline", 100));
@@ -78,7 +78,7 @@ it("dropped messages are listed by reason for a minute, except those for offline
   expect(named(droppedProblems("1", history))).toBe("");
 });
 
-it("a seventh leader change is a problem for five minutes, unless a rolling restart explains it", async () => {
+it("seven leader changes are reported as a problem for five minutes, unless a rolling restart explains them", async () => {
   const { metrics, history, pass } = sampled();
   const inClusterOf = (size: number) => named(leaderChangeProblems(statusOf(Array(size).fill({})), history));
   await pass(6 * STEP_MS, () => metrics.leaderChanges.inc());
@@ -93,17 +93,24 @@ it.each([
   ["most logins are never sent to it", 1, 0, "critical"],
   ["most logins get a response", 100, 0, "warning"],
   ["it has stopped failing", 1, 20_000, "warning"],
-])("a slow login service is judged by the last minute: %s", async (_title, accepted, ageMs, severity) => {
-  const { metrics, history, pass } = sampled();
-  let steps = 0;
-  metrics.totals("login_questions", "help", "outcome", () => [["accepted", accepted * steps]]);
-  metrics.totals("logins_unasked", "help", "reason", () => [["overloaded", 10 * steps]]);
-  await pass(STEP_MS, () => void steps++);
-  const problems = loginServiceProblems("1", { reason: "slow", ageMs, inRow: 0 }, history.events(MINUTE_MS));
-  expect([...problems]).toMatchObject([{ severity }]);
-});
+])(
+  "the login service is reported as slow based on the last minute only: %s",
+  async (_title, accepted, ageMs, severity) => {
+    const { metrics, history, pass } = sampled();
+    let steps = 0;
+    metrics.totals("login_questions", "help", "outcome", () => [["accepted", accepted * steps]]);
+    metrics.totals("logins_unasked", "help", "reason", () => [["overloaded", 10 * steps]]);
+    await pass(STEP_MS, () => void steps++);
+    const problems = loginServiceProblems(
+      "1",
+      { reason: "slow", ageMs, inRow: 0 },
+      history.events(MINUTE_MS),
+    );
+    expect([...problems]).toMatchObject([{ severity }]);
+  },
+);
 
-it("repeated stalls make a node busy for a minute, whether or not it is scraped, and one long pause does not", async () => {
+it("a node is reported as busy for a minute after repeated event loop stalls, but not after a single long pause", async () => {
   const [clock, metrics] = [new ManualClock(), createMetrics()];
   const times = () => ({ runningMs: 0, waitingMs: 0 });
   const meter = () => ({ activeMs: () => 0, times, collectingMs: () => 0, close: () => undefined });
@@ -143,7 +150,7 @@ it.each([
   ["it is down", [{}, { matchIndex: 1, alive: false }], {}, ""],
   ["a new leader does not know its progress", [{}, { matchIndex: 0 }], {}, ""],
 ])(
-  "a member that lacks entries is reported as falling behind depending on the cause: %s",
+  "a member that lacks entries is reported as falling behind only if the lag is large and lasting (case: %s)",
   (_title, members, more, expected) => {
     expect(named(fallingBehindProblems(statusOf(members, more)))).toBe(expected);
   },
@@ -177,7 +184,7 @@ describe("a cluster below the newest cluster version", () => {
     expect(named(clusterVersionProblems(9, new Map(reports)))).toBe(expected);
   });
 
-  it("is attributed to --max-cluster-version only once it has reached that limit", () => {
+  it("is blamed on --max-cluster-version only when the cluster version equals that flag's value", () => {
     const newest = NEWEST_CLUSTER_VERSION;
     expect(named(versionLimitProblems("1", newest - 2, newest - 1))).toBe("");
     expect(named(versionLimitProblems("1", newest - 1, newest - 1))).toBe("cluster_version_held 1");
@@ -227,7 +234,7 @@ describe("a consumer with work", () => {
   it.each([
     ["paused", { isPaused: true }, { isPaused: false }],
     ["without work", { size: 0 }, { size: 1 }],
-  ])("does not count the time that it was %s towards a stall", (_title, before, after) => {
+  ])("is not reported as stalled because of the time that it was %s", (_title, before, after) => {
     const { clock, apply, kinds } = watched();
     apply(before);
     clock.advance(2 * STALLED_MS);

@@ -28,7 +28,7 @@ function lose(name: string): void {
 
 const listed = () => edges.problems().map(({ node }) => node);
 
-it("a dead edge is listed for an hour", () => {
+it("the cluster overview lists a dead edge for an hour", () => {
   lose("edge-a");
   clock.advance(3_599_000);
   expect(listed()).toEqual(["edge-a"]);
@@ -36,7 +36,7 @@ it("a dead edge is listed for an hour", () => {
   expect(listed()).toEqual([]);
 });
 
-it("each edge that connects replaces one dead edge", () => {
+it("each newly connected edge removes one dead edge from the overview", () => {
   lose("edge-a");
   lose("edge-b");
   connect("edge-c");
@@ -52,14 +52,14 @@ it("an edge that was restarted before its death was noticed is not listed", () =
   expect(listed()).toEqual([]);
 });
 
-it("an edge that connected long before is no replacement", () => {
+it("an edge that connected long before another died does not count as its replacement", () => {
   connect("edge-c");
   clock.advance(60_000);
   lose("edge-a");
   expect(listed()).toEqual(["edge-a"]);
 });
 
-it("members and workers are not listed", () => {
+it("dead members and worker processes are not listed as dead edges", () => {
   lose("1");
   lose("worker-1-1-x");
   expect(listed()).toEqual([]);

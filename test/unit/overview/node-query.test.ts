@@ -2,7 +2,7 @@ import { expect, it } from "vitest";
 import * as z from "zod";
 import { type NodeLinks, NodeQuery } from "../../../src/services/overview/node-query.js";
 
-it("a query to all nodes collects the responses, and lists the nodes that fail or respond in the wrong format", async () => {
+it("a query to all nodes returns their responses, and lists the nodes that gave no valid response", async () => {
   let served = (_question: unknown): Promise<unknown> => Promise.reject(new Error("nothing is served"));
   const links: NodeLinks = {
     self: () => "self",

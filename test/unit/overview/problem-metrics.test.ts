@@ -12,7 +12,7 @@ const settle = () => new Promise((resolve) => setImmediate(resolve));
 
 function member() {
   const [clock, metrics] = [new ManualClock(), createMetrics()];
-  /** One resolve function for each query to the cluster. */
+  /** Holds one function per query to the cluster. The test calls it to deliver that query's result. */
   const asked: ((problems: readonly OverviewProblem[]) => void)[] = [];
   const problems = () => new Promise<readonly OverviewProblem[]>((resolve) => asked.push(resolve));
   registerProblemMetrics(metrics, { problems, ownProblems: async () => [] }, { self: () => "1" }, clock);
@@ -25,7 +25,7 @@ function member() {
   return { clock, asked, scrape };
 }
 
-it("both gauges and all scrapes within a second share one query, and a resolved problem loses its series", async () => {
+it("metrics scrapes within one second share a single query for the cluster's problems", async () => {
   const { clock, asked, scrape } = member();
   const expected = [
     'jangada_problems{kind="disk_full",severity="critical"} 2',
@@ -37,7 +37,7 @@ it("both gauges and all scrapes within a second share one query, and a resolved 
   expect(await scrape(() => asked[1]!([]))).toEqual([]);
 });
 
-it("a scrape does not wait for a silent node, and the next one has the late result", async () => {
+it("a metrics scrape does not wait for a slow node, and the next scrape includes that node's problems", async () => {
   const { clock, asked, scrape } = member();
   const giveUp = (): void => clock.advance(500);
   expect([await scrape(giveUp), await scrape(giveUp), asked.length]).toEqual([[], [], 1]);
@@ -47,7 +47,7 @@ it("a scrape does not wait for a silent node, and the next one has the late resu
   expect(await scrape(giveUp)).toEqual(['jangada_problems{kind="disk_full",severity="critical"} 1']);
 });
 
-it("a result whose computation spanned a long process pause is recomputed after two minutes", async () => {
+it("a cached metric is recomputed after two minutes, even if a process pause made its computation look slow", async () => {
   const clock = new ManualClock();
   let counts = 0;
   const read = forScrapes(clock, 0, async () => {

@@ -28,7 +28,7 @@ test.each<[string, number, Faults, string | undefined]>([
   ["a member that handed over long ago may lead again", 3, { views: { 2: { handedOverMs: 4e6 } } }, "2"],
   ["a member that is starting is skipped", 3, { views: { 2: { runningMs: 1, starting: "waiting" } } }, "3"],
   ["nothing moves if it would cut off a member", 3, { cut: ["2-3"] }, undefined],
-])("choosing a successor for a slow leader: %s", (_title, count, faults, expected) => {
+])("a leader with a slow disk picks a successor: %s", (_title, count, faults, expected) => {
   const views = viewsOf(count, { ...faults, views: { 1: SLOW, ...faults.views } });
   expect(successorOf("1", idsOf(count), views, () => true)).toBe(expected);
 });

@@ -40,12 +40,12 @@ function stage() {
   };
 }
 
-it("a node without workers sends no query", async () => {
+it("a node without worker processes sends no query for their statistics", async () => {
   const { node, asked } = stage();
   expect([await node.gather(), asked]).toEqual([null, []]);
 });
 
-it("the counters of dead workers are kept, and their gauges are dropped", async () => {
+it("a dead worker process still counts in the node's counters, but not in its gauges", async () => {
   const { node, worker, running } = stage();
   for (let life = 1; life <= 50; life += 1) {
     running.clear();
@@ -54,7 +54,7 @@ it("the counters of dead workers are kept, and their gauges are dropped", async 
   }
 });
 
-it("a frozen worker contributes its previous statistics, and is counted once when it recovers", async () => {
+it("a frozen worker process contributes its last known statistics, and is not counted twice when it recovers", async () => {
   const { node, worker, running, frozen, clock } = stage();
   const name = "worker-1-1-tag";
   worker(name, 10);
@@ -70,7 +70,7 @@ it("a frozen worker contributes its previous statistics, and is counted once whe
   expect(await node.gather()).toEqual({ counters: { sent: 12 }, gauges: { clients: 1 } });
 });
 
-it("each worker metric is summed, maximized or taken from the node alone, and labels are escaped", async () => {
+it("a node combines each metric with its worker processes' values as a sum, a maximum or its own value alone", async () => {
   const { clock, linksOf, running } = stage();
   const processOf = (name: string, value: number) => {
     const metrics = createMetrics();
@@ -101,7 +101,7 @@ it("each worker metric is summed, maximized or taken from the node alone, and la
   expect(lines.filter((line) => line.startsWith("jangada_user_connections"))).toHaveLength(100);
 });
 
-it("a silent worker is a problem of its node, unless the whole node is silent", () => {
+it("an unresponsive worker process is reported as a problem, unless its whole node is unresponsive", () => {
   const problems = [...silenceProblems(["worker-1-1-tag", "2", "worker-2-1-tag"])];
   expect(problems).toMatchObject([{ kind: "worker_silent", node: "1" }]);
 });

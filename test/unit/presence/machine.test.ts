@@ -1,4 +1,4 @@
-/** Presence and the announcements of clients in the state machine. Every step is followed by a restart from the records. */
+/** Tests presence and client status messages in the state machine, which is restarted from its records after every step. */
 import { describe, expect, it } from "vitest";
 import { limits } from "../../../src/base/limits/limits.js";
 import { decodeEnvelope } from "../../../src/commands/decode.js";
@@ -40,8 +40,8 @@ function setUp() {
   return { driver, step };
 }
 
-describe("a presence", () => {
-  it("starts with its first holder, and ends a grace period after its last one leaves", () => {
+describe("a user's online presence", () => {
+  it("starts with the first connection, and ends a grace period after the last connection closes", () => {
     const { driver, step } = setUp();
     expect(step(0, "1", holdOf("p", 1, 10_000, "first"))).toEqual([
       { user: "", since: START_MS, info: "first" },
@@ -53,13 +53,13 @@ describe("a presence", () => {
     expect([driver.machine.retained.count, driver.machine.presences.size]).toEqual([0, 0]);
   });
 
-  it("publishes nothing if a holder returns within the grace period", () => {
+  it("publishes no change if a connection returns within the grace period", () => {
     const { step } = setUp();
     step(0, "1", holdOf("p", 1, 10_000), releaseOf(1));
     expect([step(9_999, "2", holdOf("p", 1)), step(60_000, "1", TICK)]).toEqual([[], []]);
   });
 
-  it("uses the longest grace period among the holders that have left", () => {
+  it("uses the longest grace period among the connections that have closed", () => {
     const { step } = setUp();
     step(0, "1", holdOf("p", 1, 10_000), holdOf("p", 2, 0), releaseOf(1), releaseOf(2));
     expect([step(9_999, "1", TICK), step(1, "1", TICK)]).toEqual([[], [""]]);
@@ -76,21 +76,21 @@ describe("a presence", () => {
         driver.applyFrom("new", { kind: "genesis", streamTag: "next" });
       },
     ],
-  ])("ends a grace period after its holder's node %s", (_, end) => {
+  ])("ends a grace period after its connection's node %s", (_, end) => {
     const { driver, step } = setUp();
     step(0, "2", holdOf("p", 1, 10_000));
     end(driver);
     expect([step(9_999, "new", TICK), step(1, "new", TICK)]).toEqual([[], [""]]);
   });
 
-  it("notifies a node that was declared down, and accepts its holds again", () => {
+  it("continues if a node that was declared down registers its connection again within the grace period", () => {
     const { driver, step } = setUp();
     step(0, "2", UP, holdOf("p", 1, 10_000), UP);
     expect(story(driver.apply({ kind: "node-down", node: "2", incarnation: 1 }))).toBe("holds-released 2");
     expect([step(5_000, "2", holdOf("p", 1, 10_000)), step(60_000, "1", TICK)]).toEqual([[], []]);
   });
 
-  it("is published again for the next holder after a deletion, and does not recreate a deleted topic when it ends", () => {
+  it("is published again when another connection opens after its retained message was deleted", () => {
     const { driver, step } = setUp();
     step(0, "1", holdOf("p", 1), publish("p", { retain: true, payload: new Uint8Array(0) }));
     expect(step(0, "1", holdOf("p", 2))).toHaveLength(1);
@@ -102,7 +102,7 @@ describe("a presence", () => {
     ]);
   });
 
-  it("includes its user's name, and needs permission to start but not to end", () => {
+  it("needs write permission to start, but not to end", () => {
     const { driver, step } = setUp();
     step(0, "1", change(user("root", "@admins"), user("ann"), grant("ann", "write", "p/%u")));
     const { revision } = driver.machine.access;
@@ -128,7 +128,7 @@ describe("a presence", () => {
   });
 });
 
-describe("a client's announcement in $clients", () => {
+describe("a client's status message under $clients", () => {
   it.each<[string, Command]>([
     ["keep_alive_timeout", { ...CLOSE, reason: "keep_alive_timeout" }],
     ["connection_lost", CLOSE],

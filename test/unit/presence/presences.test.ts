@@ -1,4 +1,4 @@
-/** A node's presence holds, with a fake log whose results the test controls. */
+/** Tests how a node starts and ends the presence of its connections, using a fake log whose results the test controls. */
 
 import { expect, it, vi } from "vitest";
 import { OPEN_IDENTITY } from "../../../src/base/access/model.js";
@@ -44,7 +44,7 @@ function setUp(refusal?: ErrorCode) {
   return { presences, hold, answer, clock, access: state.access, listeners, ended };
 }
 
-it("a hold and its release are retried until each is committed", async () => {
+it("the commands that start and end a connection's presence are retried until they are committed", async () => {
   const { hold, answer, clock } = setUp();
   const commands = answer("no_leader");
   expect(await hold.refusal).toBeNull();
@@ -63,7 +63,7 @@ it("a hold and its release are retried until each is committed", async () => {
   expect(clock.nextTimerMs).toBeNull();
 });
 
-it("the hold of a closed connection is not retried", () => {
+it("the command that starts a presence is not retried after its connection has closed", () => {
   const { presences, hold, answer, clock } = setUp();
   answer("outcome_unknown");
   hold.release();
@@ -72,7 +72,7 @@ it("the hold of a closed connection is not retried", () => {
   expect(new Set(answer())).toEqual(new Set(["release-presence"]));
 });
 
-it("a connection that opens and closes without a leader leaves no retry timer", () => {
+it("a presence connection that opens and closes while there is no leader leaves no retry timer", () => {
   const { hold, clock } = setUp("no_leader");
   clock.advance(1_000);
   hold.release();
@@ -80,14 +80,14 @@ it("a connection that opens and closes without a leader leaves no retry timer", 
   expect(clock.nextTimerMs).toBeNull();
 });
 
-it("a hold reports memory_full, but does not keep its stream waiting for a slow commit", async () => {
+it("starting a presence reports memory_full to the stream, but does not make the stream wait for a slow commit", async () => {
   const [full, slow] = [setUp(), setUp()];
   full.answer("memory_full");
   slow.clock.advance(500);
   expect([await full.hold.refusal, await slow.hold.refusal]).toEqual(["memory_full", null]);
 });
 
-it("a hold ends when its permission is revoked, whether this node or the log detects that first", () => {
+it("a presence ends when its permission is revoked, whether the node or the state machine notices first", () => {
   const [here, there] = [setUp(), setUp()];
   here.answer();
   here.access.advance([user("root")]);

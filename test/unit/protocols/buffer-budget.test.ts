@@ -1,4 +1,4 @@
-/** Which connections the buffer budget closes, and how a send queue writes its bytes. */
+/** Tests which connections are closed when their buffers exceed the shared memory limit, and how a send queue writes. */
 import { Writable } from "node:stream";
 import { setImmediate as nextTurn } from "node:timers/promises";
 import fc from "fast-check";
@@ -11,7 +11,7 @@ function budgetOf(bytesMax: number) {
   const clock = new ManualClock();
   const budget = new BufferBudget(clock, bytesMax);
   const evicted: string[] = [];
-  /** Opens an account that buffers `bytes`. The first word of `name` is its user. */
+  /** Simulates a connection that buffers `bytes`. The first word of `name` is its user. */
   function hold(name: string, bytes: number): BufferAccount {
     const account = new BufferAccount({ evict: () => void evicted.push(name) });
     account.user = name.split(" ")[0]!;
@@ -27,13 +27,13 @@ it.each<[string, Record<string, number>, string]>([
   ["the newest connection if no user dominates", { "a 1": 50, "b 1": 30, "c 1": 30 }, "c 1"],
   ["a connection of the user that buffers most", { "a 1": 40, "a 2": 40, "b 1": 40 }, "a 2"],
   ["an older connection rather than one that buffers little", { "a 1": 50, "a 2": 50, "a 3": 1 }, "a 2"],
-])("when the budget is exceeded, it closes %s", (_, holders, expected) => {
+])("when connection buffers exceed their shared memory limit, the node closes %s", (_, holders, expected) => {
   const { evicted, hold } = budgetOf(100);
   for (const [name, bytes] of Object.entries(holders)) hold(name, bytes);
   expect(evicted).toEqual([expected]);
 });
 
-it("a stalled connection is closed before one that makes progress, and its bytes are released once", () => {
+it("at the buffer memory limit, a stalled connection is closed before one that is making progress", () => {
   const { clock, budget, evicted, hold } = budgetOf(100);
   const trickling = hold("a 1", 40);
   const moving = hold("a 2", 40);
@@ -46,7 +46,7 @@ it("a stalled connection is closed before one that makes progress, and its bytes
   expect([evicted, budget.bytes]).toEqual([["a 1"], 80]);
 });
 
-it("a send queue writes in order, signals drain, flushes before ending, and releases its budget", async () => {
+it("a connection's send queue writes all its data in order before it ends, and then releases its memory", async () => {
   const source = Buffer.alloc(700_000, "abcdefghijk");
   const steps = fc.array(fc.constantFrom(0, 0, 10, 5_000, 70_000, 600_000), { maxLength: 8 });
   const property = fc.asyncProperty(

@@ -25,7 +25,7 @@ function crowded() {
 
 const COUNTS = { connected: 18_000 - LINES_PER_PERIOD_MAX, disconnected: { kicked: 2, disconnected: 1 } };
 
-it("lines over the limit are summarized at the end of the period, and logging then resumes", () => {
+it("connection log lines over the rate limit are replaced by a summary at the end of the period", () => {
   const { lines, clock, log } = crowded();
   clock.advance(PERIOD_MS);
   expect(lines).toMatchObject([COUNTS]);
@@ -34,7 +34,7 @@ it("lines over the limit are summarized at the end of the period, and logging th
   expect(lines).toMatchObject([COUNTS, { msg: "client disconnected", code: "kicked" }]);
 });
 
-it("a stopping server logs its summary immediately, and only once", () => {
+it("a stopping server logs its summary of suppressed connection lines immediately, and only once", () => {
   const { lines, clock, log } = crowded();
   log.report();
   expect(lines).toMatchObject([COUNTS]);

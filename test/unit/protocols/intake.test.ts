@@ -19,14 +19,14 @@ function intakeOf(isBusy?: () => boolean) {
   return { clock, begun, intake, accept };
 }
 
-it("a single connection is started in the next turn, without a delay", () => {
+it("a single new connection starts being read in the next event loop turn", () => {
   const { clock, begun, accept } = intakeOf();
   accept(1);
   clock.turn();
   expect(begun).toEqual([0]);
 });
 
-it("a connection storm is accepted first, and then started in order, one batch per turn", () => {
+it("a burst of connections is accepted first, and then read in order, one batch per event loop turn", () => {
   const { clock, begun, accept } = intakeOf();
   accept(70);
   const counts = [begun.length];
@@ -44,7 +44,7 @@ it("a continuous flow of new connections does not starve the earlier ones", () =
   expect(begun).toHaveLength(20);
 });
 
-it("no connection is started while the server is busy", () => {
+it("no new connection starts being read while the server is busy", () => {
   let isBusy = true;
   const { clock, begun, accept } = intakeOf(() => isBusy);
   accept(3);
@@ -55,7 +55,7 @@ it("no connection is started while the server is busy", () => {
   expect(begun).toEqual([0, 1, 2]);
 });
 
-it("cleared connections are never started", () => {
+it("connections that are cleared from the accept queue are never read", () => {
   const { clock, begun, intake, accept } = intakeOf();
   accept(2);
   expect(intake.clear()).toEqual([0, 1]);

@@ -44,7 +44,7 @@ it("empty properties are encoded as zero bytes, and decoded from them", () => {
   expect(readMessageProperties(new Uint8Array(0))).toEqual(EMPTY_PROPERTIES);
 });
 
-it("keeps a byte order mark, which is a character (MQTT-1.5.4-3)", () => {
+it("a byte order mark in a property is kept, because it counts as a character (MQTT-1.5.4-3)", () => {
   const read = readMessageProperties(bytes("26 00 03 ef bb bf 00 00"));
   expect(read.userProperties).toEqual([["\ufeff", ""]]);
 });
@@ -63,7 +63,7 @@ it.each([
   ["NUL", "a\0"],
   ["a lone surrogate", "\ud800"],
   ["65,536 bytes", "a".repeat(65_536)],
-])("refuses to encode a value with %s", (_what, value) => {
+])("a property value with %s cannot be encoded", (_what, value) => {
   const given = { ...EMPTY_PROPERTIES, userProperties: [["name", value] as const] };
   expect(() => buildMessageProperties(given)).toThrow(
     expect.objectContaining({ code: "invalid_request" }) as Error,

@@ -1,4 +1,4 @@
-/** The order of the admission checks, and the lifecycle of a reservation in the ledger. */
+/** Tests the order of the admission checks, and when the capacity reserved for a command is released. */
 import { expect, it } from "vitest";
 import { limits } from "../../../src/base/limits/limits.js";
 import { decodeEnvelope } from "../../../src/commands/decode.js";
@@ -19,7 +19,7 @@ function codeOf(result: Reservation | Failed): string {
   return result.kind === "failed" ? result.code : result.kind;
 }
 
-it("admission reports the first of several shortages, and exempts the node's own commands from client limits", () => {
+it("when several resources run short at once, admission control reports them in a fixed order of priority", () => {
   const { machine } = withUsers();
   const room = { spareBytes: -1, sharedBytes: 0, processes: 1 };
   const shortages: [string, string, Parameters<typeof admissionOf>[1]][] = [
@@ -58,7 +58,7 @@ it.each<[Partial<DiskStatus>, string[]]>([
 });
 
 it.each(["apply", "restore", "abandon", "timeout apply", "timeout restore", "timeout abandon"])(
-  "a reservation is released once, and backpressure ends, after: %s",
+  "a command's reserved capacity is released exactly once after these steps: %s",
   (steps) => {
     const { machine } = withUsers();
     const clock = new ManualClock();

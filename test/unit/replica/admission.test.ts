@@ -60,7 +60,7 @@ const tinyDelays = (count: number, round: number): Command =>
   transactionOf(Array.from({ length: count }, (_, n) => delayOf("t/a", `${round}-${n}`)));
 
 describe("a user with 250 grants", () => {
-  it("gets memory_full for its many tiny delayed messages before a 512 MiB node fills, and another user does not", () => {
+  it("gets memory_full before its many tiny delayed messages can exhaust a 512 MiB node", () => {
     const limitBytes = memoryLimitOf({ heapBytes: 256 * MIB, totalBytes: 512 * MIB });
     const inFlight: (() => void)[] = [];
     const submitter = {
@@ -79,7 +79,7 @@ describe("a user with 250 grants", () => {
       limitBytes,
     );
     const answers: string[] = [];
-    // Submits forty at once, and repeats while the node only reports overload.
+    // Submit up to forty commands at a time, and continue until the node reports memory_full.
     while (answers.length < 200 && !answers.includes("memory_full")) {
       for (let n = 0; n < 40 && answers.at(-1) !== "memory_full"; n += 1) {
         answers.push(submit(tinyDelays(1_000, answers.length), GRANTED));
@@ -92,7 +92,7 @@ describe("a user with 250 grants", () => {
     expect([submit(tinyDelays(1_000, 999), PLAIN), inFlight.length]).toEqual(["", 1]);
   });
 
-  it("triggers a checkpoint when its delayed messages are replayed, before their records exhaust memory", async () => {
+  it("causes a checkpoint during the replay of its many delayed messages, so that memory is not exhausted", async () => {
     const stateStore = new MemoryStateStore();
     const ignore = (): void => undefined;
     const replica = new Replica({
@@ -113,7 +113,7 @@ describe("a user with 250 grants", () => {
     expect([replica.machine.delays.messages, replica.durableIndex]).toEqual([5_000, 1]);
   });
 
-  it("has delayed messages from an earlier release that load into less memory than their records take", () => {
+  it("has delayed messages from an earlier release, which still load on a node with little memory", () => {
     const { driver } = node(7);
     for (const round of [1, 2])
       driver.apply({ ...tinyDelays(1_000, round), actor: { revision: 1, identity: GRANTED } });
@@ -159,7 +159,7 @@ it.each<[string, (n: number) => Command[], Identity?]>([
   expect(machine.size.memoryBytes + machine.size.outsideBytes).toBeLessThan(1.25 * LIMIT);
 });
 
-it("a patch needs free disk space for the whole resulting document", () => {
+it("a JSON patch needs free disk space for the whole resulting document", () => {
   const { submit, room } = node();
   const patch = (topic: string) =>
     transactionOf([immediateWrite(publishOf(topic, '{"b":1}', {}, { retain: true }), null, MIB)]);
@@ -202,7 +202,7 @@ describe("the last free space on a disk", () => {
     expect(submit(large, PLAIN)).toBe("published");
   });
 
-  it("is reserved for the snapshot copies of in-flight messages", () => {
+  it("is reserved for the copies that a snapshot will make of uncommitted messages", () => {
     const retained = publishOf("t/a", "", {}, { payload, retain: true });
     const delayed = { ...delayOf("t/a", "key"), messages: large.messages };
     for (const [command, mibMax] of [
@@ -217,7 +217,7 @@ describe("the last free space on a disk", () => {
     }
   });
 
-  it("is reserved for a user's delayed messages before they are due, and for their snapshot copies", () => {
+  it("is charged for a user's delayed messages before they are due", () => {
     const { submit, room } = node();
     Object.assign(room, { spareBytes: 2 * MIB, sharedBytes: 0 });
     const answers = Array.from({ length: 30 }, (_, n) =>
@@ -227,7 +227,7 @@ describe("the last free space on a disk", () => {
     expect(submit(large, GRANTED)).toBe("published");
   });
 
-  it("is divided by how much each user has written, even with 100,000 short-lived users", () => {
+  it("is divided between users by how much each has written, even with 100,000 short-lived users", () => {
     const written = new WrittenBytes();
     written.add("large", 3e9);
     written.add("middle", 1e9);
@@ -262,7 +262,7 @@ describe("two delayed messages with the same key in a transaction", () => {
   });
 });
 
-it("a transaction that writes to a full budget is rejected before it reaches the log", () => {
+it("a transaction that writes to a topic whose retention quota is full is rejected before it reaches the log", () => {
   const { driver, machine, submit } = node();
   driver.apply(
     { kind: "set-retention", rule: { filter: "full/#", bytes: 100, whenFull: "refuse" } },

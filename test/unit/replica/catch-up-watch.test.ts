@@ -4,7 +4,7 @@ import type { MemberCatchUp } from "../../../cluster/catch-ups.js";
 import { CatchUpWatch } from "../../../src/replica/catch-up-watch.js";
 import { ManualClock } from "../../support/manual-clock.js";
 
-test("a node that is catching up logs its progress every five seconds, and the end only when a leader reports it", async () => {
+test("a node that is catching up logs its progress every five seconds, until a leader confirms that it is done", async () => {
   const [clock, matches, lines] = [new ManualClock(), vi.fn(), [] as string[]];
   const watch = new CatchUpWatch({ matches }, "2", { info: (_facts, text) => lines.push(text) });
   const report = (catchUp?: MemberCatchUp) => new Map([["2", { matchIndex: 5, alive: true, catchUp }]]);

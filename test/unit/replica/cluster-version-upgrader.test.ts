@@ -46,7 +46,7 @@ function start(logger: Logger = silentLogger): void {
   }).start();
 }
 
-it("a single node upgrades without waiting for the first polling period", async () => {
+it("a single node upgrades its cluster version immediately at startup", async () => {
   start();
   await new Promise((resolve) => setImmediate(resolve));
   expect(submitted).toEqual([{ kind: "adopt-behaviour", clusterVersion: 2 }]);
@@ -71,7 +71,7 @@ it("a follower does not propose an upgrade", async () => {
   expect(submitted).toEqual([]);
 });
 
-it("the leader waits for older edges, and logs their names when they change and every ten minutes", async () => {
+it("the leader delays a cluster version upgrade for older edges, and logs their names periodically", async () => {
   [behaviour, known, edges] = [6, 7, null];
   const warn = vi.fn();
   start({ ...silentLogger, warn });
@@ -91,7 +91,7 @@ it("the leader waits for older edges, and logs their names when they change and 
   expect(submitted).toEqual([{ kind: "adopt-behaviour", clusterVersion: 7 }]);
 });
 
-it("a new cluster, which has no edges yet, does not wait for any", async () => {
+it("a new cluster adopts the newest cluster version without waiting for edges", async () => {
   edges = null;
   start();
   await pass(1);
@@ -101,11 +101,14 @@ it("a new cluster, which has no edges yet, does not wait for any", async () => {
 it.each([
   ["a new cluster", 1, []],
   ["an upgraded cluster", 5, [[{ behaviour: 6 }, expect.stringContaining("the upgrade is complete")]]],
-])("only an upgrade is logged at level info: %s", async (_what, from, lines) => {
-  [behaviour, known] = [from, from + 1];
-  const info = vi.fn();
-  start({ ...silentLogger, info });
-  await pass(1);
-  expect(behaviour).toBe(from + 1);
-  expect(info.mock.calls).toEqual(lines);
-});
+])(
+  "a new cluster version is logged at level info only if it is an upgrade (case: %s)",
+  async (_what, from, lines) => {
+    [behaviour, known] = [from, from + 1];
+    const info = vi.fn();
+    start({ ...silentLogger, info });
+    await pass(1);
+    expect(behaviour).toBe(from + 1);
+    expect(info.mock.calls).toEqual(lines);
+  },
+);

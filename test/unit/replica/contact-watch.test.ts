@@ -1,4 +1,4 @@
-/** The contact watch of a node whose read barriers all fail. */
+/** Tests when a node whose linearizable reads all fail considers itself cut off from the cluster. */
 import { expect, it, vi } from "vitest";
 import { silentLogger } from "../../../src/base/runtime/logger.js";
 import { Lifecycle } from "../../../src/node/lifecycle.js";
@@ -40,7 +40,7 @@ it("a slow node is not marked as partitioned while its commands are applied in t
   expect(lifecycle.onCutOff).not.toHaveBeenCalled();
 });
 
-it("a partitioned node rejects all commands except a tick, and serves again once a tick is applied", () => {
+it("a partitioned node accepts only clock tick commands, and serves again once one is applied", () => {
   const { clock, lifecycle, ticks } = setUp();
   clock.advance(15_000);
   expect([lifecycle.refusal(), lifecycle.readiness()]).toMatchObject(["no_leader", { canRead: true }]);

@@ -22,20 +22,20 @@ async function start({ isCopy = true, isOnlyVoter = true, failures = 0 }) {
   return { saved, renewed };
 }
 
-test("a node on its original directory changes nothing", async () => {
+test("a node that starts on its original data directory keeps its event id tag", async () => {
   expect(await start({ isCopy: false })).toEqual({ saved: [], renewed: [] });
 });
 
-test("a sole voter on a copy renews the tag of its event ids, and retries until that succeeds", async () => {
+test("a single voter that starts on a copied data directory changes its event id tag, retrying until that succeeds", async () => {
   expect(await start({})).toEqual({ saved: [false], renewed: ["old1"] });
   expect(await start({ failures: 2 })).toEqual({ saved: [false], renewed: ["old1", "old1", "old1"] });
 });
 
-test("a member on a copy that is not the sole voter keeps its event id tag and the copy flag", async () => {
+test("a cluster member that starts on a copied data directory keeps its event id tag, and stays marked as a copy", async () => {
   expect(await start({ isOnlyVoter: false })).toEqual({ saved: [], renewed: [] });
 });
 
-test("the status of a waiting member on a copy names the missing voters, the reason and the remedy", () => {
+test("while a member on a copied data directory waits for other voters, its status names them and the remedy", () => {
   const peers = [{ id: "1", addresses: ["a:7001"], isAlive: false }];
   expect(awaitedByCopy(["1", "4"], peers)).toMatch(
     /^node 1 at a:7001, node 4: .* is a copy.*jangada recover/,

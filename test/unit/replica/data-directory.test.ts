@@ -31,7 +31,7 @@ describe("a data directory", () => {
     await expect(openDataDirectory(root, "2", 0, NOW_MS)).rejects.toMatchObject({ code: "wrong_node_id" });
   });
 
-  it("keeps its tag across starts, and its incarnation increases even if the clock goes back", async () => {
+  it("keeps its id across starts, and gets a higher incarnation at each start even if the clock goes back", async () => {
     const first = await openDataDirectory(root, "1", 0, NOW_MS);
     await first.unlock();
     const second = await openDataDirectory(root, "1", 0, NOW_MS - 500);
@@ -43,7 +43,7 @@ describe("a data directory", () => {
     expect([first.incarnation, second.incarnation, third.incarnation]).toEqual([1_000, 1_001, 1_500]);
   });
 
-  it("of version 1, which has no tag, opens and gets one", async () => {
+  it("of format version 1, which has no directory id, opens and gets one", async () => {
     await writeFile(join(root, "node.json"), '{"version":1,"nodeId":"1"}');
     const first = await openDataDirectory(root, "1", 0, NOW_MS);
     await first.unlock();
@@ -67,7 +67,7 @@ describe("a data directory", () => {
     await refused.toMatchObject({ name: "FatalError", code: "log_corrupt" });
   });
 
-  it("that was copied is marked as a copy until the flag is cleared, and one that was moved is not", async () => {
+  it("is recognized as a copy if it was copied, but not if it was moved", async () => {
     const original = join(root, "original");
     const copy = join(root, "copy");
     const opened = async (path: string): Promise<DataDirectory> => {
@@ -86,7 +86,7 @@ describe("a data directory", () => {
     expect((await opened(join(root, "moved"))).isCopy).toBe(false);
   });
 
-  it("that was flagged as reverted is a copy at the next start, despite a concurrent write", async () => {
+  it("keeps both its copy flag and its join response when the two are written concurrently", async () => {
     const first = await openDataDirectory(root, "1", 0, NOW_MS);
     void first.keepTicket({ clusterId: "c", members: [] });
     void first.keepIsCopy(true);
@@ -97,7 +97,7 @@ describe("a data directory", () => {
   });
 
   it.each([[null], [[]], [["groups"]], [["groups", "node.json"]]])(
-    "that is set aside starts empty and keeps the old data, even if a crash came after moving %j",
+    "that is moved aside keeps its old data and restarts empty, even after a crash that had moved only %j",
     async (moved) => {
       const old = await openDataDirectory(root, "1", 0, NOW_MS);
       await mkdir(old.logDir);

@@ -40,7 +40,7 @@ async function watched(totalMib: number): Promise<{
   };
 }
 
-describe("DiskWatch", () => {
+describe("the free disk space monitor", () => {
   it("rejects writes below 192 MiB free, and accepts them again only above 256 MiB", async () => {
     const { look } = await watched(100_000);
     expect(await look(193)).toBe(false);
@@ -102,24 +102,27 @@ describe("DiskWatch", () => {
     [50_000, 65, 10],
     [50_000, 90, 48],
     [2_000, 0, 48],
-  ])("with %i MiB free, after %i s the reserve has %i MiB", async (freeMib, seconds, reserveMib) => {
-    const clock = new ManualClock();
-    const measure = async () => ({ freeBytes: freeMib * MIB, totalBytes: 100_000 * MIB });
-    const fill = async (bytes: number) => {
-      reserve.bytes = bytes;
-    };
-    const reserve = { ...NO_RESERVE, fill };
-    const watch = new DiskWatch({ path: "anywhere", logger: silentLogger, measure, reserve });
-    await watch.start(clock);
-    for (let period = 0; period < 2 * seconds; period += 1) {
-      watch.wrote(1);
-      clock.advance(500);
-      await new Promise(setImmediate);
-    }
-    expect(watch.reserveBytes).toBe(reserveMib * MIB);
-  });
+  ])(
+    "with %i MiB free, has after %i s grown the emergency reserve file to %i MiB",
+    async (freeMib, seconds, reserveMib) => {
+      const clock = new ManualClock();
+      const measure = async () => ({ freeBytes: freeMib * MIB, totalBytes: 100_000 * MIB });
+      const fill = async (bytes: number) => {
+        reserve.bytes = bytes;
+      };
+      const reserve = { ...NO_RESERVE, fill };
+      const watch = new DiskWatch({ path: "anywhere", logger: silentLogger, measure, reserve });
+      await watch.start(clock);
+      for (let period = 0; period < 2 * seconds; period += 1) {
+        watch.wrote(1);
+        clock.advance(500);
+        await new Promise(setImmediate);
+      }
+      expect(watch.reserveBytes).toBe(reserveMib * MIB);
+    },
+  );
 
-  it("starts on a real disk, and logs an error exactly if that disk is full", async () => {
+  it("logs an error on a real disk only if that disk is full", async () => {
     const lines: string[] = [];
     const watch = new DiskWatch({
       path: tmpdir(),

@@ -1,4 +1,4 @@
-/** Which user a node rejects near a shared limit, and whose held messages it drops first. */
+/** Tests which user a node rejects near a shared limit, and whose undelivered messages it drops first. */
 
 import { describe, expect, it } from "vitest";
 import { systemScheduler } from "../../../common/scheduler.js";
@@ -130,15 +130,18 @@ it.each<[MachineOptions, string, Make]>([
   [{ sessionsMax: 100 }, "too_many_sessions", session],
   [{ willBytesMax: 100_000 }, "too_many_sessions", will],
   [{ subscriptionsMax: 100 }, "too_many_subscriptions", filter],
-])("each user gets nine tenths of the capacity that others leave under %j", (options, code, make) => {
-  const { driver, pools } = watched(options);
-  const { taken, refusal } = fill(driver, pools, "greedy", make);
-  expect(refusal).toContain(`${code}: this user has reached its quota`);
-  expect(taken).toBeOneOf([88, 89, 90]);
-  expect(fill(driver, pools, "ana", make).taken).toBeOneOf([8, 9]);
-});
+])(
+  "each user may take nine tenths of the capacity that other users leave, under the limit %j",
+  (options, code, make) => {
+    const { driver, pools } = watched(options);
+    const { taken, refusal } = fill(driver, pools, "greedy", make);
+    expect(refusal).toContain(`${code}: this user has reached its quota`);
+    expect(taken).toBeOneOf([88, 89, 90]);
+    expect(fill(driver, pools, "ana", make).taken).toBeOneOf([8, 9]);
+  },
+);
 
-it("a user at its quotas can resume a session with a will, and store a slightly longer retained value", () => {
+it("a user who has reached its quotas can still resume a session and slightly enlarge a retained message", () => {
   const { driver, pools } = watched({ topicsMax: 100, retainedBytesMax: 100_000 });
   fill(driver, pools, "greedy", retained);
   driver.apply(by("ana", retained("ana", 0)), by("ana", retained("ana", 1)));
@@ -149,8 +152,8 @@ it("a user at its quotas can resume a session with a will, and store a slightly 
   expect(kinds).toEqual(["reserved", "reserved", "failed", "failed"]);
 });
 
-describe("the eviction rank of held messages", () => {
-  /** Each reader is a user and a filter. Each topic has a byte count for an older and a newer range of positions. */
+describe("when undelivered messages must be dropped for space", () => {
+  /** Ranks backlogs for eviction. A reader is [user, filter], and each topic has [older bytes, newer bytes]. */
   async function ranked(
     readers: readonly (readonly [string, string])[],
     bytes: Record<string, number[]>,
@@ -167,7 +170,7 @@ describe("the eviction rank of held messages", () => {
     return [...(await holds.rank({ topicIds, sessionRows: 0, ends, bytes: cells }))];
   }
 
-  it("puts a user with many small readers before another user's larger reader", async () => {
+  it("a user with many small backlogs loses messages before a user with one larger backlog but a smaller total", async () => {
     const ranks = await ranked(
       [
         ["greedy", "a"],
@@ -179,7 +182,7 @@ describe("the eviction rank of held messages", () => {
     expect(ranks).toEqual([16, 8, 16, 8, 10, 5]);
   });
 
-  it("puts the largest reader first among those of one user, or without authentication", async () => {
+  it("the largest backlog loses messages first, if all belong to the same user", async () => {
     expect(
       await ranked(
         [
@@ -191,7 +194,7 @@ describe("the eviction rank of held messages", () => {
     ).toEqual([102, 52, 2, 1]);
   });
 
-  it("counts a message once per user, and charges it to the smallest user that needs it", async () => {
+  it("a message that several users need is charged to the user with the smallest backlog", async () => {
     const ranks = await ranked(
       [
         ["greedy", "#"],

@@ -1,4 +1,4 @@
-/** The signal that writes are refused for lack of disk space, and its effect on alarms. */
+/** Tests that silence alarms are paused while a full disk makes the node reject a user's writes. */
 import { expect, it } from "vitest";
 import { silentLogger } from "../../../src/base/runtime/logger.js";
 import { decodeEnvelope } from "../../../src/commands/decode.js";
@@ -13,7 +13,7 @@ import { encodeEnvelope } from "../commands/arbitrary-command.js";
 import { publish } from "../state-machine/fleet-commands.js";
 import { by, loginOf, withUsers } from "../state-machine/user-script.js";
 
-/** A node with a silence rule of one minute, at which the user "fleet" has filled its quota. */
+/** Creates a node with an alarm for one minute of silence. The user "fleet" has used up its disk quota there. */
 function node(behaviour = 9) {
   const driver = withUsers({}, ["fleet", "ana"], behaviour);
   const settings = { filter: "#", where: [], when: "", until: "", forMs: 60_000 };
@@ -49,7 +49,7 @@ function node(behaviour = 9) {
     },
   });
   const { admission } = admissionOf(machine, { ...parts, fullSignal });
-  /** Lets time pass, while "fleet" tries to publish to `topic` twice a minute. Returns the raised topics. */
+  /** Advances time while "fleet" tries to publish to `topic` twice a minute. Returns the topics whose alarm is raised. */
   function run(seconds: number, topic?: string): string[] {
     for (let second = 0; second < seconds; second += 1) {
       if (topic !== undefined && second % 30 === 0)
@@ -64,7 +64,7 @@ function node(behaviour = 9) {
   return { driver, space, lines, submitted, fullSignal, admission, run };
 }
 
-it("the disk-full signal pauses only the rejected user's silence alarms, until its writes fit again", () => {
+it("when a full disk rejects a user's writes, only that user's silence alarms are paused, until its writes succeed", () => {
   const { driver, space, lines, submitted, fullSignal, run } = node();
   expect([run(1_200, "fleet/1"), fullSignal.isFull]).toEqual([["ana/1"], true]);
   expect(submitted.length).toBeLessThanOrEqual(200);
@@ -76,36 +76,36 @@ it("the disk-full signal pauses only the rejected user's silence alarms, until i
   expect(lines).toEqual([{ code: "disk_full", user: "fleet" }, { user: "fleet" }]);
 });
 
-it("the disk-full signal also pauses alarms on a topic that another user created", () => {
+it("when a full disk rejects a user's writes to another user's topic, that topic's silence alarms are paused too", () => {
   expect(node().run(120, "ana/1")).toEqual([]);
 });
 
-it("the disk-full signal also applies on a follower whose own disk is full while the leader has space", () => {
+it("silence alarms are also paused when only a follower's disk is full", () => {
   const { space, fullSignal, run } = node();
   Object.assign(space, { spareBytes: 1e9, refuses: "growth" });
   expect([run(120, "fleet/1"), fullSignal.isFull, fullSignal.usersAtQuota]).toEqual([["ana/1"], true, 0]);
 });
 
-it("the disk-full signal pauses the alarms of all topics when very many users are rejected", () => {
+it("when a full disk rejects the writes of very many users, the silence alarms of all topics are paused", () => {
   const { space, admission, run } = node();
   space.refuses = "growth";
   for (let n = 0; n < 1_100; n += 1) admission.reserve(publish("new"), loginOf(`device-${n}`));
   expect(run(120)).toEqual([]);
 });
 
-it("the disk-full signal ends when the user stops trying to write", () => {
+it("silence alarms paused by a full disk resume when the user stops trying to write", () => {
   const { fullSignal, run } = node();
   run(1, "fleet/1");
   expect([run(370).length, fullSignal.isFull]).toEqual([3, false]);
 });
 
-it("the disk-full signal submits no command in cluster version 8", () => {
+it("in cluster version 8, a full disk causes no command to pause silence alarms", () => {
   const { submitted, fullSignal, run } = node(8);
   run(120, "fleet/1");
   expect([submitted, fullSignal.isFull]).toEqual([[], true]);
 });
 
-it("the restart-silences command matches the expected bytes", () => {
+it("the command that restarts the timers of silence alarms matches the golden bytes", () => {
   const commands: Command[] = [{ kind: "restart-silences", users: ["ana", ""] }];
   const envelope = { origin: "1", incarnation: 3, sequence: 1, timeMs: 2, commands };
   const golden = "090001000000010000000000000002000000000000000300000000000000013188060203616e6100";

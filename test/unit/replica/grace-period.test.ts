@@ -1,4 +1,4 @@
-/** The retention grace period across restarts with other settings and clocks, with its stored note, retention rounds and store. */
+/** Tests the retention grace period, which defers a large removal after a restart with lower settings or a clock jump. */
 import { describe, expect, it } from "vitest";
 import { systemClock } from "../../../src/base/runtime/clock.js";
 import { GracePeriod, type GracePeriodOptions } from "../../../src/services/retention/grace-period.js";
@@ -59,7 +59,7 @@ async function homeWith(settings: Partial<Settings>, ...first: Command[]) {
       await home.apply({ kind: "tick" });
       await life.maintenance.reclaim(0);
     },
-    /** Starts the member. `meanwhile` applies the entries that it catches up with. */
+    /** Starts the member. The `meanwhile` callback applies the log entries that the member missed while it was down. */
     async start(given: Partial<Settings>, downMs = 0, meanwhile?: () => Promise<void>): Promise<void> {
       clock.advance(downMs);
       const defaults = { ...USUAL, ...given };
@@ -129,7 +129,7 @@ describe.each([
   ["size", MONTH, { ...MONTH, bytes: 2_500 }, /--retention-bytes is/],
 ])("a restart with a lower retention %s", (_, right, wrong, cause) => {
   it.each(["with", "without"])(
-    "removes nothing until the setting is restored, %s a stored note of the old settings",
+    "removes nothing during the grace period, %s a saved copy of the old settings",
     async (note) => {
       const home = await homeWith(right);
       if (note === "without") home.note = "";
@@ -146,7 +146,7 @@ describe.each([
   );
 
   it.each(["24 hours", "a full disk", "an operator"])(
-    "ends its grace period permanently when the trigger is: %s",
+    "starts a grace period that is ended for good by %s",
     async (end) => {
       const home = await homeWith(right);
       await home.start(wrong);
@@ -164,7 +164,7 @@ describe.each([
   );
 });
 
-it("each start of a crash loop uses up grace time, and a second misconfiguration gets its own grace period", async () => {
+it("repeated crashes do not extend the retention grace period, but a second wrong setting starts a new one", async () => {
   const home = await homeWith(MONTH);
   for (let starts = 0; starts < 5; starts += 1) await home.start({ ageMs: 10 * DAY });
   expect(home.notice?.leftMs).toBe(DAY - 5_000);
@@ -174,7 +174,7 @@ it("each start of a crash loop uses up grace time, and a second misconfiguration
   expect(home.kept).toBe(21);
 });
 
-it("many new messages do not end the grace period early", async () => {
+it("many new messages do not end the retention grace period early", async () => {
   const home = await homeWith(MONTH);
   home.note = "";
   await home.start({});
@@ -183,7 +183,7 @@ it("many new messages do not end the grace period early", async () => {
   expect([home.kept, home.notice?.messages]).toEqual([321, 20]);
 });
 
-it("a lower backlog limit starts a grace period, but a session's backlog alone does not", async () => {
+it("lowering --session-backlog-bytes starts a retention grace period, but a large backlog by itself does not", async () => {
   const home = await homeWith({}, open("reader"));
   await home.apply(subscribe(1, 1, { filter: "jobs", qos: 1 }));
   for (let job = 0; job < 20; job += 1) await home.publish("jobs");
@@ -200,7 +200,7 @@ describe.each([
   ["a rule", {}, [setRule("heat", MONTH)]],
 ])("with a retention age set by %s", (_, settings, rules) => {
   it.each(["with", "without"])(
-    "a clock jump of a year removes nothing during the grace period, %s a stored note",
+    "a clock jump of a year removes nothing during the grace period, %s a saved copy of the settings",
     async (note) => {
       const home = await homeWith(settings, ...rules);
       if (note === "without") home.note = "";
@@ -224,7 +224,7 @@ describe.each([
   );
 });
 
-it("a rule and a topic's own retention apply at once during a grace period, also to new messages", async () => {
+it("retention rules and per-topic retention take effect immediately, even during a grace period", async () => {
   const home = await homeWith(MONTH);
   await home.start({}, YEAR);
   await home.apply(setRule("heat", { ageMs: 9.5 * DAY }));
@@ -237,7 +237,7 @@ it("a rule and a topic's own retention apply at once during a grace period, also
 });
 
 it.each(["with", "without"])(
-  "a weekend of downtime or a slightly lower age starts no grace period, %s a stored note",
+  "a weekend of downtime or a slightly lower retention age starts no grace period, %s saved settings",
   async (note) => {
     for (const [before, after, kept] of [
       [{}, {}, 0],
@@ -252,7 +252,7 @@ it.each(["with", "without"])(
   },
 );
 
-it("a restored backup's messages are not removed for the time that has passed since it was taken", async () => {
+it("retention does not remove a restored backup's messages because of the backup's age", async () => {
   const home = await homeWith({});
   Object.assign(home, { note: "", restoredFrom: "a backup" });
   await home.start({}, 2 * DAY);
@@ -261,7 +261,7 @@ it("a restored backup's messages are not removed for the time that has passed si
   expect([home.kept, home.notice?.cause]).toEqual([1, expect.stringContaining("since the backup")]);
 });
 
-it("a member that catches up with a month of log entries starts no grace period", async () => {
+it("a member that catches up with a month of log entries starts no retention grace period", async () => {
   const home = await homeWith(MONTH);
   await home.start(MONTH, 0, async () => {
     for (let day = 0; day < 31; day += 1) {
@@ -272,7 +272,7 @@ it("a member that catches up with a month of log entries starts no grace period"
   expect([home.kept, home.warnings]).toEqual([0, []]);
 });
 
-it("no message is lost when the note of the retention settings cannot be read or written", async () => {
+it("no message is lost when the saved copy of the retention settings cannot be read or written", async () => {
   const home = await homeWith(MONTH);
   home.note = home.note.slice(0, 40);
   home.isNoteFailing = true;

@@ -1,4 +1,4 @@
-/** The cluster as the protocol servers see it: Raft errors mapped to public codes, and members as the leader reports them. */
+/** Tests the cluster operations offered to protocol servers: the member list, and the mapping of Raft errors to public codes. */
 import { expect, test } from "vitest";
 import { ClusterError, type ClusterErrorCode } from "../../../cluster/base/errors.js";
 import type { MemberReport } from "../../../cluster/member-reports.js";

@@ -140,7 +140,7 @@ it("a cached message is returned synchronously", async () => {
   expect(home.broker.messages.at(home.id("a"), 1)).toMatchObject({ position: 1 });
 });
 
-it("trimmedThrough returns the highest trimmed position among the topics that the filters match", async () => {
+it("the broker reports the highest position that retention has removed from the topics that match given filters", async () => {
   const home = await homeWith(0);
   const trimmed = (...filters: string[]): number =>
     home.broker.messages.trimmedThrough(

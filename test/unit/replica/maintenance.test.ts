@@ -1,4 +1,4 @@
-/** When checkpoints and retention rounds run, and which policy a round gets. */
+/** Tests when checkpoints and retention rounds run, and which retention policy each round uses. */
 import { expect, it, vi } from "vitest";
 import { ReplicaMaintenance, type SessionLoss } from "../../../src/services/retention/maintenance.js";
 import { RuleKeeper } from "../../../src/services/retention/rule-keeper.js";
@@ -18,7 +18,7 @@ class Home {
   readonly rounds: RetentionPolicy[] = [];
   readonly losses: SessionLoss[] = [];
   readonly failures: Error[] = [];
-  /** What a round does. */
+  /** Stands in for the store's retention round. Tests replace it to simulate slow rounds or lost messages. */
   round: (policy: RetentionPolicy) => Promise<Awaited<ReturnType<MemberStore["retain"]>>> = async () => ({
     lostMessages: 0,
     lost: new Map(),
@@ -79,7 +79,7 @@ class Home {
   }
 }
 
-it("under traffic, a checkpoint waits for enough log bytes, records or time, and runs when the traffic stops", async () => {
+it("under traffic, a checkpoint is taken only after enough log bytes, changed records or time", async () => {
   const home = new Home();
   const busyFor = async (seconds: number) => {
     for (let i = 0; i < seconds; i += 1) {
@@ -115,7 +115,7 @@ it.each([3, 60])("a reading every %i s causes one checkpoint in ten minutes", as
   expect(home.checkpoints).toBe(2);
 });
 
-it("the busy check follows changes in the message rate while summaries are being built", async () => {
+it("the building of time series summaries is told that the node is busy only while the message rate is high", async () => {
   const maintain = vi.fn<SummaryIndex["maintain"]>(() => new Promise(() => undefined));
   const home = new Home({ of: () => [], maintain });
   await home.maintenance.start();
@@ -127,7 +127,7 @@ it("the busy check follows changes in the message rate while summaries are being
     return isBusy();
   };
   expect(isBusy()).toBe(false);
-  // A moment is too short to measure a rate.
+  // No time has passed, so no message rate can be measured yet.
   expect(await isBusyAfter(10, 0)).toBe(false);
   expect(await isBusyAfter(1_100, 1)).toBe(true);
   expect(await isBusyAfter(0, 0)).toBe(true);
@@ -149,7 +149,7 @@ it("the cutoff of a long retention age advances every two minutes, and never rem
   expect([short.size, long.size]).toEqual([61, 6]);
 });
 
-it("retention runs at startup and every period, and waits ten times as long as a slow round took, up to 30 s", async () => {
+it("retention runs at startup and then periodically, with a pause of up to 30 s after a slow round", async () => {
   const home = new Home();
   await home.maintenance.start();
   expect(home.rounds).toHaveLength(1);
@@ -176,7 +176,7 @@ it("retention runs at startup and every period, and waits ten times as long as a
   expect(home.failures).toEqual([]);
 });
 
-it("retention asks for holds only if sessions exist, and reports lost messages with the affected sessions", async () => {
+it("when retention removes undelivered messages, the node reports how many messages and sessions were affected", async () => {
   const home = new Home();
   await home.maintenance.start();
   expect(home.rounds[0]).toMatchObject({ bytesMax: 1_000, heldBytesMax: 2_000 });
@@ -196,7 +196,7 @@ it("retention asks for holds only if sessions exist, and reports lost messages w
   expect(home.failures).toEqual([]);
 });
 
-it("a topic with its own retention is protected, and early removals add up in the report", async () => {
+it("the retention report totals the messages removed before their age limit, separately for topics with their own retention", async () => {
   const home = new Home();
   home.driver.apply(publishOf("a", "x"), {
     kind: "create-topic",

@@ -40,7 +40,7 @@ function watched() {
     admit,
     ledger,
   } = admissionOf(() => driver.machine, { limitBytes: LIMIT, peers: () => peers, logger });
-  /** The refusal's code, or "taken" for a command that stays in flight. */
+  /** Submits a command, and returns the code of its rejection, or "taken" if it was accepted. */
   const answerTo = (command: Command): string => {
     const result = admit(command);
     return result.kind === "failed" ? result.code : "taken";
@@ -56,7 +56,7 @@ const passing = (n: number, more = {}): Command => ({ ...open(n), expirySeconds:
 const NEVER = Number.POSITIVE_INFINITY;
 
 describe("a node near its memory limit", () => {
-  it("accepts shared-subscription messages when connections fill a member, but not when the state does", () => {
+  it("still accepts shared subscription messages if connections use up the memory, but not if the replicated state does", () => {
     const { answerTo, fillTo, peers } = watched();
     fillTo(ALLOWANCES.connection);
     expect(answerTo(publish("jobs"))).toBe("taken");
@@ -117,7 +117,7 @@ describe("a node near its memory limit", () => {
   });
 
   it.each([1, 3])(
-    "limits its in-flight commands to its fraction of the free memory, with %i members",
+    "limits its uncommitted commands to its share of the free memory, with %i members",
     (members) => {
       const { driver, peers, watch, admit, ledger, answerTo } = watched();
       for (let id = 2; id <= members; id += 1) peers.set(String(id), watch.report());
@@ -152,7 +152,7 @@ describe("a node near its memory limit", () => {
     expect(ledger.isMemorySaturated).toBe(false);
   });
 
-  it("counts the memory of subscribers' lists of retained messages, and rejects a long one that does not fit", () => {
+  it("rejects a subscription whose list of retained messages does not fit in memory", () => {
     const { watch, fillTo } = watched();
     fillTo(1.19);
     const release = watch.reserveList(10_000);
@@ -172,7 +172,7 @@ describe("a node near its memory limit", () => {
     expect(answerTo(passing(1))).toBe("memory_full");
   });
 
-  it("rejects new data when another member is full and names that member, but still accepts its own clients", () => {
+  it("rejects new data when another member's memory is full, but still accepts connections", () => {
     const { peers, watch, admit, answerTo } = watched();
     peers.set("2", { ...watch.report(), clientBytes: 1.2 * LIMIT });
     expect(admit(publish("new"))).toEqual({
@@ -183,7 +183,7 @@ describe("a node near its memory limit", () => {
     expect([answerTo(passing(1)), watch.takesClients]).toEqual(["taken", true]);
   });
 
-  it("uses another member's reported state size only while it lags behind that member", () => {
+  it("uses another member's reported state size only until it has caught up with that member", () => {
     const { driver, peers, watch, answerTo } = watched();
     peers.set("2", { ...watch.report(), stateBytes: LIMIT, appliedIndex: driver.machine.appliedIndex + 1 });
     expect(answerTo(publish("new"))).toBe("memory_full");

@@ -6,7 +6,7 @@ import type { Done } from "../../../src/replica/submitter.js";
 import type { Command } from "../../../src/state-machine/command.js";
 import { ManualClock } from "../../support/manual-clock.js";
 
-describe("NodeLiveness", () => {
+describe("the tracking of live nodes and due timers", () => {
   let clock: ManualClock;
   let submitted: Command[];
   /** The callbacks of submitted commands, whose outcome the test decides. */
@@ -52,7 +52,7 @@ describe("NodeLiveness", () => {
   };
   const kinds = (): string[] => submitted.map(({ kind }) => kind);
 
-  it("on a single node, sleeps until the due time that an applied envelope sets", () => {
+  it("on a single node, sleeps until the next timer that an applied entry has set", () => {
     up = [nodeUp("1")];
     liveness.start();
     clock.advance(250);
@@ -124,10 +124,10 @@ describe("NodeLiveness", () => {
     });
   });
 
-  describe("the tick timer", () => {
+  describe("the tick command that fires due timers", () => {
     beforeEach(() => liveness.start());
 
-    it("proposes a tick when something is due, one at a time", () => {
+    it("is proposed when a timer is due, one at a time", () => {
       dueMs = clock.nowMs() + 1_000;
       clock.advance(999);
       expect(submitted).toEqual([]);
@@ -141,7 +141,7 @@ describe("NodeLiveness", () => {
       expect(kinds()).toEqual(["tick"]);
     });
 
-    it("ticks at the due time, not at the next period", () => {
+    it("is proposed at the exact due time, not at the next periodic check", () => {
       dueMs = clock.nowMs() + 1_010;
       clock.advance(1_009);
       expect(submitted).toEqual([]);
@@ -149,7 +149,7 @@ describe("NodeLiveness", () => {
       expect(kinds()).toEqual(["tick"]);
     });
 
-    it("ticks sooner when an applied envelope sets an earlier due time", () => {
+    it("is proposed sooner when an applied entry sets an earlier timer", () => {
       dueMs = clock.nowMs() + 200;
       liveness.applied();
       dueMs = clock.nowMs() + 30;
@@ -158,7 +158,7 @@ describe("NodeLiveness", () => {
       expect(kinds()).toEqual(["tick"]);
     });
 
-    it("drains a backlog with a tick every 10 ms", () => {
+    it("is proposed every 10 ms while a backlog of timers is due", () => {
       dueMs = 1;
       liveness.applied();
       for (let round = 1; round <= 5; round += 1) {
@@ -171,7 +171,7 @@ describe("NodeLiveness", () => {
       expect(submitted).toHaveLength(6);
     });
 
-    it("retries a rejected tick after one period", () => {
+    it("is retried after one period if it is rejected", () => {
       refusals = ["no_leader"];
       dueMs = 1;
       liveness.applied();
@@ -181,7 +181,7 @@ describe("NodeLiveness", () => {
       expect(kinds()).toEqual(["tick", "tick"]);
     });
 
-    it("proposes no tick on a follower", () => {
+    it("is never proposed by a follower", () => {
       isLeader = false;
       dueMs = 1;
       clock.advance(1_000);
@@ -216,7 +216,7 @@ describe("NodeLiveness", () => {
     });
   });
 
-  it("otherNode() returns the MQTT address of another live node, or null", () => {
+  it("finds the MQTT address of another live node, or null if there is none", () => {
     up = [nodeUp("1", "a:1"), nodeUp("2"), nodeUp("3", "c:3"), nodeUp("4", "d:4")];
     alive = new Set(["1", "2", "4"]);
     expect(liveness.otherNode()).toBe("d:4");

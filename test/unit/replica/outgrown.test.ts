@@ -30,7 +30,7 @@ describe("a snapshot is worth replacing", () => {
         .map(({ name }) => name),
     );
 
-  it("when the store has dropped more than one segment and more than a quarter of its bytes", () => {
+  it("when retention has removed over a quarter of its bytes, and more than one segment", () => {
     expect(isOutgrown(files(4), without(4, 0), null)).toBe(false);
     expect(isOutgrown(files(4), without(4, 1), null)).toBe(false);
     expect(isOutgrown(files(4), without(4, 2), null)).toBe(true);
@@ -38,7 +38,7 @@ describe("a snapshot is worth replacing", () => {
     expect(isOutgrown(files(40), without(40, 11), null)).toBe(true);
   });
 
-  it("when the store has dropped less than a segment, but that is most of the snapshot", () => {
+  it("when retention has removed most of it, even if that is less than one segment", () => {
     const of = (state: number, gone: number) => [
       { name: STATE_FILE, bytes: state * MIB },
       { name: "gone", bytes: gone * MIB },
@@ -48,7 +48,7 @@ describe("a snapshot is worth replacing", () => {
     expect(isOutgrown(of(0, 3), new Set(), null)).toBe(false);
   });
 
-  it("sooner on a full disk, if that frees more than it writes and the new snapshot fits", () => {
+  it("sooner on a full disk, if the new snapshot fits and frees more space than it takes", () => {
     expect(isOutgrown(files(40), without(40, 0), 100 * MIB)).toBe(false);
     expect(isOutgrown(files(40), without(40, 1), 100 * MIB)).toBe(true);
     expect(isOutgrown([{ name: STATE_FILE, bytes: 65 * MIB }, ...segments(1)], new Set(), 500 * MIB)).toBe(
@@ -90,7 +90,7 @@ describe("a replica that is short of disk space", () => {
     return { replica, store };
   }
 
-  it("abandons a snapshot that would use a checkpoint's space, and wants a new one when its state has shrunk", async () => {
+  it("abandons a snapshot that would leave no space for a checkpoint", async () => {
     let leftBytes = 100 * MIB;
     const { replica } = await open("here", () => leftBytes);
     const snapshots = new FileSnapshotStore({ dir: join(dir, "snapshots"), group: 0 });
@@ -142,7 +142,7 @@ describe("a replica that is short of disk space", () => {
     expect(bytes).toBeGreaterThan(4e6);
   });
 
-  it("frees removed messages with a new snapshot at the same index, from which another replica can restore", async () => {
+  it("frees the space of removed messages by taking a new snapshot at the same index", async () => {
     const { replica, store } = await open("here");
     const snapshots = new FileSnapshotStore({ dir: join(dir, "snapshots"), group: 0 });
     await snapshots.open();

@@ -1,4 +1,4 @@
-/** The submitter when proposals are lost in transit, in a leader change or behind a snapshot. Each is still applied exactly once. */
+/** Tests that each proposal is applied exactly once, even if it is lost in transit, in a leader change or in a snapshot install. */
 import { beforeEach, describe, expect, test } from "vitest";
 import { decodeEnvelope } from "../../../src/commands/decode.js";
 import { Submitter } from "../../../src/replica/submitter.js";
@@ -149,14 +149,17 @@ describe("a submitter whose proposals can be lost", () => {
   test.each([
     ["before an earlier batch, proposes that batch again", [3], [1, 2]],
     ["after a slow batch, proposes nothing again", [0, 3], []],
-  ])("when a probe is committed %s", (_, places, again) => {
-    submit("a");
-    clock.advance(2_600);
-    submit("b");
-    expect(sequences()).toEqual([1, 1, 1, FIRST_PROBE, 2]);
-    commit(...places);
-    expect(sequences()).toEqual(again);
-  });
+  ])(
+    "sends a small probe proposal to detect losses, and when the probe is committed %s",
+    (_, places, again) => {
+      submit("a");
+      clock.advance(2_600);
+      submit("b");
+      expect(sequences()).toEqual([1, 1, 1, FIRST_PROBE, 2]);
+      commit(...places);
+      expect(sequences()).toEqual(again);
+    },
+  );
 
   test("does not retry while it is the leader, so a slow disk causes no duplicate entries", () => {
     isLeader = true;
@@ -223,7 +226,7 @@ describe("a submitter whose proposals can be lost", () => {
     expect(submitter.pendingCommands).toBe(0);
   });
 
-  test("reports outcome_unknown for the batches that a snapshot covers", () => {
+  test("reports outcome_unknown for batches whose results it missed because it installed a snapshot", () => {
     for (const text of ["a", "b", "c"]) submit(text);
     submitter.restored(7, 2);
     expect(answers).toEqual(["a:outcome_unknown", "b:outcome_unknown"]);

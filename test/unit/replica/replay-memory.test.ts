@@ -1,4 +1,4 @@
-/** The messages that a replay holds in memory before the store has written them. */
+/** Tests the limit on messages that a log replay keeps in memory before the store has written them. */
 import { expect, it, onTestFinished, vi } from "vitest";
 import { Replica } from "../../../src/replica/replica.js";
 import { NEWEST_CLUSTER_VERSION } from "../../../src/state-machine/cluster-version.js";
@@ -9,7 +9,7 @@ import { SimulatedDisk } from "../../support/simulated-disk.js";
 import { encodeEnvelope, envelopeOf } from "../commands/arbitrary-command.js";
 import { everyOf } from "../state-machine/delay-script.js";
 
-it("a replay waits for the store to write when a schedule has published many empty messages", async () => {
+it("a log replay pauses for the message store to catch up when a schedule has published many empty messages", async () => {
   const segmentBytes = 16 * 2 ** 20;
   const messageStore = new SegmentStore({
     dir: "/d",
@@ -44,11 +44,11 @@ it("a replay waits for the store to write when a schedule has published many emp
       nextMs: 0,
     }));
     apply({ kind: "recur", occurrences });
-    // Like the Ready loop, this yields only when the replica asks for it.
+    // Like the real Raft loop, this loop pauses only when the replica asks for a pause.
     const rest = replica.rest();
     if (rest !== null) await rest;
   }
   expect([replica.machine.head, sync.mock.calls.length]).toEqual([110_000, 3]);
-  // The next checkpoint is due by this figure.
+  // The published messages must count in replayBytes, which decides when the next checkpoint is due.
   expect(replica.replayBytes).toBeGreaterThan(2e6);
 });

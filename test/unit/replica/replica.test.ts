@@ -66,7 +66,7 @@ it("a half-applied entry is not made durable, and is applied completely after a 
   await expect(replica.checkpoint()).rejects.toBe(failure);
   await expect(replica.pin()).rejects.toBe(failure);
   expect(replica.durableIndex).toBe(1);
-  // This stands for a shutdown that was already in progress.
+  // This call simulates a shutdown that was already in progress when the entry failed.
   await expect(replica.close()).rejects.toBe(failure);
   expect(closed).toEqual(["messages", "state"]);
 
@@ -77,12 +77,12 @@ it("a half-applied entry is not made durable, and is applied completely after a 
   expect(again.machine.head).toBe(2);
 });
 
-it("a checkpoint lets entries be applied between its slices, and stores the state as of its last one", async () => {
+it("a checkpoint includes the entries that are applied while it is being collected", async () => {
   const topics = Array.from({ length: 40 }, (_, nth) => `t/${nth}`);
   let index = 1;
   const replica = await start(async () => {
     index += 1;
-    // Each pause changes more records than the first slices hold, including some that were already collected.
+    // In each pause of the checkpoint, change several records, including some that the checkpoint has already collected.
     const [deleted = "", ...others] = topics.slice(index % 30, (index % 30) + 4);
     const publishes = others.map((topic) => publishOf(topic, "y"));
     replica.apply([
@@ -97,7 +97,7 @@ it("a checkpoint lets entries be applied between its slices, and stores the stat
   expect([again.appliedIndex, again.machine.stateHash()]).toEqual([index, replica.machine.stateHash()]);
 });
 
-it("a patch counts with the size of its resulting document, for pauses and for the checkpoint that bounds a replay", async () => {
+it("small patches to a large document count at the document's full size towards the next checkpoint", async () => {
   const replica = await start();
   replica.apply([
     entry(1, { kind: "adopt-behaviour", clusterVersion: NEWEST_CLUSTER_VERSION }, documentOf("d", 1e6)),

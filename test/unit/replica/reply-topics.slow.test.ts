@@ -17,7 +17,7 @@ const LOOK_S = 30;
 class Day {
   readonly driver = new Driver();
   readonly #clock = new ManualClock();
-  /** By topic: the second at which its message arrived. Holds only what a store with this retention would keep. */
+  /** Maps each topic to the second at which its message arrived, until retention would have removed that message. */
   readonly #kept = new Map<number, number>();
   #second = 0;
   isMemberDown = false;
@@ -56,7 +56,7 @@ class Day {
     }
   }
 
-  /** Topics, and the bytes of the whole state. */
+  /** Returns the number of topics and the size of the whole state in bytes. */
   size(): { topics: number; bytes: number } {
     this.driver.checkpoint();
     const bytes = this.driver.records().reduce((sum, { key, value }) => sum + key.length + value.length, 0);
@@ -69,13 +69,13 @@ class Day {
   }
 }
 
-it("with a new topic every second, the state is no larger after 24 hours than after 8", async () => {
+it("with a new topic every second, empty topics are removed, so the state is no larger after 24 hours than after 8", async () => {
   const day = new Day();
   await day.pass(8);
   const early = day.size();
   await day.pass(16);
   const late = day.size();
-  // Topics with a message, empty topics that wait for removal, and those created since the last scan.
+  // The limit allows for topics with a message, empty topics that await removal, and topics created since the last scan.
   expect(late.topics).toBeLessThanOrEqual(RETENTION_S + EMPTY_S + 2 * LOOK_S);
   expect(late.topics).toBeGreaterThanOrEqual(RETENTION_S + EMPTY_S);
   expect(late.bytes / early.bytes).toBeLessThan(1.01);

@@ -17,14 +17,14 @@ async function filled(): Promise<{ reserve: Reserve; path: string }> {
 
 const failure = (code: string): Promise<never> => Promise.reject(Object.assign(new Error(code), { code }));
 
-it("the reserve is freed to retry all writes that hit ENOSPC, and a later ENOSPC fails", async () => {
+it("when writes fail with ENOSPC, the reserve file is freed once and the writes are retried", async () => {
   const { reserve, path } = await filled();
   const write = async (): Promise<string> => (existsSync(path) ? failure("ENOSPC") : "written");
   expect(await Promise.all([reserve.cover(write), reserve.cover(write)])).toEqual(["written", "written"]);
   await expect(reserve.cover(() => failure("ENOSPC"))).rejects.toThrow("ENOSPC");
 });
 
-it("the reserve is kept after an error other than ENOSPC", async () => {
+it("the reserve file is kept after an error other than ENOSPC", async () => {
   const { reserve, path } = await filled();
   await expect(reserve.cover(() => failure("EIO"))).rejects.toThrow("EIO");
   expect([reserve.bytes, statSync(path).size]).toEqual([5_000, 5_000]);

@@ -77,7 +77,7 @@ async function memberWith(segmentBytes: number, changes: readonly Command[]) {
     counts: (...topics: string[]) => Promise.all(topics.map(async (topic) => (await offsets(topic)).length)),
     round: () => housekeeping.reclaim(FOREVER),
     warnings: async (change: RetentionChange) => (await rules.preview(change)).warnings.join("\n"),
-    /** A message to each topic, once a minute. */
+    /** Publishes a message to each topic once a minute, for `minutes` minutes. */
     async write(minutes: number, ...topics: string[]): Promise<void> {
       for (let minute = 0; minute < minutes; minute += 1) {
         clock.advance(60_000);
@@ -94,7 +94,7 @@ describe.each([
 ])("retention rules with %s", (_, segmentBytes) => {
   const member = (...changes: Command[]) => memberWith(segmentBytes, changes);
 
-  it("a budget keeps its newest messages, independently of the node's byte limit", async () => {
+  it("a rule's disk quota keeps the newest messages, independently of the node's byte limit", async () => {
     const { write, round, counts, offsets, rules, maintenance } = await member(
       setRule("dev/+", { bytes: 200_000 }),
     );
@@ -116,25 +116,28 @@ describe.each([
     expect(await offsets("dev/1")).toEqual(kept);
   });
 
-  it.each(["first", "last"])("a budget is exact when a burst comes %s in a block", async (place) => {
-    const { apply, write, round, counts } = await member(setRule("#", { bytes: 1e6 }));
-    const burst = () =>
-      apply(...Array.from({ length: 12 }, (_, n) => publishOf("a", "", {}, { payload: noise(-1 - n) })));
-    const single = () => apply(publishOf("a", "", {}, { payload: noise(0) }));
-    (place === "first" ? burst : single)();
-    apply(...Array.from({ length: 300 }, () => publishOf("other", "")));
-    (place === "first" ? single : burst)();
-    await write(30, "other");
-    await round();
-    for (const messages of [10, 7, 2]) {
-      apply(setRule("a", { bytes: 1_000 * messages - 400, last: 11 }));
+  it.each(["first", "last"])(
+    "a rule's disk quota is accurate to one message when a burst comes %s in a stored block",
+    async (place) => {
+      const { apply, write, round, counts } = await member(setRule("#", { bytes: 1e6 }));
+      const burst = () =>
+        apply(...Array.from({ length: 12 }, (_, n) => publishOf("a", "", {}, { payload: noise(-1 - n) })));
+      const single = () => apply(publishOf("a", "", {}, { payload: noise(0) }));
+      (place === "first" ? burst : single)();
+      apply(...Array.from({ length: 300 }, () => publishOf("other", "")));
+      (place === "first" ? single : burst)();
+      await write(30, "other");
       await round();
-      await round();
-      expect((await counts("a"))[0]).toBeOneOf([messages, messages + 1]);
-    }
-  });
+      for (const messages of [10, 7, 2]) {
+        apply(setRule("a", { bytes: 1_000 * messages - 400, last: 11 }));
+        await round();
+        await round();
+        expect((await counts("a"))[0]).toBeOneOf([messages, messages + 1]);
+      }
+    },
+  );
 
-  it("a `last` limit is exact within a batch, has no age limit, and waits for a session's backlog", async () => {
+  it("a `last` limit keeps exactly the last N messages, plus any that a session has not received yet", async () => {
     const { apply, round, offsets, clock, store } = await member(
       setRule("p/+", { last: 3 }),
       open("c"),
@@ -158,7 +161,7 @@ describe.each([
     expect(store.stats(2).messages).toBe(3);
   });
 
-  it("a topic's own retention overrides a rule, and that topic is evicted last within the budget", async () => {
+  it("a topic's own retention overrides a rule, and that topic loses messages last under the rule's quota", async () => {
     const own: Command = {
       kind: "create-topic",
       topic: "a/own",
@@ -180,7 +183,7 @@ describe.each([
     expect(rules.of("$dead/x")).toMatchObject({ ageMs: NODE.ageMs, ageFrom: "node" });
   });
 
-  it("a rule that rejects writes drops nothing even if its budget shrinks, and accepts them once space is freed", async () => {
+  it("a rule that rejects writes when full never drops messages, even if its quota is lowered", async () => {
     const { write, round, counts, apply, rules, clock, machine } = await member(AUDIT);
     await write(200, "audit/a", "audit/b", "flood");
     expect(rules.wantsRound).toBe(true);
@@ -212,19 +215,22 @@ describe.each([
     setRule("a/1", { last: 7 }),
     setRule("a/#", { bytes: 30_000 }),
     removeRule("a/#"),
-  ])("a preview removes nothing, and predicts what the change then removes: %j", async (change) => {
-    const { write, round, counts, apply, rules } = await member(setRule("a/#", { bytes: 1_000_000 }));
-    await write(70, "a/1", "a/2", "other");
-    await round();
-    const { removes } = await rules.preview(change);
-    await round();
-    expect(await counts("a/1", "a/2", "other")).toEqual([70, 70, 70]);
-    apply(change);
-    await round();
-    const lost = (await counts("a/1", "a/2", "other")).map((count) => 70 - count).filter(Boolean);
-    const messages = lost.reduce((sum, count) => sum + count);
-    expect(removes).toEqual({ topics: lost.length, messages, bytes: 1_000 * messages });
-  });
+  ])(
+    "a preview of a rule change removes nothing, and predicts what the change will remove: %j",
+    async (change) => {
+      const { write, round, counts, apply, rules } = await member(setRule("a/#", { bytes: 1_000_000 }));
+      await write(70, "a/1", "a/2", "other");
+      await round();
+      const { removes } = await rules.preview(change);
+      await round();
+      expect(await counts("a/1", "a/2", "other")).toEqual([70, 70, 70]);
+      apply(change);
+      await round();
+      const lost = (await counts("a/1", "a/2", "other")).map((count) => 70 - count).filter(Boolean);
+      const messages = lost.reduce((sum, count) => sum + count);
+      expect(removes).toEqual({ topics: lost.length, messages, bytes: 1_000 * messages });
+    },
+  );
 });
 
 it("a retention round skips the topics whose rule changes while it runs", async () => {
@@ -236,7 +242,7 @@ it("a retention round skips the topics whose rule changes while it runs", async 
   expect(await counts("audit/a", "other")).toEqual([5, 1]);
 });
 
-it("a budget too small for its age limit is reported before it removes anything, and a sufficient one is not", async () => {
+it("a retention rule whose disk quota is too small for its age limit is reported before it removes anything", async () => {
   const { write, round, rules, counts, maintenance } = await memberWith(20_000, [
     setRule("long", { ageMs: 10 * HOUR_MS, bytes: 80_000 }),
     setRule("short", { ageMs: HOUR_MS, bytes: 80_000 }),
@@ -253,7 +259,7 @@ it("a budget too small for its age limit is reported before it removes anything,
   expect(maintenance.report().early.rule.messages).toBe(100 - (await counts("long"))[0]!);
 });
 
-it("a preview warns about rules that cannot be honoured or have side effects", async () => {
+it("a retention preview warns about rules that cannot be honoured or that have side effects", async () => {
   const { write, warnings } = await memberWith(20_000, [AUDIT]);
   await write(30, "audit/a", "t");
   expect(await warnings(setRule("t", { ageMs: HOUR_MS, bytes: 1_000_000 }))).toBe("");

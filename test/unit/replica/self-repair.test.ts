@@ -1,4 +1,4 @@
-/** The pace of the background scrub, and the choice of the next leader when the leader's files are damaged. */
+/** Tests the pace of the background file check, and the choice of the next leader when the leader's files are damaged. */
 import { setImmediate as nextTurn } from "node:timers/promises";
 import { expect, it, vi } from "vitest";
 import { ClusterError } from "../../../cluster/base/errors.js";
@@ -7,7 +7,7 @@ import { RepairPeers } from "../../../src/services/repair/repair-peers.js";
 import { Scrubber } from "../../../src/services/repair/scrubber.js";
 import { ManualClock } from "../../support/manual-clock.js";
 
-it("the scrubber starts after its delay, reads at its rate, rests between passes, and can stop during one", async () => {
+it("the background file check starts after its delay, keeps to its read rate, and rests between runs", async () => {
   const clock = new ManualClock();
   const startMs = clock.monotonicMs();
   const readAtMs: number[] = [];
@@ -38,7 +38,7 @@ it.each([
   [["damaged", "sound"], ["sound"]],
   [["damaged", "older"], ["older"]],
   [["damaged", "down", "full", "silent", "behind"], []],
-])("a damaged leader whose peers are %j transfers leadership to %j", async (peers, expected) => {
+])("a leader with damaged files, whose peers are %j, transfers leadership to %j", async (peers, expected) => {
   const transfer = vi.fn(async () => "");
   const call = async (peer: string) => {
     if (peer === "older") throw new ClusterError("call_failed", "this release knows no such call");

@@ -1,4 +1,4 @@
-/** The session events that one process gets: from the log's effects, or from comparing the states before and after a snapshot. */
+/** Tests the session events that a node derives from applied log entries, or from the changes that a snapshot brings. */
 import { describe, expect, it } from "vitest";
 import { SessionEvents } from "../../../src/replica/client-events.js";
 import type { Applied } from "../../../src/state-machine/effects.js";
@@ -65,7 +65,7 @@ describe("session events from log effects", () => {
   });
 });
 
-describe("shared-subscription assignments within a snapshot", () => {
+describe("shared subscription messages that a node learns of from a snapshot", () => {
   it.each<[string, Skipped, readonly string[]]>([
     ["are not reported if nothing changed", () => undefined, []],
     [
@@ -85,7 +85,7 @@ describe("shared-subscription assignments within a snapshot", () => {
         it.close("b");
         it.publish(1);
       },
-      // Both QoS 1 messages go to a. The QoS 2 message that b holds stays with b.
+      // Both QoS 1 messages go to client a. The QoS 2 message already assigned to client b is not reassigned.
       ["a is given 3q1 4q1", "b of epoch 1 is displaced: node_down"],
     ],
   ])("%s", (_what, change, expected) => {
@@ -94,7 +94,7 @@ describe("shared-subscription assignments within a snapshot", () => {
     expect(told.skips(change)).toEqual(expected);
   });
 
-  it("are reported once: a second snapshot reports only what it adds", () => {
+  it("are passed to their subscriber once, and not again after the next snapshot", () => {
     const told = twoMembers();
     expect(told.skips((it) => it.publish(1))).toEqual(["a is given 1q1"]);
     expect(told.skips((it) => it.publish(1))).toEqual(["b is given 2q1"]);
@@ -102,7 +102,7 @@ describe("shared-subscription assignments within a snapshot", () => {
   });
 });
 
-describe("a connection that ended within a snapshot", () => {
+describe("a connection whose end the node learns of from a snapshot", () => {
   const reopened = { cleanStart: true };
   it.each<[string, Skipped, string]>([
     ["it was taken over on another node", (it) => it.open("a", {}, "2"), "taken_over"],
@@ -125,7 +125,7 @@ describe("a connection that ended within a snapshot", () => {
       (it) => it.driver.applyFrom("2", { kind: "displace-session", clientId: "a", forget: true }),
       "node_down",
     ],
-  ])("is reported as displaced when %s", (_what, change, reason) => {
+  ])("is reported as having lost its session when %s", (_what, change, reason) => {
     const script = new ShareScript();
     script.open("a");
     const words = new Told(script).skips(change);

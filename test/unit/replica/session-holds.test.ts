@@ -40,7 +40,7 @@ class Story {
     return this.driver.machine.head;
   }
 
-  /** The holds that apply if retention would remove these topics' messages up to these positions. */
+  /** Returns the messages that sessions still need, given the position up to which retention would remove each topic. */
   async holds(wouldGo: Record<string, number>): Promise<NeededMessages> {
     const holds = new NeededMessages(() => this.driver.machine, systemScheduler);
     await holds.gather(this.byId(wouldGo));
@@ -62,7 +62,7 @@ class Story {
   }
 }
 
-describe("a persistent session's hold on undelivered messages", () => {
+describe("the protection of a persistent session's undelivered messages from retention", () => {
   it("covers its subscribed topics, from its cursor on", async () => {
     const story = new Story();
     story.publish("a", "b", "c");
@@ -85,7 +85,7 @@ describe("a persistent session's hold on undelivered messages", () => {
     expect(await story.above({ a: 4 })).toEqual({});
   });
 
-  it("is not reported for messages that retention would not remove", async () => {
+  it("is reported only for messages that retention would otherwise remove", async () => {
     const story = new Story();
     story.publish("a");
     story.offline("one", { filter: "a" });
@@ -179,7 +179,7 @@ describe("the count of sessions that lose messages", () => {
   });
 });
 
-it("QoS 0 messages are held only for consumers, and no session is charged for them", async () => {
+it("QoS 0 messages are protected from retention only for job consumers, not for MQTT sessions", async () => {
   const story = new Story();
   story.apply({ kind: "adopt-behaviour", clusterVersion: NEWEST_CLUSTER_VERSION });
   story.offline("viewer", { filter: "cam/#" });
@@ -194,7 +194,7 @@ it("QoS 0 messages are held only for consumers, and no session is charged for th
   expect([ranks[0], ranks[3]]).toEqual([100, 500_100]);
 });
 
-it("gathering the holds of many sessions yields to other work, and continues on the current state", async () => {
+it("finding the undelivered messages of many sessions yields to other work, and then sees the latest state", async () => {
   const story = new Story();
   for (let i = 0; i < 500; i += 1) {
     story.offline(`c${i}`, ...Array.from({ length: 10 }, (_, at) => ({ filter: `t/${i}/${at}` })));

@@ -104,7 +104,7 @@ describe("Submitter", () => {
     return result.code ?? result.kind;
   }
 
-  /** The oldest proposal commits and is applied here. */
+  /** Commits the oldest proposal, and applies it on this node. */
   function commit(submitter: Submitter): void {
     const payload = proposed.shift();
     if (payload === undefined) throw new Error("nothing was proposed");
@@ -152,7 +152,7 @@ describe("Submitter", () => {
   });
 
   test.each(["greedy", null])(
-    "still queues ordinary commands after one from user %s that would copy gigabytes",
+    "still queues ordinary commands after user %s submits commands that would write gigabytes",
     (user) => {
       const submitter = create();
       for (let count = 0; count < 3; count += 1) submitAs(submitter, publish("a"), user, 1e9);
@@ -163,7 +163,7 @@ describe("Submitter", () => {
     },
   );
 
-  test("ends a batch before it would copy more than the state machine allows per envelope", () => {
+  test("ends a batch before its commands would write more data than the state machine allows per batch", () => {
     const submitter = create({ submitBytesMax: 1e9, proposalsInFlightMax: 4 });
     for (const text of ["a", "b", "c"]) submitAs(submitter, publish(text), null, 2e6);
     clock.run();
@@ -196,7 +196,7 @@ describe("Submitter", () => {
     { where: "a slow cluster", commitMs: 8, isAlone: false, batches: ["0", "2.5", "5", "7.5"] },
     { where: "a quick cluster", commitMs: 0.1, isAlone: false, batches: ["0", "1.25", "2.5", "3.75"] },
     { where: "a node alone", commitMs: 8, isAlone: true, batches: ["0"] },
-  ])("in $where, closes its in-flight batches after the commands at $batches ms", (each) => {
+  ])("in $where, proposes batches that end with the commands submitted at $batches ms", (each) => {
     const submitter = create({ proposalsInFlightMax: 4 }, each.isAlone);
     submit(submitter, "timed");
     clock.run();
@@ -303,7 +303,7 @@ describe("Submitter", () => {
     ]);
   });
 
-  test("keeps a new batch behind one whose repeated proposal Raft did not accept", () => {
+  test("does not propose a new batch before an earlier batch whose retry Raft refused", () => {
     const submitter = create();
     submit(submitter, "a");
     clock.run();
@@ -315,7 +315,7 @@ describe("Submitter", () => {
     expect(proposed.map((payload) => decodeEnvelope(payload).sequence)).toEqual([1, 2]);
   });
 
-  test("fails all queued and in-flight commands on abandon()", () => {
+  test("fails all queued and in-flight commands when it is told to abandon them", () => {
     const submitter = create();
     submit(submitter, "a");
     clock.run();

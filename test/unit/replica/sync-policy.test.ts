@@ -47,10 +47,13 @@ it.each<[string, Partial<SyncPolicyOptions>, string[]]>([
   ["a node that may be rolled back", { clusterVersionMax: 8 }, ["now", "now", "never"]],
   ["a starting node", { isStarting: () => true }, ["now", "now", "now"]],
   ["a node with an edge", { hasEdges: () => true }, ["now", "now", "deferred"]],
-])("for each durability mode, %s syncs a QoS 0 message now, later or never", (_name, options, timings) => {
-  const modes = ["fsync", "acked", "os"] as const;
-  expect(modes.map((mode) => setUp(mode, options).timingOf(reading()))).toEqual(timings);
-});
+])(
+  "the --durability mode decides whether %s syncs a QoS 0 message now, later or never",
+  (_name, options, timings) => {
+    const modes = ["fsync", "acked", "os"] as const;
+    expect(modes.map((mode) => setUp(mode, options).timingOf(reading()))).toEqual(timings);
+  },
+);
 
 it("an entry is synced at once if it is acknowledged, creates a job or fires a timer", () => {
   const { driver, timingOf } = setUp();
@@ -63,7 +66,7 @@ it("an entry is synced at once if it is acknowledged, creates a job or fires a t
   expect(timingOf(reading())).toBe("now");
 });
 
-it("a reading on a watched topic is synced at once only if it raises or clears an alarm", () => {
+it("a reading on a topic with an alarm rule is synced at once only if it raises or clears an alarm", () => {
   const { driver, timingOf } = setUp();
   const settings = { filter: "room", where: [], when: "t > 8", until: "", forMs: 0 };
   driver.apply({ kind: "set-alarm", name: "hot", settings });
@@ -85,7 +88,7 @@ it("50 readings a second cause only two syncs in ten seconds", () => {
   expect(sync).toHaveBeenCalledTimes(2);
 });
 
-it("the stream tags of 300 crashes are all remembered", () => {
+it("after 300 crashes, the state still has every earlier event id tag", () => {
   const { driver } = setUp();
   for (let tag = 1000; tag < 1300; tag += 1)
     driver.apply({ kind: "genesis", streamTag: String(tag), afterCrash: true });

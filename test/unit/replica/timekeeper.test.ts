@@ -80,7 +80,7 @@ async function pass(seconds: number): Promise<void> {
   }
 }
 
-it("a member polls the clocks at startup, every ten seconds and when its wall clock is set, leader or not", async () => {
+it("every member polls its peers' clocks at startup, every ten seconds, and when its own wall clock is set", async () => {
   await keeper.start(() => true);
   expect(asked).toBe(1);
   await pass(25);
@@ -137,7 +137,7 @@ it("a starting follower waits for the leader's time instead of using its own wal
   expect(clock.nowMs()).toBeCloseTo(voterMs + own.monotonicMs(), -4);
 });
 
-it("a follower among older releases adopts the log's time, even if it lags behind the wall clocks", async () => {
+it("a follower whose peers run older releases adopts the log's time, even if that is behind the wall clocks", async () => {
   isReadyLeader = false;
   hasOlderVoter = true;
   own.jump(HOUR_MS);
@@ -146,7 +146,7 @@ it("a follower among older releases adopts the log's time, even if it lags behin
   expect(clock.nowMs()).toBe(START_MS + 42_000);
 });
 
-it("the timekeeper neither polls nor ticks after stop()", async () => {
+it("a stopped member neither polls clocks nor proposes clock ticks", async () => {
   await keeper.start(() => true);
   keeper.stop();
   await pass(100);

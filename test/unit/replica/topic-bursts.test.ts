@@ -15,19 +15,19 @@ function limitedTo(topicsMax: number) {
   return { driver, ...admissionOf(() => driver.machine, { topicsMax }) };
 }
 
-it("a burst creates topics only up to the limit, but may send any number of messages to those topics", () => {
+it("a burst of publishes creates topics only up to the topic limit, but may keep publishing to those topics", () => {
   const { admit } = limitedTo(2);
   expect([..."aabcabd"].filter((topic) => admit(publish(topic)).kind === "reserved")).toEqual([..."aabab"]);
 });
 
-it("a topic counts once if it is created while another publish to it is in flight", () => {
+it("two concurrent publishes to the same new topic count once towards the topic limit", () => {
   const { admit, driver } = limitedTo(2);
   admit(publish("a"));
   driver.apply(publish("a"));
   expect([admit(publish("b")).kind, admit(publish("c")).kind]).toEqual(["reserved", "failed"]);
 });
 
-it("a topic's slot is freed when the last command that would create it has failed", () => {
+it("a new topic stops counting towards the topic limit when every command that would create it has failed", () => {
   const { admit, ledger } = limitedTo(1);
   for (const reservation of [admit(publish("a")), admit(publish("a"))]) {
     expect(admit(publish("b"))).toMatchObject({ code: "too_many_topics" });

@@ -1,11 +1,11 @@
-/** The topics that disappear when a snapshot is installed. */
+/** Tests which topics are reported as deleted when a snapshot is installed. */
 import { expect, it } from "vitest";
 import { topicsBefore } from "../../../src/replica/topic-directory.js";
 import { Machine } from "../../../src/state-machine/machine.js";
 import { publishOf } from "../commands/arbitrary-command.js";
 import { Driver } from "../state-machine/driver.js";
 
-it("an empty topic that was removed within a snapshot does not count as deleted", () => {
+it("when a snapshot is installed, a topic that was removed for being empty is not reported as deleted", () => {
   const driver = new Driver();
   driver.apply(
     { kind: "adopt-behaviour", clusterVersion: 2 },

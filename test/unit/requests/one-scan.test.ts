@@ -46,15 +46,18 @@ function withReply(reply: unknown) {
 it.each([
   ["keys", (n: number) => `field${n}`, Object.fromEntries(NUMBERS.map((n) => [`field${n}`, n % 100]))],
   ["selected elements", (n: number) => `[id=${n}].v`, NUMBERS.map((id) => ({ id, v: id % 100 }))],
-])("300 requests that match by different %s under several filters share one scan", (_, matchOf, reply) => {
-  const { wait, deliver, passes } = withReply(reply);
-  for (const n of NUMBERS) wait(matchOf(n), ["app/rpc", "app/+", "+/rpc", "app/#", "#", "+/+"][n % 6]);
-  expect(deliver()).toEqual([7, 107, 207].map(matchOf));
-  // One scan looks at each byte several times.
-  expect(passes()).toBeLessThan(10);
-});
+])(
+  "300 requests that recognize their replies by different %s share one scan of each message",
+  (_, matchOf, reply) => {
+    const { wait, deliver, passes } = withReply(reply);
+    for (const n of NUMBERS) wait(matchOf(n), ["app/rpc", "app/+", "+/rpc", "app/#", "#", "+/+"][n % 6]);
+    expect(deliver()).toEqual([7, 107, 207].map(matchOf));
+    // Even a single scan reads each byte several times, so the bound is above 1.
+    expect(passes()).toBeLessThan(10);
+  },
+);
 
-it("a request finds its field in a batch that was indexed before the request arrived", () => {
+it("a waiting request finds its reply field in a batch that was scanned before the request arrived", () => {
   const { wait, deliver } = withReply({ a: 7, b: 7, c: 7 });
   wait("missing");
   for (const [match = "", filter] of [["a"], ["b"], ["c", "app/+"], ["a"]]) {
@@ -63,7 +66,7 @@ it("a request finds its field in a batch that was indexed before the request arr
   }
 });
 
-it("the scan stops when it has all fields", () => {
+it("the scan of a reply stops once it has found all the wanted fields", () => {
   const { wait, deliver, passes } = withReply({ id: 7, rest: NUMBERS });
   wait("id");
   expect(deliver()).toEqual(["id"]);

@@ -52,7 +52,7 @@ describe("the cache of recent replies", () => {
   it.each([
     [50_000, 0],
     [20, 1_000_000],
-  ])("evicts only the flooding user's replies when it sends %i of %i bytes", (count, bytes) => {
+  ])("evicts only the replies of a user who floods it with %i replies of %i bytes", (count, bytes) => {
     const { send, kept } = remembering();
     const honest = [...send(1_000, 100, (nth) => `device-${nth}`), ...send(100, 1_000, () => "worker")];
     send(count, bytes, () => "greedy");
@@ -65,7 +65,7 @@ describe("the cache of recent replies", () => {
     expect(kept(fleet)).toEqual(fleet.slice(-kept(fleet).length));
     clock.advance(3_600_000);
     const busy = send(180, 10_000, () => "worker");
-    // Besides the worker's replies, 6,300 of the devices' replies fit.
+    // The cache has room for the worker's replies and at most 6,300 device replies, so older device replies are gone.
     expect([kept(fleet.slice(0, -6_300)), kept(busy)]).toEqual([[], busy]);
   });
 });
@@ -87,7 +87,7 @@ describe("requests over HTTP, with a fake broker", () => {
     expect(broker.machine.supports(REPLY)).toBe(false);
   });
 
-  it("no_reply is returned only at the expiry in log time, and mentions a missing commit", async () => {
+  it("a request fails with no_reply only once log time has reached its expiry", async () => {
     const { broker, clock, requests, host } = await hosted();
     broker.holdCommits();
     const asked = call(host, "now", "timeout=1");
@@ -104,7 +104,7 @@ describe("requests over HTTP, with a fake broker", () => {
   });
 
   it.each(["is not committed", "has not read its first attempt"])(
-    "a retry with a shorter timeout that %s gets outcome_unknown instead of no_reply",
+    "a retry that times out while it %s gets outcome_unknown instead of no_reply",
     async (how) => {
       const { broker, clock, requests, host } = await hosted();
       const keyed = { headers: { "idempotency-key": "once" } };
@@ -123,7 +123,7 @@ describe("requests over HTTP, with a fake broker", () => {
     },
   );
 
-  it("a request whose stored expiry is still being read gets outcome_unknown, because that expiry may be later", async () => {
+  it("a request that times out while its stored expiry is being read gets outcome_unknown", async () => {
     const { broker, clock, host } = await hosted();
     const reading = vi.spyOn(broker.messages, "at").mockReturnValue(new Promise(() => undefined));
     const asked = said(call(host, "now", "timeout=1"));
@@ -133,7 +133,7 @@ describe("requests over HTTP, with a fake broker", () => {
     expect(await asked).toBe("504 outcome_unknown");
   });
 
-  it("waiting requests are limited, large headers count extra, and finished requests free their slots", async () => {
+  it("a request gets 503 when too many are waiting, and large headers count extra towards that limit", async () => {
     const { broker, requests, host } = await hosted();
     for (const round of [1, 2]) {
       const asked = [call(host, ""), call(host, "", "", { headers: { large: "x".repeat(5_000) } })].map(said);

@@ -39,7 +39,7 @@ it.each<[string, string, Record<string, string>, number]>([
     { "memory/memory.limit_in_bytes": "512\n", "memory/memory.soft_limit_in_bytes": "64\n" },
     512,
   ],
-])("finds the memory limit of %s", (_, groups, files, bytes) => {
+])("the cgroup memory limit is found for %s", (_, groups, files, bytes) => {
   const read = (path: string) =>
     path === "/proc/self/cgroup" ? groups : (files[path.replace("/sys/fs/cgroup/", "")] ?? "");
   expect(memoryLimit(read)).toBe(bytes);

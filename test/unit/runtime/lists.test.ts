@@ -2,7 +2,7 @@ import fc from "fast-check";
 import { expect, it } from "vitest";
 import { append, dropFirst, EMPTY } from "../../../common/lists.js";
 
-it("a list behaves like an array, and is the shared EMPTY constant while it is empty", () => {
+it("a compact list behaves like an array, and all empty lists share one constant", () => {
   const steps = fc.array(fc.oneof(fc.constant("append"), fc.constant("append"), fc.nat(3)), {
     size: "medium",
   });

@@ -7,7 +7,7 @@ import { as, closedHost } from "../../integration/http/access/closed-host.js";
 const TEXT = "a\u001b\u007f\u0085\u009b\u061c\u200f\u202e\u2066\u2028\u2029é\\u";
 const ESCAPED = String.raw`a\u001b\u007f\u0085\u009b\u061c\u200f\u202e\u2066\u2028\u2029é`;
 
-it("control characters are escaped in fields, keys, errors and the message, and parse back", () => {
+it("the logger escapes control characters in every part of a line, and the line still parses as JSON", () => {
   const lines: string[] = [];
   const logger = createLogger("info", { write: (line) => void lines.push(line) });
   logger.warn({ [TEXT]: [TEXT], err: { message: TEXT } }, TEXT);
@@ -25,7 +25,7 @@ it("pretty-printed lines keep control characters escaped", () => {
   expect(lines[0]).toContain(`: ${ESCAPED}\\u {"user":"${ESCAPED}`);
 });
 
-it("escapes the byte 0x9B of X-Forwarded-For in an audit line", async () => {
+it("an audit log line escapes the control byte 0x9B in X-Forwarded-For", async () => {
   const lines: string[] = [];
   const logger = createLogger("error", { write: (line) => void lines.push(line) });
   const host = await closedHost([], { logger });

@@ -41,7 +41,7 @@ it.each([
 });
 
 it.each(["::1", "127.0.0.2", "0.0.0.0", "::", "192.0.2.1"])(
-  "with host %s, no second address is used",
+  "with host %s, the server listens on no second loopback address",
   async (host) => {
     expect(await second(host, host)).toEqual({ asked: [], warned: [] });
   },
@@ -51,7 +51,7 @@ it.each(["EADDRNOTAVAIL", "EAFNOSUPPORT"])("a machine without IPv6 (%s) causes n
   expect((await second("127.0.0.1", "127.0.0.1", code)).warned).toEqual([]);
 });
 
-it("a port that is in use on the second address causes a warning", async () => {
+it("a port that is in use on the second loopback address causes a warning", async () => {
   const { warned } = await second("127.0.0.1", "127.0.0.1", "EADDRINUSE");
   expect(warned).toEqual([{ address: "::1", port: 1883, code: "EADDRINUSE" }]);
 });

@@ -14,7 +14,7 @@ beforeEach(() => {
   log = new RateLimitedLog(logger, clock);
 });
 
-it("the first warning is logged immediately, and repeats once a minute with a count and the last fields", () => {
+it("a repeated warning is logged immediately, and then once a minute with a count", () => {
   for (let size = 1; size <= 100; size += 1) log.warn("a", { size }, "refused");
   expect(lines).toEqual([[{ size: 1 }, "refused"]]);
   clock.advance(59_999);
@@ -34,7 +34,7 @@ it("after a quiet minute, no timer remains, and the next warning is logged immed
   expect(lines).toHaveLength(2);
 });
 
-it("a custom period replaces the default minute", () => {
+it("a repeated warning can be given a custom period instead of one minute", () => {
   log = new RateLimitedLog({ warn: (facts, text) => lines.push([facts, text]) }, clock, 5_000);
   for (let size = 1; size <= 3; size += 1) log.warn("a", { size }, "refused");
   clock.advance(4_999);
@@ -49,7 +49,7 @@ it("different kinds of warning do not suppress each other", () => {
   expect(lines.map(([facts]) => facts)).toEqual([{ of: "a" }, { of: "b" }]);
 });
 
-it("up to 1,000 kinds are tracked separately, and the rest are counted together", () => {
+it("up to 1,000 kinds of warning are rate limited separately, and any further kinds share one count", () => {
   for (let kind = 0; kind < 5_000; kind += 1) log.warn(`client ${kind}`, { kind }, "refused");
   expect(lines).toHaveLength(1_001);
   clock.advance(60_000);

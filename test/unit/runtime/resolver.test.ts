@@ -26,7 +26,7 @@ function stage() {
   return { clock, begun, ask, answer };
 }
 
-it("lookups run one at a time, and concurrent requests for a name share one", async () => {
+it("DNS lookups run one at a time, and concurrent requests for the same name share one lookup", async () => {
   const { begun, ask, answer } = stage();
   const asked = Promise.all(["a", "b", "a", "c", "b"].map((name) => ask(name)));
   for (const address of ["10.0.0.1", new Error("none"), "10.0.0.3"]) await answer(address);
@@ -34,7 +34,7 @@ it("lookups run one at a time, and concurrent requests for a name share one", as
   expect(begun).toEqual(["a", "b", "c"]);
 });
 
-it("while another lookup hangs, a known name resolves from the cache, and is refreshed later", async () => {
+it("while a DNS lookup hangs, another known name resolves from the cache", async () => {
   const { clock, ask, answer } = stage();
   await Promise.all([ask("a"), answer("10.0.0.1")]);
   void ask("hangs");
@@ -47,7 +47,7 @@ it("while another lookup hangs, a known name resolves from the cache, and is ref
   expect(await later).toBe("10.0.0.2");
 });
 
-it("a name whose last lookup hung goes to the back of the queue", async () => {
+it("a name whose last DNS lookup hung goes to the back of the queue", async () => {
   const { begun, ask, answer } = stage();
   await Promise.all([ask("hangs"), answer(new Error("late"), 10_000)]);
   for (const name of ["a", "hangs", "b"]) void ask(name);
@@ -55,7 +55,7 @@ it("a name whose last lookup hung goes to the back of the queue", async () => {
   expect(begun).toEqual(["hangs", "a", "b", "hangs"]);
 });
 
-it("an urgent name waits only for the running lookup, unless its own last lookup hung", async () => {
+it("an urgent DNS lookup goes to the front of the queue, unless the last lookup of that name hung", async () => {
   const { begun, ask, answer } = stage();
   await Promise.all([ask("hangs", true), answer(new Error("late"), 10_000)]);
   for (const name of ["a", "b", "c"]) void ask(name);

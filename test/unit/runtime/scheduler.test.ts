@@ -37,7 +37,7 @@ function create() {
   };
 }
 
-it("short tasks run immediately, even beside long work, but a burst is spread over turns", async () => {
+it("the scheduler runs short tasks immediately, but spreads a burst of them over several event loop turns", async () => {
   const { clock, scheduler, done, loop, turn } = create();
   void loop("-", 3, 1);
   for (const name of "abcdefgh") scheduler.run(() => clock.spend(done.push(name) && 1), "departures");
@@ -64,13 +64,13 @@ it("tasks of many users do not starve another kind of work", async () => {
   expect(await turn()).toBe("aXbY");
 });
 
-it("all loops share one time budget per turn, and their users alternate", async () => {
+it("all long-running loops share one time budget per event loop turn, and their users take turns", async () => {
   const { loop, turn } = create();
   for (const user of "aaaaaaaab") void loop(user, 100, 0.5);
   expect([await turn(), await turn(), await turn(), await turn()]).toEqual(["aa", "bb", "aa", "bb"]);
 });
 
-it("a turn resumes as many short jobs as fit in its budget", async () => {
+it("each event loop turn resumes as many short jobs as fit in its time budget", async () => {
   const { loop, turn } = create();
   void loop("-", 1, 1);
   for (const user of "abcdef") void loop(user, 1, 0.25);
@@ -93,7 +93,7 @@ it("a loop that always yields runs one step per event loop turn", async () => {
   expect([await turn(), await turn()]).toEqual(["a", "b"]);
 });
 
-it("work that a task charges explicitly counts against the budget", () => {
+it("work that a task reports to the scheduler counts against the turn's time budget", () => {
   const { scheduler, done } = create();
   for (let nth = 0; nth < 12; nth += 1) scheduler.run(() => scheduler.charge(done.push("") && 1));
   expect(done).toHaveLength(5);
@@ -105,7 +105,7 @@ it("a loop yields after a bounded number of steps even if the clock does not adv
   expect((await turn()).length).toBeLessThan(2_100);
 });
 
-it("FairQueue limits total and per-user concurrency, skips withdrawn tasks, and survives a failure", async () => {
+it("the fair queue limits how many tasks run at once, both in total and per user", async () => {
   const queue = new FairQueue(3, 2);
   const ends = new Map<string, (error: Error) => void>();
   const task = (name: string) => () => new Promise((_, fail) => ends.set(name, fail));

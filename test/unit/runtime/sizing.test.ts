@@ -68,7 +68,7 @@ function guarded(limitMib: number) {
   return { clock, mib, pass, stop };
 }
 
-it("garbage that builds up after an idle period is collected shortly before the limit", async () => {
+it("garbage that builds up after an idle period is collected shortly before the memory limit is reached", async () => {
   const { pass, mib } = guarded(256);
   await pass(5_000, 0);
   const most = await pass(5_000, 0.25);
@@ -77,7 +77,7 @@ it("garbage that builds up after an idle period is collected shortly before the 
   expect(mib.collections).toBeLessThan(12);
 });
 
-it("live data near the limit does not cause repeated collections", async () => {
+it("live data near the memory limit does not cause repeated garbage collections", async () => {
   const { pass, mib } = guarded(256);
   await pass(10, 0);
   mib.live = 220;
@@ -92,7 +92,7 @@ it.each([
   ["not while it is busy", { grownMib: 60, heapMib: 40, busyRatio: 0.2 }, 0],
   ["not if the pause would be long", { grownMib: 60, heapMib: 200, busyRatio: 0 }, 0],
 ])(
-  "far from its memory limit, a node runs an idle garbage collection %s",
+  "an idle node with plenty of memory collects garbage %s",
   (_when, { grownMib, heapMib, busyRatio }, expected) => {
     const clock = new ManualClock();
     let allocatedMib = 50;
@@ -115,7 +115,7 @@ it.each([
   },
 );
 
-it("with plenty of memory, the guard polls rarely, and stopping it cancels its timer", async () => {
+it("with plenty of memory, the memory guard checks rarely, and leaves no timer when stopped", async () => {
   const { pass, clock, stop } = guarded(16_000);
   await pass(10, 0);
   expect(clock.nextTimerMs).toBeGreaterThan(20_000);

@@ -29,7 +29,7 @@ const MESSAGES = [message("$SYS/a", "1"), message("$SYS/b", "2")];
 const all = (change: object = {}) => new FilterSet([{ filter: "$SYS/#", qos: 2, ...change }]);
 const peer = (options: ConnectOptions = {}): Peer => new Peer(server, { isPersistent: false, ...options });
 
-it("a $SYS message is sent at QoS 0, with RETAIN on subscribe or with Retain As Published", () => {
+it("a $SYS message has the RETAIN flag only right after a subscribe or with Retain As Published", () => {
   const client = peer();
   client.delivery.announce(MESSAGES, all(), true);
   expect(client.wire.take()).toEqual(["PUBLISH $SYS/a 1 q0 retain", "PUBLISH $SYS/b 2 q0 retain"]);
@@ -63,7 +63,7 @@ it("$SYS messages use topic aliases if the client allows them", () => {
   ]);
 });
 
-it("sends full topic names while other clients hold all of the node's aliases", () => {
+it("$SYS messages carry full topic names while other clients use up the node's topic aliases", () => {
   server.context.aliases.free = 2;
   const first = peer({ clientId: "first", topicAliasMax: 10 });
   const second = peer({ clientId: "second", topicAliasMax: 10 });

@@ -1,4 +1,4 @@
-/** The packets that one client receives from one node, without faults, compared as text. */
+/** Tests the packets that one client receives from one node when nothing fails. Packets are compared as text. */
 import { beforeEach, describe, expect, test } from "vitest";
 import { Replicated, TestNode } from "./support/node.js";
 import { type ConnectOptions, Peer, TestServer } from "./support/peer.js";
@@ -69,20 +69,23 @@ describe.each([{ isPersistent: true }, { isPersistent: false }])(
       expect(peer.receive()).toEqual([answer]);
     });
 
-    test.each([1, 2] as const)("the window is the client's Receive Maximum, QoS %i", (qos) => {
-      const peer = connect({ isPersistent, receiveMax: 2 });
-      peer.subscribe(options("a", qos));
-      node.publish("a", { qos, count: 4 });
-      expect(peer.receive()).toEqual([`PUBLISH a m1 q${qos} id=1`, `PUBLISH a m2 q${qos} id=2`]);
-      if (qos === 2) {
-        peer.pubrec(2);
-        expect(peer.receive()).toEqual(["PUBREL 2"]);
-        peer.pubcomp(2);
-      } else peer.puback(2);
-      expect(peer.receive()).toEqual([`PUBLISH a m3 q${qos} id=3`]);
-    });
+    test.each([1, 2] as const)(
+      "the number of messages in flight is limited by the client's Receive Maximum, at QoS %i",
+      (qos) => {
+        const peer = connect({ isPersistent, receiveMax: 2 });
+        peer.subscribe(options("a", qos));
+        node.publish("a", { qos, count: 4 });
+        expect(peer.receive()).toEqual([`PUBLISH a m1 q${qos} id=1`, `PUBLISH a m2 q${qos} id=2`]);
+        if (qos === 2) {
+          peer.pubrec(2);
+          expect(peer.receive()).toEqual(["PUBREL 2"]);
+          peer.pubcomp(2);
+        } else peer.puback(2);
+        expect(peer.receive()).toEqual([`PUBLISH a m3 q${qos} id=3`]);
+      },
+    );
 
-    test("QoS 0 messages are sent while the window is full, but do not overtake (MQTT 5.0, 4.9)", () => {
+    test("QoS 0 messages are sent despite a full in-flight window, but never ahead of earlier messages (MQTT 5.0, 4.9)", () => {
       const peer = connect({ isPersistent, receiveMax: 1 });
       peer.subscribe(options("a", 1));
       for (const qos of [1, 0, 1, 0] as const) node.publish("a", { qos });
@@ -91,7 +94,7 @@ describe.each([{ isPersistent: true }, { isPersistent: false }])(
       expect(peer.receive()).toEqual(["PUBLISH a m3 q1 id=3", "PUBLISH a m4 q0"]);
     });
 
-    test("retained messages are sent first, oldest first, with RETAIN, then live ones without it", () => {
+    test("retained messages are sent oldest first with the RETAIN flag, before any live message", () => {
       node.publish("a/2", { retain: true });
       node.publish("a/1", { retain: true });
       node.publish("a/3");
@@ -159,7 +162,7 @@ describe.each([{ isPersistent: true }, { isPersistent: false }])(
       const nowMs = node.nowMs();
       const peer = connect({ isPersistent });
       peer.subscribe(options("a", 1));
-      // Payload format 1, correlation data "x".
+      // These properties encode payload format 1 and the correlation data "x".
       const properties = Buffer.from([0x01, 1, 0x09, 0, 1, 0x78]);
       node.publish("a", { properties, contentType: "text/plain", expiresAtMs: nowMs + 10_000 });
       node.publish("a", { expiresAtMs: nowMs + 1_000 });

@@ -55,7 +55,7 @@ const STEPS_BY_WEIGHT: readonly (readonly [number, (world: World, client: Client
 ];
 
 const PAST_FILTERS = ["t/+", "q/3"];
-/** Retention removes this topic's oldest messages at random times, and the next node may still have them. */
+/** Retention removes this topic's oldest messages at random times. After a failover, the new node may still have them. */
 const TRIMMED = "t/old";
 
 const STEPS_WITH_PAST: typeof STEPS_BY_WEIGHT = [
@@ -110,7 +110,7 @@ function live(seed: number, isNarrow: boolean, hasPast: boolean): World {
   return world;
 }
 
-/** Runs one round trip, so that faults also occur far into a history replay. */
+/** Runs one round trip between clients and node, so that later faults can hit a history replay that is well under way. */
 function exchange(world: World): void {
   world.state.clock.advance(1);
   world.node.commit();
@@ -149,7 +149,7 @@ function check(world: World): void {
   checkShared(world);
 }
 
-/** Messages that a shared subscription also delivers are counted together, because a client may confuse the copies. */
+/** Returns whether a shared subscription also delivers this topic. A client may confuse such copies, so they are counted together. */
 function isShared({ topic }: { topic: string }): boolean {
   return topic === "s";
 }
@@ -207,7 +207,7 @@ function checkPast({ published }: World, client: Client, { filter, ids, after, u
   expect(got).toEqual(Number.isFinite(until) ? owed.filter((position) => counts.has(position)) : owed);
 }
 
-/** Each SUBSCRIBE must deliver all retained messages, except QoS 0 ones lost with a connection and replaced or expired ones. */
+/** Checks that each SUBSCRIBE delivered every retained message, unless it was replaced, expired, or lost at QoS 0. */
 function checkRetained(world: World, client: Client): void {
   for (const [index, { topic, qos, retain }] of world.published.entries()) {
     const copies = client.seen.filter((it) => it.kind === "retained" && it.position === index + 1);

@@ -15,7 +15,7 @@ const step = fc.oneof(
   fc.record({ kind: fc.constant("remove" as const), id }),
 );
 
-it("after any operations, the table's entries, free window and unacknowledged bytes match a model", () => {
+it("the table of in-flight messages matches a simple model after any sequence of operations", () => {
   fc.assert(
     fc.property(fc.array(step, { maxLength: 300 }), (steps) => {
       const exchanges = new ExchangeTable(10, new ManualClock());
@@ -68,7 +68,7 @@ it("after any operations, the table's entries, free window and unacknowledged by
   );
 });
 
-it("releases the memory of a burst once it is empty and idle", () => {
+it("the table of in-flight messages releases its memory once it is empty and idle after a burst", () => {
   const clock = new ManualClock();
   const table = new ExchangeTable(1_024, clock);
   const burst = (): void => {
@@ -89,7 +89,7 @@ it("releases the memory of a burst once it is empty and idle", () => {
   expect(clock.nextTimerMs).toBeNull();
 });
 
-it("packet id 0 is never found", () => {
+it("the table of in-flight messages never has an entry for packet id 0", () => {
   const exchanges = new ExchangeTable(10, new ManualClock());
   expect(exchanges.find(0)).toBe(-1);
   exchanges.openLive(1, 1, Stage.AwaitsPuback, 0);

@@ -1,4 +1,4 @@
-/** Deliveries that cannot use the packet id derived from their position: an open job has it, or they are extra copies. */
+/** Tests deliveries that need a substitute packet id, because the id derived from their position is already in use. */
 import { beforeEach, describe, expect, test } from "vitest";
 import { limits } from "../../../../src/base/limits/limits.js";
 import type { Peer } from "./support/peer.js";
@@ -30,7 +30,7 @@ describe.each(kinds)(
   "a client with an unacknowledged job, protocol level $level, QoS $qos",
   ({ level, qos }) => {
     test.each(["live", "retained", "shared"])(
-      "gets a %s message with a colliding packet id under another id, also after a failover",
+      "gets a %s message under a substitute packet id if the usual id is still in use",
       (source) => {
         const workers = [true, false].map((isPersistent) =>
           nodes.connect({ level, isPersistent, clientId: `${isPersistent}` }),
@@ -71,7 +71,7 @@ test("a substitute packet id is committed before it is sent, and later messages 
 });
 
 test.each([2, 3])(
-  "cluster version %i: a message dropped by UNSUBSCRIBE never takes a later message's packet id",
+  "in cluster version %i, a message dropped by UNSUBSCRIBE is not resent under a packet id that a later message uses",
   (behaviour) => {
     nodes = new Succession(behaviour);
     const peer = nodes.connect();
@@ -96,7 +96,7 @@ test.each([2, 3])(
   },
 );
 
-test("the session state stores an unacknowledged job, but not the thousands acknowledged after it", () => {
+test("the session state stores one unacknowledged message, but not the thousands acknowledged after it", () => {
   const peer = nodes.connect();
   peer.subscribe(options("a", 1));
   nodes.node.publish("a", { count: 10_000 });
@@ -161,7 +161,7 @@ describe.each([1, 2] as const)(
       expect(peer.receive()).toHaveLength(1);
     });
 
-    test("complete the exchanges of copies whose topic was deleted during a failover", () => {
+    test("complete the acknowledgement of both copies if the topic is deleted during a failover", () => {
       const peer = nodes.connect();
       peer.subscribe(...both);
       nodes.node.publish("x/a", { qos });
@@ -176,7 +176,7 @@ describe.each([1, 2] as const)(
       expect(back.state.inflight).toEqual([]);
     });
 
-    test("get one packet in cluster version 2, and that exchange stays one packet after an upgrade", () => {
+    test("share one packet in cluster version 2, which is still resent as one packet after an upgrade", () => {
       nodes = new Succession(2);
       const peer = nodes.connect();
       peer.subscribe(...both);
@@ -224,10 +224,10 @@ describe("overlapping subscriptions with the same subscription identifier", () =
     expect(nodes.connect().receive()).toEqual(sent.map((words) => words.replace("retain", "dup retain")));
   });
 
-  test("resend an older release's single exchange as one packet, with the same packet id", () => {
+  test("resend a message as one packet with the same id, if an older release sent it as one packet", () => {
     const peer = nodes.connect();
     peer.subscribe(...both);
-    // The state of a session that was sent one canonical PUBLISH: its in-flight table is empty.
+    // Fill the socket so that the session stores no in-flight entry, as when an older release sent a single PUBLISH.
     peer.wire.backlogBytes = 1_000_000;
     nodes.node.publish("x/a", { qos: 2 });
     nodes.die();

@@ -10,7 +10,7 @@ test.each([
   { trimmed: 5, through: 5, lost: 0 },
   { trimmed: 9, through: 5, lost: 4 },
 ])(
-  "with topics trimmed through $trimmed and delivered through $through, $lost messages are lost",
+  "if retention removed positions up to $trimmed and a session received up to $through, it has lost $lost messages",
   ({ trimmed, through, lost }) => {
     const live = { through, inflightThrough: 0, done: [], received: [] };
     const session = keptSession({ live, subscriptions: [standing("a", 1)] });
@@ -18,7 +18,7 @@ test.each([
   },
 );
 
-test("messages trimmed before a subscription started do not count as lost", () => {
+test("messages that retention removed before a subscription started do not count as lost", () => {
   const session = keptSession({
     live: { through: 5, inflightThrough: 0, done: [], received: [] },
     subscriptions: [standing("a", 1), standing("b", 1, { since: 20 }), standing("c", 2, { since: 30 })],

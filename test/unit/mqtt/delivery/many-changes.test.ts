@@ -1,4 +1,4 @@
-/** A lagging client subscribes and unsubscribes many times. It stays connected, and each change applies from its own position. */
+/** Tests that when a lagging client subscribes and unsubscribes many times, each change applies from the position where it was made. */
 import { beforeEach, expect, test } from "vitest";
 import type { Peer } from "./support/peer.js";
 import { options } from "./support/session.js";

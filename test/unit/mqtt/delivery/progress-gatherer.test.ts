@@ -1,4 +1,4 @@
-/** When clients' acknowledgements are proposed as progress commands, and how they are batched. */
+/** Tests when and in which batches clients' acknowledgements are proposed to the log. */
 import { beforeEach, describe, expect, onTestFinished, test, vi } from "vitest";
 import { limits } from "../../../../src/base/limits/limits.js";
 import {
@@ -36,7 +36,7 @@ beforeEach(() => {
   });
 });
 
-/** A fake client with `news` entries to report. It logs when they have been applied. */
+/** A fake client that has `news` acknowledgement entries to report, and records when they have been applied. */
 class Reporter implements ProgressReporter {
   readonly log: string[] = [];
   readonly #number: number;
@@ -77,7 +77,7 @@ function answer(index: number, result: CommandResult = { kind: "done" }): void {
 
 const sessions = (): number[][] => underWay.map((each) => each.sessions);
 
-describe("acknowledgements on which no delivery depends", () => {
+describe("acknowledgements that no delivery is waiting for", () => {
   beforeEach(() => {
     gatherer.lazily(new Reporter(1));
     announce(publishOf("a", "x"));
@@ -85,37 +85,37 @@ describe("acknowledgements on which no delivery depends", () => {
     expect(sessions()).toEqual([]);
   });
 
-  test("are sent with the next command once they are due", () => {
+  test("are proposed together with the next command once their delay has passed", () => {
     announce(publishOf("a", "x"));
     clock.turn();
     expect(sessions()).toEqual([[1]]);
     expect(clock.nextTimerMs).toBeNull();
   });
 
-  test("are sent before a command that may take over their session", () => {
+  test("are proposed before a command that may take over their session", () => {
     announce(open("me"));
     expect(sessions()).toEqual([[1]]);
   });
 
-  test("are sent alone if no other command follows", () => {
+  test("are proposed on their own if no other command follows", () => {
     clock.advance(200);
     expect(sessions()).toEqual([[1]]);
   });
 
-  test("do not delay those of a client that may be waiting", () => {
+  test("do not delay the acknowledgements of another client that may be waiting", () => {
     gatherer.later(new Reporter(2));
     clock.turn();
     expect(sessions()).toEqual([[1, 2]]);
   });
 
-  test("do not wait for a command if they are many", () => {
+  test("are proposed without waiting for another command if there are many", () => {
     for (let session = 2; session <= 200; session += 1) gatherer.lazily(new Reporter(session));
     clock.turn();
     expect(sessions().flat()).toHaveLength(200);
   });
 });
 
-describe("scheduling of progress reports", () => {
+describe("scheduling the reports of clients' acknowledgements", () => {
   test("an urgent report is sent at the end of the turn, together with non-urgent ones", () => {
     gatherer.later(new Reporter(1));
     gatherer.soon(new Reporter(2));
@@ -133,7 +133,7 @@ describe("scheduling of progress reports", () => {
     expect(sessions()).toEqual([[1, 2]]);
   });
 
-  test("registered reporters are polled periodically until they leave", () => {
+  test("registered clients are polled periodically until they leave", () => {
     const [stays, leaves] = [new Reporter(1), new Reporter(2, 0)];
     gatherer.join(stays);
     gatherer.join(leaves);
@@ -144,7 +144,7 @@ describe("scheduling of progress reports", () => {
     expect(clock.nextTimerMs).toBeNull();
   });
 
-  test("many reporters are polled at a steady rate, each once per round", () => {
+  test("many clients are polled at a steady rate, each once per round", () => {
     for (let session = 1; session <= 4_000; session += 1) gatherer.join(new Reporter(session, 0));
     const asked = vi.spyOn(Reporter.prototype, "takeProgress");
     onTestFinished(() => asked.mockRestore());
@@ -155,14 +155,14 @@ describe("scheduling of progress reports", () => {
     expect(new Set(asked.mock.contexts).size).toBe(4_000);
   });
 
-  test("a reporter without progress causes no command", () => {
+  test("a client with no new acknowledgements causes no command", () => {
     gatherer.soon(new Reporter(1, 0));
     clock.turn();
     expect(sessions()).toEqual([]);
   });
 });
 
-describe("limits on progress commands in flight", () => {
+describe("limits on the uncommitted commands that record acknowledgements", () => {
   test("a client's next urgent report waits for the previous result, and is then sent immediately", () => {
     const reporter = new Reporter(1);
     gatherer.soon(reporter);
@@ -208,7 +208,7 @@ describe("limits on progress commands in flight", () => {
   });
 });
 
-describe("a rejected progress command", () => {
+describe("a rejected command that records acknowledgements", () => {
   test("is retried after a delay", () => {
     const reporter = new Reporter(1);
     gatherer.soon(reporter);
@@ -239,8 +239,8 @@ describe("a rejected progress command", () => {
   });
 });
 
-describe("a reporter that leaves", () => {
-  test("has its in-flight report resubmitted immediately, and gets no callback", () => {
+describe("a client that leaves", () => {
+  test("has its uncommitted acknowledgements resubmitted immediately", () => {
     const reporter = new Reporter(1);
     gatherer.soon(reporter);
     clock.turn();
@@ -252,7 +252,7 @@ describe("a reporter that leaves", () => {
     expect(reporter.log).toEqual([]);
   });
 
-  test("causes no command if it has no progress", () => {
+  test("causes no command if it has no new acknowledgements", () => {
     const reporter = new Reporter(1, 0);
     gatherer.join(reporter);
     gatherer.leave(reporter);

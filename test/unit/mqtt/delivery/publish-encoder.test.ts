@@ -40,7 +40,7 @@ function filters(...parts: readonly (readonly [string, 0 | 1 | 2, Partial<Filter
 }
 
 describe("a batch for MQTT 3.1.1", () => {
-  it("at QoS 0 is encoded as consecutive packets, with no exchanges", () => {
+  it("at QoS 0 is encoded as consecutive packets that need no acknowledgement", () => {
     const parts = [{ payload: "1" }, { topic: "b/c", payload: "" }];
     const encoded = encoders[4].encode(messages(parts), filters(["#", 0]));
     expect(encoded.bytes.toString("hex")).toBe(["3004000161", "31", "30050003622f63"].join(""));
@@ -69,7 +69,7 @@ describe("a batch for MQTT 3.1.1", () => {
     expect(encoded.packets).toBe(2);
   });
 
-  it("omits messages from the millisecond that they expire, and reports the next expiry", () => {
+  it("omits a message from the exact millisecond at which it expires", () => {
     const parts = [{ expiresAtMs: NOW_MS }, { payload: "y", expiresAtMs: NOW_MS + 1 }, { expiresAtMs: 1 }];
     const encoded = encoders[4].encode(messages(parts), filters(["a", 0]));
     expect(encoded.bytes.toString("hex")).toBe("300400016179");
@@ -100,7 +100,7 @@ describe("a batch for MQTT 5.0", () => {
     expect([flags(true, true), flags(true, false), flags(false, true)]).toEqual(["31", "30", "30"]);
   });
 
-  it("rounds the remaining expiry up to seconds, and becomes stale after one second", () => {
+  it("rounds a message's remaining expiry up to seconds, so the encoding is valid for only one second", () => {
     const encoded = encoders[5].encode(
       messages([{ qos: 0, expiresAtMs: NOW_MS + 1_001 }]),
       filters(["a", 1]),
@@ -133,7 +133,7 @@ const part = fc.record({
   qos: fc.constantFrom<0 | 1 | 2>(0, 1, 2),
   expiresAtMs: fc.constantFrom(0, 1, NOW_MS + 1, NOW_MS + 3_000),
   contentType: fc.constantFrom("", "text/plain", "x".repeat(130)),
-  // A user property.
+  // The hex string encodes one user property.
   properties: fc.constantFrom("", "2600016b000176").map((hex) => Buffer.from(hex, "hex")),
 });
 const level = fc.constantFrom<4 | 5>(4, 5);
@@ -183,7 +183,7 @@ function wantedOf(message: StoredMessage, version: 4 | 5, granted: 0 | 1 | 2, id
   return wanted;
 }
 
-it("a slice of an encoded batch equals the encoding of that part", () => {
+it("a slice of an encoded batch equals the same messages encoded on their own", () => {
   fc.assert(
     fc.property(
       fc.array(part, { maxLength: 20 }),
@@ -202,7 +202,7 @@ it("a slice of an encoded batch equals the encoding of that part", () => {
         );
         const direct = encoders[version].encode(all.slice(from, to), set);
         expect(direct).toMatchObject(slice);
-        // A slice inherits these two bounds from the whole batch, so they may be conservative.
+        // A slice inherits these two limits from the whole batch, so they may be looser than the exact values.
         expect(packetBytesMax).toBeGreaterThanOrEqual(direct.packetBytesMax);
         expect(staleAtMs).toBeLessThanOrEqual(direct.staleAtMs);
       },

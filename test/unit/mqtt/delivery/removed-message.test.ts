@@ -12,7 +12,7 @@ describe.each<[string, (nodes: Succession, peer: Peer) => void]>([
   test.each<[string, (nodes: Succession) => unknown]>([
     ["the topic is deleted", ({ node }) => node.perform({ kind: "delete-topic", topic: "a" })],
     ["the backlog is dropped", ({ state }) => state.store.trim(1, 2)],
-  ])("and %s, the client gets PUBREL when it reconnects", (_, remove) => {
+  ])("and %s, a QoS 2 client gets PUBREL when it reconnects", (_, remove) => {
     const nodes = new Succession();
     const before = nodes.connect();
     before.subscribe(options("a", 2));

@@ -2,7 +2,7 @@ import { expect, it } from "vitest";
 import { options } from "./support/session.js";
 import { Succession } from "./support/succession.js";
 
-it("after a failover to a node with more history, older messages do not follow a live one", () => {
+it("after a failover to a node that has kept more history, a client gets no messages older than one it already received", () => {
   const nodes = new Succession();
   const { node, state } = nodes;
   node.publish("a", { qos: 2 });

@@ -1,4 +1,4 @@
-/** Delivery of retained messages when a persistent session reconnects midway. A pass sends those of one subscription. */
+/** Tests the delivery of retained messages when a persistent session reconnects before it has received them all. */
 import { beforeEach, describe, expect, test } from "vitest";
 import { limits } from "../../../../src/base/limits/limits.js";
 import type { Peer } from "./support/peer.js";
@@ -136,7 +136,7 @@ describe("retained messages for a persistent session", () => {
     ["live", {}],
     ["by a shared subscription", { share: "g" }],
   ])(
-    "a replaced message that is also delivered %s gets no PUBREL until that copy has its PUBREC",
+    "a replaced retained message that was also sent %s gets its PUBREL only after the client's PUBREC",
     (_, more) => {
       const before = nodes.connect();
       before.subscribe(options("r/+", 2, more));
@@ -158,7 +158,7 @@ describe("retained messages for a persistent session", () => {
     },
   );
 
-  test("they do not wait behind a backlog of unrelated live messages", () => {
+  test("delivery does not wait behind a backlog of unrelated live messages", () => {
     const peer = nodes.connect({ receiveMax: 1 });
     peer.subscribe(options("a", 1));
     nodes.node.publish("r/1", { retain: true });

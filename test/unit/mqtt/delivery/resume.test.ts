@@ -138,7 +138,7 @@ describe("after a node crash", () => {
     expect(peer.receive()).toEqual(["PUBREL 1"]);
   });
 
-  test("in cluster version 2, a message waits until the release of its packet id is committed", () => {
+  test("in cluster version 2, a packet id is reused only after the previous message's acknowledgement is committed", () => {
     nodes = new Succession(2);
     const peer = nodes.connect();
     peer.subscribe(options("a", 1));
@@ -225,8 +225,8 @@ describe("subscription changes", () => {
   });
 });
 
-describe("delivery progress", () => {
-  test("of many clients within one period is committed in one command", () => {
+describe("a session's delivery progress", () => {
+  test("is committed in one command with that of all other clients in the same period", () => {
     const peers = Array.from({ length: 20 }, (_, index) => nodes.connect({ clientId: `c${index}` }));
     for (const peer of peers) peer.subscribe(options("a", 1));
     nodes.node.publish("a", { count: 10 });
@@ -238,7 +238,7 @@ describe("delivery progress", () => {
     for (const peer of peers) expect(peer.state.live).toMatchObject({ through: 10, done: [] });
   });
 
-  test("of an idle session is committed rarely, and only if new messages were published", () => {
+  test("is committed rarely while the session is idle, and only if new messages were published", () => {
     const peer = nodes.connect();
     peer.subscribe(options("a", 1));
     nodes.node.publish("other", { count: 5 });
@@ -284,7 +284,7 @@ describe("delivery progress", () => {
     expect(peer.receive().length).toBeGreaterThan(0);
   });
 
-  test("from a connection that was taken over is ignored, and causes no PUBREL", () => {
+  test("is ignored if it comes from a connection that has been taken over", () => {
     const before = nodes.connect();
     before.subscribe(options("a", 2));
     nodes.node.publish("a", { qos: 2 });

@@ -1,4 +1,4 @@
-/** Shared subscription workers: fairness between message sources, prefetching, and returning unsent messages. */
+/** Tests shared subscribers (workers): fairness between their subscriptions, prefetching, and the return of unsent messages. */
 
 import { beforeEach, describe, expect, test } from "vitest";
 import { limits } from "../../../../src/base/limits/limits.js";
@@ -76,7 +76,7 @@ describe.each(KINDS)("persistent session: $isPersistent, QoS $qos", ({ isPersist
     new Worker(id, { isPersistent, receiveMax }, share("jobs", qos), ...more);
 
   test.each([1, 20])(
-    "a direct message does not wait behind the shared backlog, with Receive Maximum %i",
+    "an ordinary subscription's message does not wait behind a shared subscription's backlog (Receive Maximum %i)",
     (receiveMax) => {
       const one = worker("one", receiveMax, options("cmd/one", qos));
       node.publish("jobs", { qos, count: 3_000 });
@@ -99,7 +99,7 @@ describe.each(KINDS)("persistent session: $isPersistent, QoS $qos", ({ isPersist
     expect(all).toEqual(range(1, 900));
   });
 
-  test("shared messages do not wait for retained ones, which still precede live ones", () => {
+  test("shared subscription messages do not wait behind retained messages", () => {
     for (let nth = 1; nth <= 100; nth += 1) node.publish(`state/${nth}`, { qos, retain: true });
     const one = worker("one", 2, options("state/#", qos));
     node.publish("state/live", { qos });
@@ -110,7 +110,7 @@ describe.each(KINDS)("persistent session: $isPersistent, QoS $qos", ({ isPersist
     expect(one.payloads.filter((it) => it !== "m102")).toEqual(range(1, 101));
   });
 
-  test("a worker that joins later gets its part of the backlog", () => {
+  test("a client that joins a shared subscription later gets part of the existing backlog", () => {
     const one = worker("one", 20);
     node.publish("jobs", { qos, count: 100 });
     one.read();
@@ -118,7 +118,7 @@ describe.each(KINDS)("persistent session: $isPersistent, QoS $qos", ({ isPersist
     expect([one.payloads, two.payloads]).toEqual([range(1, 20), range(21, 40)]);
   });
 
-  test("a worker prefetches beyond its Receive Maximum only while it is fast", () => {
+  test("a shared subscriber is assigned messages beyond its Receive Maximum only while it acknowledges quickly", () => {
     const one = worker("one", 1);
     node.publish("jobs", { qos, count: 1_000 });
     one.work(10, 1_000);
@@ -141,7 +141,7 @@ describe.each(KINDS)("persistent session: $isPersistent, QoS $qos", ({ isPersist
     return { one, two: worker("two", 100) };
   }
 
-  test("UNSUBSCRIBE returns unsent messages to the group", () => {
+  test("UNSUBSCRIBE returns a client's unsent messages to the shared subscription", () => {
     const { one, two } = hoarding();
     one.unsubscribe("jobs", "s");
     one.work(100);
@@ -151,14 +151,14 @@ describe.each(KINDS)("persistent session: $isPersistent, QoS $qos", ({ isPersist
     expect(sharedCounts(state.machine)).toMatchObject({ held: 0, waiting: 0, lost: 0, ended: 0 });
   });
 
-  test("DISCONNECT returns unsent messages, and unacknowledged ones only at QoS 1", () => {
+  test("DISCONNECT returns unsent messages to the shared subscription, and at QoS 1 also unacknowledged ones", () => {
     const { one, two } = hoarding();
     one.disconnect();
     two.work(100);
     expect(two.payloads).toEqual(range(qos === 2 ? 403 : 401, 450));
   });
 
-  test("retrying a return of messages after a resubscribe neither duplicates nor loses any", () => {
+  test("a shared subscriber that unsubscribes and resubscribes gets each message once, even if a command is retried", () => {
     const { one, two } = hoarding();
     two.unsubscribe("jobs", "s");
     node.isPrompt = false;
@@ -187,7 +187,7 @@ test.each([
   { receiveMax: 1, commitMs: 5 },
   { receiveMax: 1, commitMs: 40 },
   { receiveMax: 20, commitMs: 40 },
-])("a quick worker does not wait for commits: %o", ({ receiveMax, commitMs }) => {
+])("a fast shared subscriber is not slowed down by the commit latency: %o", ({ receiveMax, commitMs }) => {
   const one = new Worker("one", { receiveMax, isPersistent: false }, share("jobs", 1));
   node.publish("jobs", { count: 1_500 });
   node.isPrompt = false;
@@ -204,7 +204,7 @@ test.each([
   expect(run(500)).toBe(500);
 });
 
-test("QoS 2 messages that an earlier connection may have sent are not returned to the group", () => {
+test("QoS 2 messages that may already have reached a client are not returned to the shared subscription", () => {
   const before = new Worker("one", { receiveMax: 3 }, share("jobs", 2));
   node.publish("jobs", { qos: 2, count: 3 });
   before.read();
@@ -218,13 +218,13 @@ test("QoS 2 messages that an earlier connection may have sent are not returned t
   expect([two.payloads, after.state.shared.map(({ position }) => position)]).toEqual([[], [2, 3]]);
 });
 
-test("a new connection is assigned as many messages as its own Receive Maximum", () => {
+test("a shared subscriber that reconnects is assigned as many messages as its new Receive Maximum", () => {
   new Worker("one", {}, share("jobs", 1)).disconnect();
   node.publish("jobs", { count: 100 });
   expect(new Worker("one", { receiveMax: 5 }).state.shared).toHaveLength(5);
 });
 
-test("QoS 0 messages bypass a full window", () => {
+test("a shared subscription's QoS 0 messages are sent even while the in-flight window is full", () => {
   const one = new Worker("one", { receiveMax: 1 }, share("jobs", 1));
   node.publish("jobs", { count: 3 });
   node.publish("jobs", { qos: 0 });
@@ -233,7 +233,7 @@ test("QoS 0 messages bypass a full window", () => {
 });
 
 test.each([0, 1] as const)(
-  "on a slow MQTT 3.1.1 connection, a direct message overtakes the shared backlog at QoS %i",
+  "on a slow MQTT 3.1.1 connection, an ordinary message overtakes a shared subscription's backlog at QoS %i",
   (qos) => {
     const one = new Worker("one", { level: 4 }, share("jobs", qos), options("cmd", qos));
     // Each write fills the socket.
@@ -254,7 +254,7 @@ test.each([0, 1] as const)(
   },
 );
 
-test("shared subscriptions also alternate when their messages are read from disk", async () => {
+test("a client's shared subscriptions take turns even when their messages are read from disk", async () => {
   const one = new Worker("one", {}, share("jobs", 1), share("mails", 1));
   state.store.recentAbove = 100;
   for (const topic of ["jobs", "mails"]) node.publish(topic, { count: 5 });
@@ -266,7 +266,7 @@ test("shared subscriptions also alternate when their messages are read from disk
   expect(one.payloads).toEqual(["m1", "m6", "m2", "m7"]);
 });
 
-test("before cluster version 6, sources alternate, but no window is reported and nothing is returned", () => {
+test("before cluster version 6, a client that leaves a shared subscription keeps the messages assigned to it", () => {
   begin(5);
   const one = new Worker("one", { receiveMax: 1 }, share("jobs", 1), options("cmd", 1));
   node.publish("jobs", { count: 300 });

@@ -25,7 +25,7 @@ function commitProgress(): void {
 }
 
 test.each([{ isPersistent: true }, { isPersistent: false }])(
-  "messages are split evenly between members (persistent session: $isPersistent)",
+  "a shared subscription splits its messages evenly between its members (persistent session: $isPersistent)",
   ({ isPersistent }) => {
     const [one, two] = [member("one", { isPersistent }), member("two", { isPersistent })];
     for (const peer of [one, two]) peer.subscribe(share("a", 1));
@@ -36,7 +36,7 @@ test.each([{ isPersistent: true }, { isPersistent: false }])(
   },
 );
 
-test("the member's QoS, subscription identifier and Retain As Published apply", () => {
+test("a shared subscription delivers with each member's own QoS, subscription identifier and Retain As Published", () => {
   const peer = member("one");
   peer.subscribe(share("a", 1, { subscriptionId: 7, retainAsPublished: true }));
   node.publish("a", { qos: 2, retain: true });
@@ -93,7 +93,7 @@ test("QoS 2: a non-persistent session gets its PUBREL without waiting for a comm
   expect(peer.receive()).toEqual(["PUBREL 1"]);
 });
 
-test("a member's unacknowledged messages go to another member when it leaves", () => {
+test("when a member leaves a shared subscription, its unacknowledged messages go to another member", () => {
   const [one, two] = [member("one", { isPersistent: false }), member("two")];
   one.subscribe(share("a", 1));
   node.publish("a", { count: 2 });
@@ -115,7 +115,7 @@ test("messages assigned before the last member unsubscribed are still sent (MQTT
   expect(peer.receive()).toEqual(["PUBLISH a m2 q1 id=2"]);
 });
 
-test("expired messages are not resent, but an in-flight QoS 2 one gets its PUBREL", () => {
+test("expired shared messages are not resent, but one in flight at QoS 2 gets its PUBREL", () => {
   const before = member("one");
   before.subscribe(share("a", 2));
   node.publish("a", { qos: 2, expiresAtMs: node.nowMs() + 1_000 });
@@ -130,7 +130,7 @@ test("expired messages are not resent, but an in-flight QoS 2 one gets its PUBRE
   expect(after.state.shared).toEqual([]);
 });
 
-test("messages read from disk are sent one at a time, in order", async () => {
+test("shared subscription messages that are read from disk are sent one at a time, in order", async () => {
   const before = member("one");
   before.subscribe(share("a", 2));
   node.publish("a", { qos: 2, count: 2 });
@@ -145,7 +145,7 @@ test("messages read from disk are sent one at a time, in order", async () => {
   expect(after.receive()).toEqual(["PUBLISH a m2 q2 id=2 dup"]);
 });
 
-test("a slow member's QoS 0 queue is bounded, and dropped messages are counted", () => {
+test("the QoS 0 queue of a slow shared subscriber is bounded, and dropped messages are counted", () => {
   const peer = member("one");
   peer.subscribe(share("a", 0));
   peer.wire.backlogBytes = 1_000_000;
@@ -163,7 +163,7 @@ test("a message matching a shared and an ordinary subscription is sent twice, wi
   expect(peer.receive()).toEqual(["PUBLISH a m1 q1 id=1", "PUBLISH a m1 q1 id=65535"]);
 });
 
-test("a slow member that unsubscribes is not sent its queued QoS 0 messages", () => {
+test("a slow shared subscriber that unsubscribes is not sent its queued QoS 0 messages", () => {
   const peer = member("one");
   peer.subscribe(share("a", 0));
   peer.wire.backlogBytes = 1_000_000;

@@ -1,4 +1,4 @@
-/** The bytes in flight to a client adapt to its speed, because any response to it queues behind them. */
+/** Tests that the bytes in flight adapt to a client's speed. This matters because responses such as PINGRESP queue behind them. */
 import { beforeEach, describe, expect, test, vi } from "vitest";
 import { limits } from "../../../../src/base/limits/limits.js";
 import { Line, type LineOptions } from "./support/line.js";
@@ -110,7 +110,7 @@ describe("a slow client on a fast connection", () => {
   });
 
   test("that processes many slow messages concurrently gets nearly its full window", () => {
-    // Each takes a different time, so acknowledgements arrive one by one, as they would on a slow connection.
+    // Each message takes a different time, so acknowledgements arrive one by one, as they would on a slow connection.
     let at = 0;
     const workMs = (): number => {
       at += 1;

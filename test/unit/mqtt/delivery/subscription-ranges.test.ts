@@ -1,4 +1,4 @@
-/** The sequence of a session's active filters over message positions. */
+/** Tests working out which of a session's filters were active at each message position. */
 import { expect, test } from "vitest";
 import { filterSequenceOf } from "../../../../src/protocols/mqtt/delivery/subscription-ranges.js";
 import type { SessionSubscription } from "../../../../src/state-machine/sessions/session-view.js";
@@ -56,10 +56,13 @@ test.each([
     3,
     [[3, "a"]],
   ],
-] as const)("the filter sequence is correct with %s", (_, subscriptions, after, expected) => {
-  const { changes, ...first } = filterSequenceOf(() => subscriptions, after, 7);
-  const way = [{ at: first.after, filters: first.filters }, ...changes];
-  expect(way.map(({ at, filters }) => [at, filters.filters.map(({ filter }) => filter).join(" ")])).toEqual(
-    expected,
-  );
-});
+] as const)(
+  "a session's active filters are listed for each range of positions, given %s",
+  (_, subscriptions, after, expected) => {
+    const { changes, ...first } = filterSequenceOf(() => subscriptions, after, 7);
+    const way = [{ at: first.after, filters: first.filters }, ...changes];
+    expect(way.map(({ at, filters }) => [at, filters.filters.map(({ filter }) => filter).join(" ")])).toEqual(
+      expected,
+    );
+  },
+);

@@ -108,7 +108,7 @@ test("messages dropped by UNSUBSCRIBE stay dropped after a resubscribe and a fai
   expect(takeAll(next).map((words) => words.split(" ")[2])).toEqual(["m1", "m5"]);
 });
 
-test("after UNSUBSCRIBE, new messages do not wait for old PUBACKs, and a failover revives no dropped one", () => {
+test("after UNSUBSCRIBE, a new subscription's messages are sent without waiting for the old subscription's PUBACKs", () => {
   const peer = nodes.connect();
   peer.subscribe(options("#", 1));
   nodes.node.publish("a");

@@ -99,9 +99,9 @@ describe("the Remaining Length", () => {
     expect(PACKET_BYTES_MAX).toBe(0xfff_ffff);
   });
 
-  it("limit for an accepted message covers the topic, packet id, all properties and payload", () => {
+  it("allowed for PUBLISH is the sum of the limits for the topic, packet id, properties and payload", () => {
     const longest = PAYLOAD_MAX + 2 + limits.topicBytesMax + 2;
-    // The content type, expiry and alias come on top of the forwarded properties. The property length takes four bytes.
+    // Add the content type, expiry and alias, which do not count as forwarded properties. The property length takes four more bytes.
     const own = 3 + limits.contentTypeBytesMax + 5 + 3;
     expect(publishBytesMax(4, PAYLOAD_MAX)).toBe(longest);
     expect(publishBytesMax(5, PAYLOAD_MAX)).toBe(longest + 4 + own + limits.messagePropertiesBytesMax);
@@ -114,13 +114,10 @@ describe("the Remaining Length", () => {
     ["AUTH", 0xf0, limits.connectPacketBytesMax],
     ["SUBSCRIBE", 0x82, limits.subscribePacketBytesMax],
     ["UNSUBSCRIBE", 0xa2, limits.subscribePacketBytesMax],
-  ])(
-    "of %s has its own limit, and exceeding it gives Quota Exceeded, not Packet Too Large",
-    (_name, first, ceiling) => {
-      expect(check(5, first, ceiling)).toBe("good");
-      expect(check(5, first, ceiling + 1)).toEqual({ code: "packet_too_large", reason: 0x97 });
-    },
-  );
+  ])("of %s has its own limit, beyond which the reason code is Quota Exceeded", (_name, first, ceiling) => {
+    expect(check(5, first, ceiling)).toBe("good");
+    expect(check(5, first, ceiling + 1)).toEqual({ code: "packet_too_large", reason: 0x97 });
+  });
 
   it("of SUBSCRIBE may be as large as the payload limit", () => {
     const payloadMax = 2 * limits.subscribePacketBytesMax;

@@ -18,7 +18,7 @@ const topic = fc.stringMatching(/^[a-zé☕]{1,4}(\/[a-z⛵]{0,3}){0,3}$/u);
 const filter = fc.oneof(topic, fc.constantFrom("#", "+/a", "a/+/#", "$SYS/#"));
 const text = fc.string({ unit: "grapheme-composite", maxLength: 6 }).filter((one) => !one.includes("\0"));
 const payload = fc.uint8Array({ maxLength: 300 }).map((bytes) => Buffer.from(bytes));
-/** mqtt-packet stores these in an object, which merges equal names and reorders integers, so names are unique and alphabetic. */
+/** Generates user properties with unique, alphabetic names, because mqtt-packet merges equal names and reorders numeric ones. */
 const userProperties = fc.dictionary(fc.stringMatching(/^[a-z]{1,4}$/), text, { minKeys: 1, maxKeys: 3 });
 
 /** Generates MQTT 5.0 properties, each of which may be absent. */

@@ -25,7 +25,7 @@ function decode(level: Level, first: number, chunk: Buffer, start: number, end: 
     }
     case PacketType.Publish: {
       const read = readPublish(level, first, chunk, start, end);
-      // The server does not validate a decoded packet again.
+      // The decoded properties must be readable, because the server does not validate them again.
       readMessageProperties(read.properties);
       return read;
     }

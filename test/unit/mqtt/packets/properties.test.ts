@@ -119,7 +119,7 @@ describe.each(Object.entries(carriers))("%s", (name, carrier) => {
   it.each([...SAMPLES])("accepts property %s only if the standard allows it here", (id, sample) => {
     const got = read(carrier, alone(name, id, sample));
     if (carrier.may.includes(id)) expect(got).not.toHaveProperty("code");
-    // A subscription identifier is valid in PUBLISH, and only servers send it (MQTT-3.3.4-6).
+    // A subscription identifier is a known PUBLISH property, but a client that sends one commits a protocol error (MQTT-3.3.4-6).
     else expect(got).toEqual(name === "PUBLISH" && id === 0x0b ? PROTOCOL_ERROR : MALFORMED);
   });
 

@@ -63,7 +63,7 @@ describe("the reason code for an error", () => {
   });
 });
 
-it("a PacketRefused has its error code's default reason, unless another or null is given", () => {
+it("a packet rejection uses its error's default reason code unless the caller overrides that code", () => {
   expect(new PacketRefused("protocol_violation", "").reason).toBe(Reason.ProtocolError);
   expect(new PacketRefused("protocol_violation", "", Reason.MalformedPacket).reason).toBe(0x81);
   expect(new PacketRefused("protocol_violation", "", null).reason).toBeNull();

@@ -17,7 +17,7 @@ function after(...eventsPerStep: number[]): Record<string, number> {
 
 const steps = (count: number, events: number): number[] => Array.from({ length: count }, () => events);
 
-it("the averages converge to a steady rate, the 1-minute average first", () => {
+it("the load averages converge to a steady rate, the 1-minute average first", () => {
   const early = after(...steps(6, 100));
   expect(early["it/1min"]).toBeCloseTo(600 * (1 - Math.exp(-1)), 1);
   expect(early["it/5min"]).toBeCloseTo(600 * (1 - Math.exp(-1 / 5)), 1);
@@ -26,13 +26,13 @@ it("the averages converge to a steady rate, the 1-minute average first", () => {
   expect(late).toEqual({ "it/1min": 600, "it/5min": 600, "it/15min": 600 });
 });
 
-it("the averages decay after the events stop", () => {
+it("the load averages decay after the events stop", () => {
   const { "it/1min": oneMinute = 0, "it/15min": fifteen = 0 } = after(...steps(6, 100), ...steps(30, 0));
   expect(oneMinute).toBeLessThan(5);
   expect(fifteen).toBeGreaterThan(20);
 });
 
-it("the sampling interval does not affect the averages", () => {
+it("the sampling interval does not affect the load averages", () => {
   const coarse = new LoadAverages(0);
   coarse.sample({ it: 600 }, 60_000);
   const fine = new LoadAverages(0);
@@ -40,7 +40,7 @@ it("the sampling interval does not affect the averages", () => {
   expect([...fine.entries()]).toEqual([...coarse.entries()]);
 });
 
-it("a second sample at the same time leaves the averages unchanged", () => {
+it("a second sample at the same time leaves the load averages unchanged", () => {
   const loads = new LoadAverages(0);
   loads.sample({ it: 10 }, 1_000);
   const before = [...loads.entries()];

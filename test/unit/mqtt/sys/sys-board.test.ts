@@ -62,7 +62,7 @@ class Watcher implements SysWatcher {
   }
 }
 
-describe("a client that subscribes", () => {
+describe("a client that subscribes to $SYS topics", () => {
   it("gets all matching values immediately, and then only changes", () => {
     const watcher = new Watcher();
     const all = [filter("$SYS/#")];
@@ -83,7 +83,7 @@ describe("a client that subscribes", () => {
     expect(watcher.take()).toEqual([]);
   });
 
-  it("after another one gets the values sampled at the last interval", () => {
+  it("after another client gets the values from the latest periodic sample", () => {
     const first = new Watcher();
     board.watch(first, [filter("$SYS/#")], []);
     texts["$SYS/broker/clients/connected"] = "2";
@@ -112,8 +112,8 @@ describe("a client that subscribes", () => {
   });
 });
 
-describe("sampling", () => {
-  it("without subscribers, topics are not computed, but the averages are still sampled", () => {
+describe("sampling for the $SYS topics", () => {
+  it("without subscribers, only the load averages are updated", () => {
     clock.advance(5 * INTERVAL_MS);
     expect([looks, samples]).toEqual([0, 5]);
     const watcher = new Watcher();
@@ -129,7 +129,7 @@ describe("sampling", () => {
     expect(looks).toBe(1);
   });
 
-  it("a stopped board neither samples nor sends", () => {
+  it("nothing is sampled or sent after a stop", () => {
     const watcher = new Watcher();
     board.watch(watcher, [filter("$SYS/#")], []);
     board.stop();
@@ -157,6 +157,9 @@ test.each<[boolean, string, string]>([
   [false, "$SYS", ""],
   [false, "$SYSTEM/#", ""],
   [false, "$sys/#", ""],
-])("isSysFilter is %s for the filter %s with the share name %j", (expected, name, share) => {
-  expect(isSysFilter({ filter: name, share })).toBe(expected);
-});
+])(
+  "it is %s that the filter %s with the share name %j subscribes to $SYS topics",
+  (expected, name, share) => {
+    expect(isSysFilter({ filter: name, share })).toBe(expected);
+  },
+);

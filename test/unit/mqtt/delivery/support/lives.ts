@@ -16,7 +16,7 @@ import { REAL, scale } from "./scale.js";
 import { options } from "./session.js";
 
 const RETAINED = ["r/1", "r/2", "r/3", "r/4"];
-/** Topics whose retained messages are replaced, deleted or expire. A run uses the first three, or all with `isNarrow`. */
+/** These topics' retained messages get replaced, deleted or expire. A run uses the first three, or all of them with `isNarrow`. */
 export const REPLACED = Array.from({ length: 20 }, (_, index) => `q/${index + 1}`);
 /** Subscription identifiers. They distinguish the copies of a message, so overlapping filters have different ones. */
 export const OWN = [1, 2, 3];
@@ -25,7 +25,7 @@ const SHARED = 9;
 /** The payload size that exceeds some connections' Maximum Packet Size. */
 const LARGE = 100;
 
-/** Low limits. The in-flight limit must not exceed the limit on unsettled messages. */
+/** Low limits for `isNarrow` runs. The in-flight limit must not exceed the limit on messages tracked until acknowledgement. */
 const NARROW = { inflightMax: 4, unsettledMax: 8 };
 
 const NOTHING = { contentType: "", expiresAtMs: 0, properties: new Uint8Array(0) };
@@ -52,7 +52,7 @@ export class World {
   /** The topics of `REPLACED` that this run uses. */
   readonly replaced: readonly string[];
 
-  /** `isNarrow` lowers the limit on unsettled messages below the number of retained messages that get replaced. */
+  /** With `isNarrow`, the limits are so low that a session cannot track all the replaced retained messages at once. */
   constructor(seed: number, isNarrow: boolean) {
     this.unit = seededRandom(seed).unit;
     Object.assign(scale, REAL, isNarrow ? NARROW : {});
@@ -106,7 +106,7 @@ export class World {
 
   #publishes = 0;
 
-  /** Crashes the node. A random prefix of its pending commands still commits. */
+  /** Crashes the node. A random number of its oldest pending commands still commit. */
   die(): void {
     this.deaths += 1;
     for (const client of this.clients) client.lost();
@@ -184,12 +184,12 @@ export class Client {
   readonly spans: { filter: string; subscriptionId: number; since: number; until: number }[] = [];
   /** Positions that had not arrived when the client unsubscribed from a matching filter. They need not be delivered. */
   readonly forgone = new Set<number>();
-  /** By position, how many SUBSCRIBEs matched the message while it was retained. */
+  /** Counts, for each message position, the SUBSCRIBEs that matched the message while it was retained. */
   readonly asked = new Map<number, number>();
   /** The number of SUBSCRIBEs to the retained messages that are never replaced. */
   retainedWanted = 0;
   session = 0;
-  /** The positions of QoS 2 messages between PUBLISH and PUBREL, by packet id. They survive reconnects (method B). */
+  /** Maps packet ids to the positions of QoS 2 messages that await PUBREL. The client keeps this across reconnects. */
   readonly #held = new Map<number, number>();
   /** The QoS 1 and 2 copies that have arrived on any connection. */
   readonly #arrived = new Set<string>();
@@ -211,7 +211,7 @@ export class Client {
     return this.#peer !== null;
   }
 
-  /** Messages whose PUBREL has not come. */
+  /** Lists the QoS 2 messages that are still waiting for their PUBREL. */
   get unreleased(): readonly number[] {
     return [...this.#held.values()];
   }
@@ -280,7 +280,7 @@ export class Client {
     this.spans.push({ filter, subscriptionId, since: head, until: Number.POSITIVE_INFINITY });
   }
 
-  /** The retained messages up to position `head`. Later ones are delivered live. */
+  /** Returns the retained messages up to position `head`. Messages after that position are delivered live. */
   #retainedNow(filter: string, head: number): readonly StoredMessage[] {
     const { machine } = this.world.state;
     const all = machine.retained.matching([filter], 0);
@@ -401,7 +401,7 @@ export class Client {
     expect(this.#open.has(id), `${inWords(packet)}: the identifier is in use`).toBe(false);
     this.#open.set(id, position);
     expect(this.#open.size).toBeLessThanOrEqual(this.#receiveMax);
-    // Only live copies must have DUP. A retained one can be requested again, and a shared one may come from another member.
+    // Only a repeated live message must have DUP. Retained messages can be requested again, and shared ones can be reassigned.
     if (kind === "live" && this.#arrived.has(copy)) expect(dup, inWords(packet)).toBe(true);
     this.#arrived.add(copy);
     if (qos === 1) {
