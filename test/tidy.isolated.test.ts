@@ -75,7 +75,7 @@ describe("determinism", () => {
     expect(judged.flatMap(outsideWorld)).toEqual([]);
   });
 
-  it("every exempt file still needs its exemption", () => {
+  it("every file that is exempt from the determinism check still needs its exemption", () => {
     const needed = product.filter((file) => outsideWorld(file).length > 0).map(({ path }) => path);
     expect(needed).toEqual(expect.arrayContaining(EXEMPT.map(({ path }) => path)));
   });

@@ -106,7 +106,7 @@ function sectionOf(route: Route, inQuery: Route | undefined): string {
       ),
     );
   const errors = responses.flatMap(([status, { $ref }]) => ($ref ? status : []));
-  // Keep only the permission. The rest of the text is about topics, and applies to only some of the routes.
+  // Keep only the name of the permission. The explanation after it is about topics, which only some routes have.
   const [right] = REQUIREMENTS[route["x-requires"]].split(";");
   return blocks(
     `### ${code(route.title)}`,

@@ -1,4 +1,4 @@
-/** Admission control over a real state machine. No resource is scarce unless a test overrides it. */
+/** Builds admission control on a real state machine. It has plenty of disk and memory unless a test sets a limit. */
 import { limits } from "../../src/base/limits/limits.js";
 import { silentLogger } from "../../src/base/runtime/logger.js";
 import { AdmissionControl } from "../../src/replica/admission/admission.js";

@@ -6,7 +6,7 @@ const SURROGATES = 0x800;
 
 const character = fc.nat(0x10ffff - SURROGATES).map(
   (index) => String.fromCodePoint(index < SURROGATES_FROM ? index : index + SURROGATES),
-  // This inverse mapping lets fast-check mix in its edge-case strings, such as __proto__.
+  // This function maps a text back to its code points, so that fast-check can add its edge cases, such as __proto__.
   (text) => {
     if (typeof text !== "string" || [...text].length !== 1) throw new Error("not one character");
     const point = text.codePointAt(0)!;

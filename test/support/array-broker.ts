@@ -36,7 +36,7 @@ export abstract class ArrayBroker extends LocalBroker {
   readonly store: ArrayMessageStore;
   readonly brokers: TopicBrokers;
   readonly retention: RuleKeeper;
-  /** The values that `otherNode` and `readiness` return. */
+  /** A test sets this field and `ready` to control what `otherNode` and `readiness` return. */
   elsewhere: string | null = null;
   ready: Readiness = { ready: true };
   readonly #accessEvents: AccessEvents;
@@ -60,7 +60,7 @@ export abstract class ArrayBroker extends LocalBroker {
     });
     const rules = new RuleKeeper({
       machine: () => machine,
-      // An array has no files to measure.
+      // The store reports no disk usage, because the messages are in an array and not in files.
       store: { survey: async () => [], bytes: () => 0, stats: (id) => store.stats(id) },
       clock,
       ...fixedTerms({ ageMs: 86_400_000, bytes: 2 ** 30 }, () => this.nowMs()),

@@ -114,7 +114,7 @@ export class ArrayMessageStore implements PageStore {
     return { messages, next: through, trimmedThrough };
   }
 
-  /** Positions are contiguous from 1, so they can index the array. */
+  /** Returns the messages in a range of positions. Positions count up from 1 without gaps, so they index the array. */
   #between(after: number, through: number): StoredMessage[] {
     return this.messages.slice(after, through);
   }

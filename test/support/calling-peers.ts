@@ -1,4 +1,4 @@
-/** Peers that exchange only RPCs, in frames that a test can delay, drop or inspect. */
+/** Simulated peers for RPC tests. A test can delay, drop or inspect each frame that they exchange. */
 
 import type { NodeId } from "../../cluster/base/types.js";
 import { Calls } from "../../cluster/calls.js";

@@ -1,4 +1,4 @@
-/** `npm test` takes a small sample wherever a test tries many seeds, places or inputs; with THOROUGH=1 it takes a large one. */
+/** Chooses how many seeds or inputs a test tries: `quick` by default, and `thorough` when THOROUGH=1 is set. */
 export function sample<Size>(quick: Size, thorough: Size): Size {
   return process.env["THOROUGH"] ? thorough : quick;
 }

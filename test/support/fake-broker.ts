@@ -94,7 +94,7 @@ export class FakeBroker extends ArrayBroker {
     this.#lost = kind;
   }
 
-  /** Simulates a snapshot install: the sessions change as `change` dictates, but no effects report it. */
+  /** Simulates installing a snapshot: `change` modifies the sessions, and no effects announce the changes. */
   replaceState(change: () => void): void {
     const before = this.#copy();
     this.#isReplacing = true;

@@ -4,7 +4,7 @@ import type { Address } from "../../load/lib/server.js";
 import { jsonOf } from "./answers.js";
 
 type Headers = Record<string, string>;
-/** `query` begins with "?". */
+/** The arguments of a publish request. `query` must begin with "?". */
 type Message = [topic: string, body: string | Uint8Array, query?: string, headers?: Headers];
 
 export const urlOf = ({ http }: { readonly http: Address }): string => `http://${http.host}:${http.port}`;
@@ -17,7 +17,7 @@ export function basicAuth(
   return { authorization: `Basic ${Buffer.from(`${user}:${password}`, encoding).toString("base64")}` };
 }
 
-/** `line` is a method and a path. A body is declared as JSON, and is encoded unless it is text or bytes. */
+/** Sends a request, where `line` is "METHOD /path". The body is sent as JSON; text and bytes are sent unchanged. */
 export function sendJson(url: string, line: string, sent?: unknown, headers: object = {}): Promise<Response> {
   const [method = "", path] = line.split(" ");
   const body = typeof sent === "string" || Buffer.isBuffer(sent) ? sent : JSON.stringify(sent);

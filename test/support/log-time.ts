@@ -1,4 +1,4 @@
-/** Message age is measured in log time, which excludes a short downtime, so a quick restart does not age messages. */
+/** Helps tests make messages old. Age is measured in log time, which does not advance during a quick restart. */
 import { expect } from "vitest";
 import type { TestNode } from "./test-node.js";
 

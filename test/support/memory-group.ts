@@ -185,7 +185,7 @@ const identityOf = (id: NodeId): PeerIdentity => ({
   address: peerOf(id),
 });
 
-/** The initial configuration of the founding members. It has their addresses, but not yet their tags. */
+/** Returns the initial Raft configuration, with the founding members' addresses but without their identity tags. */
 function foundersOf(voters: readonly NodeId[]): Origin["founding"] {
   const members: Record<NodeId, Roster["members"][string]> = {};
   for (const id of voters) members[id] = { peer: peerOf(id), tag: "", wantsVote: true };

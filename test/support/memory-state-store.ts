@@ -11,7 +11,7 @@ import {
   type StateView,
 } from "../../src/store/state/state-store.js";
 
-/** More entries than fit in one chunk. */
+/** A number of entries that is larger than one chunk can hold. */
 const SLICE = 1_000;
 
 interface Entry {

@@ -29,20 +29,20 @@ import type {
 } from "../../src/store/retention-store.js";
 import { everythingOf, naiveStartOfPast } from "./naive-past.js";
 
-/** The state that survives a crash: the synced messages, and each topic's floor (its last removed position). */
+/** The state that survives a crash: the synced messages, and each topic's last removed position. */
 export interface MemoryMessageImage {
   messages: readonly StoredMessage[];
   floors: ReadonlyMap<number, number>;
   syncedThrough: number;
 }
 
-/** The position through which each topic may be trimmed, and the holds that protect messages from removal. */
+/** What retention may remove: each topic's messages up to a position, except those that sessions or consumers still need. */
 interface Consent {
   readonly through: ReadonlyMap<number, number>;
   readonly holdAbove: HoldAbove;
 }
 
-/** The result of planning retention, with each topic's new floor. */
+/** The result of planning retention, with the last position to remove from each topic. */
 interface Plan extends RetentionOutcome {
   readonly floors: ReadonlyMap<number, number>;
 }
@@ -213,7 +213,7 @@ export class MemoryMessageStore implements MemberStore {
       (position > consent.holdAbove(topic.id, "consumers") ||
         (qos > 0 && position > consent.holdAbove(topic.id, "sessions")));
     const readable = this.#messages.filter(({ topic }) => !this.#forgotten.has(topic.id));
-    // A floor cannot move past a held message. Later messages that are not held stay too, but do not count toward the held bytes.
+    // Removal stops at a topic's first message that a reader needs. Later ones stay too, but only needed ones count toward the limit.
     const heldFrom = new Map(
       readable
         .filter(isNeeded)
@@ -377,7 +377,7 @@ function pastTopicLimits(messages: readonly StoredMessage[], policy: RetentionPo
   return past;
 }
 
-/** The messages that exceed the node's limit, or the budget of their rule. */
+/** Returns the messages that exceed the node's byte limit, or the disk quota of their retention rule. */
 function beyondBytes(messages: readonly StoredMessage[], policy: RetentionPolicy): StoredMessage[] {
   const budgets = messages.map(({ topic }) => {
     const rule = policy.topic(topic.id)?.rule;

@@ -1,4 +1,4 @@
-/** Commands for a large retained document, and for a small patch that causes the whole document to be stored again. */
+/** Builds commands that store a large retained document, and a small merge patch that makes the node store all of it again. */
 import {
   immediateWrite,
   type PublishCommand,

@@ -1,4 +1,4 @@
-/** Options for a `RuleKeeper` and a `ReplicaMaintenance` on a member without a retention grace period. */
+/** Options for the retention services in tests. They turn off the grace period that normally postpones large removals. */
 import type { ReplicaMaintenanceOptions } from "../../src/services/retention/maintenance.js";
 import type { RuleKeeperOptions } from "../../src/services/retention/rule-keeper.js";
 

@@ -9,7 +9,7 @@ function sameBytes(one: unknown, other: unknown): boolean | undefined {
   return one.constructor === other.constructor ? Buffer.compare(one, other) === 0 : undefined;
 }
 
-// This runs once per process. chai's proxies only detect misspelt matchers, which the type check also does.
+// Turn off chai's proxies once per process. They only detect misspelt matchers, which the type check also does.
 if (chai.config.useProxy) {
   chai.config.useProxy = false;
   expect.addEqualityTesters([sameBytes]);

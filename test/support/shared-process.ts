@@ -5,7 +5,7 @@
 import { afterAll, vi } from "vitest";
 import { until } from "./until.js";
 
-/** Node's names of those resources. */
+/** Node's names for the resources that a test file must not leave open: servers, connections and child processes. */
 const KINDS = ["TCPServerWrap", "TCPSocketWrap", "ProcessWrap"];
 const before = process.getActiveResourcesInfo();
 

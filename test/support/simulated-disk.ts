@@ -241,7 +241,7 @@ export class SimulatedDisk implements Disk {
   }
 
   async idle(): Promise<void> {
-    // The simulated disk does not wait.
+    // There is nothing to wait for, because the simulated disk has no background work.
   }
 
   salt(): readonly [number, number] {

@@ -15,7 +15,7 @@ const SLOWEST = [
 ];
 
 function rank({ moduleId, project }: TestSpecification): number {
-  // Isolated files go first. vitest ends a shared process to run one, which discards the loaded and optimised code.
+  // Files that need their own process go first. Running one later would end a shared process and discard its optimised code.
   if (project.config.isolate) return -1;
   const place = SLOWEST.findIndex((part) => moduleId.replace("/integration/", "/").includes(`/test/${part}`));
   return place === -1 ? SLOWEST.length : place;

@@ -28,7 +28,7 @@ export async function wireSchemas(): Promise<string> {
   }
 }
 
-/** The hash lets a test without the generator notice a change to the schemas, or to the file. */
+/** Returns the file's header, with a hash that lets a test detect changed schemas or types without running the generator. */
 export function wireHead(schemas: string, types: string): string {
   return `/**
  * The named schemas of /openapi.json, by openapi-typescript. \`${WIRE_COMMAND}\` writes this file.

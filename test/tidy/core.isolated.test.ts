@@ -25,7 +25,7 @@ function usesOfExtras(file: SourceFile): string[] {
   return [...uses];
 }
 
-it("the core does not read the state of an extra", () => {
+it("the core broker's code does not read the state of an optional feature, such as alarms", () => {
   const core = readSources("src").filter(
     ({ path }) => path.match(from.path) && !from.pathNot.some((pattern) => path.match(pattern)),
   );
@@ -33,7 +33,7 @@ it("the core does not read the state of an extra", () => {
   expect(core.flatMap(usesOfExtras)).toEqual([]);
 });
 
-it("a use of an extra's state is found as a property and in a destructuring", () => {
+it("the check finds a use of an optional feature's state, both as a property and in a destructuring", () => {
   const file = parseSource("a.ts", "state.alarms.offer();\nconst { consumers } = state;");
   expect(usesOfExtras(file)).toEqual(["a.ts:1: alarms", "a.ts:2: consumers"]);
 });

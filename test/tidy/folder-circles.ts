@@ -5,7 +5,7 @@
 import { dirname } from "node:path";
 import type { SourceFile } from "./source.js";
 
-/** Files directly in these folders are wiring or leaf modules, so each counts as a unit of its own. */
+/** In these folders, each file counts as its own unit in the cycle check, because it either wires subfolders or is shared by them. */
 const AREAS = /^src\/(base|cli|protocols\/http|services|state-machine|store)$/;
 
 const groupOf = (path: string): string => (AREAS.test(dirname(path)) ? path : dirname(path));

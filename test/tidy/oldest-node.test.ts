@@ -30,18 +30,21 @@ const TOO_NEW = [
 ];
 
 // The other tsconfig files for code that runs on Node cover subsets of these files.
-it.each(["tsconfig.json", "build/tsconfig.json"])("%s rejects JavaScript that is too new", (config) => {
-  // Any dependency can add a library with a reference comment, so ask which ones the whole program loads.
-  const lib = compile("-p", config, "--listFilesOnly").match(/(?<=[\\/]lib\.)(es|dom)[\w.]*(?=\.d\.ts)/g);
-  const directory = testDirectory("oldest-node");
-  const lines = [...SUPPORTED, ...TOO_NEW];
-  const typeRoots = [join(ROOT, "node_modules", "@types")];
-  const compilerOptions = { lib, typeRoots, types: ["node"], skipLibCheck: true, noEmit: true };
-  writeFileSync(join(directory, "tsconfig.json"), JSON.stringify({ compilerOptions }));
-  writeFileSync(join(directory, "sample.ts"), lines.join(";\n"));
-  const errors = compile("-p", directory, "--pretty", "false");
-  expect(lines.filter((_, index) => errors.includes(`sample.ts(${index + 1},`))).toEqual(TOO_NEW);
-});
+it.each(["tsconfig.json", "build/tsconfig.json"])(
+  "the compiler settings in %s reject JavaScript features that Node 20.15 lacks",
+  (config) => {
+    // Any dependency can add a library with a reference comment, so ask which ones the whole program loads.
+    const lib = compile("-p", config, "--listFilesOnly").match(/(?<=[\\/]lib\.)(es|dom)[\w.]*(?=\.d\.ts)/g);
+    const directory = testDirectory("oldest-node");
+    const lines = [...SUPPORTED, ...TOO_NEW];
+    const typeRoots = [join(ROOT, "node_modules", "@types")];
+    const compilerOptions = { lib, typeRoots, types: ["node"], skipLibCheck: true, noEmit: true };
+    writeFileSync(join(directory, "tsconfig.json"), JSON.stringify({ compilerOptions }));
+    writeFileSync(join(directory, "sample.ts"), lines.join(";\n"));
+    const errors = compile("-p", directory, "--pretty", "false");
+    expect(lines.filter((_, index) => errors.includes(`sample.ts(${index + 1},`))).toEqual(TOO_NEW);
+  },
+);
 
 /**
  * The APIs that Node added between 20.16 and 20.19. The compiler accepts them, because Vite requires the types of

@@ -58,7 +58,7 @@ export function stringOf(node: unknown): string | undefined {
     : undefined;
 }
 
-/** Lines are counted from 1. */
+/** Returns the line number of a text offset, counted from 1. */
 function lineOf(text: string, offset: number): number {
   let line = 1;
   for (let at = text.indexOf("\n"); at !== -1 && at < offset; at = text.indexOf("\n", at + 1)) line += 1;

@@ -46,14 +46,14 @@ it.each<[string, SetName, "cut" | null, string, string, (string | null)[]]>([
   },
 );
 
-it("the same seed generates the same script, and a round contains every fault", () => {
+it("the same seed generates the same test script, and one round of it injects every kind of fault", () => {
   const script = scriptOf(7, 1, FAULTS);
   expect(scriptOf(7, 1, FAULTS)).toEqual(script);
   expect(scriptOf(8, 1, FAULTS)).not.toEqual(script);
   expect(script.flatMap(({ fault }) => fault ?? []).sort()).toEqual([...FAULTS].sort());
 });
 
-it("every allowed difference is documented in docs/devices/mosquitto.md", () => {
+it("every difference from mosquitto's bridge that the comparison allows is documented in docs/devices/mosquitto.md", () => {
   const page = readFileSync("docs/devices/mosquitto.md", "utf8");
   for (const name of Object.keys(BETTER)) expect(page).toContain(`| \`${name}\` |`);
 });

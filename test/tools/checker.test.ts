@@ -38,7 +38,7 @@ const kindsOf = (violations: readonly { kind: ViolationKind }[]): ViolationKind[
 
 type World = ReturnType<typeof rightWorld>;
 
-describe("checkStore", () => {
+describe("the check of stored messages (checkStore)", () => {
   it("finds no violation in a correct store", () => {
     const { history, topics } = rightWorld();
     expect(checkStore(history, topics)).toEqual([]);
@@ -59,7 +59,7 @@ describe("checkStore", () => {
     expect(checkStore(history, topics)).toEqual([]);
   });
 
-  /** Stores one more record in topic "a", which has six. */
+  /** Adds a seventh stored message to topic "a". */
   const add = ({ topics }: World, key: string, id = "id-x", offset = 6) =>
     topics.get("a")!.push({ id, offset, key });
   const sent = ({ history }: World, sequence = 1, topic = "a", traits = {}) =>
@@ -112,7 +112,7 @@ describe("checkStream", () => {
       "two events of a publisher in the wrong order over two topics",
       "reordered",
       ({ seen }) => {
-        // p0 published 0 to "a" and 3 to "b".
+        // Publisher p0 sent message 0 to "a" and message 3 to "b". Move message 3 to the front, so that they are out of order.
         const [third] = seen.splice(3, 1);
         seen.unshift(third!);
       },
@@ -175,8 +175,8 @@ describe("History", () => {
   });
 });
 
-describe("a publisher's order across connections", () => {
-  /** Checks two messages that were stored in reverse order. They were sent on connection 1 and on `later`. */
+describe("the check of a publisher's message order across connections", () => {
+  /** Returns the violations for two messages stored in reverse order. The first was sent on connection 1, the second on `later`. */
   function swapped(later: number, firstAnswered: boolean): ViolationKind[] {
     const history = new History();
     const [first, second] = [
@@ -232,7 +232,7 @@ describe("checkSameStore", () => {
   });
 });
 
-it("checkStores reports a message that is missing on only one node", () => {
+it("comparing the nodes' stores reports a message that is missing on only one node", () => {
   const [{ history, topics }, other] = [rightWorld(), rightWorld().topics];
   const stores = new Map([
     [1, topics],
@@ -243,7 +243,7 @@ it("checkStores reports a message that is missing on only one node", () => {
   expect(kindsOf(checkStores(history, stores))).toEqual(["missing", "diverged"]);
 });
 
-it("checkStreams compares a stream with its own topics, and the streams of a filter with each other", async () => {
+it("the stream check reports a message missing from a topic's stream, and two wildcard streams that differ in order", async () => {
   const { history, topics, seen } = rightWorld();
   const beside = async (topic: string | null, its: Seen[]) => {
     const second = { name: "second", topic, seen: its, gaveUp: true };
@@ -255,13 +255,13 @@ it("checkStreams compares a stream with its own topics, and the streams of a fil
   expect(await beside(null, [seen[1]!, seen[0]!, ...seen.slice(2)])).toEqual(["reordered"]);
 });
 
-it("a round that throws is recorded as a violation, and ends the campaign", async () => {
+it("a campaign round that throws is recorded as a violation, and ends the campaign", async () => {
   const campaign = new Campaign(() => undefined);
   await campaign.run(3, async (round) => (round === 2 ? Promise.reject(new Error("no leader")) : "done"));
   expect([campaign.rounds, campaign.violations]).toEqual([1, [{ kind: "stuck", detail: "no leader" }]]);
 });
 
-it("after a restore, only the messages that were acknowledged before the backup must be there", () => {
+it("after a restore, the checker requires only the messages that were acknowledged before the backup", () => {
   const history = new History();
   const records = [0, 1, 2].map((offset) => {
     const attempt = history.invoke("p", offset, "a");

@@ -18,7 +18,7 @@ import {
 
 const OPTIONS = { nodes: 3, mqttPort: 1883, httpPort: 8080, peerPort: 7001, dataDir: "d" };
 
-describe("planNodes", () => {
+describe("planning a local cluster (planNodes)", () => {
   it("gives every node its own ports and directory, and the same --initial-cluster", () => {
     const nodes = planNodes(OPTIONS);
     expect(nodes.map(({ mqttPort, httpPort }) => [mqttPort, httpPort])).toEqual([
@@ -67,7 +67,7 @@ describe("claimDirectory", () => {
   });
 });
 
-describe("KeyReader", () => {
+describe("the keyboard input of the local cluster (KeyReader)", () => {
   it.each([
     ["k1", [{ deed: "kill", nodeId: "1" }]],
     ["kx1", []],
@@ -86,7 +86,7 @@ describe("KeyReader", () => {
     expect(new KeyReader().feed(typed)).toEqual(commands);
   });
 
-  it("holds a command key until the node's number is typed", () => {
+  it("waits for the node's number after a command key", () => {
     const reader = new KeyReader();
     expect(reader.feed("s")).toEqual([]);
     expect(reader.pending).toBe("s");

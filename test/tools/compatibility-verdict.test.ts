@@ -1,4 +1,4 @@
-/** The rule by which the compatibility check passes or fails a count. */
+/** Tests the rule by which the compatibility check compares a measurement with those of earlier releases. */
 import { expect, it } from "vitest";
 import { bad, good, judge } from "../../load/campaigns/compatibility/verdict.js";
 
@@ -6,17 +6,17 @@ function releases(first: number, second: number): Map<string, number> {
   return new Map(Object.entries({ "1.0.0": first, "1.1.0": second }));
 }
 
-it("passes a count that is as good as that of the best release", () => {
+it("the compatibility check passes a measurement that is as good as in the best release", () => {
   expect(judge(good("stored", 30), releases(30, 7))).toEqual({ passes: true, text: "ok" });
   expect(judge(bad("refused", 0), releases(0, 0))).toEqual({ passes: true, text: "ok" });
 });
 
-it("fails a count that is worse than in any one release, and names the release", () => {
+it("the compatibility check fails a measurement that is worse than in any release, and names that release", () => {
   expect(judge(good("stored", 29), releases(30, 7))).toEqual({ passes: false, text: "WORSE than 1.0.0" });
   expect(judge(bad("repeats", 1), releases(1, 0))).toEqual({ passes: false, text: "WORSE than 1.1.0" });
 });
 
-it("with a tolerance, passes a count up to that fraction and fails it beyond", () => {
+it("with a tolerance of 25%, the compatibility check passes a measurement that is 25% worse and fails one that is 26% worse", () => {
   const tolerance = 0.25;
   const counts = [
     ...[75, 74].map((value) => good("kept", value, { tolerance })),
@@ -25,7 +25,7 @@ it("with a tolerance, passes a count up to that fraction and fails it beyond", (
   expect(counts.map((count) => judge(count, releases(100, 100)).passes)).toEqual([true, false, true, false]);
 });
 
-it("with a deliberate difference from one release, gives the reason and still compares with the other", () => {
+it("a deliberate difference from one release is accepted with its reason, but the other release is still compared", () => {
   const deliberate = { release: "1.0.0", reason: "It inherits the setting." };
   const verdicts = [2, 1].map((hours) => judge(good("hours", hours, { deliberate }), releases(24, 2)));
   expect(verdicts).toEqual([
@@ -34,7 +34,7 @@ it("with a deliberate difference from one release, gives the reason and still co
   ]);
 });
 
-it("fails a program that has no count for a release, or achieves nothing on any build", () => {
+it("the compatibility check fails as NOT MEASURED if a release has no measurement, or if every build measures zero", () => {
   const notMeasured = { passes: false, text: "NOT MEASURED" };
   expect(judge(good("stored", 30), releases(Number.NaN, 30))).toEqual(notMeasured);
   expect(judge(good("stored", 0), releases(0, 0))).toEqual(notMeasured);

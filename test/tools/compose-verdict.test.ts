@@ -62,7 +62,7 @@ describe("the at-least-once check", () => {
   });
 });
 
-it("the longest pause ignores pauses before the fault", () => {
+it("the longest pause in deliveries is measured only from the injected fault onward", () => {
   expect(longestPause([100, 900, 1_000, 1_300, 1_350], 950)).toBe(300);
   expect(longestPause([100], 950)).toBe(0);
 });

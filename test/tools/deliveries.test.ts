@@ -30,7 +30,7 @@ it.each<[string, 1 | 2, string, ViolationKind[], number]>([
   expect([found, audit.again, history.unanswered]).toEqual([kinds, again, ["unanswered:0"]]);
 });
 
-it("a message is missing from its acknowledgement until its delivery", () => {
+it("the audit lists an acknowledged message as missing until it is delivered", () => {
   const history = new History();
   const audit = new Audit(history, "s", 1, () => undefined);
   for (const sequence of [0, 1, 2]) {
@@ -50,7 +50,7 @@ it.each<[string, ViolationKind[], number]>([
   ["0 1 1 2", ["doubled"], 0],
   ["1 0 2", ["missing", "reordered"], 1],
   ["0 text 1", ["phantom"], 0],
-])("the sequence numbers %s give the violations %j", (steps, kinds, missed) => {
+])("the delivery check, given the sequence numbers %s, reports the violations %j", (steps, kinds, missed) => {
   const found: ViolationKind[] = [];
   const numbering = new Numbering("n", (kind) => found.push(kind));
   for (const step of steps.split(" ")) {

@@ -1,4 +1,4 @@
-/** Tests the delay injection of `npm run bench deployed`. Load only lengthens a delay, so no test sets a maximum. */
+/** Tests the delay injection of `npm run bench deployed`. Only minimum delays are asserted, because a busy machine adds to them. */
 import { once } from "node:events";
 import { existsSync, realpathSync } from "node:fs";
 import { connect, createServer } from "node:net";
@@ -23,7 +23,7 @@ async function stage(delays: Delays) {
 }
 
 describe("the injected delays", () => {
-  it("apply to every round trip, fsync and O_DSYNC write of the probe, which is not counted as a server", async () => {
+  it("slow down every round trip and synced write of the probe process that measures them", async () => {
     const { delayer, group } = await stage({ roundTripMs: 30, syncMs: 20 });
     const probed = await delayer.probe(group);
     await expect.poll(() => probed.roundTrips.length).toBeGreaterThan(2);

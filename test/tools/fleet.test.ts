@@ -35,15 +35,18 @@ it.each<[Shape, string, string, boolean]>([
   },
 );
 
-it.each<Shape>(["pairs", "broadcast"])("a gap in %s is a failure, even under overload", (shape) => {
-  const tally = new FleetTally(planOf(shape), 4);
-  tally.fail("a connection was closed");
-  expect(tally.proof).toMatch(/^overloaded: .* 1 disconnected$/);
-  tally.deliver(0, 2);
-  expect(tally.proof).toBe("1 MISSING");
-});
+it.each<Shape>(["pairs", "broadcast"])(
+  "the fleet benchmark reports a gap in %s as a failure, even under overload",
+  (shape) => {
+    const tally = new FleetTally(planOf(shape), 4);
+    tally.fail("a connection was closed");
+    expect(tally.proof).toMatch(/^overloaded: .* 1 disconnected$/);
+    tally.deliver(0, 2);
+    expect(tally.proof).toBe("1 MISSING");
+  },
+);
 
-it("the tally waits for a missing acknowledgement, until a failure ends the run", () => {
+it("the fleet benchmark keeps waiting for a missing acknowledgement, until a failure ends the run", () => {
   const tally = new FleetTally(planOf("pairs"), 1);
   tally.deliver(0, 0);
   expect([tally.proof, tally.isOver]).toEqual(["overloaded: 1 unacknowledged", false]);

@@ -55,15 +55,18 @@ describe("the delivery check", () => {
     [[1, 2, 3, 5], "1 ASTRAY"],
     [[1, 3, 5, 7], "1 ASTRAY"],
     [[1, 3, Number.NaN, 5], "1 ASTRAY"],
-  ])("gives a reader of the odd-numbered messages that receives %j the verdict %s", (messages, proof) => {
-    const flow = new Flow(2, 6, 1, () => undefined);
-    const take = flow.reader(1);
-    flow.startMs = 0;
-    flow.sendDue(1_000, () => flow.acknowledge());
-    for (const message of messages) take(message);
-    expect(flow.proof).toBe(proof);
-    expect(flow.isOver).toBe(!proof.includes("MISSING"));
-  });
+  ])(
+    "for a reader that expects messages 1, 3 and 5 and receives %j, gives the verdict %s",
+    (messages, proof) => {
+      const flow = new Flow(2, 6, 1, () => undefined);
+      const take = flow.reader(1);
+      flow.startMs = 0;
+      flow.sendDue(1_000, () => flow.acknowledge());
+      for (const message of messages) take(message);
+      expect(flow.proof).toBe(proof);
+      expect(flow.isOver).toBe(!proof.includes("MISSING"));
+    },
+  );
 
   it("does not let one reader's duplicate hide another reader's loss", () => {
     const flow = new Flow(1, 1, 1, () => undefined);
@@ -75,7 +78,7 @@ describe("the delivery check", () => {
     expect(flow.proof).toBe("1 UNACKNOWLEDGED, 1 MISSING, 1 DOUBLED OR LATE");
   });
 
-  it("sends only due messages, and measures latency from the due time or the reader's reconnection", () => {
+  it("measures latency from when a message was due to be sent, or from when its reader reconnected", () => {
     const [sent, latencies] = [[] as number[], [] as number[]];
     const flow = new Flow(1, 1, 10, (ms) => latencies.push(ms));
     const take = flow.reader(0);
@@ -149,7 +152,7 @@ describe("the check of a whole run", () => {
 });
 
 describe("latency peaks", () => {
-  it("group the late deliveries that overlap in time", () => {
+  it("combine late deliveries that overlap in time into one peak", () => {
     const watch = new Watch();
     watch.delivered("pairs", 100, 500);
     watch.delivered("pairs", 150, 1_000);
@@ -196,7 +199,7 @@ describe("latency peaks", () => {
   });
 });
 
-it("a run of a few seconds fills the store, and every kind of reader passes its check", {
+it("a run of the one-hour benchmark, shortened to seconds, fills the store and passes every delivery check", {
   timeout: 600_000,
 }, async () => {
   const out = temporaryDirectory("hour-out");

@@ -1,4 +1,4 @@
-/** The soak's verdict on jobs passes a correct run, and finds each kind of fault. */
+/** Tests that the soak test's job checker passes a correct run, and finds each kind of fault. */
 import { expect, it } from "vitest";
 import { type Lease, Ledger, type Note, type Outcome } from "../../load/campaigns/soak/jobs-ledger.js";
 
@@ -22,7 +22,7 @@ function verdict(notes: readonly Note[], change: Partial<Outcome> = {}): string[
   return ledger.judge({ ...OUTCOME, ...change }).map(({ kind, detail }) => `${kind}: ${detail}`);
 }
 
-it("accepts an earlier attempt that is reported late, and an acknowledgement whose response was lost", () => {
+it("the job checker accepts an earlier attempt that is reported late, and an acknowledgement whose response was lost", () => {
   expect(verdict([...RUN, { kind: "pulled", atMs: 29, leases: [[4, 1]] }])).toEqual([]);
   expect(verdict(RUN.slice(0, 2))).toEqual([]);
 });
@@ -34,11 +34,14 @@ it.each<[Note["kind"], number, Lease, string]>([
   ["pulled", 40, [FAILING, 4], "wrong_answer: job 57 had more than 3 attempts"],
   ["pulled", 40, [60, 1], "phantom: job 60 was never published"],
   ["pulled", 40, [Number.NaN, 1], "phantom: job NaN was never published"],
-])("reports a fault when a job is %s at %i ms with the lease %j", (kind, atMs, lease, fault) => {
-  expect(verdict([...RUN, { kind, atMs, leases: [lease] }])).toEqual([fault]);
-});
+])(
+  "the job checker reports a fault when a finished job is also %s at %i ms with [job, attempt] %j",
+  (kind, atMs, lease, fault) => {
+    expect(verdict([...RUN, { kind, atMs, leases: [lease] }])).toEqual([fault]);
+  },
+);
 
-it("reports a job that the consumer counts as done, but that no worker processed", () => {
+it("the job checker reports a job that the consumer counts as done, but that no worker processed", () => {
   const notes = RUN.map((note) => ({ ...note, leases: note.leases.slice(1) }));
   expect(verdict(notes)).toEqual(["missing: job 0 was never done"]);
 });
@@ -48,6 +51,6 @@ it.each<[Partial<Outcome>, string]>([
   [{ letters: [FAILING, FAILING] }, "doubled: job 57 always fails, and has 2 dead letters"],
   [{ letters: [FAILING, 4] }, "wrong_answer: job 4 never fails, but is a dead letter"],
   [{ counts: { done: 60, dead: 1, lost: 0 } }, "wrong_answer: the consumer counts 60 as done, not 59"],
-])("reports a fault when the final state has %j", (change, fault) => {
+])("the job checker reports a fault when the consumer's final state has %j", (change, fault) => {
   expect(verdict(RUN, change)).toEqual([fault]);
 });

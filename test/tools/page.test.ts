@@ -18,7 +18,7 @@ function newGroup(): Group {
   return group;
 }
 
-it("a failed check of the server's state becomes the row's verdict, even if the workload passed", async () => {
+it("a benchmark row shows a failed check of the server's state as its verdict, even if the workload passed", async () => {
   const start = async (group: Group): Promise<void> => {
     group.prove = async () => "STORE BELOW ITS LIMIT";
   };
@@ -35,7 +35,7 @@ it("a failed check of the server's state becomes the row's verdict, even if the 
 describe("on Linux", () => {
   beforeEach((context) => needsLinux(context, "/proc and all addresses of 127.0.0.0/8"));
 
-  it("a node starts without Node options, and passes the retention check only if it was full before the load", async () => {
+  it("the benchmark's retention check passes only if the node's store was already full before the load", async () => {
     const node = await newGroup().serve({ flags: [...limitFlags(35), "--message-segment-bytes", "17MiB"] });
     const command = readFileSync(`/proc/${node.child.pid}/cmdline`, "utf8").split("\0");
     expect(command.slice(1, 3)).toEqual([expect.stringMatching(/jangada\.js$/), "serve"]);
@@ -50,7 +50,7 @@ describe("on Linux", () => {
     "a fixed-rate fan-out through %s reports latencies, and passes its delivery check",
     async (kind) => {
       const group = newGroup();
-      // A path of more than 254 bytes needs three bytes for its length in HPACK.
+      // Use a long topic name to cover the HTTP/2 header encoding (HPACK), where a length over 254 takes three bytes.
       const topic = `/topics/${"t".repeat(kind === "Fastify" ? 9 : 250)}`;
       const start = async () => {
         if (kind === "Fastify")

@@ -59,7 +59,7 @@ it("a server that is missing or fails to start is reported, and the others are s
   expect([isProved(rows), isProved([row("jangada", [1, 1], "LOST")])]).toEqual([true, false]);
 });
 
-it("an overloaded Jangada fails the run, and an overload does not hide a failure", () => {
+it("an overload fails the benchmark for Jangada but not for another server, and never hides a delivery fault", () => {
   const late = row("jangada", [1, 1], "overloaded: 1 undelivered");
   expect([isProved([late]), isProved([{ ...late, name: "NATS" }])]).toEqual([false, true]);
   expect(proofOf({ ...late, samples: [...late.samples, { proof: "DOUBLED" }] })).toBe("DOUBLED");

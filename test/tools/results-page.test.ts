@@ -25,7 +25,7 @@ const OURS = row("jangada", 20, true);
 const OVERLOADED = row("late", 90, false, "overloaded: 5 undelivered");
 const ROWS = [row("fast", 60), OVERLOADED, row("safe", 10, true), OURS];
 
-it("the summary compares with the best syncing peer and the best overall, but never with an overloaded one", () => {
+it("the summary compares Jangada with the best server that syncs to disk and the best overall, ignoring overloaded ones", () => {
   expect(summaryRows(SECTION, ROWS)).toEqual([
     ["[A day's work](#a-days-work): all", "jobs/s", "20", "safe: 10", "yes", "2.0x better"],
     ["[A day's work](#a-days-work): all", "jobs/s", "20", "fast: 60", "no", "3.0x worse"],

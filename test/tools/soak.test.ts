@@ -8,7 +8,7 @@ import { payloadOf, RowReader, Rows } from "../../load/campaigns/soak/rows.js";
 import { Timetable } from "../../load/campaigns/soak/timetable.js";
 import { slopeWithin } from "../../load/lib/slope.js";
 
-describe("the register checker, after writes 1 to 4 got no response, success, a refusal and no response", () => {
+describe("the checker of a retained value, where write 2 succeeded, write 3 was refused, and writes 1 and 4 got no response", () => {
   it.each([
     [[1, 1, 2, 4], 4, []],
     [[2], 2, []],
@@ -107,7 +107,7 @@ describe("the checker of publishers' sequences", () => {
     ]);
   });
 
-  it("allows one gap after a gap event, and only for a reader that may fall behind", () => {
+  it("allows a slow reader to skip messages once per gap notice, and allows other readers no gap notice", () => {
     const slow = reader(true);
     take(slow, "a", 0);
     slow.tellGap("told");
@@ -253,12 +253,15 @@ describe("the trend of the live heap on the node that never restarts", () => {
     [0, true],
     [10, false],
     [64, false],
-  ])("in an hour of 200 publishes a second that leak %d bytes each, has isFlat %s", (bytes, isFlat) => {
-    const SECONDS = 3_600;
-    const curve = Array.from({ length: SECONDS / 10 }, (_, at) => {
-      const [, noise = 0] = SOUND[at % SOUND.length] ?? [];
-      return [at * 10, noise + (at * 10 * 200 * bytes) / 1024 / 1024] as const;
-    });
-    expect(heapTrend(curve, SECONDS).isFlat).toBe(isFlat);
-  });
+  ])(
+    "after an hour of 200 publishes a second that leak %d bytes each, is judged flat: %s",
+    (bytes, isFlat) => {
+      const SECONDS = 3_600;
+      const curve = Array.from({ length: SECONDS / 10 }, (_, at) => {
+        const [, noise = 0] = SOUND[at % SOUND.length] ?? [];
+        return [at * 10, noise + (at * 10 * 200 * bytes) / 1024 / 1024] as const;
+      });
+      expect(heapTrend(curve, SECONDS).isFlat).toBe(isFlat);
+    },
+  );
 });

@@ -23,7 +23,7 @@ it.each([
   },
 );
 
-describe("isAsFast, compared with the baseline latency", () => {
+describe("the check that latency is as low as in the baseline run (isAsFast)", () => {
   const baseline = { p50Ms: 20, p99Ms: 100 };
 
   it.each([

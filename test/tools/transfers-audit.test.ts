@@ -1,4 +1,4 @@
-/** The soak's verdict on transfers finds each way in which a transaction could fail. */
+/** Tests that the soak test's audit of transfers finds each way in which a transaction could fail. */
 import { expect, it } from "vitest";
 import {
   audit,
@@ -68,6 +68,6 @@ it.each<[string, Partial<Books>, string[]]>([
   expect(audit({ ...SOUND, ...change }).map(({ kind }) => kind)).toEqual(kinds);
 });
 
-it("a worker's refused retry of its own commit is not counted as fenced", () => {
+it("the audit does not count a worker as locked out when only its retry of its own commit was refused", () => {
   expect(countFenced(SOUND.journal, [told(1, false), told(2, false, false)])).toBe(1);
 });

@@ -17,7 +17,7 @@ it.each([
   expect(judgePayloads(["a", "b"], stored)).toBe(expected);
 });
 
-it("merging the house benchmark's rounds keeps every sample and any failure", () => {
+it("merging the rounds of the smart-home benchmark keeps every sample and any failure", () => {
   const sample = { dailyGb: 1, proof: "ok" };
   const row: Row = { work: "QoS 0", name: "jangada", samples: [sample] };
   const other = { ...row, work: "QoS 1" };

@@ -73,7 +73,7 @@ async function judge(name: string): Promise<void> {
   }
 }
 
-it("a node without users shows that it is open, and adding the first user logs that user in", async () => {
+it("the dashboard of a node without users says that it is open to all, and adding the first user logs that user in", async () => {
   await open("");
   await page.getByRole("link", { name: "open, no users" }).click();
   await fill({ Name: "root", Password: "first pássword", "Repeat it": "another" });
@@ -95,7 +95,7 @@ it("an administrator who changes their own password stays logged in", async () =
   expect(await admin.ask("GET", "/login")).toMatchObject({ admin: true });
 });
 
-it("an administrator adds a user, sees the generated password, sets groups, and blocks and unblocks the user", async () => {
+it("an administrator can add a user with a generated password, and then edit and block that user", async () => {
   await click("New user");
   await fill({ Name: "root" });
   await press("Add");
@@ -152,7 +152,7 @@ it("an administrator adds and revokes grants, and Explain shows whether a publis
   await press("Done");
 });
 
-it("warns about a grant with an unknown placeholder, until it is revoked", async () => {
+it("the Access tab warns about a grant with an unknown placeholder until the grant is revoked", async () => {
   const filter = `%g/${LONG}`;
   await open("#/access?part=grants");
   await click("New grant");
@@ -165,7 +165,7 @@ it("warns about a grant with an unknown placeholder, until it is revoked", async
   await expect.poll(() => page.locator(".warning").count(), PATIENCE).toBe(0);
 });
 
-it("sets limits, and shows usage, connections and sessions by user", async () => {
+it("an administrator can set a user's limits, and see each user's usage", async () => {
   await open("#/access?part=limits");
   await click("New limits");
   await fill({ "User or group": "@devices", Connections: "5", "Bytes a second": "2048" });
@@ -215,7 +215,7 @@ it("adding a token issuer makes its tokens valid, and removing it makes them inv
   await expect(client.whoAmI()).rejects.toMatchObject({ status: 401 });
 });
 
-it("pages through 10,000 users and their grants, finds one and removes it", async () => {
+it("with 10,000 users, an administrator can page through the list, find one user and remove that user", async () => {
   const rules = await admin.ask<{ users: object[]; grants: object[] }>("GET", "/access");
   for (let number = 10_000; number < 20_000; number += 1) {
     rules.users.push({ name: `dev-${number}`, groups: [], blocked: false });

@@ -40,7 +40,7 @@ const flaws = async () => [
   ...(await page.locator("main img").all()),
 ];
 
-it("a rule created from a chart is drawn on that chart and its pin, and its alarm tops the home page until cleared", async () => {
+it("an alarm rule created from a chart is drawn on the chart, and its raised alarm is shown first on the home page", async () => {
   await open({ topic: MARKUP });
   await press(/^Pin /);
   await press(/^Tell me when/);
@@ -86,7 +86,7 @@ it("a rule created from a chart is drawn on that chart and its pin, and its alar
   expect(said).toEqual([expect.stringContaining("400")]);
 });
 
-it("saving a rule under a taken name needs confirmation, even if the name was taken after the form's check", async () => {
+it("replacing an alarm rule of the same name needs confirmation, even if that rule was created while the form was open", async () => {
   await open({ pin: "shop/+#t" });
   await press(/^Tell me when/);
   await page.getByRole("combobox", { name: "When" }).selectOption("silent");
@@ -114,7 +114,7 @@ it("saving a rule under a taken name needs confirmation, even if the name was ta
   });
 });
 
-it("makes a rule for a missing value with the keyboard", async () => {
+it("an alarm rule for a missing value can be created with the keyboard", async () => {
   await open({ pin: "shop/+#t" });
   await press(/^Tell me when/);
   await page.getByRole("combobox", { name: "When" }).focus();
@@ -131,7 +131,7 @@ it("makes a rule for a missing value with the keyboard", async () => {
 });
 
 it.each<Record<string, string>>([{ topic: "cellar" }, { pin: "cellar#leak" }])(
-  "for a boolean field opened as %j, the rule form preselects equality and rejects a numeric comparison",
+  "for a boolean field opened as %j, the alarm rule form preselects equality and rejects a numeric comparison",
   async (view) => {
     await client.publish("cellar", { leak: false });
     await open(view);
@@ -150,18 +150,21 @@ it.each([
   ["above", "Value", "8"],
   ["missing", "Missing for", "1h"],
   ["silent", "Silent for", "1h"],
-])("a rule with the trigger %s inherits the chart's where conditions", async (trigger, label, value) => {
-  await client.publish("radio", { id: 7, t: 4 });
-  await open({ topic: "radio", field: "t", where: "id = 7 and t < 80" });
-  await press(/^Tell me when/);
-  await page.getByRole("combobox", { name: "When" }).selectOption(trigger);
-  await field(label).fill(value);
-  await press("Check");
-  await press("Save");
-  await expect.poll(() => client.alarms.list()).toMatchObject([{ where: ["id = 7", "t < 80"] }]);
-});
+])(
+  "an alarm rule with the trigger %s inherits the 'where' conditions of the chart that it was created from",
+  async (trigger, label, value) => {
+    await client.publish("radio", { id: 7, t: 4 });
+    await open({ topic: "radio", field: "t", where: "id = 7 and t < 80" });
+    await press(/^Tell me when/);
+    await page.getByRole("combobox", { name: "When" }).selectOption(trigger);
+    await field(label).fill(value);
+    await press("Check");
+    await press("Save");
+    await expect.poll(() => client.alarms.list()).toMatchObject([{ where: ["id = 7", "t < 80"] }]);
+  },
+);
 
-it("names a rule after its filter and field, until the user names it", async () => {
+it("the form suggests an alarm rule's name from its filter and field, until the user types a name", async () => {
   await open({ topic: "shop/cold" });
   await press(/^Tell me when/);
   const name = field("Name of the rule");
@@ -186,7 +189,7 @@ it.each([10, 120])(
   },
 );
 
-it("the rule list shows unreadable topics, and can mute a rule, forget a topic and remove the rule", async () => {
+it("in the list of alarm rules, a user can mute a rule, stop watching one of its topics, and remove the rule", async () => {
   await client.publish("shop/door", "open");
   await client.alarms.set("warm", WARM);
   await page.goto(node.url);
@@ -211,7 +214,7 @@ it("the rule list shows unreadable topics, and can mute a rule, forget a topic a
   expect(said).toEqual([]);
 });
 
-it("with over 100 raised alarms, a phone lists 100 and shows three, above the topic tree", async () => {
+it("with over 100 raised alarms, a phone shows only three of them above the topic tree", async () => {
   await client.alarms.set("warm", WARM);
   await Promise.all(Array.from({ length: 120 }, (_, at) => client.publish(`shop/${at}`, { t: 0 })));
   await page.setViewportSize(PHONE);

@@ -143,7 +143,7 @@ it("a user whose presence message expires is removed from the list of users", as
   await expect.poll(() => state.textContent(), { timeout: 10_000 }).not.toContain("tab");
 });
 
-it("eight tabs share two connections and one presence, load the last 100 messages, and show markup as text", async () => {
+it("eight chat tabs share two connections and appear as one user, and each shows the last 100 messages as plain text", async () => {
   const node = new URL(page.url()).origin;
   const lines = Array.from({ length: 120 }, (_, id) =>
     JSON.stringify({ id: `${id}`, from: "<b>eva", text: `<i>${id}` }),

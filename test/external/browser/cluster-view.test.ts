@@ -1,4 +1,4 @@
-/** The Cluster tab's backup button and its links to clients. */
+/** Tests the Cluster tab's backup button and its links to clients. */
 import { execFile } from "node:child_process";
 import { join } from "node:path";
 import { promisify } from "node:util";
@@ -9,9 +9,9 @@ import { adminPages } from "./admin-page.js";
 
 const start = adminPages();
 
-// Over plain HTTP to another machine, a browser sends no `Sec-Fetch-Site`.
+// The second origin imitates plain HTTP to another machine, where a browser sends no `Sec-Fetch-Site` header.
 it.each([undefined, "http://pi.example"])(
-  "downloads a valid backup straight from the node (%s)",
+  "the backup button downloads a valid backup straight from the node (%s)",
   async (url) => {
     const ui = await start({ httpHosts: ["pi.example"] }, url !== undefined);
     await ui.logIn(url);
@@ -47,7 +47,7 @@ it("a failed backup download shows its cause: no administrator, no leader, or a 
   await ui.shows(".notice.failure", "the node did not send it");
 });
 
-it("links an SSE client in a ranking and in a problem to its page", async () => {
+it("on the Cluster tab, an SSE client's name in a ranking or a problem links to that client's page", async () => {
   const ui = await start();
   const { page, node } = ui;
   const stream = await fetch(`${node.url}/topic/stream?topic=room/%23`);

@@ -59,7 +59,7 @@ const subscribe = (tab: Page, filter: string, options = {}): Promise<unknown> =>
 const has = (tab: Page, got: object): Promise<void> =>
   expect.poll(() => tab.evaluate("got"), PATIENCE).toEqual(got);
 
-it("in tabs that share a connection, a refusal, a revocation and a logout end only the affected subscriptions", async () => {
+it("when tabs share a connection, losing access to a topic ends only the subscriptions to that topic", async () => {
   const tabs = [await openTab(), await openTab()] as const;
   await logIn(tabs[0], ana);
   for (const tab of tabs)

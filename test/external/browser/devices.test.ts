@@ -1,4 +1,4 @@
-/** The dashboard's form that adds a device. */
+/** Tests the dashboard's form that adds a device. */
 import mqtt from "mqtt";
 import { expect, it, onTestFinished } from "vitest";
 import { adminPages } from "./admin-page.js";
@@ -6,7 +6,7 @@ import { adminPages } from "./admin-page.js";
 const FIVE_YEARS_MS = 1_827 * 86_400_000;
 const start = adminPages();
 
-it("adds a device by keyboard, which connects with the settings shown and has five years of retention", async () => {
+it("a device added with the keyboard can connect with the settings shown, and its readings are kept for five years", async () => {
   const ui = await start();
   const { page } = ui;
   const admin = await ui.logIn();
@@ -39,7 +39,7 @@ it("adds a device by keyboard, which connects with the settings shown and has fi
   await ui.shows("button:focus", "Add a device");
 });
 
-it("changes nothing for a reserved, taken or invalid name, and can be repeated after a failure", async () => {
+it("adding a device under a reserved, taken or invalid name changes nothing, and the form can be submitted again", async () => {
   const ui = await start({ mqttAdvertise: "pi.example:21883" });
   const admin = await ui.logIn();
   await admin.addUser("ana");
@@ -96,7 +96,7 @@ it.each([
   },
 );
 
-it("grants a Shelly's RPC replies and sets a retention rule only on request", async () => {
+it("adding a Shelly device grants access to RPC replies only if that box is ticked, and can leave retention unchanged", async () => {
   const ui = await start();
   const admin = await ui.logIn();
   await ui.visit("clients");
@@ -115,7 +115,7 @@ it("grants a Shelly's RPC replies and sets a retention rule only on request", as
   expect(await admin.ask("GET", "/retention")).toMatchObject({ rules: [] });
 });
 
-it("does not widen the permissions of an existing group", async () => {
+it("adding a device gives grants to that device alone, and leaves an existing user group's grants unchanged", async () => {
   const ui = await start();
   const admin = await ui.logIn();
   await admin.ask("POST", "/access/grants", { to: "@devices", rights: ["write"], filter: "devices/%u/#" });
@@ -129,7 +129,7 @@ it("does not widen the permissions of an existing group", async () => {
   });
 });
 
-it("asks for an administrator first on a node without users", async () => {
+it("on a node without users, adding a device first asks for an administrator to be created", async () => {
   const ui = await start();
   await ui.visit("clients");
   await ui.tap("Add a device");

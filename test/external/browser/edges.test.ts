@@ -17,7 +17,7 @@ import {
 const PICTURES = join(repositoryRoot(), "test-output", "dashboard");
 const browser = browserForSuite();
 
-it("lists the edges and the workers, counts the clients of all, and disconnects another edge's stream", async () => {
+it("an edge's dashboard lists all edges and workers with their clients, and can disconnect a stream on another edge", async () => {
   const member = await started({ workers: 2 });
   const [asked, other] = await Promise.all([edgeOf([member]), edgeOf([member])]);
   await clientAt(member, { clientId: "bell" });

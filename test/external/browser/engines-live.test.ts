@@ -19,7 +19,7 @@ import { servePage } from "./support.js";
 const BACK = { timeout: 45_000 } as const;
 const TABS = 20;
 
-/** The manual's script for tickets. `newUrl` is an expression that stands in for the app's back end. */
+/** Returns the manual's script that follows a stream with a ticket. The expression `newUrl` replaces the call to a back end. */
 function followScript(newUrl: string): string {
   const script =
     /### Renewing a ticket\n.*?```js\n(.*?)```/s.exec(readText("docs/web/live-pages.md"))?.[1] ?? "";
@@ -31,7 +31,7 @@ function followScript(newUrl: string): string {
 
 const directory = temporaryDirectory("engines-live");
 let pages: Awaited<ReturnType<typeof servePage>>;
-/** Browsers treat `localhost` and the nodes' 127.0.0.1 as different sites. It is not in `--cors-origins`. */
+/** An origin on `localhost`, which browsers treat as a different site from the nodes' 127.0.0.1. `--cors-origins` omits it. */
 let otherSite: string;
 let cluster: Cluster;
 let front: Front;
@@ -63,7 +63,7 @@ async function ticketAt(url: string, topic: string, expiresSeconds?: number): Pr
   return json.url;
 }
 
-/** The key makes it safe to repeat the publish during an election. */
+/** Publishes with an idempotency key, so that the request can safely be repeated during an election. */
 async function publish(topic: string, text: string): Promise<void> {
   const headers = {
     ...as(shop.user, shop.password),
@@ -122,7 +122,7 @@ describe.each(ENGINES)("in %s", (engine) => {
       await expect.poll(() => tab.run("[texts, errors]"), BACK).toEqual([["to all"], 0]);
   });
 
-  it("a cross-site page with a ticket misses no message when its node behind a proxy is killed", async () => {
+  it("a page on another site that streams with a ticket (a signed URL) misses no message when its node is killed", async () => {
     const topic = `private/proxy/${engine}`;
     const tab = await open(otherSite);
     await listen(tab, await ticketAt(`http://${front.address}`, topic));
@@ -137,7 +137,7 @@ describe.each(ENGINES)("in %s", (engine) => {
     await expect.poll(() => tab.run("texts"), BACK).toEqual(["before", "meanwhile", "after"]);
   });
 
-  it("when a directly addressed node restarts, the manual's script resumes, and so does an EventSource except in Firefox", async () => {
+  it("after its node restarts, the manual's script resumes the stream, and a plain EventSource does so except in Firefox", async () => {
     const topic = `private/direct/${engine}`;
     const node = cluster.node(3);
     const url = await ticketAt(urlOf(node), topic);
@@ -150,7 +150,7 @@ describe.each(ENGINES)("in %s", (engine) => {
     await expect.poll(() => tab.run("[texts, followed]"), BACK).toEqual([["before"], ["before"]]);
     await node.kill();
     await publish(topic, "meanwhile");
-    // The second error is a refused connection.
+    // Wait until a reconnection has failed too. The first error is only the loss of the open connection.
     await expect.poll(() => tab.run("errors > 1 || source.readyState === 2"), BACK).toBe(true);
     await node.start();
     await expect.poll(() => tab.run("followed"), BACK).toEqual(["before", "meanwhile"]);
@@ -158,7 +158,7 @@ describe.each(ENGINES)("in %s", (engine) => {
     await expect.poll(() => tab.run("[texts, source.readyState]"), BACK).toEqual(plain);
   });
 
-  it("when a ticket expires, the manual's script fetches a new one and misses no message", async () => {
+  it("when a stream's ticket (a signed URL) expires, the manual's script fetches a new one and misses no message", async () => {
     const topic = `private/expiry/${engine}`;
     const tab = await open(otherSite);
     const home = `http://${front.address}`;

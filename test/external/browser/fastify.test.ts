@@ -1,4 +1,4 @@
-/** A plain `EventSource` of each engine on a route of `jangada/fastify`. */
+/** Tests a plain `EventSource` in each browser engine against a route that uses `jangada/fastify`. */
 import { streamTopics } from "jangada/fastify";
 import { startBroker } from "jangada/server";
 import { expect, it } from "vitest";

@@ -1,4 +1,4 @@
-/** Runs the short scripts of docs/web/live-pages.md and docs/web/live-pages.md in Chromium. */
+/** Runs the short scripts of docs/web/live-pages.md in Chromium. */
 import { expect, it, onTestFinished } from "vitest";
 import { autoClose } from "../../support/cleanup.js";
 import { startTestNode } from "../../support/test-node.js";

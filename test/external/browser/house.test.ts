@@ -84,7 +84,7 @@ it("the home page shows values and charts, and collapses the discovery topics in
   expect([await brokenRules(page), said]).toEqual([[], []]);
 });
 
-it("a sensor's page charts three weeks above the fold, with a gap where the sensor sent nothing", async () => {
+it("a sensor's page shows a three-week chart without scrolling, with a gap where the sensor sent nothing", async () => {
   await open("sensor");
   await expect.poll(() => page.getByLabel("Field").inputValue()).toBe("temperature");
   const days = "Math.round((plot.data[0].at(-2) - plot.data[0][1]) / 86400)";
@@ -102,7 +102,7 @@ it("a door's chart starts at the beginning of the range, before the door's first
   await expect.poll(() => page.evaluate("plot.data[0][1] - plot.data[0][0]")).toBeLessThan(1);
 });
 
-it("charts the node's last day in a browser whose clock is a year ahead", async () => {
+it("a chart shows the last day by the node's clock, even if the browser's clock is a year ahead", async () => {
   await page.addInitScript("{ const now = Date.now; Date.now = () => now() + 365 * 86400000; }");
   await page.goto(`${house.url}/${viewsOf(HOUSE)["sensor"]}&range=24h`);
   await page.locator("canvas").waitFor();
@@ -152,7 +152,7 @@ it("retention rules can be added, edited and removed, and a change that deletes 
   await expect.poll(row).toBe("");
 });
 
-it("clippedParts finds an element that scrolls, one that cuts off its content, and one that overflows", async () => {
+it("the layout check (clippedParts) detects elements that scroll sideways, cut off their content or overflow", async () => {
   const wide = "x".repeat(40);
   await page.setContent(`<section style="width: 99px"><p style="overflow: auto">${wide}</p>
     <p style="overflow: hidden">${wide}</p><b>${wide}</b><p>fits</p></section>`);

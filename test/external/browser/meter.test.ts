@@ -1,4 +1,4 @@
-/** A meter in Berlin, from adding it to downloading last March's consumption, with only the dashboard. */
+/** Follows a user from adding a meter in Berlin to downloading last March's consumption, with only the dashboard. */
 import { readFile } from "node:fs/promises";
 import mqtt from "mqtt";
 import { expect, it, onTestFinished } from "vitest";
@@ -15,7 +15,7 @@ const FALSE_ZERO_HOUR = 300;
 
 const start = adminPages({ timezoneId: "Europe/Berlin", locale: "en-GB" });
 
-it("adds a meter, keeps five years, notifies a phone and downloads last March", async () => {
+it("a user can go from adding a meter to downloading last March's consumption with only the dashboard", async () => {
   const phone = await notificationService("ntfy");
   const ui = await start();
   const { page } = ui;
@@ -85,27 +85,30 @@ it.each<[string, (date: Date) => string | number]>([
   ["local time", (date) => date.toLocaleString("sv", { timeZone: "Europe/Berlin" }).replace(" ", "T")],
   ["seconds", (date) => date.getTime() / 1_000],
   ["milliseconds", (date) => date.getTime()],
-])("charts and pins late readings by a payload field in %s", async (format, timestampOf) => {
-  const ui = await start();
-  const client = new Jangada(ui.node.url);
-  for (const [index, kWh] of [9_000, 9_001, 9_003, 9_007].entries())
-    await client.publish("meter", { Time: timestampOf(new Date(MARCH_MS + (index - 1) * HOUR_MS)), kWh });
-  await ui.visit(`topics?topic=meter&field=kWh&kind=counter&range=${YEAR}-03`);
-  await ui.shows(".warnings", "choose their time field under Customize");
-  await ui.tap("Customize");
-  await ui.choose("Time field", "Time");
-  if (format === "local time") await ui.judge("time-field");
-  await ui.tap("Apply");
-  await ui.shows("figcaption", "6 kWh in total");
-  await ui.tap(/^Pin /);
-  await ui.page.getByRole("button", { name: /^Unpin / }).waitFor();
-  await ui.visit(`topics?range=${YEAR}-03`);
-  await ui.shows(".tile figcaption", "6 kWh in total");
-  await ui.visit("topics?topic=meter&field=kWh&time=Time&range=all");
-  await ui.shows("figcaption", `1 Mar ${YEAR} 02:00`);
-});
+])(
+  "readings that arrive late are charted at the time in their payload, given in %s",
+  async (format, timestampOf) => {
+    const ui = await start();
+    const client = new Jangada(ui.node.url);
+    for (const [index, kWh] of [9_000, 9_001, 9_003, 9_007].entries())
+      await client.publish("meter", { Time: timestampOf(new Date(MARCH_MS + (index - 1) * HOUR_MS)), kWh });
+    await ui.visit(`topics?topic=meter&field=kWh&kind=counter&range=${YEAR}-03`);
+    await ui.shows(".warnings", "choose their time field under Customize");
+    await ui.tap("Customize");
+    await ui.choose("Time field", "Time");
+    if (format === "local time") await ui.judge("time-field");
+    await ui.tap("Apply");
+    await ui.shows("figcaption", "6 kWh in total");
+    await ui.tap(/^Pin /);
+    await ui.page.getByRole("button", { name: /^Unpin / }).waitFor();
+    await ui.visit(`topics?range=${YEAR}-03`);
+    await ui.shows(".tile figcaption", "6 kWh in total");
+    await ui.visit("topics?topic=meter&field=kWh&time=Time&range=all");
+    await ui.shows("figcaption", `1 Mar ${YEAR} 02:00`);
+  },
+);
 
-it("clears the error of an empty download when another period is chosen", async () => {
+it("the 'no values to download' notice disappears when another period is chosen", async () => {
   const ui = await start();
   await new Jangada(ui.node.url).publish("meter", "7");
   await ui.visit(`topics?topic=meter&range=${YEAR}-03`);

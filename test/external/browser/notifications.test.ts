@@ -1,4 +1,4 @@
-/** Notifications in the dashboard, sent to mocks of the services. */
+/** Tests setting up alarm notifications in the dashboard. They are sent to mocks of the services. */
 import { expect, it } from "vitest";
 import { PRESET_NAMES } from "../../../common/notification-presets.js";
 import { receiver } from "../../support/endpoints.js";
@@ -8,38 +8,41 @@ import { PATIENCE } from "./support.js";
 
 const start = adminPages();
 
-it.each(PRESET_NAMES)("tests, adds and edits a notification for %s, and hides its token", async (preset) => {
-  const service = await notificationService(preset);
-  const ui = await start();
-  const admin = await ui.logIn();
-  await ui.page.getByRole("link", { name: "Notifications" }).tap();
-  await ui.tap("Add a notification");
-  await ui.choose("Service", preset);
-  await ui.fill({
-    Address: service.wrongAddress,
-    ...(preset === "telegram" && { Chat: `${service.chat} ` }),
-  });
-  await ui.tap("Send a test");
-  await ui.shows("output.failure", "the test failed");
-  if (preset === "telegram") await ui.judge("notification-form");
-  await ui.fill({ Address: ` ${service.address} ` });
-  await expect.poll(() => ui.page.locator("output").textContent()).toBe("");
-  await ui.tap("Add");
-  await ui.tap("Edit phone");
-  expect(await ui.dialog.getByLabel("Address").inputValue()).toContain("***");
-  await ui.dialog.getByText("Topics and other options").tap();
-  await ui.fill({ Topics: "$alarms/leak/#" });
-  if (preset === "slack") await ui.judge("notification-edit");
-  await ui.tap("Save");
-  await ui.shows(".notifications td", "$alarms/leak/#");
-  await ui.tap("Test phone");
-  await ui.shows(".notice", "sent a test to phone");
-  expect(service.texts).toHaveLength(1);
-  expect(await admin.ask("GET", "/consumers/phone")).toMatchObject({ preset });
-  expect(await ui.page.content()).not.toContain(service.token);
-});
+it.each(PRESET_NAMES)(
+  "a notification for %s can be tested, added and edited, and its token stays hidden",
+  async (preset) => {
+    const service = await notificationService(preset);
+    const ui = await start();
+    const admin = await ui.logIn();
+    await ui.page.getByRole("link", { name: "Notifications" }).tap();
+    await ui.tap("Add a notification");
+    await ui.choose("Service", preset);
+    await ui.fill({
+      Address: service.wrongAddress,
+      ...(preset === "telegram" && { Chat: `${service.chat} ` }),
+    });
+    await ui.tap("Send a test");
+    await ui.shows("output.failure", "the test failed");
+    if (preset === "telegram") await ui.judge("notification-form");
+    await ui.fill({ Address: ` ${service.address} ` });
+    await expect.poll(() => ui.page.locator("output").textContent()).toBe("");
+    await ui.tap("Add");
+    await ui.tap("Edit phone");
+    expect(await ui.dialog.getByLabel("Address").inputValue()).toContain("***");
+    await ui.dialog.getByText("Topics and other options").tap();
+    await ui.fill({ Topics: "$alarms/leak/#" });
+    if (preset === "slack") await ui.judge("notification-edit");
+    await ui.tap("Save");
+    await ui.shows(".notifications td", "$alarms/leak/#");
+    await ui.tap("Test phone");
+    await ui.shows(".notice", "sent a test to phone");
+    expect(service.texts).toHaveLength(1);
+    expect(await admin.ask("GET", "/consumers/phone")).toMatchObject({ preset });
+    expect(await ui.page.content()).not.toContain(service.token);
+  },
+);
 
-it("saving a rule offers to set up a notification, which then delivers the alarm, and warns if it is paused", async () => {
+it("saving an alarm rule offers to set up a notification, which then delivers the alarm", async () => {
   const service = await notificationService("ntfy");
   const ui = await start();
   const { page } = ui;
@@ -84,7 +87,7 @@ it("saving a rule offers to set up a notification, which then delivers the alarm
   await ui.shows(".notifications", "not sent to anyone");
 });
 
-it("sends an alarm's text to a plain webhook, and keeps or removes its header in an edit", async () => {
+it("a notification to a plain webhook sends the alarm's text, and its custom header can be removed later", async () => {
   const { url, calls } = await receiver();
   const ui = await start();
   const admin = await ui.logIn();
@@ -114,7 +117,7 @@ it("sends an alarm's text to a plain webhook, and keeps or removes its header in
   expect(await admin.ask("GET", "/consumers/phone")).toMatchObject({ maxAttempts: 7 });
 });
 
-it("changes a notification's service, and suggests a free name for the next one", async () => {
+it("a notification can be switched to another service, and the form suggests an unused name for the next notification", async () => {
   const telegram = await notificationService("telegram");
   const { url } = await receiver();
   const ui = await start();

@@ -1,4 +1,4 @@
-/** `followStream` and the client in Chromium, with the back/forward cache that Playwright disables. */
+/** Tests `followStream` and the client in Chromium with the back/forward cache on, which Playwright normally disables. */
 import { type Browser, chromium, type Page } from "playwright-core";
 import { afterAll, beforeAll, expect, it } from "vitest";
 import { Jangada } from "../../../clients/js/src/index.js";
@@ -35,7 +35,7 @@ const withFollowStream = (url: string, options = ""): string => `
   const stream = followStream("${url}", { onMessage: ({ data }) => texts.push(data), ${options} });
   while (!stream.lastEventId) await new Promise((resolve) => setTimeout(resolve, 10));`;
 
-/** The subscription is read only once `start` has resolved. */
+/** Returns a page script that subscribes at once, but reads the messages only after the expression `start` has resolved. */
 const withClient = (topic: string, options: object, start = "null"): string => `
   const { Jangada } = await import("@jangada/client");
   const messages = await new Jangada("${node.url}").subscribe("${topic}", ${JSON.stringify(options)});
@@ -93,7 +93,7 @@ it.each<[string, (topic: string) => string]>([
   },
 );
 
-it("another tab takes over the connection of a cached page, even if that page was not reading", async () => {
+it("when the tab that owns the shared connection enters the back/forward cache, another tab takes over the connection", async () => {
   const context = await autoClose(browser.newContext());
   const leader = await context.newPage();
   const other = await context.newPage();
@@ -108,7 +108,7 @@ it("another tab takes over the connection of a cached page, even if that page wa
   await textsIn(leader).toEqual(["before", "meanwhile"]);
 });
 
-it("a ticket on another site resumes after being offline, without repeating retained messages", async () => {
+it("a cross-site stream with a ticket resumes after the browser was offline, without repeating retained messages", async () => {
   await client.publish("offline", "retained", { retain: true });
   const { url } = await client.createTicket("offline");
   const page = await autoClose(browser.newPage());

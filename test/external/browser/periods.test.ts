@@ -1,4 +1,4 @@
-/** Charts of any period in a real browser: the picker, zooming, a chart's settings and the CSV download. */
+/** Tests charts of any period in a real browser: the period picker, zooming, a chart's settings and the CSV download. */
 import { readFileSync } from "node:fs";
 import type { Page } from "playwright-core";
 import { afterAll, beforeAll, beforeEach, expect, it } from "vitest";
@@ -67,7 +67,7 @@ async function positionOf(day: number): Promise<{ x: number; y: number }> {
   return { x: x + (width * (day - 1)) / 31, y: y + height / 2 };
 }
 
-it("picks March by keyboard, and downloads its consumption by local days", async () => {
+it("a user can pick March with the keyboard, and download its consumption per local day", async () => {
   await open("topic=meter&field=kWh");
   await page.getByLabel("Kind of value").selectOption("as a meter");
   await picker().press("Enter");
@@ -143,7 +143,7 @@ it("pinned charts total imported readings, and dragging across one zooms all of 
   expect([await brokenRules(page), said]).toEqual([[], []]);
 });
 
-it("zooms with a horizontal swipe, and scrolls with a vertical one", async () => {
+it("a horizontal swipe zooms a chart, and a vertical swipe scrolls the page", async () => {
   await page.setViewportSize(PHONE);
   const device = await browser().newCDPSession(page);
   await device.send("Emulation.setTouchEmulationEnabled", { enabled: true });
@@ -159,7 +159,7 @@ it("zooms with a horizontal swipe, and scrolls with a vertical one", async () =>
     await device.send("Input.dispatchTouchEvent", { type: "touchEnd", touchPoints: [] });
   };
   await open(`${METER}&range=2024-03`);
-  // Unlike a phone, this browser also has a mouse, whose position would end the hover that a tap starts.
+  // Suppress mouseleave events. Unlike a phone, this browser has a mouse, which would hide the tooltip that a tap opens.
   await page.evaluate(`addEventListener("mouseleave", (event) => event.stopPropagation(), true)`);
   await swipe(5.5, 5.5, 0);
   await page.getByText("24 kWh on 5 Mar 2024").waitFor();
@@ -174,7 +174,7 @@ it("zooms with a horizontal swipe, and scrolls with a vertical one", async () =>
 it.each([
   ["past", "range=2024-03"],
   ["filtered", "where=id%3D7"],
-])("does not reload a %s chart for live messages", async (topic, query) => {
+])("a %s chart is not reloaded when live messages arrive", async (topic, query) => {
   await client.imports.add(topic, [{ time: Date.UTC(2024, 2, 5), value: { id: 7, t: 20 } }]);
   const requests: string[] = [];
   page.on("request", (request) => requests.push(request.url()));
@@ -188,7 +188,7 @@ it.each([
   expect(requests.filter((url) => url.includes("/series?"))).toHaveLength(1);
 });
 
-it("pins a chart with a title, two fields and conditions", async () => {
+it("a chart can be pinned with a title, two fields and conditions", async () => {
   for (const [id, t] of [
     [7, 21],
     [7, 99],
@@ -218,7 +218,7 @@ it("pins a chart with a title, two fields and conditions", async () => {
   await button("Unpin radio t").click();
 });
 
-it("shows a counter's jumps, glitches and resets, also on a tile", async () => {
+it("a counter's chart warns of jumps, glitches and resets in the readings, also when it is pinned", async () => {
   const values = [9_000, 9_001, 0, 9_002, 9_003, 250, 251, 252];
   await client.imports.add(
     "odd",
@@ -239,14 +239,17 @@ it("shows a counter's jumps, glitches and resets, also on a tile", async () => {
 it.each([
   ["light", PHONE],
   ["dark", DESK],
-] as const)("passes axe and fits the window in the %s theme at %j", async (colorScheme, size) => {
-  await page.emulateMedia({ colorScheme });
-  await page.setViewportSize(size);
-  await open(`${METER}&title=${"W".repeat(60)}&where=used>0&range=2024-03-01T10:00Z..2024-03-02T10:00Z`);
-  await hasValues("24 kWh");
-  for (const opener of [null, picker(), button("Customize")]) {
-    await opener?.click();
-    expect([await brokenRules(page), await clippedParts(page)]).toEqual([[], []]);
-    await page.keyboard.press("Escape");
-  }
-});
+] as const)(
+  "the page with a period's chart passes the accessibility checks and fits the window, in the %s theme at %j",
+  async (colorScheme, size) => {
+    await page.emulateMedia({ colorScheme });
+    await page.setViewportSize(size);
+    await open(`${METER}&title=${"W".repeat(60)}&where=used>0&range=2024-03-01T10:00Z..2024-03-02T10:00Z`);
+    await hasValues("24 kWh");
+    for (const opener of [null, picker(), button("Customize")]) {
+      await opener?.click();
+      expect([await brokenRules(page), await clippedParts(page)]).toEqual([[], []]);
+      await page.keyboard.press("Escape");
+    }
+  },
+);

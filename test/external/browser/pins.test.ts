@@ -12,7 +12,7 @@ let client: Jangada;
 let page: Page;
 let said: readonly string[];
 
-// Each node is an origin of its own, so each test begins without pins.
+// Each test gets a new node, and so a new origin whose localStorage has no pinned charts.
 beforeEach(async () => {
   node = await startTestNode();
   onTestFinished(() => node.close());
@@ -157,7 +157,7 @@ it("pinned charts of a filter, a meter and a plug share one time axis, and a sil
   expect([await brokenRules(page), await clippedParts(page), said]).toEqual([[], [], []]);
 });
 
-it("a chart of a missing field, and pinning anonymously without localStorage, each show an explanation", async () => {
+it("the dashboard explains why a chart of a missing field is empty, and why a pin cannot be saved without localStorage", async () => {
   await (await Admin.close(node.url)).grant("@everyone", "air");
   await page.addInitScript(
     'Object.defineProperty(globalThis, "localStorage", { get() { throw new Error("denied"); } })',

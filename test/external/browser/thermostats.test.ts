@@ -1,4 +1,4 @@
-/** The example clients/examples/thermostats, started by the command of its README. */
+/** Tests the example in clients/examples/thermostats, which is started with the command from its README. */
 import { existsSync } from "node:fs";
 import { join } from "node:path";
 import type { BrowserContext, Locator, Page } from "playwright-core";
@@ -50,7 +50,7 @@ async function logIn(page: Page, user: string, password: string): Promise<void> 
   await page.getByRole("button", { name: "Log in" }).click();
 }
 
-/** Opens a tab in the user's own browser, and logs in if it is the first. */
+/** Opens a tab in the user's own browser. The user's first tab also logs in. */
 async function tabOf(user: string): Promise<Page> {
   const isNew = !browsers.has(user);
   if (isNew) browsers.set(user, await launchBrowser(join(directory, user)));
@@ -67,7 +67,7 @@ const text = (card: Locator, part: string, patience: { timeout: number } = PATIE
   expect.poll(() => card.locator(part).textContent(), patience);
 const rooms = (page: Page) => expect.poll(() => page.locator("h2").allTextContents(), PATIENCE);
 
-/** Evaluates an expression with the page's login, in which `jangada` is a client and `broker` its address. */
+/** Evaluates an expression in the page, as its logged-in user. It can use `jangada` (a client) and `broker` (the address). */
 function asPage<Result>(page: Page, expression: string): Promise<Result> {
   return page.evaluate(`(async () => {
     const broker = await (await fetch("/broker")).text();
@@ -81,7 +81,7 @@ async function setTarget(card: Locator, celsius?: string): Promise<void> {
   await card.getByRole("button", { name: "Set" }).click();
 }
 
-it("shows live state, a month's chart and the nightly report", async () => {
+it("the thermostat app shows the live state, a month's chart and the nightly report", async () => {
   const page = await tabOf("ana");
   await rooms(page).toEqual(["shop", "store"]);
   const shop = cardOf(page, "shop");
@@ -98,7 +98,7 @@ it("shows live state, a month's chart and the nightly report", async () => {
   expect(await pixelsTooWide(page)).toBe(0);
 });
 
-it("concurrent changes of a target in two tabs both apply, and a stale edit is rejected", async () => {
+it("when two tabs change the target temperature at once, both changes apply, but an edit of an outdated value is rejected", async () => {
   const [one, other] = [cardOf(await tabOf("ana"), "shop"), cardOf(await tabOf("ana"), "shop")];
   for (const card of [one, other]) await text(card, ".target").toBe("20.0 °C");
   const clickFourTimes = (button: { click(): void }) => [1, 2, 3, 4].map(() => button.click());
@@ -134,7 +134,7 @@ it("a thermostat that reboots raises no alarm, but one that stays offline does",
   await text(spa, ".said").toBe("The thermostat does not answer.");
   await text(spa, ".alarm", ALARM).toMatch(/^Offline since /);
   expect(await brokenRules(page)).toEqual([]);
-  // The lobby's alarm would have been due before the spa's.
+  // Only the spa has an alarm. If the lobby's reboot had raised one, it would have been published first.
   expect(await history("$alarms/#", "json().topic")()).toEqual(["customers/hotel/spa/status"]);
   app.write("hotel/spa");
   await text(spa, ".alarm").toBe("");

@@ -67,7 +67,7 @@ it("fewer than ten commands start a three-node cluster with TLS and deliver a me
   expect(nodes).toHaveLength(3);
 });
 
-it("lets jangada, mosquitto_pub, curl, paho and MQTT.js log in by certificate", async () => {
+it("jangada, mosquitto_pub, curl, paho and MQTT.js can all log in with a client certificate", async () => {
   [password = ""] = (await follow("Client certificates (mTLS)")).split("\n");
   await follow("Connecting");
   const code = (language: string): string => manual.split(`\`\`\`${language}\n`)[1]?.split("```")[0] ?? "";
@@ -104,7 +104,7 @@ it("Chromium rejects the node's certificate until the CA is in its NSS store, an
   expect(heard).toEqual([expect.stringContaining("hello"), "mqtt"]);
 });
 
-it("serves the renewed certificate, as doctor shows", async () => {
+it("after a renewal, the node serves the new certificate, and `jangada doctor` accepts it", async () => {
   await follow("Renewing certificates");
   await expect
     .poll(() => follow("The TLS handshake fails"), { timeout: 60_000 })

@@ -1,4 +1,4 @@
-/** The dashboard's page of a topic or filter, in a real browser. */
+/** Tests the dashboard's page for a topic or filter, in a real browser. */
 import { readFileSync } from "node:fs";
 import type { Page } from "playwright-core";
 import { afterAll, beforeAll, beforeEach, describe, expect, it, onTestFinished } from "vitest";
@@ -177,7 +177,7 @@ it("a JSON value is shown without rounding, with its differences from the previo
   await shows(".changed", "The first byte that differs is at offset 1.");
 });
 
-it("creates a topic by publishing, clears its retained message, sets its retention and deletes it", async () => {
+it("on a topic's page, a user can publish, clear the retained message, set the retention and delete the topic", async () => {
   await open("lamp");
   await shows(".absent", "This topic does not exist yet.");
   await page.getByLabel("Payload").fill("olá\n{}");
@@ -262,7 +262,7 @@ it("a topic can be created, given a retention and deleted with the keyboard alon
   expect(said).toEqual([]);
 });
 
-it("shows the retained value of a topic whose history is gone", async () => {
+it("a topic's page shows its retained value even after its history was removed", async () => {
   await client.topics.create("door", { ageMs: 1 });
   await client.publish("door", "closed", { retain: true });
   // Fake an empty history, to avoid waiting up to ten seconds for retention to run.
@@ -446,7 +446,7 @@ it("when the node is killed and restarted, the page reconnects and shows new mes
   await shows(".state", "live");
 });
 
-it("does not show a late reading as the current value", async () => {
+it("a reading that arrives late is not shown as the topic's current value", async () => {
   const sendLate = (count: number) =>
     fetch(`${home()}topic/messages?topic=late/freezer`, {
       method: "POST",
@@ -462,14 +462,14 @@ it("does not show a late reading as the current value", async () => {
   await shows(".now .value", "77.5");
   await shows("figcaption", "4 values");
   await shows("figcaption > :first-child", "77.5");
-  // The chart still finds the newest reading behind a backlog that is too long to search.
+  // Send more late readings than the chart searches through. It must still find the newest reading.
   await sendLate(150);
   await shows("figcaption", "154 values");
   await shows("figcaption > :first-child", "77.5");
   await shows(".now .value .age", "30");
 });
 
-it("charts each field of a topic that has only imported readings, and shows no current value", async () => {
+it("a topic with only imported readings gets a chart for each field, but no current value", async () => {
   const monthly = (field: string, values: readonly number[]) =>
     values.map((value, month) => ({ time: Date.UTC(2021, month), value: { [field]: value } }));
   await client.imports.add("old/cellar", monthly("temperature", [8, 9, 11]));

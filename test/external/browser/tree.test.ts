@@ -75,20 +75,23 @@ async function ownServer(name: string): Promise<Server> {
 it.each([
   [DESK, "light"],
   [PHONE, "dark"],
-] as const)("shows a retained value without typing or clicking, at %o", async (size, colorScheme) => {
-  await page.setViewportSize(size);
-  await page.emulateMedia({ colorScheme });
-  await page.goto(urlOf(server));
-  // A row that is clipped or covered counts as visible, but the mouse cannot reach it.
-  await page.getByRole("treeitem", { name: "lamp on retained" }).hover();
-  expect(await cellsOf("home/kitchen/lamp")).toEqual(["lamp", "on", "R", AGE]);
-  expect(await cellsOf("home/garage/door/state")).toEqual(["garage/door/state", "<img src=x>", AGE]);
-  expect(await cellsOf("/camera")).toContain("2 B: ff d8");
-  expect(await cellsOf("fleet")).toEqual(["fleet", "3,000 topics"]);
-  expect(await brokenRules(page)).toEqual([]);
-  expect(await pixelsTooWide(page)).toBe(0);
-  expect(said).toEqual([]);
-});
+] as const)(
+  "the topic tree shows a retained value without any typing or clicking, in a window of %o",
+  async (size, colorScheme) => {
+    await page.setViewportSize(size);
+    await page.emulateMedia({ colorScheme });
+    await page.goto(urlOf(server));
+    // A row that is clipped or covered counts as visible, but the mouse cannot reach it.
+    await page.getByRole("treeitem", { name: "lamp on retained" }).hover();
+    expect(await cellsOf("home/kitchen/lamp")).toEqual(["lamp", "on", "R", AGE]);
+    expect(await cellsOf("home/garage/door/state")).toEqual(["garage/door/state", "<img src=x>", AGE]);
+    expect(await cellsOf("/camera")).toContain("2 B: ff d8");
+    expect(await cellsOf("fleet")).toEqual(["fleet", "3,000 topics"]);
+    expect(await brokenRules(page)).toEqual([]);
+    expect(await pixelsTooWide(page)).toBe(0);
+    expect(said).toEqual([]);
+  },
+);
 
 it("a new value and a new topic appear live, and only the changed rows are highlighted", async () => {
   await open();
@@ -193,7 +196,7 @@ it("a user sees only what the grants allow", async () => {
   expect(await page.getByRole("button", { name: "New topic" }).count()).toBe(0);
 });
 
-it("the list sorts by size, and creates, replays and deletes a topic by keyboard", async () => {
+it("the topic list can be sorted by size, and a topic can be created and deleted with the keyboard", async () => {
   await open();
   await page.getByRole("button", { name: "New topic" }).press("Enter");
   await page.getByRole("dialog").waitFor();
@@ -217,7 +220,7 @@ it("the list sorts by size, and creates, replays and deletes a topic by keyboard
   expect(said).toEqual([]);
 });
 
-it("deletes by prefix after a preview and a confirmation", async () => {
+it("the topic list deletes all topics with a prefix, after a preview and a confirmation", async () => {
   await open("sort=name");
   await page.getByLabel("Begins with").fill("<b>/");
   await page.getByRole("button", { name: "Delete by prefix" }).click();

@@ -60,7 +60,7 @@ function askerOf(server: () => Server, account?: Account): Ask {
 }
 const ask = askerOf(() => open);
 
-/** Publishes a message and fails its only attempt. */
+/** Creates a dead letter, by publishing a message and failing its only attempt. */
 async function bury(name: string, topic: string, payload: object, reason: string, by = ask): Promise<void> {
   await by("PUT", `/consumers/${name}`, { filters: [topic], maxAttempts: 1 });
   await by("POST", `/topic/messages?topic=${encodeURIComponent(topic)}`, payload);
@@ -98,7 +98,7 @@ it("with no consumers or delayed messages, the tab shows example commands with t
   expect(said).toEqual([]);
 });
 
-it("a redriven dead letter reaches a worker, and the list then shows only newer dead letters", async () => {
+it("a dead letter that is sent again (redriven) reaches a worker, and the list then shows only newer dead letters", async () => {
   await bury("mailer", "jobs/mail", { to: "rui" }, "550 mailbox is full");
   await visit();
   await shows(row("mailer"), "550 mailbox is full");
@@ -174,7 +174,7 @@ it("adding a webhook rejects a taken name, and shows the signing secret only onc
   for (const hidden of [secret, "sesame"]) expect(await page.content()).not.toContain(hidden);
 });
 
-it("pauses a consumer, whose messages wait until it is resumed", async () => {
+it("a consumer can be paused, and its messages wait until it is resumed", async () => {
   await ask("PUT", "/consumers/printer", { filters: ["print"] });
   await visit();
   await button("Pause printer").click();
@@ -200,7 +200,7 @@ it("schedules are listed with their interval or cron expression, and can be canc
   expect(await client.cancelDelayed("sweep", "k")).toBe(true);
 });
 
-it("lists delayed messages by their due time, finds them by a filter, and cancels one", async () => {
+it("delayed messages are listed by due time, and can be filtered and cancelled", async () => {
   await client.publish("lamp/off", "now", { delay: "3h", key: "hall" });
   await client.publish("report", "now", { delay: "2h", key: "daily" });
   await visit();
@@ -273,7 +273,7 @@ it.each([
   expect(await page.locator("main h2").textContent()).toBe(name);
 });
 
-it("shows a worker and a reader of $SYS what their grants allow, without an administrator's buttons", async () => {
+it("a worker and a reader of $SYS see only what their grants allow, and no administrator's buttons", async () => {
   const admin = await Administrator.first(other.http);
   const asAdmin = askerOf(() => other, admin.account);
   const [worker, watcher] = [await admin.addUser("worker"), await admin.addUser("watcher")];
@@ -310,7 +310,7 @@ it("shows a worker and a reader of $SYS what their grants allow, without an admi
   expect(await main().textContent()).not.toMatch(/mailbox|rui|jobs\//);
   await visit("", other);
   await shows(row("mailer"), "active");
-  // The search form for delayed messages has a button until their list has loaded.
+  // Wait until the list of delayed messages has loaded, because until then its search form shows a button.
   await shows(main(), "No message is waiting");
   expect(await main().getByRole("button").count()).toBe(0);
 });

@@ -55,7 +55,7 @@ async function started(options: ServerOptions): Promise<Server> {
 }
 
 const urlOf = ({ http }: Server): string => `http://${http.host}:${http.port}`;
-/** Some values take several pages of LMDB. */
+/** Returns a message's payload. Every 50th is large, so that it spans several LMDB pages. */
 const payloadOf = (round: number, topic: number): string =>
   `${round} ${topic} `.repeat(topic % 50 ? 20 : 3_000);
 
@@ -88,7 +88,7 @@ it.each([
     await unpackNode(root, debian);
     await installProgram(join(root, "jangada"), cpu);
     const dataDir = join(root, "data");
-    // The first argument is this machine's Node.
+    // `shift` drops the path of this machine's Node, so that the emulated Node runs instead.
     const launcher = ["sh", "-c", `shift; exec ${qemu} -L "$0" "$0/usr/bin/node" "$@"`, root];
     const emulated = { dataDir, launcher, program: join(root, "jangada/dist/jangada.js") };
 

@@ -66,7 +66,7 @@ async function createProject(file: string) {
 it.each([
   { file: SINGLE, volume: '"data:/data"', services: ["jangada"] },
   { file: CLUSTER, volume: '"data1:/data"', services: ["node1", "node2", "node3"] },
-])("backs up and restores $file", async ({ file, volume, services }) => {
+])("the manual's commands back up and restore the cluster of $file", async ({ file, volume, services }) => {
   const { folder, type, edit, publish, payloads } = await createProject(file);
   const backups = join(folder, "backups");
   mkdirSync(backups);
@@ -119,7 +119,7 @@ describe("recovery from quorum loss", () => {
     const [backup = "", ...more] = readdirSync(folder).filter((file) => file.includes(".backup"));
     expect([statSync(join(folder, backup)).mode & 0o777, more]).toEqual([0o600, []]);
 
-    // The rebuilt cluster survives the loss of the former survivor.
+    // The rebuilt cluster must keep working without node 1, which was the only node that kept its data.
     await type("docker compose stop node1");
     await expect.poll(() => type("docker compose exec -T node2 jangada pub a last"), POLL).toBeDefined();
   });
@@ -147,7 +147,7 @@ describe("recovery from quorum loss", () => {
   });
 });
 
-it("rotates the cluster secret, and accepts a publish after each restart", async () => {
+it("the manual's commands rotate the cluster secret, and the cluster accepts a publish after each restart", async () => {
   const { type, edit, publish, payloads } = await createProject(CLUSTER);
   const [createSecret = "", ...restarts] = section("operations/secret-rotation", "With Compose");
   const oldSecret = "/run/jangada/cluster-secret";

@@ -4,7 +4,7 @@ import { askScript, run } from "../../../load/campaigns/compose/engine.js";
 import { commandsOf } from "../../integration/docs/doc-commands.js";
 import { readText } from "../../tidy/source.js";
 
-/** This must be enough to build an image, including its downloads. */
+/** The timeout of a Docker command. It must be long enough to build an image, including its downloads. */
 const COMMAND_MS_MAX = 900_000;
 
 /** Resolves with Docker's output. Rejects with the end of its error output, also if no engine is running. */

@@ -77,7 +77,7 @@ async function fill({ query, write, directory }: Influx): Promise<void> {
     .poll(() => readdirSync(join(directory, "data/home"), { recursive: true }))
     .toContainEqual(expect.stringMatching(/\.tsm$/));
   await write([
-    // These overwrite earlier points, so the export has both values.
+    // These points overwrite earlier ones, so the export contains both the old and the new values.
     ...Array.from({ length: 24 }, (_, nth) => pointOf("main hall", 730 * nth)),
     `${seriesOf("main hall")} a\\ note="${NOTE.replace(/["\\]/g, "\\$&")}",ok=t ${endOfHour(0)}`,
     `°C,domain=sensor,entity_id=hall value=21.5,friendly_name_str="Hall" ${endOfHour(0)}`,
@@ -100,7 +100,7 @@ async function monthlySums({ query }: Influx, meter: string): Promise<number[]> 
   return [...sums.values()];
 }
 
-it("imports an export with the same monthly sums, and exports it again", async () => {
+it("data imported from InfluxDB has the same monthly sums as in InfluxDB, and can be exported again", async () => {
   const influx = await startInflux();
   await fill(influx);
   const shell = await Shell.open();

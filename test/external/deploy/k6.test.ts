@@ -32,7 +32,7 @@ function k6(command: string, more = {}, { name, password } = administrator.accou
   });
 }
 
-it("the page has a command for each scenario", () => {
+it("the manual has a k6 command for each of the three load scenarios", () => {
   expect(commands.map((command) => command.split("/").at(-1))).toEqual([
     "publish.js",
     "streams.js",
@@ -55,7 +55,7 @@ else {
     [{ JANGADA_PASSWORD: "wrong" }, "the first publish failed"],
     [{ DURATION: "1m" }, "DURATION must be a whole number"],
     [{ BYTES: "2200000", PUBLISHERS: "1" }, "thresholds on metrics 'checks, publishes'"],
-  ])("a run with %o fails, and says why", async (variables, words) => {
+  ])("a k6 run with %o fails, and says why", async (variables, words) => {
     const { code, said } = await k6(publish, variables);
     expect(said).toContain(words);
     expect(code).not.toBe(0);

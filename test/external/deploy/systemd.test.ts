@@ -13,7 +13,7 @@ import { ADDRESS, Machine, onHost } from "./systemd-machine.js";
 
 const LAST_RELEASE = "4d5b3ab";
 const RELEASE_1_0_0 = "33484220";
-/** With libnss-systemd, the account of a unit with DynamicUser looks like one that exists. */
+/** The packages of a machine with systemd. libnss-systemd is included because it makes DynamicUser accounts look real. */
 const WITH_SYSTEMD = "systemd systemd-sysv libnss-systemd dbus sudo man-db zsh fish";
 const DATA = "/var/lib/jangada";
 const BACKUPS = "/var/backups/jangada";
@@ -59,7 +59,7 @@ async function releasedDeb(): Promise<string> {
   return join(checkout, readdirSync(checkout).find((file) => file.endsWith(".deb")) ?? "");
 }
 
-/** The tests of a group run in order on one machine, which has the package in /root. */
+/** Gives the tests of a `describe` block one machine, with the package in /root. They run on it in order. */
 function useMachine(tree: string): void {
   beforeAll(async () => {
     machine = await Machine.start(tree);
@@ -70,7 +70,7 @@ function useMachine(tree: string): void {
 
 const type = (command: string): Promise<string> => machine.type(command);
 
-/** Returns what each command printed. The manual names the package of one architecture. */
+/** Runs the manual's commands with the name of our .deb filled in, and returns what each one printed. */
 async function typeAll(commands: readonly string[]): Promise<string[]> {
   expect(commands).not.toEqual([]);
   const printed: string[] = [];
@@ -211,7 +211,7 @@ describe("a Debian with systemd", () => {
     expect(log).toContain('"msg":"ready"');
   });
 
-  it("fails a restart and an upgrade if the node cannot start, and otherwise returns once it is ready", async () => {
+  it("reports a failed restart or upgrade if the node cannot start, and a successful one only once the node is ready", async () => {
     await type("cp /etc/jangada.yaml good.yaml");
     for (const setting of ["mqtt-port: 1", "retention-age: soon"]) {
       await type(`(cat good.yaml; echo '${setting}') > /etc/jangada.yaml`);
@@ -405,7 +405,7 @@ describe("a machine that runs the last release, installed as its manual describe
     JSON.parse(await curl(`${LOCAL}/topics/old/messages?from=earliest&limit=${COUNT}`)).messages;
   let before: unknown;
 
-  it("has its data where only root can reach it", async () => {
+  it("stores its data in a directory that only root can read", async () => {
     await copyProgram(oldBuild, "opt/jangada");
     cpSync(
       join(oldBuild, "docs/recipes/jangada.service"),

@@ -32,7 +32,7 @@ describe("the upgrade campaign", () => {
   });
 });
 
-describe("the checks of refusals and disconnections", () => {
+describe("the upgrade campaign's checks of refused and dropped connections", () => {
   const openDoors = (): { doors: Doors; reports: string[] } => {
     const reports: string[] = [];
     return { doors: new Doors((detail) => reports.push(detail)), reports };
@@ -49,7 +49,7 @@ describe("the checks of refusals and disconnections", () => {
     expect(reports).toEqual([]);
   });
 
-  it("accept the refusal of an attempt that began before its node was back", () => {
+  it("accept a refused connection if the attempt began while the node was still down", () => {
     const { doors, reports } = openDoors();
     doors.close(1);
     const answer = doors.knock("a", 1);
@@ -78,8 +78,8 @@ describe("the checks of refusals and disconnections", () => {
   });
 });
 
-describe("the record of publishes", () => {
-  /** One acknowledged message, stored twice. */
+describe("the upgrade campaign's record of publishes", () => {
+  /** Returns the store check's verdict on one acknowledged message that was stored twice. */
   const storedTwice = (book: Book): ReturnType<typeof checkStore> => {
     const records = [0, 1].map((offset) => ({ id: `id-${offset}`, offset, key: "p:0" }));
     return checkStore(book, new Map([["t", book.tellApart(records)]]));

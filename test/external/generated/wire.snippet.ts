@@ -24,7 +24,7 @@ it(`${WIRE_FILE} matches the output of openapi-typescript (--update regenerates 
   const { stdout } = await generating;
   const types = stdout
     .slice(stdout.indexOf(TYPES_START), stdout.indexOf("export type $defs"))
-    // These tags only repeat the type.
+    // Remove the `@enum` and `@constant` JSDoc tags, which only repeat the type.
     .replace(/^ *(?:\/\*)?\* @(?:enum|constant).*\n/gm, "")
     .replace(/\/\*\*\n +\* (.*)\n +\*\//g, "/** $1 */");
   await expect(wireHead(schemas, types) + types).toMatchFileSnapshot(`../../../${WIRE_FILE}`);

@@ -74,7 +74,7 @@ it("with two builds in dist/, npm pack includes only one", async () => {
   expect(listed.match(/program\/\w+\/dist\/jangada\.js/g)).toHaveLength(1);
 });
 
-it("a build takes over a stale lock, restores a missing file, and removes an expired build without breaking its node", async () => {
+it("a build recovers from a stale lock and a missing file, and a running node survives the removal of its old build", async () => {
   const running = await serve(checkout, "node dist/.starting.js serve");
   writeFileSync(at("dist/.lock"), "");
   for (const path of [".lock", ...programs().map((name) => `program/${name}`)])

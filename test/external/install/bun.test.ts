@@ -1,4 +1,4 @@
-/** `jangada/streams` on Bun and with h3 version 1, which are installed outside the checkout. */
+/** Tests `jangada/streams` on Bun and with h3 version 1, which are installed outside the checkout. */
 import { symlinkSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { beforeAll, expect, it, onTestFinished } from "vitest";

@@ -219,7 +219,7 @@ describe("the chat example", () => {
     const write = async (text: string): Promise<void> => {
       for (const room of rooms) expect(await post(second, "Bia", `room=${room}&text=${text}`)).toBe(204);
     };
-    /** Takes the expected messages of each room, as one letter per message. */
+    /** Waits until the page shows these messages. Each argument is one room, with one letter per message. */
     const expectShown = async (...letters: string[]): Promise<void> => {
       for (const [nth, room] of rooms.entries())
         await messages(page, room).toEqual([...letters[nth]!].map((text) => `Bia: ${text}`));
@@ -253,7 +253,7 @@ describe("the chat example", () => {
     await press(page, "sailing", "Leave");
     await write("g");
     await expectShown("bcde012g", "g", "");
-    // The stream has always resumed. A fresh start would have replaced this element.
+    // The first message's element is still there, which shows that the stream resumed instead of starting over.
     expect(await firstMessage!.isVisible()).toBe(true);
 
     await redeploy(page, async () => {
@@ -263,7 +263,7 @@ describe("the chat example", () => {
       await write("i");
     });
     await expectShown("bcde012ghi", "i", "");
-    // The room's date has moved past the cursor of a stream with retained messages, which causes a gap.
+    // Ana rejoined the room after the stream's last position, so the stream reported a gap and the page reloaded.
     expect(await firstMessage!.isVisible()).toBe(false);
     await page.reload();
     await expectShown("bcde012ghi", "i", "");
@@ -314,7 +314,7 @@ describe("the map example", () => {
     await killEachNode(() => expectMoving(page));
     expect(await page.evaluate("moves")).toBe(1);
     await cars.stop();
-    // This write commits after those that the cars had in flight.
+    // Publish one more message, so that all earlier writes of the cars are committed before their positions are read.
     await client.publish("cars/taxi", { x: 0, y: 0 }, { retain: true });
     const parked: Record<string, string> = {};
     for await (const message of client.retainedMessages("cars/+")) {

@@ -1,4 +1,4 @@
-/** The package in other projects' frameworks and tools. The apps are those of docs/web/frameworks.md. */
+/** Tests the package with other projects' frameworks and tools, using the apps of docs/web/frameworks.md. */
 import { cpSync, mkdirSync, readFileSync, writeFileSync } from "node:fs";
 import { createRequire } from "node:module";
 import { dirname, join } from "node:path";
@@ -167,7 +167,7 @@ it("a standalone Next.js build, copied out of its project, streams across restar
 it("the file tracer of Next.js's webpack builds finds the broker's worker scripts and native binary", async () => {
   const { nodeFileTrace } = createRequire(bin("next"))("next/dist/compiled/@vercel/nft");
   const entry = join(project, "node_modules/jangada/dist/embed/server.js");
-  // Reading the pages' scripts would take most of the time.
+  // Skip the dashboard's scripts, because tracing them would take most of the test's time.
   const ignore = (path: string): boolean => path.includes("/dist/pages/");
   const { fileList } = await nodeFileTrace([entry], { base: project, mixedModules: true, ignore });
   const elsewhere = emptyFolder();

@@ -1,4 +1,4 @@
-/** The server and the client, installed in empty folders as docs/start/install.md describes. */
+/** Installs the server and the client in empty folders as docs/start/install.md describes, and checks that they work. */
 
 import { readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
@@ -70,7 +70,7 @@ describe("the server", () => {
     const prefix = emptyFolder();
     await sh(prefix, `npm install -g --ignore-scripts --prefix . '${server}'`);
     await expectWorking(await serve(prefix, "bin/jangada serve"));
-    // The file system check loads lmdb by name.
+    // `require("lmdb")` must work in the installed program, because the file system check loads lmdb that way.
     expect(
       await sh(
         prefix,
@@ -97,8 +97,8 @@ describe("the server", () => {
   });
 });
 
-describe("a release", () => {
-  it("has the npm package and the chart, with their checksums", async () => {
+describe("the release script", () => {
+  it("builds the npm package and the chart, with their checksums", async () => {
     const out = emptyFolder();
     const { version } = JSON.parse(readText("package.json"));
     await sh(checkout, `npm run release -- --out '${out}' --only npm,chart`);
@@ -112,7 +112,7 @@ describe("a release", () => {
     ["", "--out is missing"],
     ["--uot there", "--out DIR"],
     ["--out there --only rpm", 'no part "rpm"'],
-  ])("with the invalid options '%s', fails with an explanation", async (options, complaint) => {
+  ])("fails with an explanation when given the invalid options '%s'", async (options, complaint) => {
     await expect(sh(checkout, `node build/release.js ${options}`)).rejects.toThrow(complaint);
   });
 });
@@ -128,7 +128,7 @@ it.each(sample(["its package"], ["its package", "a git address"]))(
     writeFileSync(join(project, "app.ts"), APP.replace("URL", url));
     writeFileSync(join(project, "wrong.ts"), APP.replace("text: string", "text: number"));
     writeFileSync(join(project, "index.html"), '<script type="module" src="./app.ts"></script>');
-    // The polyfill needs a document, and the bundle is run in Node.
+    // Turn off Vite's modulePreload polyfill, because it needs a DOM and this bundle runs in Node.
     writeFileSync(join(project, "vite.config.js"), "export default { build: { modulePreload: false } };");
     const tsc = `${tool("tsc")} --strict --target es2022`;
     await sh(project, `${tsc} --module nodenext --outDir tsc app.ts >&2`);

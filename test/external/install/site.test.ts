@@ -1,4 +1,4 @@
-/** `npm run docs`, and its site in a real browser. Pictures are left in test-output/site. */
+/** Builds the manual with `npm run docs`, and tests the site in a real browser. Screenshots go to test-output/site. */
 import { execFile } from "node:child_process";
 import { existsSync } from "node:fs";
 import { join } from "node:path";

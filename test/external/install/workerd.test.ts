@@ -1,4 +1,4 @@
-/** One module-level client in a Cloudflare Worker, on the real runtime. */
+/** Tests a Cloudflare Worker whose requests share one client, on the real runtime (workerd). */
 import { createServer } from "node:http";
 import { buffer } from "node:stream/consumers";
 import { setTimeout as sleep } from "node:timers/promises";
@@ -65,7 +65,7 @@ async function startProxy(origin: string): Promise<{ url: string; stuck: number 
   return proxy;
 }
 
-// Before 2024-10-14, a promise's callbacks ran in the request that resolved it.
+// An old compatibility date is included, because before 2024-10-14 a promise's callbacks ran in the request that resolved it.
 describe.each([
   ["2026-12-01", "{}"],
   ["2026-12-01", "{ token: async () => 'token' }"],

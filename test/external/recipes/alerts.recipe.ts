@@ -1,4 +1,4 @@
-/** docker/alerts.yml under `promtool test rules`: each alert fires for its cause and no other, whichever usual job scrapes the nodes. */
+/** Tests docker/alerts.yml with `promtool test rules`. Each alert must fire for its own cause only, in each common scrape setup. */
 import { spawnSync } from "node:child_process";
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
@@ -10,7 +10,7 @@ import { startTestNode } from "../../support/test-node.js";
 import { readText } from "../../tidy/source.js";
 
 type Labels = Readonly<Record<string, string>>;
-/** Values for each minute in promtool's notation, by series. A number stays as it is. */
+/** A node's metrics by series name. A string gives per-minute values in promtool's notation, and a number is a constant. */
 type Series = Readonly<Record<string, number | string>>;
 
 const MINUTES = 20;
@@ -29,7 +29,7 @@ const NODE: Series = {
 };
 const HEALTHY = [NODE, NODE, NODE];
 
-/** A target that is gone from the third minute on. */
+/** Returns the metrics of a node that disappears from Prometheus in the third minute. */
 const gone = (node: Series): Series =>
   Object.fromEntries(
     Object.entries(node).map(([name, value]) => [name, `${typeof value === "number" ? value : 0}x1 stale`]),
@@ -37,21 +37,21 @@ const gone = (node: Series): Series =>
 const down = (node: Series): Series => ({ ...gone(node), up: `1 1 0x${MINUTES_MAX}` });
 const withFirst = (changes: Series): Series[] => [{ ...NODE, ...changes }, NODE, NODE];
 const withAll = (changes: Series): Series[] => HEALTHY.map((node) => ({ ...node, ...changes }));
-/** A problem such as "critical disk_full", as one of the two gauges counts it. */
+/** Returns the series of `gauge` that reports a problem such as "critical disk_full". */
 function counted(gauge: string, problem: string, values: Series[string] = 1): Series {
   const [severity, kind] = problem.split(" ");
   return { [`jangada_${gauge}{kind="${kind}",severity="${severity}"}`]: values };
 }
 const withClusterProblem = (problem: string, values?: string): Series[] =>
   withAll(counted("problems", problem, values));
-/** Every member counts the problem, which concerns the first. */
+/** Returns the members' metrics when the first member has a problem, which all members report. */
 const withNodeProblem = (problem: string): Series[] =>
   withClusterProblem(problem).map((node, at) => ({
     ...node,
     ...(at === 0 && counted("node_problems", problem)),
   }));
 const LEADERLESS = { jangada_raft_has_leader: 0, ...counted("problems", "critical no_leader") };
-/** Each of three members is away for one scrape, with a healthy one in between. */
+/** The values during a rolling restart: each of three members misses one scrape, with a healthy scrape in between. */
 const RESTARTS = "_x14 1 stale 1 stale 1 stale";
 /** The members are away in minutes 14, 15 and 16, and the quorum is at risk from then on. */
 const SLOW_RESTARTS = withClusterProblem("critical quorum_at_risk", "_x14 1x9").map((node, at) => ({
@@ -60,7 +60,7 @@ const SLOW_RESTARTS = withClusterProblem("critical quorum_at_risk", "_x14 1x9").
   jangada_raft_has_leader: `1x${13 + at} stale 1x9`,
 }));
 
-/** The alerts that name a node, by the problem that raises them. */
+/** The alerts that concern a single node, each with the problem that raises it. */
 const OF_A_NODE = {
   DiskHung: "critical disk_hung",
   DiskLow: "warning disk_low",
@@ -83,7 +83,7 @@ const OF_A_NODE = {
   CertificateExpiry: "warning certificate",
 };
 
-/** The alert, what happens, the three nodes, and the minute of the check. */
+/** A test case: the expected alerts, their cause, the metrics of the three nodes, and the minute of the check. */
 type Case = readonly [alerts: string, cause: string, nodes: readonly Series[], minute?: number];
 
 const CASES: readonly Case[] = [
@@ -216,19 +216,22 @@ function expectAlerts(
   expect(status, stdout + stderr).toBe(0);
 }
 
-describe.each(Object.entries(JOBS))("scraped by %s", (_name, job) => {
-  it.for(CASES)("fires [%s]: %s", (one) => expectAlerts(job, one));
+describe.each(Object.entries(JOBS))("with nodes that Prometheus scrapes as %s", (_name, job) => {
+  it.for(CASES)("exactly the alerts [%s] fire when: %s", (one) => expectAlerts(job, one));
 });
 
-it.for(Object.entries(OF_A_NODE))("%s has the instance of the node that it concerns", ([alert, problem]) => {
-  const labels = { job: "jangada" };
-  const severity = problem.startsWith("critical") ? "page" : "ticket";
-  const expected = { ...labels, instance: "target-0", severity };
-  expectAlerts({ labels, others: [] }, [alert, "", withNodeProblem(problem)], expected);
-});
+it.for(Object.entries(OF_A_NODE))(
+  "the alert %s names the affected node in its instance label",
+  ([alert, problem]) => {
+    const labels = { job: "jangada" };
+    const severity = problem.startsWith("critical") ? "page" : "ticket";
+    const expected = { ...labels, instance: "target-0", severity };
+    expectAlerts({ labels, others: [] }, [alert, "", withNodeProblem(problem)], expected);
+  },
+);
 
 it.each([{ job: "jangada" }, { ...PODS, app: "jangada" }])(
-  "a cluster that never answered is known by %j",
+  "alerts fire for a cluster that never responded, if its targets have the labels %j",
   (labels) => {
     expectAlerts({ labels, others: [] }, ["NoLeader NodeDown", "", HEALTHY.map(() => ({ up: 0 }))]);
   },
@@ -243,7 +246,7 @@ it("promtool finds no fault in a node's metrics", async ({ onTestFinished }) => 
   expect(status, stderr).toBe(0);
 });
 
-it("every alert has a case", () => {
+it("every alert in docker/alerts.yml has a test case", () => {
   const names = [...readText("docker/alerts.yml").matchAll(/alert: Jangada(\w+)/g)].map(([, name]) => name);
   expect(new Set(CASES.flatMap(([alerts]) => alerts.match(/\w+/g) ?? []))).toEqual(new Set(names));
 });

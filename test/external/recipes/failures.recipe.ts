@@ -1,4 +1,4 @@
-/** Three nodes behind each proxy: one dies while messages are published, then all are gone for a while. */
+/** Tests each proxy in front of three nodes. First one node dies during publishing, and then all are down for a while. */
 import type { Server } from "node:http";
 import { join } from "node:path";
 import { Jangada } from "@jangada/client";

@@ -107,7 +107,7 @@ async function expectDashboardToWork(site: string): Promise<void> {
     const reads = await Promise.all(LOCAL_READS.map((path) => send(`${site}${path}`, { cookie })));
     return [status, ...reads.map((read) => read.status)];
   };
-  // Several rounds at once, so that a proxy that also used the starting node would fail.
+  // Send several rounds of requests at once, so that a proxy which also uses the starting node would hit it and fail.
   const rounds = async () => new Set((await Promise.all([statuses(), statuses(), statuses()])).flat());
   await expect.poll(rounds, POLL).toEqual(new Set([200]));
 }

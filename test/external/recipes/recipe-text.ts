@@ -43,7 +43,7 @@ function withoutNodesFrom(recipe: string, count: number): string {
     .join("\n");
 }
 
-/** Gives a Compose load balancer the addresses of a recipe. Its internal socket gets a unique name, so that several can run at once. */
+/** Adapts a Compose load balancer's configuration to run outside a container, with local addresses and a unique socket name. */
 export function uncontained(balancer: string): string {
   return balancer
     .replaceAll("abns@", `abns@${randomUUID()}-`)

@@ -1,4 +1,4 @@
-/** Requests through each proxy: unusual topic names, large batches, idle clients, and publishes while only one of three nodes is ready. */
+/** Tests each proxy with unusual topic names, large batches, idle clients, and publishes while only one of three nodes is ready. */
 
 import { once } from "node:events";
 import { createServer } from "node:http";

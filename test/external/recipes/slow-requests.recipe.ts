@@ -1,4 +1,4 @@
-/** Slow requests through the proxies. Mock nodes hold each request until the test lets them respond. */
+/** Tests slow requests through the proxies. Mock nodes keep each request open until the test lets them respond. */
 import { execFileSync } from "node:child_process";
 import { once } from "node:events";
 import { createServer, type ServerResponse } from "node:http";
@@ -26,7 +26,7 @@ afterAll(() => stage.clear());
 
 interface MockNode {
   state: "ready" | "leaderless" | "frozen";
-  /** The number of readiness checks that it has failed with a 503. */
+  /** The number of readiness checks that this mock node has answered with a 503. */
   refusals: number;
 }
 

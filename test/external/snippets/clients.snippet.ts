@@ -35,7 +35,7 @@ async function expectBothWays(
   await vi.waitFor(async () => expect(await shown()).toContain("room/2 <b>100%s</b>"), PATIENCE);
 }
 
-it("every example is run, or the page says that it is not", () => {
+it("every example in docs/clients.md is either run by these tests or marked as not run", () => {
   const otherSections = [
     "Authentication",
     "Keep-alive",

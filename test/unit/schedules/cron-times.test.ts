@@ -1,4 +1,4 @@
-/** A leader that lacks a time zone. */
+/** Tests how a leader gets a schedule's times from other members when it does not know the time zone itself. */
 import { expect, it } from "vitest";
 import type { CallHandler } from "../../../cluster/calls.js";
 import { nextOccurrence } from "../../../src/services/schedules/cron.js";
@@ -6,7 +6,7 @@ import { CronTimes, type CronTimesOptions } from "../../../src/services/schedule
 import { type Line, loggerInto } from "../../integration/tls/support.js";
 import { ManualClock } from "../../support/manual-clock.js";
 
-it("the leader warns while no member knows a time zone, and then gets the times from one that does", async () => {
+it("a leader that lacks a schedule's time zone warns, until another member that knows the zone supplies the times", async () => {
   const lines: Line[] = [];
   const handlers = new Map<string, CallHandler>();
   const member = (id: string, own: CronTimesOptions["own"]): CronTimes =>

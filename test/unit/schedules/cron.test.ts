@@ -26,7 +26,7 @@ const CHANGES = Object.entries({
 }).flatMap(([zone, days]) => days.map((day) => [zone, day] as const));
 
 it.each(CHANGES)(
-  "when the clocks change in %s on %s, a fixed time occurs once and a wildcard follows the clock",
+  "when the clocks change in %s on %s, a fixed-time cron schedule runs once and a wildcard one follows the local clock",
   (zone, day) => {
     const format = new Intl.DateTimeFormat("sv-SE", {
       timeZone: zone,
@@ -42,7 +42,7 @@ it.each(CHANGES)(
     expect(change).toBeGreaterThan(0);
     const near = readings.slice(change - sample(5, 12), change + sample(5, 12));
     const compare = (cron: string, times: readonly number[]): void => {
-      // Goes backwards, so that no result comes from the cache.
+      // Check the times in reverse order, so that no result comes from the cache.
       for (const { ms } of near.toReversed())
         expect(nextOccurrence({ cron, zone }, ms), `${cron} after ${ms}`).toBe(
           times.find((time) => time > ms),

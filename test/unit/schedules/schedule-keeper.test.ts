@@ -1,4 +1,4 @@
-/** The leader's schedule keeper, on a real state machine and a manual clock. */
+/** Tests how the leader publishes due schedules, with a real state machine and a manual clock. */
 import { describe, expect, it } from "vitest";
 import { NO_LIMITS } from "../../../src/base/access/model.js";
 import { nextOccurrence } from "../../../src/services/schedules/cron.js";
@@ -70,7 +70,7 @@ function leading(...first: Command[]) {
     apply({ kind: "tick" });
     clock.advance(900);
   };
-  /** Each payload, with the due second from its jangada-due property, if it has one. */
+  /** Lists a topic's payloads. A late message is followed by the second at which it was due (its jangada-due property). */
   const told = (name: string): string[] =>
     of(name).map(({ payload, properties }) => {
       const due = new Map(readMessageProperties(properties).userProperties).get("jangada-due");
@@ -87,7 +87,7 @@ const manyOfAnn = (length: number, everyMs: number): Command[] =>
   Array.from({ length }, (_, nth) => byAnn(everyOf("ann", `k${nth}`, everyMs)));
 const BOTH = [everyOf("every", "k", 10_000), cronOf("cron", "k", "*/10 * * * * *", START_MS + 10_000)];
 
-it("the leader proposes one entry for each due time, and sets no timer without a schedule", () => {
+it("the leader proposes one entry for all schedules that are due together, and sets no timer if there is no schedule", () => {
   expect(leading().clock.nextTimerMs).toBeNull();
   const { clock, node, secondsOf } = leading(...BOTH);
   clock.advance(35_000);
@@ -95,7 +95,7 @@ it("the leader proposes one entry for each due time, and sets no timer without a
 });
 
 it.each(["isLeader", "isFull", "knowsZones"] as const)(
-  "missed occurrences become one late message after a fault in %s",
+  "the runs that a schedule missed are published as one late message after a fault in %s",
   (fault) => {
     const { clock, node, apply, secondsOf } = leading(...BOTH);
     node[fault] = !node[fault];
@@ -108,7 +108,7 @@ it.each(["isLeader", "isFull", "knowsZones"] as const)(
   },
 );
 
-it("schedules wait for space in a full budget that rejects writes, without filling the log", () => {
+it("while a retention rule's disk quota is full and rejects writes, schedules wait without adding log entries", () => {
   const { clock, node, apply, secondsOf } = leading(
     setRule("t", { bytes: 100, whenFull: "refuse" }),
     everyOf("t", "k", 10_000),
@@ -185,7 +185,7 @@ describe("after an outage", () => {
     delayOf("valve", key, { delayMs: 1_000 * second });
 
   it.each([minutely, periodic])(
-    "missed occurrences are published in order of their last missed time, which they carry (%#)",
+    "the missed runs of schedules are published in time order, each marked with when it was last due (%#)",
     (schedule) => {
       const { clock, outage, told } = leading(schedule("open", 10), schedule("close", 20));
       clock.advance(15_000);
@@ -195,7 +195,7 @@ describe("after an outage", () => {
     },
   );
 
-  it("the order is kept across users, even if computing cron times is slow", () => {
+  it("missed runs of different users' schedules stay in time order, even if computing cron times is slow", () => {
     const { clock, searches, outage, told } = leading(
       minutely("open", 10),
       byAnn(minutely("close", 20)),
@@ -207,7 +207,7 @@ describe("after an outage", () => {
     expect(told("valve")).toEqual(["open", "open 70", "half 75", "close 80"]);
   });
 
-  it("the order is kept for 18,000 schedules that need many commands", () => {
+  it("the missed runs of 18,000 schedules stay in time order, although they need many commands", () => {
     const fleet = (key: string, second: number): Command[] =>
       Array.from({ length: 9_000 }, (_, nth) => ({ ...periodic(key, second), key: `${key}${nth}` }));
     const { clock, outage, told } = leading(...fleet("open", 10), ...fleet("close", 20), once("half", 75));
@@ -217,7 +217,7 @@ describe("after an outage", () => {
     expect([all.length, all.lastIndexOf("open 70"), all.indexOf("half 75")]).toEqual([18_001, 8_999, 9_000]);
   });
 
-  it("one-off delayed messages are published in time order between the occurrences", () => {
+  it("one-off delayed messages and the missed runs of schedules are published together in time order", () => {
     const { outage, told } = leading(
       once("last", 85),
       once("first", 5),
@@ -229,7 +229,7 @@ describe("after an outage", () => {
     expect(told("valve")).toEqual(["first 5", "open 70", "between 75", "close 80", "last 85"]);
   });
 
-  it("a one-off delayed message does not wait for a schedule that cannot be published or is not due", () => {
+  it("a one-off delayed message is published even if an earlier schedule is blocked by an unknown time zone", () => {
     for (const second of [10, 55]) {
       const { node, outage, told } = leading(minutely("open", second), once("close", 20));
       node.knowsZones = false;
@@ -246,7 +246,7 @@ describe("after an outage", () => {
     expect(told("valve")).toEqual(["close 70"]);
   });
 
-  it("an occurrence that is later than its expiry is skipped, and the next one is published", () => {
+  it("a missed run whose message would already have expired is skipped, and the next run is published", () => {
     const { clock, driver, outage, told } = leading(
       { ...minutely("open", 10), expirySeconds: 15 },
       { ...periodic("close", 20), expirySeconds: 15 },
@@ -256,7 +256,7 @@ describe("after an outage", () => {
     expect([told("valve"), driver.machine.delays.tally.expired]).toEqual([["close 80", "open"], 1]);
   });
 
-  it("an occurrence that is due just after a full disk recovers does not overtake those that waited", () => {
+  it("a schedule that becomes due just after a full disk recovers is published after the schedules that were waiting", () => {
     const { clock, node, told } = leading(periodic("open", 10), periodic("close", 20.5));
     node.isFull = true;
     clock.advance(20_300);
@@ -289,7 +289,7 @@ describe("when the clock is set back", () => {
     driver.checkpoint();
     driver.restart();
 
-    /** Expects that the next run is both announced for and published at `afterMs` after the correction. */
+    /** Checks that the schedule reports its next run for `afterMs` after the clock correction, and then runs at that time. */
     const expectNextRun = (afterMs: number): void => {
       const { machine } = driver;
       const announced = (): number =>

@@ -1,4 +1,4 @@
-/** The layer between clients and a login service: response validation, the timeout, the cache, throttling and limits. */
+/** Tests how a node calls a login service: response validation, the timeout, the cache, throttling and limits. */
 
 import { setImmediate as nextTurn } from "node:timers/promises";
 import { describe, expect, it } from "vitest";
@@ -53,7 +53,7 @@ function staged(answer: LoginServiceOptions["ask"], more: Partial<LoginServiceOp
 }
 
 describe("a login service's response", () => {
-  it("yields its groups, grants and the earlier expiry, but no built-in group", async () => {
+  it("gives the user's groups, grants and earliest expiry, and cannot add the user to the admins group", async () => {
     const grants = ["a/%u", "a/%u", "b/%g"].map((filter) => ({ right: "read", filter }));
     const answer = {
       user: 17,
@@ -121,7 +121,7 @@ describe("a login service's response", () => {
 });
 
 describe("a failing login service", () => {
-  it("frees its slot on timeout even if it ignores the abort, and is reported until it recovers", async () => {
+  it("is timed out even if it ignores the abort signal, and is listed as a problem until it recovers", async () => {
     const signals: AbortSignal[] = [];
     let isWell = false;
     const { outcome, clock, problems } = staged(
@@ -183,7 +183,7 @@ describe("a failing login service", () => {
   });
 });
 
-describe("the cache", () => {
+describe("the cache of login results", () => {
   it("serves identical requests, and a hit does not extend its lifetime", async () => {
     const { outcome, clock, asked } = staged(byPassword);
     await Promise.all(many(100, () => outcome()));
@@ -229,7 +229,7 @@ describe("the cache", () => {
 });
 
 describe("a connection storm", () => {
-  it("of 10,000 clients with one address and user name is admitted with bounded concurrency", async () => {
+  it("of 10,000 clients with one address and user name is admitted, with at most 24 service calls at a time", async () => {
     let [open, most] = [0, 0];
     const { outcome } = staged(async ({ clientId }) => {
       open += 1;
@@ -277,7 +277,7 @@ describe("credential guessing", () => {
     expect([asked.length, await bearer("more"), await bearer("right")]).toEqual([101, "rate_limited", "ana"]);
   });
 
-  it("from behind a shared proxy does not lock out long tokens, or other users' long passwords", async () => {
+  it("from a shared address does not lock out valid long tokens, or the long passwords of other users", async () => {
     const right = "r".repeat(authenticationLimits.unguessableLength);
     const { outcome } = staged(({ password, token }) => (password || token) === right && { user: "in" });
     const ways = (secret: string, user: string) => [
@@ -292,7 +292,7 @@ describe("credential guessing", () => {
   });
 
   it.each([" ".repeat(40), "\0".repeat(40), `\0${"x".repeat(40)}`])(
-    "is still throttled with the padding %j, which a database or a hash may ignore",
+    "is still throttled when guesses are lengthened with the padding %j, which a database or a hash may ignore",
     async (padding) => {
       const { outcome, asked } = staged(byPassword);
       for (let nth = 0; nth < 200; nth += 1) await outcome({ password: `guess${nth}${padding}` });
@@ -301,7 +301,7 @@ describe("credential guessing", () => {
   );
 });
 
-it("logins through the service fail as not ready until the cluster is upgraded, and then work", async () => {
+it("logins through a login service fail as not ready until the cluster is upgraded, and then work", async () => {
   const { service, clock, asked } = staged(byPassword);
   const state = new Machine();
   const { access } = state;

@@ -1,4 +1,4 @@
-/** DNS lookups for a login service and an issuer share one thread with webhooks, which leaves the other thread for peers. */
+/** Tests that DNS lookups for login services, token issuers and webhooks share one thread, so another stays free for peers. */
 import dns from "node:dns";
 import { syncBuiltinESMExports } from "node:module";
 import { setImmediate as turn } from "node:timers/promises";
@@ -9,7 +9,7 @@ import { LoginUrl } from "../../../src/services/security/service/login-url.js";
 import { ManualClock } from "../../support/manual-clock.js";
 import { RSA, startProvider } from "./provider.js";
 
-it("login and issuer lookups wait for a hung webhook lookup, but run before other webhooks", async () => {
+it("DNS lookups for a login service or token issuer go ahead of the queued lookups for webhooks", async () => {
   const begun: string[] = [];
   let release = (): void => undefined;
   const released = new Promise<void>((resolve) => (release = resolve));

@@ -68,7 +68,7 @@ it("for a grant with deny exceptions, the import suggests a narrower and a wider
   ]);
 });
 
-it("refuses a file with too many pairs of rules to compare", () => {
+it("the ACL import refuses a file with too many pairs of rules to compare", () => {
   const lines = Array.from({ length: 1_001 }, (_, at) => `topic read a${at}\ntopic deny b${at}`);
   expect(() => imported(`user a\n${lines.join("\n")}`)).toThrow("too many deny lines");
 });
@@ -114,7 +114,7 @@ const anyRule: fc.Arbitrary<Rule> = fc
   )
   .map(([of, access, levels, last]) => ({ of, access, filter: [...levels, last].join("/") }));
 
-it("any imported ACL allows no more than mosquitto, and the same unless a line is reported as omitted", () => {
+it("an imported ACL never allows more than mosquitto does, and allows less only where the import reports an omitted line", () => {
   const property = fc.property(fc.array(anyRule, { minLength: 1, maxLength: 6 }), (rules) => {
     const sorted = [
       ...rules.filter(({ of }) => of === ANONYMOUS),

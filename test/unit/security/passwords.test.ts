@@ -51,7 +51,7 @@ describe("password hashes", () => {
     await expect(new Stage().authenticator.hash(Buffer.alloc(bytes))).rejects.toThrow("1 to 4096 bytes");
   });
 
-  it("replaced during verification yield an identity that is not admitted", async () => {
+  it("that are replaced while a login is being verified make that login invalid", async () => {
     const stage = new Stage(user("a", HASHES["2.0"]));
     const login = stage.password("a", PASSWORD);
     stage.rules.advance([user("a", generated.hash)]);
@@ -76,7 +76,7 @@ describe("password hashes", () => {
     );
   });
 
-  it("are computed by a new thread after a failure or an idle period, but not after close", async () => {
+  it("are computed in a thread that restarts after a failure or an idle period, and stays stopped once closed", async () => {
     const clock = new ManualClock();
     const thread = new HashThread(clock, silentLogger);
     onTestFinished(() => thread.close());
@@ -102,7 +102,7 @@ describe("concurrent logins", () => {
     );
   });
 
-  it("with identical credentials share one hash computation, whose result outlives their timeout", async () => {
+  it("with identical credentials share one hash computation, whose result is cached even if they time out", async () => {
     const clock = new ManualClock();
     const jobs: ((digest: Uint8Array) => void)[] = [];
     const checker = new PasswordChecker(
@@ -155,7 +155,7 @@ describe("password guesses", () => {
     },
   );
 
-  it("throttle only that user and address, temporarily, and never a generated password", async () => {
+  it("temporarily throttle only the guessed user at that address, and never block a generated password", async () => {
     const stage = new Stage(...users);
     await stage.password("a", PASSWORD);
     await guess(stage, "a");

@@ -1,4 +1,4 @@
-/** Per-user limits across a node's worker processes: the node's ledger and the workers' accounts, on a manual clock. */
+/** Tests per-user limits that are shared between a node's worker processes, on a manual clock. */
 import { describe, expect, it } from "vitest";
 import { NO_LIMITS, type UserLimits } from "../../../src/base/access/model.js";
 import { limits as ceilings } from "../../../src/base/limits/limits.js";
@@ -78,7 +78,7 @@ describe("a connection limit", () => {
     },
   );
 
-  it("admits a connection if another worker releases a slot just after the request", async () => {
+  it("admits a waiting connection if a connection on another worker closes just after the request", async () => {
     const { workers, connect } = nodeWith(2);
     await connect([workers[0]], one);
     const second = connect([workers[1]], one);
@@ -99,7 +99,7 @@ describe("a connection limit", () => {
     expect(await connect([workers[1]], one)).toEqual([true]);
   });
 
-  it("uses the last known usage while the link is down, and reports changes when it is back", async () => {
+  it("uses the last known usage while workers cannot reach the main process, and catches up afterwards", async () => {
     const { state, workers, connect, pass, ledger } = nodeWith(2);
     await connect(workers, one);
     state.isCut = true;
@@ -111,7 +111,7 @@ describe("a connection limit", () => {
     expect([...ledger.all()]).toMatchObject([{ connections: 0 }]);
   });
 
-  it("is still enforced if the account cache overflows while a request waits", async () => {
+  it("is still enforced if the cache of per-user usage overflows while a request waits", async () => {
     const { workers, connect } = nodeWith(2);
     await connect([workers[0]], one);
     const second = connect([workers[1]], one);
@@ -134,7 +134,7 @@ describe("a publish rate limit", () => {
       }
     };
     await pass(20_000, flood);
-    // Expect twenty seconds at the rate plus one burst. The other workers' bursts have been compensated for.
+    // The total must be 20 seconds at the allowed rate plus one burst, however many workers started with a burst.
     expect(published).toBeGreaterThan(20_500);
     expect(published).toBeLessThan(21_500);
     expect(state.rounds).toBeLessThanOrEqual(count * 1_000);
@@ -148,7 +148,7 @@ describe("a publish rate limit", () => {
     expect(account.mayPublish()).toBe(false);
   });
 
-  it("does not delay other workers for a reported publish that was refunded", async () => {
+  it("does not slow a user down on other workers for publishes that were counted and then refunded", async () => {
     const { workers, pass } = nodeWith(2);
     const account = workers[0].of("ann", rate);
     account.publish(10_000, 1);
@@ -161,7 +161,7 @@ describe("a publish rate limit", () => {
     expect([account.waitMs, elsewhere.waitMs]).toEqual([0, 0]);
   });
 
-  it("forgets earlier overuse when it changes, even if another worker still reports the old limit", async () => {
+  it("forgets a user's earlier overuse when the limit is changed, even if one worker still applies the old limit", async () => {
     const { workers, pass } = nodeWith(2);
     const faster = { ...rate, publishesPerSecond: 2_000 };
     workers[0].of("ann", rate).publish(1_000_000, 1);

@@ -9,7 +9,7 @@ import { newLocalSecret } from "../../../src/services/security/local-secret.js";
 import { ManualClock } from "../../support/manual-clock.js";
 
 export const PASSWORD = "pässword 1";
-/** Written for `PASSWORD` by mosquitto_passwd 1.6.15, 2.0.11 and 2.1.2. */
+/** The hashes of `PASSWORD` that mosquitto_passwd 1.6.15, 2.0.11 and 2.1.2 wrote. */
 export const HASHES = {
   "1.6":
     "$6$JqQbtBHdmRbOWgJi$YmEiAbeTUbPBaSptMQvKXXk9KsehteRelKZi2quPCAgt3QReVaiOPpJr6IYv5P7R52Z/30bajyoUFb1hOWF3Gw==",

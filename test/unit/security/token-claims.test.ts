@@ -82,13 +82,16 @@ it.each([
   ["email", "xms_edov"],
   ["email", "email_verified"],
   ["phone_number", "phone_number_verified"],
-])("a user taken from the claim %s is rejected if %s is false", async (userClaim, flag) => {
-  const show = async (value: unknown, stage = stageOf({ userClaim })): Promise<string> => {
-    const token = await RSA.sign({ [userClaim]: "named", email_verified: true, [flag]: value });
-    return outcome(() => stage.bearer(token));
-  };
-  for (const no of [false, "false", "False", 0, "0"])
-    expect(await show(no)).toContain(`not verified ("${flag}")`);
-  for (const yes of [true, "true", "1", undefined]) expect(await show(yes)).toBe("named");
-  expect(await show(false, stageOf({}))).toBe("ana");
-});
+])(
+  "a token whose user name comes from the claim %s is rejected if the claim %s is false",
+  async (userClaim, flag) => {
+    const show = async (value: unknown, stage = stageOf({ userClaim })): Promise<string> => {
+      const token = await RSA.sign({ [userClaim]: "named", email_verified: true, [flag]: value });
+      return outcome(() => stage.bearer(token));
+    };
+    for (const no of [false, "false", "False", 0, "0"])
+      expect(await show(no)).toContain(`not verified ("${flag}")`);
+    for (const yes of [true, "true", "1", undefined]) expect(await show(yes)).toBe("named");
+    expect(await show(false, stageOf({}))).toBe("ana");
+  },
+);

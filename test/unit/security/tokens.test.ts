@@ -1,4 +1,4 @@
-/** Tokens are signed with node:crypto here, not with the library that verifies them. */
+/** Tests JWT verification. Tokens are signed with node:crypto, so that the library that verifies them is tested independently. */
 import { createHmac, generateKeyPairSync, type KeyObject, sign } from "node:crypto";
 import { once } from "node:events";
 import { createServer, type ServerResponse } from "node:http";

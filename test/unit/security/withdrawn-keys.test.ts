@@ -34,7 +34,7 @@ it.each<[string, Provider["answer"], string, string]>([
   ["status 404", 404, "not_ready", "status 404"],
   ["status 410", 410, "not_ready", "status 410"],
 ])(
-  "a JWKS response with %s withdraws the key until it is listed again",
+  "after a JWKS response with %s, tokens signed with the old key are rejected until the key is listed again",
   async (_name, answer, code, reason) => {
     const { provider, stage, failures } = await loggedIn();
     const neverShown = await RSA.sign({ sub: "bob" });
@@ -65,7 +65,7 @@ it.each([401, 403, 429, 500])(
   },
 );
 
-it("a withdrawn key is detected even if no client presents a token", async () => {
+it("the removal of a key from a JWKS is detected even if no client presents a token", async () => {
   const { provider, stage, login } = await loggedIn();
   const touched = new Promise((resolve) =>
     stage.authenticator.withdrawals?.onWithdrawal((isTouched) => resolve(isTouched(login))),

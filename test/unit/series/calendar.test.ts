@@ -21,7 +21,7 @@ const CHANGES = [
 ] as const;
 
 it.each(CHANGES)(
-  "steps of a day, month and year follow the local calendar of %s around %s",
+  "time series steps of a day, month and year follow the local calendar of %s around %s",
   (timeZone, day) => {
     const dateOf = new Intl.DateTimeFormat("en-CA", { timeZone }).format;
     const steps = [
@@ -41,7 +41,7 @@ it.each(CHANGES)(
   },
 );
 
-it("every time falls into exactly one step, and each default step nests in the next larger one", () => {
+it("every time falls into exactly one time series step, and each default step lies within one step of the next size", () => {
   const ladder = [1 / 6, 1 / 2, 1, 3, 6, 12, 24, 7 * 24, 28 * 24].map((hours) => hours * HOUR_MS);
   const times = fc.integer({ min: -20 * HOUR_MS, max: 30 * HOUR_MS });
   fc.assert(
@@ -66,7 +66,7 @@ it("every time falls into exactly one step, and each default step nests in the n
   );
 });
 
-it("a repeated hour has two hourly steps", () => {
+it("the hour that repeats when the clocks go back has two hourly steps", () => {
   const local = localIn("Europe/Berlin");
   const grid = new Grid({ ms: HOUR_MS }, local);
   expect(

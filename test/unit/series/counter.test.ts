@@ -63,7 +63,7 @@ it.each<[string, number[], total: number, resets: number, glitches: number]>([
 it.each<[string, number[], number]>([
   ["error codes while a yield is zero", [1.1, 1.2, 0, 65535, 0, -1, 0, 0.1], 0.2],
   ["unrelated false values", [13423, 13424, 0, 6001, 13425, 13426], 3],
-])("a counter ignores %s if they are brief, and reports a jump otherwise", (_, values, total) => {
+])("a counter ignores %s that last briefly, and reports a jump if they last for days", (_, values, total) => {
   expect(count(values).total).toBe(total);
   expect(count(values, 24 * HOUR_MS).jumps.count).toBeGreaterThan(0);
 });
@@ -139,7 +139,7 @@ const meter = fc.array(change, { minLength: 100, maxLength: 200 }).map((changes)
   });
 });
 
-it("a counter gives the same result when it skips summarized pages", () => {
+it("a counter gives the same result from precomputed summaries as from every single reading", () => {
   let skipped = 0;
   const run = (values: number[], size: number, skips: boolean) => {
     const steps = times(values.length, 0);

@@ -1,4 +1,4 @@
-/** A real store with tiny summaries, from which time series are read with or without them. */
+/** A real message store for time series tests. It can read a series with or without its precomputed summaries. */
 import { systemScheduler } from "../../../common/scheduler.js";
 import { zoneNamed } from "../../../src/config/zone.js";
 import { TIME_PROPERTY, withUserProperty } from "../../../src/state-machine/message-properties.js";
@@ -32,7 +32,7 @@ export class House {
   placed: CalendarView["placed"] = [];
   /** The downtime that is subtracted from every message's stored expiry time. */
   downtimeMs = 0;
-  /** What the last query read: messages in this thread, readings in the task, and summary files. */
+  /** Counts what the last query read: messages on the main thread, readings in the background task, and summary files. */
   reads = { messages: 0, scanned: 0, files: 0 };
 
   constructor(sizes: Partial<SummarySizes> = {}) {

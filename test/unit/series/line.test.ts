@@ -149,7 +149,7 @@ function naiveReadings(house: House, history: readonly StoredMessage[], asked: V
   return readings.sort(byTime);
 }
 
-it("a series is the same with and without summaries, and equals a naive computation", async () => {
+it("a time series is the same with and without precomputed summaries, and equals a naive computation", async () => {
   const saved = { reading: 0, counter: 0, state: 0 };
   const seen = { points: 0, scanned: 0, compressedBytes: 0 };
   const lives = fc.array(round, { minLength: 5, maxLength: 5 });
@@ -193,14 +193,14 @@ const backlog = fc.record({
   everyMs: fc.constantFrom(20_000, MINUTE_MS, 7 * MINUTE_MS),
   // The device records nothing for a while, which starts this many minutes after the change.
   gap: fc.record({ from: fc.integer({ min: -70, max: 50 }), minutes: fc.constantFrom(0, 20, 70, 200) }),
-  // Another device's messages interrupt the upload. From 100 on, they divide it into two backlogs.
+  // Another device's messages interrupt the upload. 100 or more of them make it count as two separate uploads.
   others: fc.record({ at: fc.nat(), count: fc.constantFrom(0, 30, 99, 100, 130) }),
   isPacked: fc.boolean(),
   stepMs: fc.constantFrom(10 * MINUTE_MS, HOUR_MS, DAY_MS),
   since: fc.integer({ min: -150, max: 30 }),
 });
 
-it("a backlog of local times is placed correctly in the repeated hour, however it is divided into pages", async () => {
+it("buffered readings with local timestamps get the right time in the hour that repeats when the clocks go back", async () => {
   let exact = 0;
   const property = fc.asyncProperty(
     fc.noBias(backlog),

@@ -41,7 +41,7 @@ async function messagesRead(house: House, question: Question = {}): Promise<numb
 }
 
 it.each(KINDS)(
-  "with summaries, a %s series reads few messages, also after compression and a restart",
+  "with precomputed summaries, a %s series reads few messages, also after compression and a restart",
   async (kind) => {
     const house = await houseWith();
     expect(await messagesRead(house, { kind })).toBeLessThan(10);
@@ -116,7 +116,7 @@ it("only charted topics are summarized while the node is busy", async () => {
 
 it("summarizing pauses within a topic when the node becomes busy, and resumes later", async () => {
   const house = new House({ pageMessages: SUMMARY_SIZES.pageMessages, roundMessages: 2_000 });
-  // One background task takes about 32,000 messages.
+  // Store more than the 32,000 or so messages that one background task summarizes, so that the topic needs several tasks.
   for (let nth = 0; nth < 40_000; nth += 1) house.stream.message(4, meter(nth));
   for (let nth = 0; nth < 500; nth += 1) house.stream.message(5, meter(nth));
   await (await house.home.start()).write(house.stream.all);
@@ -151,7 +151,7 @@ it("a charted topic is summarized first, and the others over several rounds", as
   expect(house.files(5)).toHaveLength(1);
 });
 
-it("daily steps in local time need no summarized message, also when the clocks change", async () => {
+it("a daily series in local time reads only the messages that have no summary yet, also when the clocks change", async () => {
   const house = new House({ pageMessages: SUMMARY_SIZES.pageMessages });
   for (let nth = 0; nth < 3_500; nth += 1) {
     house.stream.timeMs = Date.parse("2025-10-25") + nth * MINUTE_MS + (nth % 7);
@@ -162,7 +162,7 @@ it("daily steps in local time need no summarized message, also when the clocks c
   const newest = 3_500 - house.home.store.summaries!.of(house.live).at(-1)!.through;
   for (const zone of ["Asia/Kathmandu", "America/St_Johns", "Europe/Berlin"])
     expect(await messagesRead(house, { kind: "counter", local: localTimeIn(zone) })).toBe(newest);
-  // The pages of a day are merged, so the statistics of the 90 pages fit in a smaller limit.
+  // The statistics of each day are merged as they are read, so the query succeeds even with a small memory limit.
   const question = { ...DAILY, kind: "counter", local: localTimeIn("Europe/Berlin") } as const;
   const { points } = await house.read(question, true, { runs: 30, waiting: 1_000 });
   expect(house.reads.messages + house.reads.scanned).toBe(newest);
@@ -235,28 +235,31 @@ it("summaries are removed with the messages that retention removes", async () =>
   expect(await messagesRead(house)).toBeLessThan(20);
 });
 
-it.each([true, false])("summaries are erased with their topic (already built: %s)", async (summarizes) => {
-  const house = await houseWith(meter, { summarizes });
-  const { store } = house.home;
-  let checks = 0;
-  const isWanted = () => {
-    if (++checks === 2) store.forget(house.live);
-    return true;
-  };
-  await house.summarize({ isWanted });
-  store.forget(house.live);
-  await store.erase(
-    { after: 0, through: COUNT, deleted: new Map() },
-    {
-      freeSpaceBytes: 1e9,
-      bytesMax: 0,
-      formats: formatsWith(),
-      atCheckpoint: async (work) => work(await store.sync()),
-    },
-  );
-  house.home.disk = house.home.disk.afterPowerLoss();
-  expect(house.files()).toEqual([]);
-});
+it.each([true, false])(
+  "a topic's summaries are deleted when the topic is deleted (already built: %s)",
+  async (summarizes) => {
+    const house = await houseWith(meter, { summarizes });
+    const { store } = house.home;
+    let checks = 0;
+    const isWanted = () => {
+      if (++checks === 2) store.forget(house.live);
+      return true;
+    };
+    await house.summarize({ isWanted });
+    store.forget(house.live);
+    await store.erase(
+      { after: 0, through: COUNT, deleted: new Map() },
+      {
+        freeSpaceBytes: 1e9,
+        bytesMax: 0,
+        formats: formatsWith(),
+        atCheckpoint: async (work) => work(await store.sync()),
+      },
+    );
+    house.home.disk = house.home.disk.afterPowerLoss();
+    expect(house.files()).toEqual([]);
+  },
+);
 
 it("summaries are ignored for positions that are reused after a crash", async () => {
   const house = await houseWith();
@@ -280,7 +283,7 @@ it("summaries are left out of snapshots, and dropped when one is installed", asy
   expect(house.files()).toEqual([]);
 });
 
-it("a query opens only the nearest summary file of imported readings outside its range", async () => {
+it("a query for a range after all imported readings opens only the nearest of their summary files", async () => {
   const house = await houseWith((nth) => ({ ...meter(nth), properties: timeProperty(timeOf(-nth)) }), {
     topicId: IMPORTED,
   });
@@ -288,7 +291,7 @@ it("a query opens only the nearest summary file of imported readings outside its
   expect([house.reads.files, house.files().length > 2]).toEqual([1, true]);
 });
 
-it("readings in random order are rejected only if many passes cannot sort them", async () => {
+it("a query sorts readings that were stored in random order, and fails only if its memory limit is far too small", async () => {
   const house = await houseWith((nth) => ({
     ...meter(nth),
     properties: timeProperty(timeOf((nth * 277) % COUNT)),

@@ -32,7 +32,7 @@ it("an access change is applied atomically, and is rejected before cluster versi
   expect(driver.machine.access.user("a")).toBeUndefined();
 });
 
-it("a new grant widens a subscription from that position; a revocation also closes the connection", () => {
+it("a new grant adds topics to an open subscription, and a revocation removes them and closes the connection", () => {
   const driver = driverWith(user("a"), grant("a", "read", "x"));
   driver.apply(open("c", { identity }), subscribe(1, 1, { filter: "#" }), publishOf("x", "m"));
   expect(story(driver.apply(change(grant("@users", "read", "y")), publishOf("x", "m")))).toBe("[x@2]");
@@ -44,7 +44,7 @@ it("a new grant widens a subscription from that position; a revocation also clos
   ]);
 });
 
-it("an offline session leaves its shared subscription while it lacks permission, and loses its delayed will", () => {
+it("an offline session whose user loses permission leaves its shared subscription, and its delayed will is dropped", () => {
   const driver = driverWith(user("a", "@g"), grant("@g", "read", "x"), grant("@g", "write", "w"));
   driver.apply(
     open("c", { identity, will: willOf("w", { delaySeconds: 1 }) }),
@@ -63,7 +63,7 @@ it("an offline session leaves its shared subscription while it lacks permission,
   expect(sharedCounts(driver.machine)).toMatchObject({ shares: 1, waiting: 1 });
 });
 
-it("a revoked member's shared message goes to another member, even if it reconnects in the same entry", () => {
+it("when a shared subscription's member loses permission, its message goes to another member, even if it reconnects at once", () => {
   const driver = driverWith(user("a"), user("b", "@admins"), grant("a", "read", "x"));
   const share = { filter: "x", share: "s" };
   driver.apply(open("c", { identity }), subscribe(1, 1, share), publishOf("x", "m"));
@@ -72,7 +72,7 @@ it("a revoked member's shared message goes to another member, even if it reconne
   expect(driver.machine.sessions.page(0, 2).map(({ shared }) => shared.length)).toEqual([0, 1]);
 });
 
-it("a password change closes the connection and fails a pending login; only removing the user ends the session", () => {
+it("a password change closes the user's connection but keeps the session, and removing the user ends the session", () => {
   const driver = driverWith(user("a"), grant("a", "read", "x"));
   driver.apply(open("c", { identity }), subscribe(1, 1, { filter: "x" }));
   expect(story(driver.apply(change({ op: "set-user", name: "a", password: "new" })))).toBe(
@@ -84,7 +84,7 @@ it("a password change closes the connection and fails a pending login; only remo
   expect(driver.machine.sessions.byNumber(1)).toBeUndefined();
 });
 
-it("wildcard filters that each expand to 1,000 grants are accepted only up to a limit", () => {
+it("a session may hold only a limited number of wildcard filters that each overlap 1,000 of its user's grants", () => {
   const grants = Array.from({ length: 1_000 }, (_, i) =>
     grant("a", "read", `${String(i).padEnd(1_000, "x")}/#`),
   );

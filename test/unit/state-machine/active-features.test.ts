@@ -50,7 +50,7 @@ it.each(Array.from({ length: sample(12, 400) }, (_, seed) => seed))(
       expect(outcomeOf(driver, commands, afterMs)).toEqual(
         polling(() => outcomeOf(reference, commands, afterMs)),
       );
-    // `Greedy` has to list every kind of command. Each seed omits some, which leaves features unused.
+    // `Greedy` can generate every kind of command. Each seed leaves some kinds out, so that some features stay unused.
     const makers = Object.values(new Greedy(chance, reference.machine).kinds)
       .flatMap((make) => make ?? [])
       .filter(() => chance.of(0.7));

@@ -1,4 +1,4 @@
-/** An issuer's `adminGroup` setting, which makes the tokens with that group administrators. */
+/** Tests a token issuer's `adminGroup` setting: a user whose token lists that group is an administrator. */
 
 import { expect, it } from "vitest";
 import type { AccessChange, Identity } from "../../../src/base/access/model.js";
@@ -19,7 +19,7 @@ const issuer = (name: string, adminGroup?: string): AccessChange => ({
 });
 const MAP = change(issuer("idp", "@ops"));
 const ANA = loginOf("ana", { by: "token", issuer: "idp", groups: ["@ops"] });
-/** Adds an actor with a stale access revision, so that the state machine checks the permission again. */
+/** Marks a command as sent by `identity` under outdated access rules, so that the state machine checks the permission again. */
 const by = (identity: Identity, command: Command): Command => ({
   ...command,
   actor: { revision: 0, identity },
@@ -31,7 +31,7 @@ function mapped(): Driver {
   return driver;
 }
 
-it("an issuer with an admin group is rejected before cluster version 8, and other issuers are accepted", () => {
+it("a token issuer with an admin group is rejected before cluster version 8, and other issuers are accepted", () => {
   const driver = new Driver();
   driver.apply({ kind: "adopt-behaviour", clusterVersion: 7 });
   expect(driver.machine.supports(MAP)).toBe(false);
@@ -62,7 +62,7 @@ it("the admin group applies only to an unblocked user whose token from that issu
   expect(isAdmin({})).toBe(false);
 });
 
-it("an admin group makes the cluster count as having several users, even without any grant", () => {
+it("setting a token issuer's admin group makes the cluster count as having several users, even without any grant", () => {
   expect(mapped().machine.access.hasSeveralUsers).toBe(true);
 });
 
@@ -71,7 +71,7 @@ it.each([
   ["with another group", [issuer("idp", "@sre")]],
   ["removed and added again", [{ op: "remove-issuer", name: "idp" }, issuer("idp")]],
 ] satisfies [string, AccessChange[]][])(
-  "an issuer %s revokes admin permissions from in-flight commands, offline sessions and delayed messages",
+  "when a token issuer is set up %s, its former administrators lose their rights, also in sessions and delayed messages",
   (_, changes) => {
     const driver = mapped();
     driver.apply(open("c", { identity: ANA }), subscribe(1, 1, { filter: "#" }), close(1, 1));

@@ -21,7 +21,7 @@ import { TICK } from "./session-script.js";
 const SLACK_BYTES = 2_000;
 /** A repeated SUBSCRIBE up to this size needs no capacity, so that a device can reconnect to a full node. */
 const REPEATED_FILTERS_BYTES = 16 * 1024;
-/** These commands publish wills and client events, which were admitted with the connection and wait for free disk space. */
+/** The commands that end connections. The wills and events that they publish were already admitted when the client connected. */
 const ENDS_CONNECTIONS: readonly string[] = [
   "open-session",
   "close-session",
@@ -50,7 +50,7 @@ class Measured {
       this.#recordBytes += (value?.byteLength ?? 0) - (this.#records.get(key) ?? 0);
       this.#records.set(key, value?.byteLength ?? 0);
     }
-    // Jobs have their own limit, and those beyond it wait in the message store.
+    // Leave out the memory of jobs. They have their own limit, and jobs beyond it wait in the message store.
     return { memory: chargedBytesOf(machine.size) - COSTS.job * jobsOf(machine), records: this.#recordBytes };
   }
 
@@ -118,7 +118,7 @@ class Measured {
   }
 }
 
-describe("a command stores no more than its admission check estimated", () => {
+describe("a command stores no more bytes than admission control estimated for it", () => {
   const seeds = Array.from({ length: sample(6, 200) }, (_, n) => n + 1);
 
   it.each(seeds)("for random commands that maximise their storage (seed %i)", (seed) => {
@@ -131,7 +131,7 @@ describe("a command stores no more than its admission check estimated", () => {
     const others = fc.sample(
       anyCommand
         .filter(({ kind, actor }) => kind !== "adopt-behaviour" && actor === undefined)
-        // Like passing time, downtime makes delays due, which the next command would be blamed for.
+        // Skip count-downtime. It makes delayed messages due, and their bytes would be counted against the next command.
         .filter(({ kind }) => kind !== "count-downtime")
         // The protocol servers reject a time of 285,000 years, which would overflow a record once log time is added.
         .filter((command) => !/"(?:delay|at|every|offset)Ms":-?9\d{15}/.test(JSON.stringify(command))),

@@ -11,7 +11,7 @@ import { appended, Driver } from "./driver.js";
 
 const SILENCE = { filter: "#", where: [], when: "", until: "", forMs: 60_000 };
 
-it("200 rules with a where condition read a payload less than twice as often as one rule", () => {
+it("200 alarm rules with a 'where' condition read a payload less than twice as often as one rule does", () => {
   const readsWith = (rules: number): number => {
     const driver = new Driver();
     driver.apply({ kind: "adopt-behaviour", clusterVersion: ALARMS_SINCE });
@@ -29,7 +29,7 @@ it("200 rules with a where condition read a payload less than twice as often as 
   expect(readsWith(200)).toBeLessThan(2 * readsWith(1));
 });
 
-it("many rules raise the same alarms in the same order as if each were tested alone", () => {
+it("many alarm rules together raise the same alarms, in the same order, as when each is tested alone", () => {
   const value = fc.constantFrom(
     "1",
     "1.0",
@@ -67,7 +67,7 @@ it("many rules raise the same alarms in the same order as if each were tested al
   );
 });
 
-it("widening a silence rule to ten times as many topics takes about ten times as many comparisons", () => {
+it("widening a silence alarm's rule to ten times as many topics takes about ten times as many comparisons", () => {
   const comparisonsFor = (topics: number): number => {
     const rule = new AlarmRule(0, "quiet", SILENCE);
     let comparisons = 0;
@@ -79,7 +79,7 @@ it("widening a silence rule to ten times as many topics takes about ten times as
       };
       rule.move(Object.defineProperty(watch, "heardMs", { get }), "waiting");
     };
-    // The rule watches every other topic. The last readings of the rest arrive newest first.
+    // Add every second topic in time order, and then the others in reverse time order.
     for (let ms = 0; ms < topics; ms += 2) enqueue(ms);
     for (let ms = topics - 1; ms > 0; ms -= 2) enqueue(ms);
     return comparisons;
@@ -87,7 +87,7 @@ it("widening a silence rule to ten times as many topics takes about ten times as
   expect(comparisonsFor(2_000) / comparisonsFor(200)).toBeLessThan(11);
 });
 
-it("a rule's queue stays sorted when its watches are added and removed in any order", () => {
+it("an alarm rule's queue of watched topics stays sorted when topics are added and removed in any order", () => {
   const move = fc.tuple(fc.nat(9), fc.nat(5), fc.constantFrom(...PHASES, "waiting", "waiting"));
   fc.assert(
     fc.property(fc.array(move, { minLength: 40 }), (moves) => {

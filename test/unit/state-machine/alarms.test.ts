@@ -57,7 +57,7 @@ describe("a silence alarm", () => {
     expect(cluster.sent).toMatchObject([{ name: "$alarms/hot/d/1" }]);
   });
 
-  it("survives the removal of its topic by retention, but ends when the topic is forgotten or deleted", () => {
+  it("is still raised for a topic that retention removed, but not for one that a user deleted or stopped watching", () => {
     const cluster = new Cluster(QUIET, reports(1), reports(1, "d/2"), reports(1, "d/3"));
     const { id, newestPosition } = cluster.machine.topics.byName("d/1")!;
     cluster.apply(
@@ -133,7 +133,7 @@ describe("a condition alarm", () => {
     ]);
   });
 
-  it("that flaps within one batch publishes only a few events, and ends in the last state (kibana 49412)", () => {
+  it("whose value crosses the threshold 1,000 times in one batch publishes only a few events, ending in the last state (kibana 49412)", () => {
     const flapping = Array.from({ length: 1_001 }, (_, n) => reports(n % 2 === 0 ? 9 : 1));
     const cluster = new Cluster(HOT, ...flapping);
     expect(cluster.news()).toEqual(
@@ -201,7 +201,7 @@ describe("during a cluster outage, the alarm logic", () => {
     expect(cluster.pass(MINUTE).news()).toEqual(["raised d/1"]);
   });
 
-  it("gives the devices of a failed node five minutes to reconnect, and at most fifteen after repeated failures", () => {
+  it("waits five more minutes for devices to reconnect after a node fails, and at most fifteen after repeated failures", () => {
     const [once, often] = [0, 1].map(() => new Cluster(QUIET, reports(1)).pass(2 * HOUR - MINUTE)) as [
       Cluster,
       Cluster,
@@ -238,7 +238,7 @@ describe("during a cluster outage, the alarm logic", () => {
 });
 
 describe("an alarm rule", () => {
-  it("raises the alarms that still apply when its mute ends, and repeats none (uptime-kuma 7148)", () => {
+  it("that is unmuted publishes only the alarms that began during the mute and still apply (uptime-kuma 7148)", () => {
     const cluster = new Cluster(HOT, reports(9), reports(9, "d/2"), mute("hot", HOUR));
     cluster.apply(reports(1, "d/2"), reports(9, "d/3"), reports(9, "d/4"), reports(1, "d/4"));
     expect(cluster.pass(HOUR - 1).news()).toEqual(["raised d/1", "raised d/2", "cleared d/2"]);
@@ -309,7 +309,7 @@ describe("an alarm rule", () => {
     expect(cluster.pass(MINUTE).news()).toEqual(["raised d/1"]);
   });
 
-  it("charges its watched topics and their alarms to the publishing user", () => {
+  it("counts the memory of its watched topics and their alarms against the user who published to them", () => {
     const cluster = new Cluster(RULES, HOT, QUIET);
     const actor = { revision: cluster.machine.access.revision, identity: PLAIN };
     cluster.apply({ ...reports(9), actor }, { ...reports(1, "d/2"), actor });

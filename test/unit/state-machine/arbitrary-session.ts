@@ -44,7 +44,7 @@ const options: fc.Arbitrary<SubscriptionOptions> = fc
   })
   .map(optionsOf);
 
-/** The client that sends a command. With age 1, it uses the epoch of its previous connection. */
+/** Generates the client that sends a command. With `age` 1, the command comes from the client's previous connection. */
 const speaker = fc.record({ clientId, age: fc.constantFrom(0, 0, 0, 0, 1) });
 type Speaker = { readonly clientId: string; readonly age: number };
 
@@ -109,7 +109,7 @@ const releasing = late(fc.record({ speaker, packetId: fc.constantFrom(1, 2) }), 
   packetId: it.packetId,
 }));
 
-/** A percentage of the distance from the session's cursor to the head, or to the end of a retained pass. */
+/** Generates how far a client acknowledges, as a percentage of its pending live or retained messages. */
 const part = fc.integer({ min: 0, max: 100 });
 const acknowledging = late(
   fc.record({

@@ -11,7 +11,7 @@ const [WEEK, YEAR] = [7 * DAY, 365 * DAY];
 /** A single node that updates the calendar as a leader would. */
 class Computer {
   readonly calendar = new Calendar();
-  /** One message at the end of each run. */
+  /** The node stores one message at the end of each `run`, with its log time and the true date. */
   readonly messages: { timeMs: number; trueMs: number }[] = [];
   trueMs = START_MS;
   timeMs: number;
@@ -53,7 +53,7 @@ class Computer {
   }
 }
 
-it("corrects the dates of a run whose clock was a year ahead, to within the downtime that followed", () => {
+it("message dates from a period when the clock was a year ahead are corrected, with an error of at most the next downtime", () => {
   const node = new Computer().run(WEEK).boot(HOUR, YEAR).run(DAY).run(DAY);
   expect(node.kept(30 * DAY)).toBe(2);
   node.boot(MINUTE).run(HOUR);
@@ -63,7 +63,7 @@ it("corrects the dates of a run whose clock was a year ahead, to within the down
   expect(node.kept(24.5 * DAY)).toBe(3);
 });
 
-it("corrects the dates when the clock was ahead from the first start, and again when that recurs", () => {
+it("message dates are corrected if the clock was ahead from the first start, and again if it jumps ahead later", () => {
   const node = new Computer(YEAR).run(DAY).run(DAY).set(0).run(WEEK);
   expect(node.errors).toEqual([0, 0, 0]);
   expect(node.boot(HOUR, YEAR).run(MINUTE).set(0).run(DAY).errors).toEqual([0, 0, 0, 0, 0]);
@@ -77,7 +77,7 @@ it("a forward clock correction leaves earlier dates unchanged, and makes no mess
 });
 
 it.each(["set", "boot"])(
-  "restores earlier dates when a clock that was behind is corrected by a %s",
+  "earlier message dates become correct again when a clock that was behind is fixed by a %s",
   (how) => {
     const node = new Computer();
     for (let day = 0; day < 40; day += 1) node.run(8 * HOUR).boot(16 * HOUR);
@@ -93,7 +93,7 @@ it.each(["set", "boot"])(
   },
 );
 
-it("daily corrections of a fast clock do not accumulate in earlier dates", () => {
+it("daily corrections of a fast clock do not add up to an error in earlier message dates", () => {
   const node = new Computer();
   for (let day = 0; day < 100; day += 1)
     node
@@ -140,7 +140,7 @@ it("after any clock changes, dates are monotonic, map back to log time, and surv
   );
 });
 
-it("keeps the dates of a short run with a correct clock between two runs whose clock was behind", () => {
+it("messages from a short period with a correct clock keep their dates, even if the clock was behind before and after", () => {
   const node = new Computer().run(WEEK).boot(HOUR, -YEAR).run(HOUR).set(0).run(MINUTE);
   node
     .boot(0, -YEAR)
@@ -150,7 +150,7 @@ it("keeps the dates of a short run with a correct clock between two runs whose c
 });
 
 it.each([3_000, 10 * MINUTE])(
-  "restores earlier dates even if the clock was %i ms fast at that time",
+  "earlier message dates are restored after a clock correction, even if the clock was %i ms fast when they were stored",
   (fastMs) => {
     const node = new Computer(fastMs).run(WEEK).run(HOUR).boot(0, -YEAR).run(MINUTE).set(0).run(HOUR);
     // A date is never later than the start of the next run.
@@ -158,7 +158,7 @@ it.each([3_000, 10 * MINUTE])(
   },
 );
 
-it("restores earlier dates when a clock that was behind is corrected in two steps", () => {
+it("earlier message dates are restored when a clock that was behind is corrected in two steps", () => {
   const node = new Computer().run(WEEK).set(-YEAR).run(MINUTE).set(-DAY).run(HOUR).set(0).run(HOUR);
   expect(node.errors).toEqual([0, 0, 0, 0]);
 });

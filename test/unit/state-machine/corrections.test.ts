@@ -45,7 +45,7 @@ it("a date correction is rejected before cluster version 8", () => {
   expect(driver.result(correct(HOUR))).toMatchObject({ code: "upgrade_pending" });
 });
 
-it("a repeated date correction moves date-based messages only once, and survives a restart", () => {
+it("the same clock correction applied twice moves date-based delayed messages only once, also across a restart", () => {
   const driver = waiting();
   driver.apply(correct(4 * MINUTE), correct(4 * MINUTE));
   const hash = driver.machine.stateHash();
@@ -116,7 +116,7 @@ function restart(driver: Driver): void {
   expect(driver.machine.stateHash()).toBe(hash);
 }
 
-it("from cluster version 9, missed downtime is subtracted once from the delays created before the stop", () => {
+it("from cluster version 9, downtime that log time missed is subtracted once from the delays that began before it", () => {
   const driver = waiting();
   driver.timeMs += MINUTE;
   expect(driver.result(DOWNTIME)).toMatchObject({ code: "upgrade_pending" });
@@ -134,7 +134,7 @@ it("from cluster version 9, missed downtime is subtracted once from the delays c
   });
 });
 
-it("missed downtime is subtracted from the expiry of sessions, wills and messages created before the stop", () => {
+it("downtime that log time missed brings forward the expiry of the sessions, wills and messages that existed before it", () => {
   const driver = new Driver();
   driver.apply(ADOPT_9);
   const messages = ["old", "new"].flatMap((name, index) => {
@@ -175,7 +175,7 @@ it.each([
   [8, 1],
   [9, 0],
 ])(
-  "in cluster version %i, a schedule that is registered again after the clock is set back repeats %i times",
+  "in cluster version %i, a schedule that is registered again after the clock is set back repeats its last run %i times",
   (clusterVersion, repeats) => {
     const driver = new Driver();
     const job = cronOf("t", "job", "0 * * * *", START_MS);

@@ -4,7 +4,7 @@ import type { DelayCommand } from "../../../src/state-machine/command.js";
 import type { OutgoingMessage } from "../../../src/state-machine/message.js";
 import { publishOf } from "../commands/arbitrary-command.js";
 
-/** Due in a second, with its key as its payload, unless `changes` and `message` say otherwise. */
+/** Builds a delayed publish. By default it is due in one second, and its payload is its key. */
 export function delayOf(
   topic: string,
   key: string,
@@ -15,7 +15,7 @@ export function delayOf(
   return { ...publishOf(topic, key, {}, message), kind: "delay", ...delay, ...changes };
 }
 
-/** First due after one period. */
+/** Builds a schedule that repeats every `everyMs`, and is first due after one period. */
 export function everyOf(
   topic: string,
   key: string,

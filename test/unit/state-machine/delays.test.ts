@@ -158,7 +158,7 @@ describe("rejected delayed publishes", () => {
     expect(driver.checkpoint().filter((key) => key.startsWith("d/"))).toEqual([]);
   });
 
-  it("the quota counts each message of a batch; at the quota, a larger replacement fails and the old one stays", () => {
+  it("the quota counts each message of a batch, and a replacement that exceeds it leaves the old message in place", () => {
     const driver = started({ delayedMessagesMax: 8 });
     const commands = [
       batchOf("a", 9),
@@ -277,7 +277,7 @@ describe("permissions for delayed messages", () => {
   });
 });
 
-it("admission estimates the lasting memory of a new delayed message, and none for an equal replacement", () => {
+it("admission control reserves memory for a new delayed message, but none for a replacement of the same size", () => {
   const driver = started();
   const command = delayOf("t", "k", {}, { retain: true, payload: Buffer.alloc(2_000) });
   const growth = driver.machine.needsOf(command).memory;
@@ -315,7 +315,7 @@ describe("the records of delayed messages", () => {
       );
   });
 
-  it("load into the same state, whatever is applied between the slices of a checkpoint", () => {
+  it("load into the same state, even if commands are applied while a checkpoint is being written", () => {
     const key = fc.constantFrom("a", "b", "c", "d");
     const step = fc.oneof(
       fc.tuple(key, key, fc.nat(3)).map(([topic, name, n]) => delayOf(topic, name, { delayMs: 1_000 * n })),

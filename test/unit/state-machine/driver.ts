@@ -11,7 +11,7 @@ export class Driver {
   machine: Machine;
   timeMs = START_MS;
   #index = 0;
-  /** By node: its incarnation and its last sequence. */
+  /** Each node's incarnation and the sequence number of its last proposal. */
   readonly #origins = new Map<string, { incarnation: number; sequence: number }>();
   readonly #records = new Map<string, Uint8Array>();
   readonly #options: MachineOptions;
@@ -39,7 +39,7 @@ export class Driver {
     return this.machine.apply(envelope, this.#index);
   }
 
-  /** A new leader's first entry. */
+  /** Applies an empty log entry, such as a new leader's first one. */
   skip(): void {
     this.#index += 1;
     this.machine.skip(this.#index);
@@ -89,7 +89,7 @@ export function appended(applied: Applied): StoredMessage[] {
   return applied.effects.flatMap((effect) => (effect.kind === "append" ? effect.messages : []));
 }
 
-/** The effects in short: "+a" created, "-a" deleted, "~a" ended, "a@3" a message of topic a at position 3. */
+/** Describes the effects briefly: "+a" created, "-a" deleted, "~a" removed when empty, "a@3" a message of topic a at position 3. */
 export function story(applied: Applied): string {
   const parts = applied.effects.map((effect) => {
     if (effect.kind === "topic-created") return `+${effect.topic.name}`;

@@ -1,4 +1,4 @@
-/** Timed messages that become due while the disks are full, and the lacksCapacity flag that the leader then sets. */
+/** Tests delayed messages and wills that become due while the disks are full, and the leader's flag that makes them wait. */
 import { describe, expect, it } from "vitest";
 import { COPIES } from "../../../cluster/disk-pressure.js";
 import { decodeEnvelope } from "../../../src/commands/decode.js";
@@ -111,7 +111,7 @@ describe("the wills of a restarted node's clients", () => {
   });
 });
 
-describe("the leader's lacksCapacity flag", () => {
+describe("the leader's flag for a full disk (lacksCapacity)", () => {
   const tick = encodeEnvelope(envelopeOf(TICK));
 
   it("has the expected bytes, and is invalid in an envelope of version 7", () => {

@@ -13,7 +13,7 @@ const incarnationOf = ({ machine }: Driver, name = EDGE): number => machine.orig
 const edgeKeys = (driver: Driver): string[] =>
   driver.records().flatMap(({ key }) => (key.includes(EDGE) ? [key] : []));
 
-/** Applies an edge's envelope. The incarnation is explicit, because an edge's comes from the state and not from the driver. */
+/** Applies a batch of commands from an edge. The caller passes the incarnation, because the driver does not track an edge's. */
 function fromEdge(driver: Driver, incarnation: number, sequence: number, ...commands: Command[]): Applied {
   return driver.applyEnvelope({ origin: EDGE, incarnation, sequence, timeMs: driver.timeMs, commands });
 }
@@ -74,7 +74,7 @@ describe("an edge that is declared down", () => {
     expect(driver.machine.sessions.byClientId("a")).toMatchObject({ owner: null });
   });
 
-  it("has its late batches ignored, both before and after it is admitted again", () => {
+  it("has its delayed batches ignored, even after it is admitted again", () => {
     const { driver, incarnation } = withEdge();
     fromEdge(driver, incarnation, 1, publishOf("t", "x"));
     driver.apply(down(incarnation));
@@ -86,7 +86,7 @@ describe("an edge that is declared down", () => {
     expect(driver.machine.head).toBe(1);
   });
 
-  it("is admitted again with a higher incarnation, which a late node-down for the old one does not affect", () => {
+  it("gets a higher incarnation when it is admitted again, so a late node-down command for the old one is ignored", () => {
     const { driver, incarnation } = withEdge();
     driver.apply(down(incarnation));
     driver.checkpoint();

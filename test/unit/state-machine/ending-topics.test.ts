@@ -1,4 +1,4 @@
-/** An auto-created topic is removed when nothing of it is left. Its ids and offsets are not reused if the name returns. */
+/** Tests that an auto-created topic is removed once it is empty, and that a new topic of that name reuses no id or offset. */
 import { beforeEach, describe, expect, it } from "vitest";
 import { limits } from "../../../src/base/limits/limits.js";
 import type { Command } from "../../../src/state-machine/command.js";
@@ -90,7 +90,7 @@ describe("an empty auto-created topic", () => {
 });
 
 describe("the name of a removed topic", () => {
-  it("continues with unused offsets when it is reused, even after a restart", () => {
+  it("continues after its last offset when a new topic reuses the name, even after a restart", () => {
     driver.apply(publishOf("a", "0"), publishOf("a", "1"));
     end("a");
     driver.checkpoint();
@@ -103,7 +103,7 @@ describe("the name of a removed topic", () => {
     expect(appended(driver.apply(publishOf("a", "3")))).toMatchObject([{ offset: 3 }]);
   });
 
-  it("records its last position, so that earlier readers can detect missing messages", () => {
+  it("is remembered with its last position, so that a reader that is behind can detect missing messages", () => {
     driver.apply(publishOf("room/1", "x"), publishOf("room/2", "y"), publishOf("other", "z"));
     end("room/1", "room/2");
     const { machine } = driver;
@@ -113,7 +113,7 @@ describe("the name of a removed topic", () => {
   });
 });
 
-it("beyond the limit on removed topics, the oldest are forgotten and only their highest position and offset remain", () => {
+it("when too many removed topics are remembered, the oldest are dropped and only their highest position and offset are kept", () => {
   driver.apply(publishOf("first", "0"), publishOf("first", "1"), publishOf("first", "2"));
   end("first");
   const publish = (from: number, count: number): string[] => {
@@ -129,7 +129,7 @@ it("beyond the limit on removed topics, the oldest are forgotten and only their 
   driver.restart();
   const { machine } = driver;
   expect(machine.stateHash()).toBe(hash);
-  // "first" and four of the replies are forgotten.
+  // The five oldest removed topics are no longer remembered: "first" and four of the reply topics.
   expect(machine.pastTopics.forgottenThrough).toBe(7);
   expect([machine.pastThrough(["first"]), machine.pastThrough(["reply/3"])]).toEqual([0, 0]);
   expect(machine.pastThrough(["reply/4"])).toBe(8);
@@ -137,7 +137,7 @@ it("beyond the limit on removed topics, the oldest are forgotten and only their 
   expect(driver.records().filter(({ key }) => key.startsWith("e/"))).toHaveLength(PAST_TOPICS_MAX + 1);
 });
 
-it("from cluster version 7, a forgotten topic name can still be distinguished from a new one", () => {
+it("from cluster version 7, the name of a long-removed topic can still be told apart from a name that never existed", () => {
   driver.apply({ kind: "adopt-behaviour", clusterVersion: 7 });
   const topics = Array.from({ length: 2 * PAST_TOPICS_MAX }, (_, nth) => `answers/${nth}`);
   driver.apply(...topics.map((topic) => publishOf(topic, "x")));
@@ -152,9 +152,9 @@ it("from cluster version 7, a forgotten topic name can still be distinguished fr
   expect(topics.filter((topic) => machine.pastThrough([`${topic}0000x`]) !== 0)).toEqual([]);
 });
 
-it("the records and hashes of forgotten topic names match the golden bytes", () => {
+it("the stored records and name hashes of long-removed topics match the golden bytes", () => {
   const golden = readGolden("forgotten-names-v7.txt");
-  // The first two share a record.
+  // The first two names are chosen so that their hashes are stored in the same record.
   const names = ["answers/0", "answers/3017", "sala/é/🌡"];
   driver.apply({ kind: "adopt-behaviour", clusterVersion: 7 });
   const topics = [...names, ...Array.from({ length: PAST_TOPICS_MAX }, (_, nth) => `later/${nth}`)];

@@ -67,7 +67,7 @@ describe("the shared subscriptions of all users", () => {
     expect(waiting + lost).toBe(430);
   });
 
-  it("keep delivering to other users when one user's members reach the limit on held messages", () => {
+  it("keep delivering to other users when one user's subscribers reach the limit on unacknowledged messages", () => {
     const driver = withUsers({ sharedHeldMax: 20 });
     join(driver);
     driver.apply(publish("greedy"), publish("ana"));
@@ -134,7 +134,7 @@ it("a restart at any point changes no result, and the per-user totals match the 
   );
   const sums = ({ holdings }: Machine) =>
     ["greedy", "ana", "rui"].map((user) => {
-      // A topic that several users wait for is charged to the first one, and the records do not store who that was.
+      // Skip the totals that may differ after a restart. A topic counts for the first user who waits for it, which is not stored.
       const { user: _, items, topics, delayMemory, ...exact } = holdings.of(user);
       return exact;
     });
@@ -189,7 +189,7 @@ describe("the state of cluster version 6", () => {
     expect(driver.machine.holdings.of("ana")).toMatchObject({ delayed: 1, retained: 1 });
   });
 
-  it("rejects a consumer with workers, whose command needs envelope version 7", () => {
+  it("rejects a consumer with a list of allowed workers, because that command needs envelope version 7", () => {
     const commands = [consumerOf("b", { workers: ["ana", "@staff"] }), keyed("ana", 1)];
     expect(sixthGoldenDriver().result(commands[0]!)).toMatchObject({ code: "upgrade_pending" });
     const encoder = new EnvelopeEncoder();

@@ -18,11 +18,11 @@ it("the codec's property tests generate every kind of command", () => {
 });
 
 describe("the cluster version that a command needs", () => {
-  it("maps to the envelope version that earlier releases wrote", () => {
+  it("maps to the same version of the command envelope format as in earlier releases", () => {
     expect([1, 2, 3, 4, 5, 6, 7].map(envelopeVersionOf)).toEqual([2, 3, 4, 5, 5, 6, 7]);
   });
 
-  it("is reached exactly when a node of that version can read the command's envelope", () => {
+  it("is the first whose nodes can decode that command", () => {
     const driver = new Driver();
     for (let clusterVersion = 1; clusterVersion <= NEWEST_CLUSTER_VERSION; clusterVersion += 1) {
       driver.apply({ kind: "adopt-behaviour", clusterVersion });

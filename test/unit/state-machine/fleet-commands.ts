@@ -1,4 +1,4 @@
-/** The commands of numbered devices. Device n has session n + 1. */
+/** Builds commands for a fleet of numbered devices. Device n has session n + 1. */
 
 import {
   type Command,

@@ -16,7 +16,7 @@ import { cronOf, delayOf } from "./delay-script.js";
 import { Driver, START_MS } from "./driver.js";
 import { name, open, publish, subscribe, willOf } from "./fleet-commands.js";
 
-/** Hash tables are a third empty at this size. */
+/** The number of items to store. At this size V8's hash tables are a third empty. */
 const COUNT = 11_000;
 
 const close = (n: number): Command => ({
@@ -130,7 +130,7 @@ function filled(load: (n: number) => Command[]): { machine: Machine; stores: unk
   return { machine, stores: [table, index] };
 }
 
-/** Keeps every state alive. The JIT may hold one for a while, and freeing it later would distort another measurement. */
+/** Keeps every state alive until the end. If one were garbage collected late, that would distort another measurement. */
 const held: unknown[] = [];
 
 describe.each(Object.entries(LOADS))("the counted memory of %s", (title, load) => {

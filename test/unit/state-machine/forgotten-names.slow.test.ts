@@ -1,7 +1,7 @@
 import { expect, it } from "vitest";
 import { ForgottenNames } from "../../../src/state-machine/topics/forgotten-names.js";
 
-it("the hashes of forgotten topic names use bounded memory, and the oldest are dropped", () => {
+it("the name hashes of long-removed topics use bounded memory, and the oldest are dropped", () => {
   const forgotten = new ForgottenNames();
   for (let nth = 1; nth <= 1_400_000; nth += 1) forgotten.add(`answers/${nth}`, nth);
   expect(forgotten.outsideBytes).toBeLessThanOrEqual(10 * 2 ** 20);

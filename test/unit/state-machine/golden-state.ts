@@ -35,7 +35,7 @@ export function goldenDriver(): Driver {
   driver.applyFrom("2", { kind: "node-up", mqtt: "" });
   driver.applyFrom("3", { kind: "node-up", mqtt: "10.0.0.3:1883" });
   driver.apply({ kind: "node-down", node: "3", incarnation: 1 });
-  // Session 1: persistent and connected, with exchanges and retained passes in progress.
+  // Session 1 is persistent and connected. It has unacknowledged messages, and is still receiving retained ones.
   driver.apply(open("sensor", { will: willOf("gone", { qos: 2, retain: true, contentType: "text/plain" }) }));
   driver.apply(
     subscribe(
@@ -62,7 +62,7 @@ export function goldenDriver(): Driver {
   return driver;
 }
 
-/** test/unit/golden/state-v3.txt: a session whose second retained pass still refers to deleted messages. */
+/** Builds test/unit/golden/state-v3.txt: a session whose retained messages were deleted while it was receiving them. */
 export function goneDriver(): Driver {
   const driver = new Driver();
   driver.apply(open("a"));
@@ -88,7 +88,7 @@ export function upkeptDriver(): Driver {
   return driver;
 }
 
-/** test/unit/golden/state-v4-listed.txt: cluster version 3, with persisted exchanges of the live stream and a retained pass. */
+/** Builds test/unit/golden/state-v4-listed.txt: cluster version 3, with unacknowledged live and retained messages. */
 export function listedDriver(): Driver {
   const driver = goneDriver();
   const live = {

@@ -1,4 +1,4 @@
-/** Generates commands of each kind that are valid in the current state, and store as much as possible beyond their own size. */
+/** Generates valid commands of each kind that make the state grow as much as possible, to test the admission estimates. */
 
 import { ANONYMOUS_IDENTITY, type Identity } from "../../../src/base/access/model.js";
 import { importedTopicOf } from "../../../src/base/topic-names/imported-topic.js";
@@ -160,7 +160,7 @@ export class Greedy {
       kind: "set-retention",
       rule: { filter: `r/${this.#next()}`, bytes: 1e9, whenFull: "refuse" },
     }),
-    // Its alarms never become due in a test. Their memory is reserved with the watches, and not by a later command.
+    // The duration is so long that no alarm is raised. An alarm's memory is reserved earlier, when its topic is first watched.
     "set-alarm": () => ({
       kind: "set-alarm",
       name: "quiet",

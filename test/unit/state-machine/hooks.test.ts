@@ -7,14 +7,14 @@ import { HOOKS, MESSAGE_HOOKS } from "../../../src/state-machine/features.js";
 import { PINS } from "../../../src/state-machine/pins/rules/feature.js";
 import { SHARED_SUBSCRIPTIONS } from "../../../src/state-machine/shared-subscriptions/rules/feature.js";
 
-it("features react in the same order as in earlier releases, whose nodes must get the same results", () => {
+it("the features' hooks run in the same order as in earlier releases, so that old and new nodes get the same results", () => {
   const features = [SHARED_SUBSCRIPTIONS, CONSUMERS, ALARMS];
   expect(MESSAGE_HOOKS).toEqual(features.map(({ onMessage }) => onMessage));
   expect(HOOKS.topicRemoving).toEqual(features.map(({ hooks }) => hooks.topicRemoving));
   expect(HOOKS.accessChanged).toEqual([PINS.hooks.accessChanged, CONSUMERS.hooks.accessChanged]);
 });
 
-it("a reaction to messages does not compile unless it says whether it needs a sync", () => {
+it("a feature's message hook does not compile unless it declares whether it needs a disk sync", () => {
   type Reaction = NonNullable<Feature<never>["onMessage"]>;
   expectTypeOf<Omit<Reaction, "needsSync">>().not.toExtend<Reaction>();
   expectTypeOf<Omit<Reaction, "mayStartTimer">>().not.toExtend<Reaction>();

@@ -50,7 +50,7 @@ it("imported readings are stored under a topic name that is not a valid filter",
   expect(isTopicFilter(importedTopicOf("#"))).toBe(false);
 });
 
-it("an import is appended only if nothing was imported or removed since the check for duplicates", () => {
+it("an import is rejected if the topic's imported readings changed after the import checked them for duplicates", () => {
   const driver = driverAt(9);
   expect(driver.result({ ...IMPORT, autoCreate: false })).toMatchObject({ code: "topic_not_found" });
   expect(driver.result(IMPORT).kind).toBe("published");

@@ -13,7 +13,7 @@ import { by, withUsers } from "./user-script.js";
 const keyed = (user: string, key: unknown, topic = user) => by(user, publish(topic, {}, `key/${key}`));
 const isKey = (key: string) => /^[iu]\//.test(key);
 
-it("idempotency keys from before cluster version 8 keep their record keys, and are evicted in order", () => {
+it("idempotency keys stored before cluster version 8 stay under their old record names, and are evicted oldest first", () => {
   const driver = withUsers({ idempotencyKeysMax: 2 }, undefined, 7);
   driver.apply(keyed("ana", 1), { kind: "adopt-behaviour", clusterVersion: 8 }, keyed("ana", 2));
   driver.checkpoint();

@@ -1,4 +1,4 @@
-/** How the state handles late envelopes and closed connections. Every step is followed by a restart from the records. */
+/** Tests commands that arrive after their deadline or from a closed connection. The state is reloaded after every step. */
 import { beforeEach, expect, it } from "vitest";
 import type { Command, Envelope } from "../../../src/state-machine/command.js";
 import { publishOf } from "../commands/arbitrary-command.js";
@@ -33,7 +33,7 @@ const publishBy = (epoch: number, topic = "door") => publishOf(topic, "x", { pub
 const within = (ms: number, follows = false) => ({ deadline: { atMs: driver.timeMs + ms, follows } });
 const endedConnections = () => driver.records().filter(({ key }) => key.startsWith("l/"));
 
-it("an envelope past its deadline fails, as do those that follow it, but a disconnect still applies", () => {
+it("a batch of commands that misses its deadline fails, as do the batches that depend on it, but a disconnect still applies", () => {
   step("a", open("c"));
   expect(step("a", publishBy(1), within(0))).toBe("published");
   expect(step("a", publishBy(1), within(-1))).toBe("no_leader");
@@ -43,7 +43,7 @@ it("an envelope past its deadline fails, as do those that follow it, but a disco
   expect(step("a", publishBy(2), within(5_000, true))).toBe("published");
 });
 
-it("a displaced connection's publishes are accepted until a newer connection publishes", () => {
+it("after a session takeover, the old connection's publishes are accepted until a newer connection publishes", () => {
   step("a", open("c", { will: willOf("status") }));
   for (const node of ["b", "a"]) step(node, open("c"));
   expect(step("a", publishBy(1, "status"))).toBe("session_displaced");
@@ -52,7 +52,7 @@ it("a displaced connection's publishes are accepted until a newer connection pub
   expect(endedConnections()).toEqual([]);
 });
 
-it("repeated takeovers of one client id leave at most 16 records, which expire within 20 seconds", () => {
+it("repeated takeovers of one client id leave at most 16 records of old connections, which expire within 20 seconds", () => {
   for (let i = 0; i < 40; i += 1) step("a", open("c"));
   expect(endedConnections()).toHaveLength(16);
   driver.timeMs += 20_000;
@@ -65,7 +65,7 @@ it.each([
   [8, 60_000, 106_000],
   [9, 60_000, 100_000],
 ])(
-  "in cluster version %i with a lag of %i ms, a 100-second expiry takes %i ms of log time",
+  "in cluster version %i, when log time lags by %i ms, a 100-second session expiry takes %i ms of log time",
   (clusterVersion, lagMs, lastsMs) => {
     driver = started({}, clusterVersion);
     step("a", TICK, { lagMs });
@@ -94,7 +94,7 @@ it("a CONNECT that waited through an outage does not take over a connection open
   expect(step("a", open("c", { arrivedMs: seenMs + 50, seenMs }), { deadline })).toBe("not_ready");
 });
 
-it("while log time lags, a CONNECT takes over only a connection that its node had seen", () => {
+it("while log time lags behind the clock, a CONNECT can take over only a connection that its node already knew about", () => {
   const seenMs = driver.timeMs;
   driver.timeMs += 900;
   const arrivedMs = driver.timeMs;

@@ -95,8 +95,8 @@ describe("publish", () => {
   });
 });
 
-describe("effects", () => {
-  it("list new topics first, then all messages of an envelope in one append", () => {
+describe("the effects of a batch of commands", () => {
+  it("list the new topics first, and then all messages in a single append", () => {
     const driver = new Driver();
     driver.apply(publishOf("a", "1"));
     expect(
@@ -104,7 +104,7 @@ describe("effects", () => {
     ).toBe("+b +c [a@2 b@3 c@4]");
   });
 
-  it("start a new append after a topic deletion", () => {
+  it("split the messages into two appends when a topic is deleted between them", () => {
     const driver = new Driver();
     const applied = driver.apply(
       publishOf("a", "1"),
@@ -202,7 +202,7 @@ describe("topics", () => {
   });
 });
 
-describe("the genesis command", () => {
+describe("the genesis command, which sets the tag that is part of every event id,", () => {
   const genesis = (streamTag: string): Command => ({ kind: "genesis", streamTag });
 
   it("sets the stream tag only the first time", () => {
@@ -213,11 +213,11 @@ describe("the genesis command", () => {
     expect(driver.machine.streamTag).toBe("ab12");
   });
 
-  it("replaces the current tag, and records the last position of the old one", () => {
+  it("can replace the current tag, and then records the last position that had the old tag", () => {
     const driver = new Driver();
     driver.apply(genesis("ab12"), publishOf("a", "1"), publishOf("a", "2"));
     driver.apply({ kind: "genesis", streamTag: "cd34", renews: "ab12" });
-    // A second renewal of the same tag is ignored, because that tag is no longer current.
+    // A second request to replace the event id tag "ab12" is ignored, because that tag is no longer current.
     expect(driver.result({ kind: "genesis", streamTag: "ef56", renews: "ab12" })).toEqual(DONE);
     driver.apply(publishOf("a", "3"));
     driver.checkpoint();

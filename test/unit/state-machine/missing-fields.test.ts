@@ -24,7 +24,7 @@ const FAILED = [
 
 const problemsOf = ({ machine, timeMs }: Cluster) => [...missingFieldProblems(machine.alarms.all(), timeMs)];
 
-describe.each([false, true])("with a restart after each message: %s", (restarts) => {
+describe.each([false, true])("missing-field detection (restart after each message: %s)", (restarts) => {
   /** Publishes `payload` every five minutes, `count` times. Returns the topics that then have a problem. */
   function send(cluster: Cluster, payload: string, count = 1): string[] {
     for (let nth = 0; nth < count; nth += 1) {
@@ -66,7 +66,7 @@ describe.each([false, true])("with a restart after each message: %s", (restarts)
     },
   );
 
-  it("a topic with alternating kinds of message is listed as a problem only if it sends a placeholder such as null", () => {
+  it("a topic whose messages only sometimes have the field is listed as a problem only if the field is null", () => {
     const cluster = new Cluster(UPGRADE, HOT);
     for (const count of [1, 2, 12, 4]) {
       send(cluster, VALUE, count);
@@ -106,11 +106,14 @@ describe.each([false, true])("with a restart after each message: %s", (restarts)
   });
 });
 
-it.each([0, false, "off", { inner: 1 }])("the value %j does not count as missing", (value) => {
-  expect(new Cluster(UPGRADE, PROBE, reports(1), reports(value)).pass(HOUR).news()).toEqual([]);
-});
+it.each([0, false, "off", { inner: 1 }])(
+  "the field value %j does not count as missing for an alarm rule",
+  (value) => {
+    expect(new Cluster(UPGRADE, PROBE, reports(1), reports(value)).pass(HOUR).news()).toEqual([]);
+  },
+);
 
-it("a missing-field rule without a wildcard raises its alarm without an earlier value (ThingsBoard 13284)", () => {
+it("a missing-field alarm rule for one exact topic fires even if the field never had a value (ThingsBoard 13284)", () => {
   const rule = set("probe", { ...MISSING, filter: "d/1", when: "is missing" });
   expect(new Cluster(UPGRADE, rule, publishOf("d/1", "nan")).pass(HOUR).sent).toMatchObject([
     { text: "probe: the value on d/1 has been missing for 30 minutes." },
@@ -124,14 +127,14 @@ it("a device's will message does not raise a missing-field alarm", () => {
   expect(cluster.pass(HOUR).news()).toEqual([]);
 });
 
-it("editing the duration keeps the timer, and changing the condition clears the alarm", () => {
+it("editing a missing-field rule's duration keeps its timer running, and changing its condition clears the alarm", () => {
   const cluster = new Cluster(UPGRADE, PROBE, reports(1), reports(null)).pass(20 * MINUTE);
   expect(cluster.news(set("probe", { ...MISSING, forMs: 15 * MINUTE }))).toEqual(["raised d/1"]);
   expect(cluster.news(set("probe", { when: "t > 8" }))).toEqual(["cleared d/1"]);
   expect(problemsOf(cluster)).toEqual([]);
 });
 
-it('"is missing" needs cluster version 9, but a comparison with that text does not', () => {
+it("the alarm condition 'is missing' needs cluster version 9, but comparing a field with that text does not", () => {
   const comparison = set("text", { when: "t = is missing" });
   const cluster = new Cluster(comparison);
   expect(cluster.result(PROBE)).toMatchObject({ code: "upgrade_pending" });

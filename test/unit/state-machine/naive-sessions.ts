@@ -23,7 +23,7 @@ interface NaivePass {
   readonly source: number;
   readonly asOf: number;
   readonly filters: readonly string[];
-  /** The positions of the messages that were retained when the pass began and are delivered at QoS 2. */
+  /** The positions of the retained messages that this SUBSCRIBE delivers at QoS 2. */
   readonly atTwo: readonly number[];
   through: number;
   dealtWith: number[];
@@ -51,7 +51,7 @@ export interface NaiveHost {
   readonly timeMs: number;
   readonly head: number;
   publishWill(will: Will, session: number): void;
-  /** Whether a retained message may match: for a wildcard, whether there is any at all. */
+  /** Whether a retained message may match the filter. For a wildcard filter, any retained message counts. */
   mayHaveRetained(filter: string): boolean;
   /** The retained messages with QoS 2. */
   retainedAtTwo(): readonly { position: number; topic: string; clientId: string | undefined }[];
@@ -95,7 +95,7 @@ export class NaiveSessions {
     }
   }
 
-  /** The messages of a pass that are no longer retained, and that the client has neither acknowledged nor received. */
+  /** Returns the QoS 2 messages of a SUBSCRIBE that are no longer retained, and that the client has not yet confirmed. */
   goneOf({ atTwo, through, dealtWith }: NaivePass): number[] {
     const retained = new Set(this.#host.retainedAtTwo().map(({ position }) => position));
     return atTwo.filter(
@@ -103,7 +103,7 @@ export class NaiveSessions {
     );
   }
 
-  /** A message was appended. */
+  /** Adds a newly published message to the queue of every session that subscribes to it. */
   publish(position: number, topic: string, qos: 0 | 1 | 2, retain: boolean, publisher: number): void {
     for (const session of this.all) {
       const matching = session.subscriptions.filter(
@@ -113,7 +113,7 @@ export class NaiveSessions {
     }
   }
 
-  /** Why a publish with a receipt is skipped. If this is `null`, the caller publishes and then calls `remember`. */
+  /** Returns the result of a QoS 2 publish that is rejected or a duplicate. On `null`, the caller publishes and calls `remember`. */
   refuseReceipt(publisher: number, receipt: { epoch: number; packetId: number }): string | null {
     const session = this.#speaker({ session: publisher, epoch: receipt.epoch });
     if (session === undefined) return "session_displaced";
@@ -355,7 +355,7 @@ function dueOf({ endsAtMs, willAtMs }: NaiveSession): number {
   return Math.min(...[endsAtMs, willAtMs].filter((atMs) => atMs !== 0), Number.MAX_SAFE_INTEGER);
 }
 
-/** One PUBLISH for all subscriptions that match: the highest QoS (MQTT-3.3.5-1), every identifier (MQTT-3.3.4-3). */
+/** Combines all matching subscriptions into one delivery, with the highest QoS (MQTT-3.3.5-1) and every identifier (MQTT-3.3.4-3). */
 export function deliveryOf(
   position: number,
   qos: 0 | 1 | 2,

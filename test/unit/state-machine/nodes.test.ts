@@ -29,7 +29,7 @@ describe("a node that starts", () => {
     ]);
   });
 
-  it("loses the connections of its earlier incarnation and publishes their wills, without displacement effects", () => {
+  it("loses the connections from before its restart, and their wills are published", () => {
     const driver = twoNodes();
     driver.startAgain("2");
     expect(story(driver.applyFrom("2", UP))).toBe("+gone [gone@1 gone@2]");
@@ -64,7 +64,7 @@ describe("a node that starts", () => {
 });
 
 describe("a node that is declared down", () => {
-  it("loses a connection that it accepted since then when it is declared down again", () => {
+  it("for a second time loses the connections that it accepted in between", () => {
     const driver = twoNodes();
     driver.applyFrom("2", down("2", 1), open("d"));
     expect(owners(driver)).toEqual([undefined, "1", "2"]);
@@ -72,7 +72,7 @@ describe("a node that is declared down", () => {
     expect(owners(driver)).toEqual([undefined, "1", undefined]);
   });
 
-  it("loses its connections in session order, with a displacement effect for each", () => {
+  it("loses its connections in session order, and each loss is reported as an effect", () => {
     const driver = twoNodes();
     const applied = driver.apply(down("2", 1));
     expect(story(applied)).toBe("session-displaced 1 session-displaced 3 +gone [gone@1 gone@2]");

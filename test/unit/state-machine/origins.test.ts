@@ -81,7 +81,7 @@ describe("deduplication of proposals", () => {
     expect(machine.head).toBe(script.filter(([, outcome]) => outcome === "applied").length);
   });
 
-  it("records each origin's incarnation, so that a restarted node can choose a higher one", () => {
+  it("records the incarnation of each proposing node, so that a restarted node can choose a higher one", () => {
     const machine = new Machine();
     expect(machine.origins.lastOf("1").incarnation).toBe(0);
     const envelope = { origin: "1", incarnation: 5, sequence: 1, timeMs: 1, commands: [] };

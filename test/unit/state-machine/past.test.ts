@@ -1,4 +1,4 @@
-/** Subscriptions of persistent sessions that replay history: their passes, and the bytes of their command and record. */
+/** Tests persistent sessions that subscribe with history: the state of the replay, and the bytes of its command and record. */
 import { expect, it } from "vitest";
 import { decodeEnvelope } from "../../../src/commands/decode.js";
 import { HISTORY_SINCE } from "../../../src/state-machine/cluster-version.js";
@@ -41,13 +41,13 @@ function passes(driver: Driver): string[] {
     );
 }
 
-it("a history subscription creates a pass only for new filters that may have a message", () => {
+it("subscribing with history starts a replay only for new filters that may have a stored message", () => {
   const driver = connected();
   driver.apply(past(3, "a"), past(3, "r"), past(1, "a", "r", "b"), past(0, "b"));
   expect(passes(driver)).toEqual(["r (3, 3]", "b (1, 3]"]);
 });
 
-it("UNSUBSCRIBE removes a filter from its history pass, which survives a restart and ends when acknowledged", () => {
+it("UNSUBSCRIBE removes a filter from a history replay, and the rest of the replay survives a restart", () => {
   const driver = connected();
   driver.apply(past(0, "a", "b"));
   driver.checkpoint();
@@ -61,7 +61,7 @@ it("UNSUBSCRIBE removes a filter from its history pass, which survives a restart
   expect(passes(driver)).toEqual([]);
 });
 
-it("a history subscription is rejected before its cluster version, and until an old session has an in-flight table", () => {
+it("subscribing with history is rejected until both the cluster and the session's stored state have been upgraded", () => {
   const refusal = { kind: "failed", code: "upgrade_pending" };
   expect(connected(HISTORY_SINCE - 1).machine.supports(past(0, "a"))).toBe(false);
   expect(connected(HISTORY_SINCE - 1).result(past(0, "a"))).toEqual(refusal);

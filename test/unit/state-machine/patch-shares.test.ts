@@ -30,18 +30,18 @@ function flood(driver: Driver, users: readonly string[]) {
   };
 }
 
-it("at an envelope's limit on patch output, the heaviest user's patches are rejected and another's is accepted", () => {
+it("when merge patches in one batch produce too many bytes, only the heaviest user's patches are rejected", () => {
   const { bytes, lastTwo } = flood(withDocuments(NEWEST_CLUSTER_VERSION), Array(400).fill("greedy"));
   expect(lastTwo).toEqual(["overloaded", "published"]);
   expect(bytes).toBeGreaterThanOrEqual(8 * MIB);
   expect(bytes).toBeLessThan(9 * MIB);
 });
 
-it("an envelope's patch output is bounded even if every patch comes from a different user", () => {
+it("the bytes that merge patches produce in one batch are bounded, even if every patch comes from a different user", () => {
   const users = Array.from({ length: 1_000 }, (_, nth) => `user-${nth}`);
   expect(flood(withDocuments(NEWEST_CLUSTER_VERSION), users).bytes).toBeLessThan(17 * MIB);
 });
 
-it("in cluster version 7, the limit on patch output rejects the patches of all users", () => {
+it("in cluster version 7, the byte limit on merge patches in one batch rejects the patches of all users", () => {
   expect(flood(withDocuments(7), Array(400).fill("greedy")).lastTwo).toEqual(["overloaded", "overloaded"]);
 });

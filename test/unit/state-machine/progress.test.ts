@@ -13,7 +13,7 @@ function withTen(): Driver {
   return driver;
 }
 
-describe("progress in the live stream", () => {
+describe("a session's delivery progress in live messages", () => {
   const state = (through: number, done: number[], received: number[]): object => ({
     through,
     done,
@@ -69,7 +69,7 @@ describe("progress in the live stream", () => {
     expect(driver.machine.sessions.byNumber(1)?.live).toMatchObject(expected);
   });
 
-  it("records the highest position sent, up to the head", () => {
+  it("records the highest position sent, but never beyond the newest message", () => {
     const driver = withTen();
     driver.apply(progress(1, 1, { sentThrough: 6 }));
     driver.apply(progress(1, 1, { sentThrough: 4 }));
@@ -116,8 +116,8 @@ describe("progress in the live stream", () => {
   });
 });
 
-describe("progress in a pass over retained messages", () => {
-  /** Sources 1 and 2 as of position 2. */
+describe("a session's progress in receiving the retained messages for one SUBSCRIBE", () => {
+  /** Returns a session with two unfinished deliveries of retained messages (sources 1 and 2), both started at position 2. */
   function withPasses(): Driver {
     const driver = new Driver();
     driver.apply(publishOf("t", "x", {}, { retain: true }), publishOf("u", "x", {}, { retain: true }));
@@ -127,7 +127,7 @@ describe("progress in a pass over retained messages", () => {
   const sources = (driver: Driver): number[] =>
     driver.machine.sessions.byNumber(1)!.passes.map(({ source }) => source);
 
-  it("is independent of the live stream and of other passes", () => {
+  it("is independent of its progress in live messages and for other SUBSCRIBE packets", () => {
     const driver = withPasses();
     driver.apply(progress(1, 1, { source: 2, through: 1, received: [2], sentThrough: 2 }));
     expect(driver.machine.sessions.byNumber(1)).toMatchObject({
@@ -140,7 +140,7 @@ describe("progress in a pass over retained messages", () => {
     });
   });
 
-  it("ends the pass when the cursor reaches its last position", () => {
+  it("is removed once the last retained message is acknowledged", () => {
     const driver = withPasses();
     driver.apply(progress(1, 1, { source: 1, through: 1 }));
     expect(sources(driver)).toEqual([1, 2]);
@@ -152,7 +152,7 @@ describe("progress in a pass over retained messages", () => {
     expect(driver.checkpoint()).toEqual(["m", "o/1", "p/00000001"]);
   });
 
-  it("is ignored for an unknown source", () => {
+  it("is ignored if it refers to a delivery that does not exist", () => {
     const driver = withPasses();
     const before = driver.machine.sessions.byNumber(1);
     expect(driver.result(progress(1, 1, { source: 7, through: 9, done: [9] }))).toEqual({ kind: "done" });
@@ -209,7 +209,7 @@ describe("QoS 2 publishes of a persistent session (MQTT 5.0, 4.3.3, method B)", 
     expect(driver.result(qos2(7))).toMatchObject({ kind: "published" });
   });
 
-  it("a publish with a receipt is rejected if the session is not persistent", () => {
+  it("a publish that asks to store its packet identifier is rejected if the session is not persistent", () => {
     const driver = new Driver();
     driver.apply(open("a", { expirySeconds: 0 }));
     expect(driver.result(qos2(7))).toMatchObject({ code: "invalid_request" });

@@ -1,4 +1,4 @@
-/** The state as records: released formats keep their bytes, each change is written once, and damage stops the node. */
+/** Tests the state's stored records: released formats keep their bytes, each change is written once, and damage stops the node. */
 
 import fc from "fast-check";
 import { describe, expect, it } from "vitest";
@@ -104,7 +104,7 @@ describe("records of version 2", () => {
   });
 });
 
-it("records with an in-flight table match the golden bytes, and load into the same state", () => {
+it("records of a session with unacknowledged deliveries match the golden bytes, and load into the same state", () => {
   const driver = listedDriver();
   driver.checkpoint();
   expect(hex(driver.records())).toEqual(hex(goldenRecords("state-v4-listed.txt")));
@@ -127,7 +127,7 @@ describe("records of version 3", () => {
     expect(loaded.sessions.byNumber(1)?.passes.map(({ gone }) => gone)).toEqual([[], [2, 3]]);
   });
 
-  it("are used only for the progress of a pass that has lost a retained message", () => {
+  it("are written only for a session that was still receiving a retained message when that message was deleted", () => {
     const versions = goldenRecords("state-v3.txt").map(({ key, value }) => `${key[0]}${value[0]}`);
     expect(new Set(versions)).toEqual(new Set(["m2", "n2", "t2", "r2", "o2", "s2", "p3"]));
   });
@@ -165,7 +165,7 @@ describe("records of cluster version 2", () => {
   });
 });
 
-describe("the meta record of a stream with former tags", () => {
+describe("the meta record of a cluster whose event id tag has changed", () => {
   const renewed = (): StateRecord => {
     const driver = new Driver();
     driver.apply({ kind: "genesis", streamTag: "k3x9" }, publishOf("a", "1"));

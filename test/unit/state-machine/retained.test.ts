@@ -1,4 +1,4 @@
-/** Retained messages (MQTT 3.1.1, 3.3.1.3): the last one in log order, or none. */
+/** Tests retained messages (MQTT 3.1.1, 3.3.1.3). A topic retains at most one: the last in log order. */
 import { describe, expect, it } from "vitest";
 import type { Command } from "../../../src/state-machine/command.js";
 import { clientNumberOf } from "../../../src/state-machine/effects.js";
@@ -23,7 +23,7 @@ describe("retained messages", () => {
     expect(all(driver)).toEqual(["a=2", "b=4"]);
   });
 
-  it("keep the last one with the retain flag when one command has several messages", () => {
+  it("come from the last message with the retain flag when one command has several messages", () => {
     const driver = new Driver();
     const message = (text: string, isRetained: boolean): OutgoingMessage =>
       publishOf("a", text, {}, { retain: isRetained }).messages[0]!;
@@ -207,7 +207,7 @@ describe("retained messages that have expired", () => {
     expect(all(driver, 0)).toEqual(["b=2", "c=3"]);
   });
 
-  it("stay listed in a retained pass after eviction if the client may have received them at QoS 2", () => {
+  it("are still tracked after eviction for a session that may have received them at QoS 2", () => {
     const driver = new Driver({ retainedMessagesMax: 1 });
     driver.apply(open("a"), retain("r", "x", { qos: 2, expiresAtMs: START_MS + 10 }));
     driver.apply(subscribe(1, 1, { filter: "r", qos: 2 }));

@@ -60,7 +60,7 @@ describe("a change to the retention rules", () => {
     );
   });
 
-  it("leaves neither a record nor counted memory when it is undone", () => {
+  it("leaves no record and no counted memory behind when the new rule is removed again", () => {
     const { driver } = setUp();
     const before = driver.machine.size;
     driver.apply(AUDIT, AUDIT);
@@ -72,7 +72,7 @@ describe("a change to the retention rules", () => {
   });
 });
 
-it("the most specific rule comes first whatever the creation order, and # does not match $ topics", () => {
+it("the most specific retention rule comes first whatever the creation order, and # does not match $ topics", () => {
   const order = ["a/b/c", "a/b/c/#", "a/b/+", "a/b/#", "a/+/c", "a/#", "+/b/c", "+/#", "#"];
   for (const filters of [order, order.toReversed()]) {
     const { current } = setUp(...[...filters, "$dead/+"].map((it) => setRule(it))).driver.machine.retention;
@@ -86,8 +86,8 @@ it("a retention rule does not prevent the removal of an empty topic", () => {
   expect(machine.mayEnd(machine.topics.byName("audit/a")!)).toBe(true);
 });
 
-describe("a full budget", () => {
-  it("rejects later publishes in the same entry, creates no topic, and stays full after a restart", () => {
+describe("a retention rule whose disk quota is full", () => {
+  it("rejects later publishes, even in the same log entry and after a restart", () => {
     const { driver, outcomes } = setUp(AUDIT, setRule("audit/debug"));
     expect(
       outcomes(FILL, publishOf("audit/b", ""), delayOf("audit/a", "k"), publishOf("audit/debug", "")),
@@ -99,7 +99,7 @@ describe("a full budget", () => {
     expect(outcomes(AUDIT, FILL)).toBe("done retention_full");
   });
 
-  it("still returns the first result for a duplicate, and keeps no QoS 2 receipt for a rejected message", () => {
+  it("still returns the first result for a repeated publish, and rejects a new QoS 2 message each time it is sent", () => {
     const keyed = publishOf("audit/a", "x", { idempotency: { key: "k", digest: "d" } });
     const exact = (packetId: number) =>
       publishOf("audit/a", "x", { publisher: 1, receipt: { epoch: 1, packetId } });
@@ -128,7 +128,7 @@ describe("a full budget", () => {
     expect(outcomes(retained(""), retained(""))).toBe("published retention_full");
   });
 
-  it("counts the bytes that were added after a measurement began", () => {
+  it("stays full if enough bytes were added while its disk usage was being measured", () => {
     const { driver, outcomes } = setUp(AUDIT, FILL);
     expect(outcomes(measured(0, 0), FILL)).toBe("done retention_full");
     const { addedBytes } = driver.machine.retention.uses()[0]!;

@@ -1,4 +1,4 @@
-/** From cluster version 6: commands whose permission was revoked, logouts, and client ids that other users hold. */
+/** Tests revoked permissions, logouts, and client ids that another user has taken, from cluster version 6. */
 
 import { expect, it } from "vitest";
 import {
@@ -51,7 +51,7 @@ it.each<[string, AccessChange, string]>([
   expect(outcome(driver, inSession("x"))).toBe(expected === "login_failed" ? "session_displaced" : expected);
 });
 
-it("a session's publish is authorized with its client id, and an anonymous one not as the session's new user", () => {
+it("a publish is authorized with the session's client id, and an anonymous publish never gets a later user's permissions", () => {
   const driver = driverWith(6, user("a"), grant("a", "write", "%c"), grant("@anonymous", "write", "c"));
   driver.apply(open("c", { identity: ANONYMOUS_IDENTITY }), change(revoke("@anonymous", "write", "c")));
   driver.apply(open("c", { identity }));
@@ -60,7 +60,7 @@ it("a session's publish is authorized with its client id, and an anonymous one n
   expect(outcome(driver, by(ANONYMOUS_IDENTITY, inSession("c")))).toBe("not_authorized");
 });
 
-it("an access change needs an administrator when it is applied, and open access ends with the first user", () => {
+it("an access change is rejected if its sender is no longer an administrator when the change is applied", () => {
   const driver = driverWith(6, user("a", "@admins"), user("b", "@admins"));
   const unblock = change(block("a", false));
   driver.apply(change(block("a")));
@@ -71,7 +71,7 @@ it("an access change needs an administrator when it is applied, and open access 
   expect(outcome(driver, by(loginOf("b"), unblock))).toBe("done");
 });
 
-it("actors and logouts need envelope version 6, in which a repeated actor takes one byte", () => {
+it("commands that name their sender need envelope version 6, in which a repeated sender takes one byte", () => {
   const cookie = { ...identity, cookie: "k" };
   const publish: Command = publishOf("x", "m");
   const logOut: Command = { kind: "log-out", user: "a", cookie: "k", expiresAtMs: START_MS };
@@ -159,7 +159,7 @@ function occupied(clusterVersion: number): Driver {
   return driver;
 }
 
-it("a user can take over the client id that equals its name, gets a new session, and cannot be displaced", () => {
+it("a user can reclaim the client id that equals its name from another user, who then cannot take it back", () => {
   const device = { identity: loginOf("dev") };
   expect(outcome(occupied(5), open("dev", device))).toBe("not_authorized");
   const driver = occupied(6);
@@ -169,7 +169,7 @@ it("a user can take over the client id that equals its name, gets a new session,
   expect(outcome(driver, open("other", device))).toBe("not_authorized");
 });
 
-it("blocking a user frees its client ids, and an untouched session resumes after unblocking", () => {
+it("blocking a user frees its client ids, and a session that nobody took over resumes after unblocking", () => {
   const driver = occupied(6);
   driver.apply(change(block("a")));
   expect(driver.result(open("other", { identity: loginOf("dev") }))).toMatchObject({ present: false });
@@ -191,7 +191,7 @@ it("offline sessions are counted per user, also after a restart", () => {
   expect(away()).toEqual([0, 0, 1]);
 });
 
-it("the records of a logout and of a shared subscription member's window match the golden bytes of version 6", () => {
+it("the records of a logout and of a shared subscription member's in-flight limit match the golden bytes of version 6", () => {
   const driver = driverWith(6, user("a"), grant("a", "read", "x"));
   driver.apply(logOut("k"), open("c", { identity }), subscribe(1, 1, { filter: "x", share: "s" }));
   driver.apply(

@@ -57,7 +57,7 @@ it("schedule commands are rejected before cluster version 7", () => {
 describe.each([
   ["a period", EVERY],
   ["a cron expression", cron(1_000)],
-])("an occurrence of %s", (_, schedule) => {
+])("a due run of %s", (_, schedule) => {
   it("is published once and not early, and its expiry counts from then", () => {
     const driver = started({ ...schedule, expirySeconds: 5 });
     const command = recur(driver);
@@ -85,7 +85,7 @@ describe.each([
   });
 });
 
-it("before cluster version 8, a late message is published without waiting, expiring or being marked as late", () => {
+it("before cluster version 8, an overdue scheduled message is published at once, and is neither expired nor marked as late", () => {
   const driver = started({ ...everyOf("t", "k", 9_000), expirySeconds: 1 }, delayOf("t", "once"));
   const messages = [...at(driver, 15_000, { kind: "tick" }), ...at(driver, 15_000, recur(driver))];
   expect(messages.map(({ payload, properties }) => `${payload} ${properties.length}`)).toEqual([
@@ -94,7 +94,7 @@ it("before cluster version 8, a late message is published without waiting, expir
   ]);
 });
 
-it("an occurrence that is applied after its next due time is not published", () => {
+it("a schedule's run is not published if it is applied only after the following run is due", () => {
   const driver = started(cron(1_000));
   expect([at(driver, 2_000, recur(driver)), dueOf(driver)]).toEqual([[], [1_000]]);
 });
@@ -149,7 +149,7 @@ it.each([
   [7, 1_013],
   [8, 1_000],
 ])(
-  "in cluster version %i, a first occurrence that passes before the commit is due at %i ms, and is published",
+  "in cluster version %i, a schedule whose first run passes before it is committed is due at %i ms, and is published",
   (clusterVersion, dueMs) => {
     const driver = started({ kind: "adopt-behaviour", clusterVersion });
     expect([at(driver, 1_013, cron(1_000)), dueOf(driver)]).toEqual([[], [dueMs]]);
@@ -157,7 +157,7 @@ it.each([
   },
 );
 
-it("a delayed registration with a different start repeats no occurrence, even after a restart", () => {
+it("registering a schedule again with a different start does not repeat a published run, even after a restart", () => {
   const driver = started(cron(1_000, 500));
   expect(at(driver, 1_000, recur(driver), cron(1_000, 500))).toHaveLength(1);
   driver.checkpoint();
@@ -165,7 +165,7 @@ it("a delayed registration with a different start repeats no occurrence, even af
   expect([at(driver, 1_100, cron(1_000, 5)), dueOf(driver)]).toEqual([[], [2_000]]);
 });
 
-it("the records load into the same state, whatever is applied between the slices of a checkpoint", () => {
+it("the records of schedules load into the same state, even if commands are applied while a checkpoint is being written", () => {
   const command = fc
     .tuple(
       fc.constantFrom<Command>(EVERY, cron(1_000), delayOf("t", "k"), CANCEL),

@@ -19,7 +19,7 @@ const BLOCK = change({ op: "set-user", name: "ana", blocked: true });
 const answered = (read: string[], write: string[] = [], groups: string[] = []): Identity =>
   loginOf("ana", { by: "service", groups, grants: { read, write } });
 const ANA = answered(["in/%u/#"], ["out/%u"], ["@g"]);
-/** Adds an actor with a stale access revision, so that the state machine checks the permission again. */
+/** Marks a command as sent by `identity` under outdated access rules, so that the state machine checks the permission again. */
 const by = (identity: Identity, command: Command): Command => ({
   ...command,
   actor: { revision: 0, identity },
@@ -43,7 +43,7 @@ it("before cluster version 7, a login service is rejected and its identities hav
   expect(driver.machine.access.permissionsOf(ANA, "").read).toEqual([]);
 });
 
-it("a login service makes authentication required, and the first user does not become an administrator", () => {
+it("with a login service, clients must authenticate, and the first stored user does not become an administrator", () => {
   const driver = served();
   expect(driver.result(open("c"))).toMatchObject({ code: "login_required" });
   expect(driver.machine.access.hasSeveralUsers).toBe(true);
@@ -51,7 +51,7 @@ it("a login service makes authentication required, and the first user does not b
   expect(driver.machine.access.user("bo")?.groups).toEqual([]);
 });
 
-it("a login service's grants add to the stored ones for that identity only, and cannot make an administrator", () => {
+it("a login service's grants add to the stored grants for that login only, and cannot make it an administrator", () => {
   const driver = served();
   driver.apply(change(grant("@g", "read", "news"), { op: "set-user", name: "ana", groups: ["@admins"] }));
   const { access } = driver.machine;

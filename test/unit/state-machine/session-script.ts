@@ -23,7 +23,7 @@ export function open(clientId: string, changes: Partial<OpenSessionCommand> = {}
   };
 }
 
-/** DISCONNECT, unless `changes` say otherwise. */
+/** Builds the command that closes a connection, by default as after a normal DISCONNECT. */
 export function close(
   session: number,
   epoch: number,

@@ -167,7 +167,7 @@ describe("Session Expiry (MQTT 5.0, 3.1.2.11.2)", () => {
     expect(driver.result(open("a"))).toEqual(opened(isThere ? 1 : 2, isThere ? 2 : 1, isThere));
   });
 
-  it("is applied by any envelope, not only by a tick", () => {
+  it("is applied with any log entry, not only with a timer tick", () => {
     const driver = new Driver();
     driver.apply(open("a", { expirySeconds: 60 }), close(1, 1));
     driver.timeMs += 60_000;
@@ -204,7 +204,7 @@ describe("Session Expiry (MQTT 5.0, 3.1.2.11.2)", () => {
     expect(driver.machine.sessions.byNumber(2)).toBeUndefined();
   });
 
-  it("of many sessions is spread over envelopes, but a client cannot resume an expired session meanwhile", () => {
+  it("of many sessions is spread over several log entries, but no client can resume an expired session meanwhile", () => {
     const driver = new Driver();
     const count = 5_000;
     for (let i = 0; i < count; i += 1) driver.apply(open(`c${i}`, { expirySeconds: 1 }), close(i + 1, 1));
@@ -294,7 +294,7 @@ describe("the list of sessions", () => {
 });
 
 describe("the positions recorded when a connection ends", () => {
-  it("after a clean disconnect, are the head and the last position sent", () => {
+  it("after a clean disconnect, are those of the newest message and of the last message sent", () => {
     const driver = new Driver();
     driver.apply(publishOf("t", "1"), open("a"), subscribe(1, 1, { filter: "t" }));
     expect(driver.machine.sessions.byNumber(1)).toMatchObject({ openedAt: 1, closedAt: 0, sentThrough: 0 });
@@ -311,7 +311,7 @@ describe("the positions recorded when a connection ends", () => {
     ["a takeover", open("a")],
     ["a disconnect by an operator", { kind: "displace-session", clientId: "a", forget: false } as const],
     ["a node failure", { kind: "node-down", node: "1", incarnation: 1 } as const],
-  ])("after %s, assume that everything up to the head was sent", (_, command) => {
+  ])("after %s, assume that every message up to the newest was sent", (_, command) => {
     const driver = new Driver();
     driver.apply(open("a"), subscribe(1, 1, { filter: "t" }), publishOf("t", "1"), publishOf("t", "2"));
     driver.apply(command);

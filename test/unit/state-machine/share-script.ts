@@ -16,7 +16,7 @@ export class ShareScript {
     this.driver = new Driver(options);
   }
 
-  /** Connects on node 1, or another one. */
+  /** Connects a client, by default on node 1. */
   open(client: string, changes: Partial<OpenSessionCommand> = {}, node = "1"): string {
     const applied = this.driver.applyFrom(node, open(client, changes));
     const [result] = applied.results;
@@ -25,7 +25,7 @@ export class ShareScript {
     return this.told(applied);
   }
 
-  /** Connects and becomes a member. */
+  /** Connects a client, and subscribes it to the shared subscription. */
   join(
     client: string,
     options: Partial<SubscriptionOptions> = {},
@@ -48,7 +48,7 @@ export class ShareScript {
     );
   }
 
-  /** Messages of one QoS, one command each. */
+  /** Publishes `count` messages at one QoS, each in its own command. */
   publish(qos: 0 | 1 | 2, count = 1, topic = "t/1"): string {
     return this.told(
       this.driver.apply(...Array.from({ length: count }, () => publishOf(topic, "x", {}, { qos }))),
@@ -60,12 +60,12 @@ export class ShareScript {
     return this.told(this.driver.apply(close(session, epoch, { expirySeconds })));
   }
 
-  /** PUBACK or PUBCOMP. */
+  /** Completes the delivery of these messages, as the client's PUBACK or PUBCOMP would. */
   done(client: string, ...positions: number[]): string {
     return this.#progress(client, { done: positions });
   }
 
-  /** PUBREC. */
+  /** Confirms the receipt of these QoS 2 messages, as the client's PUBREC would. */
   received(client: string, ...positions: number[]): string {
     return this.#progress(client, { received: positions });
   }
@@ -74,7 +74,7 @@ export class ShareScript {
     return this.#clients.get(client)!;
   }
 
-  /** The source number of the client's shared subscription. */
+  /** Returns the number that identifies the shared subscription within the client's session. */
   source(client: string): number {
     const { subscriptions } = this.driver.machine.sessions.byNumber(this.of(client).session)!;
     return subscriptions.find(({ share }) => share !== "")!.source;
@@ -86,7 +86,7 @@ export class ShareScript {
     return shared.map(itemText).join(" ");
   }
 
-  /** The assignments per client: "a 1q1 2q2; b 3q1!", with `!` for a redelivery and `r` after PUBREC. */
+  /** Formats assignments: "a 1q2" means that client a got position 1 at QoS 2. `!` marks a redelivery, and `r` a PUBREC. */
   told(applied: Applied): string {
     const names = new Map([...this.#clients].map(([name, { session }]) => [session, name]));
     const parts: string[] = [];

@@ -12,7 +12,7 @@ import { Driver } from "./driver.js";
 import { close, open, progress, subscribe, TICK } from "./session-script.js";
 import { ShareScript } from "./share-script.js";
 
-describe("at the limit on messages held by all shared subscriptions", () => {
+describe("when all shared subscriptions together reach the limit on unacknowledged messages", () => {
   it("a waiting message is assigned when the last member of another shared subscription leaves", () => {
     const script = new ShareScript({ sharedHeldMax: 2 });
     script.join("a", { share: "x", filter: "a" }, { expirySeconds: 0 });
@@ -32,7 +32,7 @@ describe("at the limit on messages held by all shared subscriptions", () => {
     script.publish(1, 1, "a");
     const { session, epoch } = script.of("a");
     const { driver } = script;
-    // From now on, the client's subscriptions are not in the creation order of the shared subscriptions.
+    // Subscribe again, so that the client's subscriptions are in a different order than the shared subscriptions were created.
     driver.apply({ kind: "unsubscribe", session, epoch, filters: [{ share: "x", filter: "a" }] });
     script.subscribe("a", { share: "x", filter: "a" });
     script.close("a");

@@ -103,7 +103,7 @@ describe("when a shared subscription member's connection ends", () => {
     expect(script.told(down)).toBe("c 1q1 2q1");
   });
 
-  it("in the same envelope as an assignment, only the member that takes over is notified", () => {
+  it("in the log entry that assigns it a message, only the member that gets the message instead is notified", () => {
     const script = scriptOf({}, "a", "b");
     const { session, epoch } = script.of("a");
     const applied = script.driver.apply(publishOf("t/1", "x"), {

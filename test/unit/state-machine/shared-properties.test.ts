@@ -178,7 +178,7 @@ class World {
     }
   }
 
-  /** In a "return", the picked messages were sent. The others may be reassigned, unless an earlier connection had them. */
+  /** Builds a member's report of its capacity, or of which messages it has sent. Unsent ones may then go to other members. */
   #ofMember(op: Extract<Op, { op: "window" | "return" }>): Command[] | null {
     const { machine } = this.steady;
     const session = machine.sessions.byClientId(CLIENTS[op.client]!);

@@ -14,7 +14,7 @@ import { fatalCodeOf } from "../../support/fatal-code.js";
 import { readGolden } from "../golden/read-golden.js";
 import { ShareScript } from "./share-script.js";
 
-/** Two shared subscriptions: members with messages in every state, one with none, and waiting messages with and without a holder. */
+/** Builds two shared subscriptions that cover every kind of record: idle and busy members, and waiting messages of each kind. */
 function goldenScript(): ShareScript {
   const script = new ShareScript({ sharedOutstandingMax: 3 });
   script.join("a", { qos: 2 });

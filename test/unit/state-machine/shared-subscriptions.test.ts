@@ -71,7 +71,7 @@ describe("a shared subscription assigns messages", () => {
     expect(script.publish(1)).toBe("");
   });
 
-  it("with the current head position, which orders them among the client's other messages", () => {
+  it("together with the newest position at that time, which orders them among the client's other messages", () => {
     const script = scriptOf({ sharedOutstandingMax: 1 }, "a");
     script.publish(1, 3);
     script.done("a", 1);
@@ -137,7 +137,7 @@ describe("when members of a shared subscription are at their in-flight limit", (
     expect(sharedCounts(script.driver.machine)).toMatchObject({ held: 2, waiting: 2, lost: 4 });
   });
 
-  it("or at the total limit on held messages, waiting messages are assigned as soon as some are acknowledged", () => {
+  it("or all shared subscriptions are at their total limit, waiting messages are assigned as soon as others are acknowledged", () => {
     const script = scriptOf({ sharedHeldMax: 2 }, "a");
     script.publish(1, 2);
     script.join("b", { share: "h" });
@@ -147,7 +147,7 @@ describe("when members of a shared subscription are at their in-flight limit", (
   });
 });
 
-describe("acknowledgements", () => {
+describe("acknowledgements of shared subscription messages", () => {
   it("are ignored if they are duplicates, from an old epoch, or for a message that the member does not hold", () => {
     const script = scriptOf({ sharedOutstandingMax: 1 }, "a", "b");
     script.publish(1, 4);
@@ -182,7 +182,7 @@ describe("acknowledgements", () => {
   });
 });
 
-describe("the retention cursor of a shared subscription", () => {
+describe("the position from which retention must keep a shared subscription's messages", () => {
   it("is the lowest position that is unacknowledged or waiting", () => {
     const script = scriptOf({ sharedOutstandingMax: 1 }, "a", "b");
     const holds = (): unknown[] => [...script.driver.machine.shares.cursors()];

@@ -1,4 +1,4 @@
-/** A shared subscription member's window and the return of its unsent messages: their cluster version and their bytes. */
+/** Tests the cluster version and the stored bytes of a shared subscription member's capacity and of the messages it gives back. */
 import { expect, test } from "vitest";
 import { ByteWriter } from "../../../src/base/codec/byte-writer.js";
 import { decodeEnvelope } from "../../../src/commands/decode.js";
@@ -24,7 +24,7 @@ function report(script: ShareScript, client: string, news: Partial<SessionProgre
   return script.told(script.driver.apply(command));
 }
 
-test("a member gets one message until it reports a window, and returns its unsent messages when the window closes", () => {
+test("a shared subscription member gets one message until it reports its capacity, and gives back unsent ones at capacity 0", () => {
   const script = scriptAt(6);
   expect(script.publish(2, 5)).toBe("a 1q2");
   expect(report(script, "a", { window: 3 })).toBe("a 2q2 3q2");
@@ -36,7 +36,7 @@ test("a member gets one message until it reports a window, and returns its unsen
   expect(script.held("a")).toBe("1q2");
 });
 
-test("cluster version 5 ignores windows and returned messages", () => {
+test("cluster version 5 ignores a shared subscription member's reported capacity and the messages that it gives back", () => {
   const script = scriptAt(5);
   expect(script.publish(2, 3)).toBe("a 1q2 2q2 3q2");
   script.join("b", { qos: 2 });
@@ -44,7 +44,7 @@ test("cluster version 5 ignores windows and returned messages", () => {
   expect(script.publish(2, 2)).toBe("b 4q2; a 5q2");
 });
 
-test("a progress report with a window needs envelope version 6", () => {
+test("a progress report that includes a shared subscription member's capacity needs envelope version 6", () => {
   const commands = [progress(1, 2, { source: 5, window: 0, begun: [7, 8] })];
   const envelope = { origin: "1", incarnation: 1, sequence: 1, timeMs: 1, commands };
   const bytes = Buffer.from(encodeEnvelope(envelope));
@@ -52,7 +52,7 @@ test("a progress report with a window needs envelope version 6", () => {
   expect(decodeEnvelope(bytes)).toEqual(envelope);
 });
 
-test("the record of a member with a window has format version 6, and round-trips without messages", () => {
+test("the record of a member with a reported capacity has format version 6, and loads back even if it holds no messages", () => {
   const writer = new ByteWriter(16);
   encodeMember(writer, { window: 20, items: [] });
   const bytes = writer.take();

@@ -98,7 +98,7 @@ describe("a subscription", () => {
     expect(driver.machine.sessions.byNumber(1)?.subscriptions.at(-1)).toMatchObject(changes);
   });
 
-  it("that is replaced before any message arrives leaves no entry behind", () => {
+  it("that is replaced before any message arrives is not kept in the session's state", () => {
     const driver = connected();
     driver.apply(subscribe(1, 1, { filter: "t" }, { filter: "t", qos: 2 }));
     driver.apply(subscribe(1, 1, { filter: "t", qos: 0 }));
@@ -137,7 +137,7 @@ describe("unsubscribing (MQTT-3.10.4-1 to 3.10.4-5)", () => {
     expect(ranges(driver)).toEqual(["t 1 (0, 1]", "t 1 (2, Infinity]"]);
   });
 
-  it("a session's first subscription moves its cursor to the head, and a second one does not", () => {
+  it("a session's first subscription moves its cursor to the newest message, and a second subscription does not", () => {
     const driver = connected();
     for (let i = 0; i < 9; i += 1) driver.apply(message());
     expect(driver.machine.sessions.byNumber(1)?.live.through).toBe(0);
@@ -147,7 +147,7 @@ describe("unsubscribing (MQTT-3.10.4-1 to 3.10.4-5)", () => {
     expect(driver.machine.sessions.byNumber(1)?.live.through).toBe(9);
   });
 
-  it("a new subscription does not move the cursor past an exchange that still waits for PUBCOMP", () => {
+  it("a new subscription does not move the cursor past a QoS 2 message that still waits for PUBCOMP", () => {
     const driver = connected();
     driver.apply(subscribe(1, 1, { filter: "t", qos: 2 }), message(), message());
     driver.apply(progress(1, 1, { received: [2] }), progress(1, 1, { through: 1 }));
@@ -186,7 +186,7 @@ describe("rejected subscriptions", () => {
     expect(driver.result(subscribe(1, 1, { filter: "more" }))).toEqual(subscribed(taken()));
   });
 
-  it("a replacement is rejected while a stalled cursor holds too many ended subscriptions", () => {
+  it("a subscription cannot be replaced while too many earlier subscriptions still have undelivered messages", () => {
     const driver = connected();
     const all = (qos: 1 | 2) => Array.from({ length: MAX }, (_, i) => ({ filter: `t/${i}`, qos }));
     driver.apply(subscribe(1, 1, ...all(2)), message());
@@ -198,7 +198,7 @@ describe("rejected subscriptions", () => {
     expect(driver.result(again)).toEqual(subscribed(taken(true), taken(true)));
   });
 
-  it("ended QoS 0 subscriptions cause no rejection, because the oldest are dropped", () => {
+  it("ended QoS 0 subscriptions never cause a new one to be rejected, because the oldest are dropped", () => {
     const driver = connected();
     driver.apply(subscribe(1, 1, { filter: "held" }), message("held"), unsubscribe(1, 1, "held"));
     for (let i = 0; i <= 2 * MAX; i += 1) {
@@ -223,13 +223,13 @@ describe("rejected subscriptions", () => {
 });
 
 describe("retained messages at SUBSCRIBE (3.3.1.3, 3.8.3.1)", () => {
-  /** The filters of each retained pass, as one string per pass. */
+  /** Lists the filters of each unfinished delivery of retained messages, as one string per SUBSCRIBE. */
   const passes = (driver: Driver): string[] =>
     driver.machine.sessions
       .byNumber(1)!
       .passes.map(({ asOf, subscriptions }) => `${subscriptions.map(({ filter }) => filter)} as of ${asOf}`);
 
-  /** "t" has a retained message at position 1. */
+  /** Returns a connected client, with a retained message on "t" at position 1. */
   function withRetained(): Driver {
     const driver = connected();
     driver.apply(retained("t"));
@@ -258,7 +258,7 @@ describe("retained messages at SUBSCRIBE (3.3.1.3, 3.8.3.1)", () => {
     expect(passes(driver)).toEqual(second);
   });
 
-  it("each SUBSCRIBE creates one retained pass, with the filters that may match", () => {
+  it("each SUBSCRIBE starts one delivery of retained messages, for the filters that may match one", () => {
     const driver = withRetained();
     driver.apply(
       message("u"),
@@ -276,7 +276,7 @@ describe("retained messages at SUBSCRIBE (3.3.1.3, 3.8.3.1)", () => {
     ]);
   });
 
-  it("no pass is created if there is no retained message, or if it has expired", () => {
+  it("no delivery starts if there is no retained message, or if it has expired", () => {
     const driver = connected();
     driver.apply(subscribe(1, 1, { filter: "#" }));
     expect(passes(driver)).toEqual([]);
@@ -286,7 +286,7 @@ describe("retained messages at SUBSCRIBE (3.3.1.3, 3.8.3.1)", () => {
     expect(passes(driver)).toEqual([]);
   });
 
-  it("no pass is created for a shared subscription, of a persistent session or any other", () => {
+  it("no retained messages are delivered for a shared subscription, whether or not the session is persistent", () => {
     const driver = withRetained();
     driver.apply(open("b", { expirySeconds: 0 }));
     driver.apply(subscribe(1, 1, { filter: "t", share: "s" }), subscribe(2, 1, { filter: "t", share: "s" }));
@@ -296,8 +296,8 @@ describe("retained messages at SUBSCRIBE (3.3.1.3, 3.8.3.1)", () => {
     ]).toEqual([[], []]);
   });
 
-  describe("a pass's list of QoS 2 messages that are no longer retained", () => {
-    /** A session with a pass over r/1 to r/3, all of QoS 2; positions 1 to 3. */
+  describe("the list of QoS 2 messages that were replaced or deleted during their delivery", () => {
+    /** Returns a session that is receiving three retained QoS 2 messages, on r/1 to r/3 at positions 1 to 3. */
     function withThree(): Driver {
       const driver = connected();
       for (const topic of ["r/1", "r/2", "r/3"]) driver.apply(publishOf(topic, "x", {}, AT_TWO));
@@ -360,7 +360,7 @@ describe("retained messages at SUBSCRIBE (3.3.1.3, 3.8.3.1)", () => {
       expect(driver.machine.sessions.byNumber(2)?.passes.map((pass) => pass.gone)).toEqual([[]]);
     });
 
-    it("is bounded per session, and keeps the earlier pass and the lowest positions", () => {
+    it("is bounded per session, and prefers the earlier SUBSCRIBE and the lowest positions", () => {
       const driver = connected();
       const topics = Array.from({ length: limits.unsettledMax + 10 }, (_, i) => `r/${i + 1}`);
       for (const topic of topics) driver.apply(publishOf(topic, "x", {}, AT_TWO));
@@ -385,7 +385,7 @@ describe("retained messages at SUBSCRIBE (3.3.1.3, 3.8.3.1)", () => {
     });
   });
 
-  it("a pass survives UNSUBSCRIBE, a disconnect and a restart", () => {
+  it("an unfinished delivery of retained messages survives UNSUBSCRIBE, a disconnect and a restart", () => {
     const driver = withRetained();
     driver.apply(subscribe(1, 1, { filter: "t" }), unsubscribe(1, 1, "t"), close(1, 1));
     driver.checkpoint();
@@ -394,7 +394,7 @@ describe("retained messages at SUBSCRIBE (3.3.1.3, 3.8.3.1)", () => {
     expect(passes(driver)).toEqual(["t as of 1"]);
   });
 
-  it("at the limit on unread passes, a new filter is rejected and an existing one is accepted", () => {
+  it("at the limit on unfinished deliveries of retained messages, a new filter is rejected and an existing one is accepted", () => {
     const driver = withRetained();
     for (let i = 0; i < MAX; i += 1) driver.apply(subscribe(1, 1, { filter: "t" }));
     expect(passes(driver)).toHaveLength(MAX);

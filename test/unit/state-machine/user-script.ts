@@ -57,7 +57,7 @@ export function presenceOf(topic: string, hold: number): Command {
   return { kind: "hold-presence", hold, topic, graceMs: 0, clientId: "", autoCreate: true, info: null };
 }
 
-/** test/unit/golden/state-behaviour-6.txt has the records that commit 4b71903 wrote for this. */
+/** Builds the state of test/unit/golden/state-behaviour-6.txt, whose records commit 4b71903 wrote. */
 export function sixthGoldenDriver(): Driver {
   const driver = withUsers({}, ["ana", "rui"], 6);
   driver.apply(

@@ -1,4 +1,4 @@
-/** Blocks that earlier versions stored must stay readable. This constant holds their exact bytes. */
+/** Tests the encoding of message blocks. Blocks that earlier versions stored must stay readable. */
 import { describe, expect, it } from "vitest";
 import type { StoredMessage } from "../../../src/state-machine/message.js";
 import { decodeBlock, encodeBlock, isIntactBlock, scratch } from "../../../src/store/messages/block.js";
@@ -51,7 +51,7 @@ describe("messages without properties or publishers", () => {
   });
 });
 
-it("a block spends bytes on a publisher only where it changes, and on properties only where there are any", () => {
+it("a stored block of messages encodes the publisher only where it changes, and properties only where there are any", () => {
   const properties = Buffer.from([0x01, 0x01]);
   const stream = new Stream();
   const add = (detail: Parameters<Stream["message"]>[1]): void => {

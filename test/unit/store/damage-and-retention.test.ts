@@ -12,7 +12,7 @@ const under = (limits: Partial<RetentionRule>): TopicLimits => ({
   rule: { filter: "#", whenFull: "drop", ...limits } as RetentionRule,
 });
 
-it("after repairing a lost compressed file and its index, a member keeps as much within a budget as its peer", async () => {
+it("after a lost compressed file is repaired, a member keeps as many messages within its disk quota as its peer does", async () => {
   const { all } = fleet(6, 400);
   const packSizes = { groupBytesMax: 1 << 20, pieceBytes: 4_000 };
   const filled = async () =>
@@ -32,7 +32,7 @@ it("after repairing a lost compressed file and its index, a member keeps as much
 describe.each(["while it runs", "at a start"])("retention, with damage that the store finds %s", (when) => {
   const noticed = async (home: PackedStore) => (when === "at a start" ? home.start() : home);
 
-  /** Two topics, in blocks of several messages. The floor of each lies within its oldest block. */
+  /** Builds a store with two topics, in which retention has removed part of each topic's oldest block of messages. */
   async function trimmedTo(limits: TopicLimits) {
     const stream = new Stream();
     const home = await new PackedStore({ segmentBytes: 2_000 }).start();
@@ -75,7 +75,7 @@ describe.each(["while it runs", "at a start"])("retention, with damage that the 
     await (await home.start()).expectToHave(stream.all.slice(-214));
   });
 
-  it("still enforces a budget", async () => {
+  it("still enforces a retention rule's disk quota", async () => {
     const { home, write, round, flipOldest } = await trimmedTo(under({ bytes: 3_000 }));
     const before = await round();
     flipOldest();
@@ -89,7 +89,7 @@ describe.each(["while it runs", "at a start"])("retention, with damage that the 
   });
 });
 
-it("a file that is lost with its index blocks retention only for the topics in it", async () => {
+it("losing a file together with its index stops retention only for the topics in that file", async () => {
   const stream = new Stream();
   const home = await new PackedStore({ segmentBytes: 2_000 }).start();
   for (const id of [1, 2])
@@ -107,7 +107,7 @@ it("a file that is lost with its index blocks retention only for the topics in i
   expect(home.store.bytes()).toBeLessThan(before);
 });
 
-it("the placeholder for a lost file is kept out of snapshots, where it would overwrite a peer's messages", async () => {
+it("a store with a lost file provides no snapshot until it is repaired, so that it cannot overwrite a peer's messages", async () => {
   const { all } = fleet(6, 400);
   const filled = () => PackedStore.filled(all, { segmentBytes: 100_000 });
   const [home, peer] = [await filled(), await filled()];

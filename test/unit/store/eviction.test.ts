@@ -1,4 +1,4 @@
-/** Which topics lose messages when a byte limit or a budget is full (docs/storage/retention.md, "Eviction"). */
+/** Tests which topics lose messages when the node's byte limit or a rule's disk quota is full (docs/storage/retention.md, "Eviction"). */
 import { createCipheriv } from "node:crypto";
 import fc from "fast-check";
 import { describe, expect, it } from "vitest";
@@ -107,7 +107,7 @@ describe.each(Object.entries(POOLS))("topics under %s", (_, limitedTo) => {
     expect(store.stats(THERMOMETER).messages).toBeGreaterThanOrEqual(readingsMin);
   });
 
-  it("lose the oldest of many small topics first, and nothing of a larger recent topic", async () => {
+  it("lose the messages of the oldest small topics first, while a larger recent topic keeps all of its messages", async () => {
     const { store, publish } = await started(64_000);
     for (let id = 10; id < 210; id += 1) await publish(id, 2, 200);
     await publish(1, 40, 200);
@@ -130,7 +130,7 @@ describe.each(Object.entries(POOLS))("topics under %s", (_, limitedTo) => {
   );
 });
 
-it("a budget evicts exactly the messages that the manual's eviction rule selects", async () => {
+it("a full disk quota evicts exactly the messages that the manual's eviction rule selects", async () => {
   const message = fc.record({
     id: fc.oneof(fc.constant(1), fc.integer({ min: 2, max: 6 }), fc.integer({ min: 7, max: 60 })),
     bytes: fc.integer({ min: 200, max: 900 }),

@@ -58,7 +58,7 @@ describe("a list of free pages", () => {
   });
 });
 
-it("a file may lack its last pages only if they are free", () => {
+it("an LMDB file that is cut short passes the check only if all of its missing pages are free", () => {
   const pages = new LmdbPages(10, 7);
   expect([pages.take(7, 1), pages.take(5, 3), pages.takeFree(listOf(2, 7, 9))]).toEqual([false, false, true]);
   expect(pages.lacksOnlyFree).toBe(false);

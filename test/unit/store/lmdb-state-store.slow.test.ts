@@ -69,7 +69,7 @@ it("a file whose last pages were freed before they were written opens, and later
   expect([...(await opened()).load()]).toHaveLength(2_001);
 });
 
-describe("a damaged file", () => {
+describe("a damaged LMDB file", () => {
   const corrupt = { code: "store_corrupt" };
 
   it.each([1, 100, 8_192, 100_000])(

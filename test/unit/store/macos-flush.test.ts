@@ -23,7 +23,7 @@ it.each([
   ["darwin", "update-durable", "flushing x"],
   ["darwin", "update", 1],
   ["linux", "update-durable", 1],
-] as const)("when flushes fail, a write on %s in mode %s results in %j", async (name, mode, outcome) => {
+] as const)("when disk flushes fail, a write on %s in mode %s results in %j", async (name, mode, outcome) => {
   const path = join(dir, "log");
   fs.writeFileSync(path, "");
   runOn(name);
@@ -35,7 +35,7 @@ it.each([
   await file.close();
 });
 
-it("the state store commits on macOS, through a call that lmdb's types do not declare", async () => {
+it("the state store commits on macOS, where it relies on an undocumented lmdb call", async () => {
   const store = new LmdbStateStore({ dir });
   await store.open();
   runOn("darwin");

@@ -1,4 +1,4 @@
-/** The store's jobs in a real thread, on real files. */
+/** Tests the store's background jobs, such as compression, in a real thread and on real files. */
 import { mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
@@ -14,7 +14,7 @@ import { fleet } from "./packed-store.js";
 const { all } = fleet(200, 160);
 const sparse = fleet(5_000, 8).all;
 
-/** `before` returns code that each thread runs first. Without it, the jobs run on the main thread. */
+/** Builds a filled store. `before` returns code that each background thread runs first; without it, no thread is used. */
 async function filled(before?: (dir: string) => string) {
   const dir = mkdtempSync(join(tmpdir(), "jangada-test-"));
   const deaths: string[] = [];
@@ -61,7 +61,7 @@ const dyingAt = (call: number) => (dir: string) =>
   }
 }`;
 
-it("compression writes the same bytes as on the main thread, at whichever step its thread dies", async () => {
+it("background compression writes the same bytes as the main thread would, even if its thread dies at any step", async () => {
   const expected = await packedInLine();
   let call = 1;
   for (let hasDied = true; hasDied; call += 1) {
@@ -73,13 +73,13 @@ it("compression writes the same bytes as on the main thread, at whichever step i
   expect(call).toBeGreaterThan(12);
 }, 120_000);
 
-/** Each message is its own block, so the first file's index is large enough to be written by a background job. */
+/** Builds a store whose first index is large enough to be written by a background job, by storing each message separately. */
 async function indexed(before?: (dir: string) => string, harm?: (path: string) => void) {
   const dir = mkdtempSync(join(tmpdir(), "jangada-test-"));
   const [deaths, kinds] = [[] as Error[], [] as string[]];
   const program = `${before?.(dir)};${threadProgram("maintenance")}`;
   const thread = new MaintenanceThread({ program, onDied: (error) => deaths.push(error) });
-  // Without a result, the writer uses the index that it has in memory.
+  // Without `before`, each job returns nothing, so the store writes the index that it has in memory.
   const chores: MaintenanceRunner = (kind, job) => {
     kinds.push(kind);
     return before ? thread.run(kind, job) : Promise.resolve(null as never);
@@ -98,7 +98,7 @@ async function indexed(before?: (dir: string) => string, harm?: (path: string) =
   return { files: { names, index }, deaths };
 }
 
-it("the index job writes the same index as the one in memory, at whichever step its thread dies", async () => {
+it("a background thread writes the same segment index as the one in memory, even if the thread dies at any step", async () => {
   const expected = await indexed();
   let call = 1;
   for (let hasDied = true; hasDied; call += 1) {
@@ -109,7 +109,7 @@ it("the index job writes the same index as the one in memory, at whichever step 
   expect(call).toBeGreaterThan(8);
 }, 120_000);
 
-it("the index of a damaged file describes what was originally written to it", async () => {
+it("the index that is written for a damaged segment file is the same as for the intact file", async () => {
   const harm = (path: string) => writeFileSync(path, readFileSync(path).fill(0, 500, 600));
   expect((await indexed(() => "", harm)).files).toEqual((await indexed()).files);
 });
@@ -120,7 +120,7 @@ it("compression falls back to the main thread when no thread can start", async (
   expect([files(), deaths]).toEqual([await packedInLine(), Array(3).fill("no room")]);
 });
 
-it("a job that is no longer wanted is abandoned, and leaves no file behind", async () => {
+it("a background job that is no longer needed is abandoned, and leaves no file behind", async () => {
   const { pack, files, store } = await filled(() => "");
   const before = files();
   await pack({ isWanted: () => false });
@@ -144,7 +144,7 @@ it.each(["packing", "a scrub", "a snapshot's check"])("damage is reported when %
   if (job === "a scrub") expect(paced[0]).toBeGreaterThan(500_000);
 });
 
-it("a large group is decompressed for a reader of all topics, even if the first thread dies", async () => {
+it("a large range of compressed messages is decompressed in a background thread, even if the first thread dies", async () => {
   const dir = mkdtempSync(join(tmpdir(), "jangada-test-"));
   const mark = JSON.stringify(join(dir, "died"));
   const dying = `require("node:worker_threads").parentPort.on("message", ({ kind }) => {

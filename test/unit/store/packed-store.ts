@@ -1,4 +1,4 @@
-/** A store with tiny groups and pieces, so that a few hundred messages cover every layout of a compressed segment. */
+/** A store that compresses in tiny units, so that a few hundred messages cover every layout of a compressed segment. */
 import { expect } from "vitest";
 import type { StoredMessage } from "../../../src/state-machine/message.js";
 import type { StoreMark } from "../../../src/store/message-store.js";

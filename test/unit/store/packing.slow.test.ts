@@ -60,7 +60,7 @@ async function answers(
     const last = chance.pick([1, 20, Number.POSITIVE_INFINITY]);
     const start = await store.startOfHistory({ topics, through, last, sinceMs, nowMs: stream.timeMs });
     const past = await readAll(store, { topics, after: start, through });
-    // A timestamp may resolve to a removed message, whose position a rewritten file no longer has.
+    // Compare the start only if nothing was removed. A timestamp may point to a removed message that a rewritten file lacks.
     found.push(page, all.gaps, isWhole && start, store.trimmedThrough(topics, after));
     found.push(...[messages, all.messages, past.messages].map((it) => it.map(show).join("\n")));
   }
@@ -149,7 +149,7 @@ describe("a compressed store of readings from 500 devices", () => {
     expect(home.store.figures.cacheBytes).toBeLessThan(packSizes.groupBytesMax / 2);
   });
 
-  it("serves many readers of all topics within its cache limit, without loading a group for each page", async () => {
+  it("serves many readers of all topics within its cache limit, without reading the same data again for each page", async () => {
     const home = await twin();
     const read = await home.counting("seg");
     read.bytes = 0;
@@ -167,7 +167,7 @@ describe("a compressed store of readings from 500 devices", () => {
       }
       expect(home.store.figures.cacheBytes).toBeLessThan(4.2 * packSizes.groupBytesMax);
     }
-    // Loading a group for each page would read 170 times the file's size.
+    // If each page read its compressed data again, the total would be 170 times the file's size.
     expect(read.bytes).toBeLessThan(6 * home.store.figures.compressedBytes);
   });
 

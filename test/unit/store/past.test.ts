@@ -54,7 +54,7 @@ const question = fc.record({
   through: fc.constantFrom(1, 1, 0.9, 0.4),
 });
 
-test("reading from startOfHistory returns the same messages as a full scan", async () => {
+test("reading from the position that startOfHistory finds returns the same history as a full scan", async () => {
   const property = fc.asyncProperty(
     fc.array(step, { minLength: 4, maxLength: 25, size: "max" }),
     fc.array(question, { minLength: 12, maxLength: 12 }),
@@ -118,11 +118,11 @@ test("reading from startOfHistory returns the same messages as a full scan", asy
   await fc.assert(property, { numRuns: sample(25, 1_500) });
 }, 600_000);
 
-describe("startOfHistory in a store that is ten times larger", () => {
+describe("finding the start of a requested history in a store that is ten times larger", () => {
   const [OLD, RARE] = [(id: number) => id > 1_000 && id <= 1_040, 2_000];
-  /** A scan would need seven disk calls for each segment. */
+  /** The minimum number of segments in the large store. A full scan would need seven disk calls for each. */
   const LARGE_SEGMENTS_MIN = 60;
-  /** Forty old topics, then 64 busy ones, among which a rare one has twelve messages. */
+  /** Builds a store with 40 old topics, followed by 64 busy topics and one rare topic with twelve messages. */
   async function grown(count: number) {
     const [disk, stream] = [new SimulatedDisk(), new Stream()];
     const store = await opened(disk, EMPTY_MARK, { segmentBytes: 40_000 });
@@ -143,7 +143,7 @@ describe("startOfHistory in a store that is ten times larger", () => {
       const store = await opened(disk, mark, { segmentBytes: 40_000 });
       const sinceMs = agoMs === undefined ? 0 : stream.timeMs - agoMs;
       const past = { topics, last, sinceMs, nowMs: 0, through: mark.position };
-      // The first time opens segments, of which the small store has fewer than stay open.
+      // Run the search once before measuring, because the first run also has to open the segment files.
       const cold = disk.calls;
       await store.read(query({ topics, after: await store.startOfHistory(past) }));
       expect(disk.calls - cold).toBeLessThan(2 * LARGE_SEGMENTS_MIN);
@@ -184,14 +184,14 @@ async function lastOf(store: SegmentStore, last: number, sinceMs = 0): Promise<n
   return store.startOfHistory({ ...query(), last, sinceMs, nowMs: 0 });
 }
 
-test("startOfHistory counts a message that fills a whole page like any other", async () => {
+test("the search for the last N messages counts a message that fills a whole page as one", async () => {
   const [store, stream] = [await opened(new SimulatedDisk()), new Stream()];
   for (let i = 0; i < 5; i += 1) store.append([stream.message(1, { payload: new Uint8Array(1_100_000) })]);
   await store.sync();
   expect(await lastOf(store, 3)).toBe(2);
 });
 
-test("100 concurrent searches all finish correctly while retention and a rewrite run", async () => {
+test("100 concurrent searches for the start of a history are all correct while retention and a file rewrite run", async () => {
   const [store, stream] = [await opened(new SimulatedDisk()), new Stream()];
   for (let i = 0; i < 200; i += 1) store.append(stream.batch(1, 2));
   await store.sync();

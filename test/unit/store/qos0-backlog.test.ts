@@ -1,4 +1,4 @@
-/** The backlog of a persistent session neither holds nor reads the QoS 0 messages that it will not get. */
+/** Tests that the store neither keeps nor reads QoS 0 messages for an offline session, which will never receive them. */
 import { createCipheriv } from "node:crypto";
 import { describe, expect, it } from "vitest";
 import { type Disk, readWhole } from "../../../common/disk.js";
@@ -19,7 +19,7 @@ function picture(bytes: number): Buffer {
   return createCipheriv("aes-128-ctr", Buffer.alloc(16), Buffer.alloc(16)).update(Buffer.alloc(bytes));
 }
 
-/** A session needs everything of QoS 1 and 2, and a consumer everything above a position. */
+/** Returns a retention policy that keeps QoS 1 and 2 messages for a session, and all above `consumerAbove` for a consumer. */
 function limits(consumerAbove = Number.POSITIVE_INFINITY, heldBytesMax = 300_000): RetentionPolicy {
   return policy({
     bytesMax: 0,
@@ -29,7 +29,7 @@ function limits(consumerAbove = Number.POSITIVE_INFINITY, heldBytesMax = 300_000
   });
 }
 
-/** Twenty events with two pictures after each, and then forty more pictures. */
+/** Builds a camera's messages: twenty QoS 1 events with two QoS 0 pictures after each, and then forty more pictures. */
 function camera(pictureTopic: number): Stream {
   const stream = new Stream();
   for (let i = 0; i < 80; i += 1) {
@@ -51,7 +51,7 @@ describe.each([
   ["the same topic", EVENTS],
 ])("QoS 0 pictures in %s", (_, pictureTopic) => {
   it.each([false, true])(
-    "evict no QoS 1 event, and have their space freed (after a restart: %s)",
+    "do not cause the eviction of a session's QoS 1 messages, and their space is freed (after a restart: %s)",
     async (restarts) => {
       const disk = new SimulatedDisk();
       const stream = camera(pictureTopic);
@@ -89,7 +89,7 @@ describe.each([
     expect([messages.length, gaps]).toEqual([5, []]);
   });
 
-  it("do not exempt QoS 1 events from the limit on held bytes", async () => {
+  it("do not stop QoS 1 messages from being evicted beyond the limit on bytes kept for sessions", async () => {
     const store = await opened(new SimulatedDisk(), EMPTY_MARK, SMALL_FILES);
     store.append(camera(pictureTopic).all);
     expect((await store.retain(limits(undefined, 0))).lostMessages).toBeGreaterThanOrEqual(20);
@@ -97,7 +97,7 @@ describe.each([
   });
 });
 
-it("a backlog read reports a gap for a lost QoS 1 event but not for QoS 0 pictures, also after a restart", async () => {
+it("reading a session's backlog reports a gap for a lost QoS 1 message but not for QoS 0 ones, also after a restart", async () => {
   const disk = new SimulatedDisk();
   const store = await opened(disk, EMPTY_MARK, SMALL_FILES);
   const stream = new Stream();
@@ -135,7 +135,7 @@ it.each([
   ["one camera", 1, { ids: [1, 2] }],
   ["many cameras", 20, { ids: Array.from({ length: 40 }, (_, i) => i + 1) }],
   ["a wide filter", 20, { accepts: () => true }],
-])("a backlog read for %s loads no QoS 0 picture from disk", async (_, cameras, topics) => {
+])("reading a session's backlog for %s loads no QoS 0 message from disk", async (_, cameras, topics) => {
   const disk = new SimulatedDisk();
   const reads = countReads(disk);
   const store = await opened(disk, EMPTY_MARK, { segmentBytes: 20_000_000 });
@@ -147,7 +147,7 @@ it.each([
   }
   store.append(stream.all);
   await store.sync();
-  // An event follows the pictures in their own topic.
+  // Add a QoS 1 message to the pictures' own topic, after the pictures.
   store.append([stream.message(PICTURES)]);
   await store.sync();
   const { messages } = await readAll(store, {
@@ -166,7 +166,7 @@ it.each([
   [1, false],
   [4, true],
 ])(
-  "the trims file is written in version %i when formats.backlogFloors is %s",
+  "the file that records removed messages is written in version %i when formats.backlogFloors is %s",
   async (version, backlogFloors) => {
     const disk = new SimulatedDisk();
     const store = await opened(disk, EMPTY_MARK, SMALL_FILES);

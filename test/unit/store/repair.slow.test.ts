@@ -41,7 +41,7 @@ class Member {
   store!: SegmentStore;
   readonly source: BlockSource = (asked) => this.repairs.blocks(asked);
 
-  /** Writes `together` messages at a time. */
+  /** Creates a member that has all messages, written and synced in batches of `together`. */
   static async filled(together: number): Promise<Member> {
     const member = await new Member().start();
     for (let at = 0; at < ALL.length; at += together) {
@@ -118,7 +118,7 @@ class Member {
 const silent: BlockSource = () => Promise.reject(new Error("this release knows no such call"));
 const without = (...positions: number[]) => ALL.filter(({ position }) => !positions.includes(position));
 
-describe.each(["while it runs", "at a start"])("damage that a store finds %s", (when) => {
+describe.each(["while it runs", "at a start"])("file damage that a store finds %s", (when) => {
   const noticed = async (member: Member) => (when === "at a start" ? member.start() : member);
 
   it("is repaired wherever a bit is flipped or a file is truncated", async () => {
@@ -163,7 +163,7 @@ describe.each(["while it runs", "at a start"])("damage that a store finds %s", (
     await member.expectToHave(ALL);
   });
 
-  it("is repaired by a peer that is damaged in the same groups", async () => {
+  it("is repaired by a peer whose own copies of neighbouring messages are damaged", async () => {
     const [one, other] = [await Member.filled(6), await Member.filled(6)];
     for (const position of [2, 56]) {
       one.flip(position);
@@ -235,7 +235,7 @@ it("without a verified copy, a repair leaves the file unchanged and reports why"
   expect(member.disk.content(path(1, "seg"))).toEqual(before);
 });
 
-it("a repair reads from a peer's rewritten files, and reports the messages that the peer has removed", async () => {
+it("a repair works from a peer that has rewritten its files, and reports the messages that the peer no longer has", async () => {
   const [member, peer] = [await Member.filled(6), await Member.filled(7)];
   await peer.store.retain(
     policy({ nowMs: 2e12, topic: (id) => ({ ageMs: id === 1 ? 1e13 : 0, bytes: 1e9 }) }),
@@ -269,7 +269,7 @@ it("discarding a damaged block leaves a gap only in its topic, also after a rest
   }
 });
 
-it("a damaged block without an index and a whole lost file can be discarded", async () => {
+it("an operator can discard a damaged block that has no index, and a file that is lost entirely", async () => {
   const member = await Member.filled(6);
   member.flip(LONE);
   await member.disk.unlink(path(1, "seg"));
@@ -282,7 +282,7 @@ it("a damaged block without an index and a whole lost file can be discarded", as
   expect((await readAll(member.store)).gaps).toEqual([end, LONE]);
 });
 
-it("damage that appeared after the last listing is not discarded", async () => {
+it("discarding damaged data skips any damage that appeared after the damage was last listed", async () => {
   const member = await Member.filled(6);
   member.flip(8);
   await member.find();
@@ -291,7 +291,7 @@ it("damage that appeared after the last listing is not discarded", async () => {
   expect(member.repairs.damaged[0]?.holes).toHaveLength(2);
 });
 
-it("an index, the trims file and removed messages are repaired without a peer, and retention waits meanwhile", async () => {
+it("damage to an index, to the record of removals or to already removed messages is repaired without a peer", async () => {
   const member = await Member.filled(6);
   const trim = () =>
     member.store.retain(policy({ nowMs: 2e12, topic: (id) => ({ ageMs: id === 3 ? 0 : 1e13, bytes: 1e9 }) }));
@@ -306,7 +306,7 @@ it("an index, the trims file and removed messages are repaired without a peer, a
   await (await member.start()).expectToHave(ALL.filter(({ topic }) => topic.id !== 3));
 });
 
-it("discarding a damaged block keeps the part of it that a peer has", async () => {
+it("discarding a damaged block keeps those of its messages that a peer still has", async () => {
   const [member, peer] = [await Member.filled(6), await Member.filled(3)];
   for (const store of [member, peer]) store.flip(8);
   await member.repair([peer.source], ["damaged"]);

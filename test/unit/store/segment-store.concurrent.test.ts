@@ -1,4 +1,4 @@
-/** Readers during appends, syncs, sealing and retention: none misses a message without a reported gap, or sees one twice. */
+/** Tests readers during writes and retention. No reader may see a message twice, or miss one without a reported gap. */
 import { describe, expect, it } from "vitest";
 import type { DiskFile, DiskMode } from "../../../common/disk.js";
 import type { SegmentStore } from "../../../src/store/segment-store.js";
@@ -153,7 +153,7 @@ describe("a topic with very many blocks in a segment", () => {
 });
 
 describe("a sync that is requested during heavy writing", () => {
-  it("returns a mark at the position of the request, regardless of later appends", async () => {
+  it("returns the position at the time of the request, regardless of later appends", async () => {
     const store = await opened(new SimulatedDisk(), EMPTY_MARK, { segmentBytes: 1 << 22 });
     const stream = new Stream();
     const topics = Array.from({ length: 3_000 }, (_unused, i) => 1 + (i % TOPICS));

@@ -1,5 +1,5 @@
 /**
- * Power losses and disk errors at every disk call: a store that is opened at the last mark has everything up to it,
+ * Injects power losses and disk errors at every disk call. A store reopened at its last checkpoint has everything up to it,
  * nothing beyond it, and keeps working. Runs on an in-memory disk that loses unsynced writes.
  */
 import { describe, expect, it } from "vitest";
@@ -17,7 +17,7 @@ class Life {
   readonly stream: Stream;
   readonly store: SegmentStore;
   mark: StoreMark;
-  /** By topic: at or below this position messages were, or may have been, trimmed. */
+  /** For each topic, the position up to which retention may have removed messages. */
   readonly mayBeTrimmed: number[];
   readonly unit: () => number;
 
@@ -34,7 +34,7 @@ class Life {
     expect(this.store.lastPosition).toBe(this.mark.position);
   }
 
-  /** Appends again the messages that came after the mark. */
+  /** Appends again the messages that came after the last checkpoint, as a log replay would. */
   catchUp(): void {
     this.store.append(this.stream.from(this.store.lastPosition));
   }
@@ -70,7 +70,7 @@ class Life {
     });
   }
 
-  /** Checks that every topic has a suffix of its messages, including all that cannot have been trimmed. */
+  /** Checks that every topic has its newest messages without a gap, including all that retention cannot have removed. */
   async check(): Promise<void> {
     for (const id of [1, 2, 3, 4]) {
       const written = this.stream.all.filter(
@@ -196,7 +196,7 @@ describe("an installed snapshot", () => {
     return life;
   };
 
-  it("takes effect exactly when the state has its mark, wherever the power fails", async () => {
+  it("takes effect exactly when the state refers to its files, at whichever step the power fails", async () => {
     const source = await take(new SimulatedDisk(), "source", [1, 2, 3]);
     const files = source.store.files(source.mark);
     const sourceDisk = new SimulatedDisk();
@@ -211,7 +211,7 @@ describe("an installed snapshot", () => {
       const disk = new SimulatedDisk(unit);
       const target = await take(disk, "target", [4, 4, 1]);
       disk.fault = { call: disk.calls + failAt, kind: "freeze" };
-      // The state's mark decides which files are current. It changes between the two calls.
+      // The checkpoint decides whether the old or the snapshot's files apply. It switches between the two calls below.
       let current = target;
       let isDone = false;
       try {

@@ -110,7 +110,7 @@ describe("the segment store returns the same reads as the in-memory store", () =
       else if (kind < 10) marks = [await segments.sync(), await twin.sync()];
       else if (kind === 10 && chance.below(4) === 0) {
         const topic = chance.topic();
-        // The state at the mark must include the topic's deletion.
+        // Take a new checkpoint, so that a restart cannot go back to before the topic's deletion.
         marks = [await segments.sync(), await twin.sync()];
         forgotten.add(topic);
         segments.forget(topic);

@@ -8,7 +8,7 @@ import { EMPTY_MARK, policy, readAll, show, topicOf } from "../contracts/message
 import { filled, keepOnly, opened, path, segmentsOf } from "./store-on-disk.js";
 
 describe("a restart", () => {
-  it("at any earlier mark has exactly the messages up to that mark", async () => {
+  it("from any earlier checkpoint has exactly the messages up to that checkpoint", async () => {
     const { disk, stream, marks } = await filled();
     for (const mark of [EMPTY_MARK, ...marks]) {
       const again = disk.copy();
@@ -167,7 +167,7 @@ describe("damage", () => {
     });
   });
 
-  it("to the trims file keeps the store from opening, because removed and lost segments would look alike", async () => {
+  it("to the file that records removals keeps the store from opening, because removed and lost segments would look alike", async () => {
     const { disk, mark } = await filled();
     const store = await opened(disk, mark);
     await store.retain(policy({ bytesMax: 2_000 }));

@@ -16,11 +16,11 @@ import {
 import { filled, opened, segmentsOf } from "./store-on-disk.js";
 
 describe("retention", () => {
-  it("drops whole segments, oldest first, but deletes no file while the files are held", async () => {
+  it("drops whole segments, oldest first, but deletes no file while a snapshot is using the files", async () => {
     const disk = new SimulatedDisk();
     const store = await opened(disk);
     const stream = new Stream();
-    // The topics have the same size, because a small one would keep its messages.
+    // All topics get the same size, because eviction would spare a smaller topic.
     for (let i = 0; i < 40; i += 1) store.append(stream.batch(1, 2, 3));
     const mark = await store.sync();
     const before = segmentsOf(disk);
@@ -63,7 +63,7 @@ describe("retention", () => {
     expect(again.trimmedThrough({ ids: [2] })).toBe(48);
   });
 
-  it("may drop every segment, including the mark's, and writing continues with a new segment number", async () => {
+  it("may drop every segment, even that of the last checkpoint, and writing continues in a new segment", async () => {
     const { disk, stream, mark } = await filled();
     const store = await opened(disk, mark);
     await store.retain(policy({ bytesMax: 0 }));
@@ -80,7 +80,7 @@ describe("retention", () => {
     expect((await readAll(again)).messages.map(show)).toEqual(stream.from(mark.position).map(show));
   });
 
-  it("may drop segments beyond the mark, whose numbers are reused after a restart", async () => {
+  it("may drop segments written after the last checkpoint, and a restart can reuse their numbers", async () => {
     const { disk, stream, marks } = await filled();
     const store = await opened(disk, marks.at(-1)!);
     await store.retain(policy({ bytesMax: 0 }));
@@ -99,7 +99,7 @@ describe("retention", () => {
     expect((await readAll(third)).messages.map(show)).toEqual(stream.all.slice(-3).map(show));
   });
 
-  it("on a topic created after the mark applies again when a replay recreates the topic", async () => {
+  it("of a topic created after the last checkpoint still applies when a log replay recreates the topic", async () => {
     const disk = new SimulatedDisk();
     const store = await opened(disk);
     const stream = new Stream();
@@ -122,7 +122,7 @@ describe("retention", () => {
     });
   });
 
-  it("keeps correct statistics when a replay regroups messages, so that a trim position lies inside a block", async () => {
+  it("keeps correct statistics when a log replay stores removed and kept messages in the same block", async () => {
     const disk = new SimulatedDisk();
     const store = await opened(disk);
     const stream = new Stream();
@@ -157,22 +157,25 @@ describe("retention", () => {
   it.each([
     ["reopening finished", true],
     ["reopening still in progress", false],
-  ])("removes nothing if the store is reopened while it waits for the holds: %s", async (_, awaits) => {
-    const { disk, stream, mark } = await filled();
-    const store = await opened(disk, mark);
-    let opening: Promise<void> = Promise.resolve();
-    const holds = async (): Promise<() => number> => {
-      opening = store.open(mark, topicOf);
-      if (awaits) await opening;
-      return () => Number.POSITIVE_INFINITY;
-    };
-    const outcome = await store.retain(policy({ bytesMax: 0, holds }));
-    await opening;
-    expect(outcome.lostMessages).toBe(0);
-    expect((await readAll(store)).messages.map(show)).toEqual(stream.all.map(show));
-  });
+  ])(
+    "removes nothing if the store is reopened while it asks which messages readers still need: %s",
+    async (_, awaits) => {
+      const { disk, stream, mark } = await filled();
+      const store = await opened(disk, mark);
+      let opening: Promise<void> = Promise.resolve();
+      const holds = async (): Promise<() => number> => {
+        opening = store.open(mark, topicOf);
+        if (awaits) await opening;
+        return () => Number.POSITIVE_INFINITY;
+      };
+      const outcome = await store.retain(policy({ bytesMax: 0, holds }));
+      await opening;
+      expect(outcome.lostMessages).toBe(0);
+      expect((await readAll(store)).messages.map(show)).toEqual(stream.all.map(show));
+    },
+  );
 
-  it("keeps only one trims file after many rounds, plus those that are held", async () => {
+  it("keeps only the newest file that records removals, plus any that a snapshot is using", async () => {
     const disk = new SimulatedDisk();
     const store = await opened(disk, EMPTY_MARK, { segmentBytes: 1 << 20 });
     const stream = new Stream();
@@ -192,7 +195,7 @@ describe("retention", () => {
     expect(await trim()).toHaveLength(1);
   });
 
-  it("keeps the messages that are appended during a round", async () => {
+  it("keeps the messages that are appended while it runs", async () => {
     const { disk, stream, mark } = await filled();
     const store = await opened(disk, mark);
     const retaining = store.retain(policy({ bytesMax: 0 }));

@@ -1,4 +1,4 @@
-/** A rewrite that seals, compresses, merges and drops segments meets a fault at each of its disk calls. */
+/** Injects a fault at each disk call of a segment rewrite, which seals, compresses, merges and drops segments. */
 import { expect, it } from "vitest";
 import { SegmentStore } from "../../../src/store/segment-store.js";
 import { MountedDisk } from "../../sim/disks/sim-file-ports.js";
@@ -18,13 +18,13 @@ import {
 
 const DELETED = 2;
 
-/** A disk with a small topic beside a large deleted one, and the mark that its state would hold. */
+/** A disk with a small topic and a large deleted one, together with the store position of its last checkpoint. */
 class Home {
   readonly files = new SimFiles();
   readonly stream = new Stream();
   readonly chance: Chance;
   mark = EMPTY_MARK;
-  /** After so many disk calls, all fail with EIO, or one with ENOSPC. */
+  /** The number of disk calls until the fault. Then every call fails with EIO, or a single call fails with ENOSPC. */
   callsLeft = Number.POSITIVE_INFINITY;
   code: "EIO" | "ENOSPC" = "EIO";
 
@@ -104,26 +104,29 @@ it.each(
         [fault, "packs"],
       ] as const,
   ),
-)("a rewrite loses nothing to %s while it %s segments", async (fault, work) => {
-  let [calls, survived] = [0, 0];
-  for (let isMet = true; isMet; calls += 1) {
-    const home = new Home(calls, work === "packs");
-    const store = await home.fill();
-    home.callsLeft = calls;
-    if (fault === "a full disk") home.code = "ENOSPC";
-    await home.rewrite(store).then(() => {
-      survived += 1;
-    }, isDiskError);
-    isMet = home.callsLeft < 0;
-    if (fault.startsWith("a crash")) {
-      home.files.crash(home.chance, false);
-      home.callsLeft = home.chance.whole(0, 60);
-      await home.open().catch(isDiskError);
+)(
+  "rewriting segment files loses no message after %s while the store %s the segments",
+  async (fault, work) => {
+    let [calls, survived] = [0, 0];
+    for (let isMet = true; isMet; calls += 1) {
+      const home = new Home(calls, work === "packs");
+      const store = await home.fill();
+      home.callsLeft = calls;
+      if (fault === "a full disk") home.code = "ENOSPC";
+      await home.rewrite(store).then(() => {
+        survived += 1;
+      }, isDiskError);
+      isMet = home.callsLeft < 0;
+      if (fault.startsWith("a crash")) {
+        home.files.crash(home.chance, false);
+        home.callsLeft = home.chance.whole(0, 60);
+        await home.open().catch(isDiskError);
+      }
+      home.files.crash(home.chance, true);
+      await home.check();
     }
-    home.files.crash(home.chance, true);
-    await home.check();
-  }
-  expect(calls).toBeGreaterThan(40);
-  // A copy that runs out of disk space is abandoned without an error.
-  if (fault === "a full disk") expect(survived).toBeGreaterThan(12);
-});
+    expect(calls).toBeGreaterThan(40);
+    // A copy that runs out of disk space is abandoned without an error.
+    if (fault === "a full disk") expect(survived).toBeGreaterThan(12);
+  },
+);

@@ -43,7 +43,7 @@ const protecting =
   (...ids: number[]): RetentionPolicy["topic"] =>
   (id) => ({ ...FOREVER, isProtected: ids.includes(id) });
 
-describe("a rewrite", () => {
+describe("rewriting segment files to free the space of removed messages", () => {
   it("reports a damaged segment once, leaves it unchanged, and frees the space in the others", async () => {
     const { disk, store } = await mixed(20);
     const path =
@@ -79,7 +79,7 @@ describe("a rewrite", () => {
     await expectWhole(await opened(disk.copy(), await store.sync()), stream);
   });
 
-  it("writes no more than the free space allows, and reports the rest as dead bytes", async () => {
+  it("writes no more than the free disk space allows, and reports how many bytes are still to be freed", async () => {
     const { store } = await mixed(20);
     store.forget(FLOOD);
     const atCheckpoint: RewritePolicy["atCheckpoint"] = async (work) => work(await store.sync());
@@ -94,7 +94,7 @@ describe("a rewrite", () => {
     expect(store.held.dead).toBeGreaterThan(20_000);
   });
 
-  it("leaves the files unchanged if they become held during the copy, and is due again after the release", async () => {
+  it("leaves the files unchanged if a snapshot starts to use them meanwhile, and is retried afterwards", async () => {
     const { disk, store } = await mixed(20);
     store.forget(FLOOD);
     const holds: (() => void)[] = [];
@@ -107,7 +107,7 @@ describe("a rewrite", () => {
   });
 
   it("does not disturb a reader that opens a segment between the renames of its two files", async () => {
-    // More segments than the store keeps open.
+    // Write more segments than the store keeps open at once.
     const { disk, store, stream } = await mixed(70, 2_600);
     store.forget(FLOOD);
     const reads: Promise<unknown>[] = [];
@@ -125,7 +125,7 @@ describe("a rewrite", () => {
     expect(await Promise.all(reads)).toHaveLength(2);
   });
 
-  it("that fails between its renames prevents a snapshot from holding the files", async () => {
+  it("blocks snapshots if it fails between renaming a segment and renaming its index", async () => {
     const { disk, store } = await mixed(20);
     store.forget(FLOOD);
     const rename = disk.rename.bind(disk);
@@ -163,7 +163,7 @@ describe("a rewrite", () => {
     expect(bytesOn(disk)).toBeLessThan(200);
   });
 
-  it("keeps the order of many topics in a sparse group that spans many positions", async () => {
+  it("keeps the order of a few messages of many topics when thousands of later messages are removed", async () => {
     const { store, stream } = await mixed(0, 100_000);
     const kept = Array.from({ length: 60 }, (_, i) => stream.message(10 + (i % 20)));
     for (let i = 0; i < 10_000; i += 1) stream.message(FLOOD, { payload: "" });
@@ -236,7 +236,7 @@ describe("the store's byte limit", () => {
   });
 });
 
-it("dropped segments after a kept one are stored as a range, once all members can read that format", async () => {
+it("many dropped segments are recorded as one range, once all members can read that format", async () => {
   const disk = new SimulatedDisk();
   const store = await opened(disk);
   const stream = new Stream();

@@ -38,7 +38,7 @@ export const segmentsOf = (disk: SimulatedDisk): number[] =>
     .filter((name) => name.endsWith(".seg"))
     .map((name) => Number(name.slice("/d/messages/".length, -4)));
 
-/** Several sealed segments and one that is being written, everything synced. */
+/** Returns a store with several full segments and one that is still being written, with everything synced. */
 export async function filled(): Promise<{
   disk: SimulatedDisk;
   stream: Stream;

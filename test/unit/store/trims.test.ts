@@ -30,11 +30,14 @@ test.each<Trims>([
   { ...TRIMS, version: 2 },
   { ...TRIMS, version: 3, lost },
   { ...TRIMS, version: 4, lost, backlogFloors: [[7, 250]] },
-])("a trims file of version $version is encoded and decoded as in the golden file", (trims) => {
-  const golden = readGolden("trims.txt").get(`v${trims.version}`)!;
-  expect(encodeTrims(trims)).toEqual(golden);
-  expect(decodeTrims(golden, PATH)).toEqual(trims);
-});
+])(
+  "the file that records removed messages, in version $version, is encoded and decoded as in the golden file",
+  (trims) => {
+    const golden = readGolden("trims.txt").get(`v${trims.version}`)!;
+    expect(encodeTrims(trims)).toEqual(golden);
+    expect(decodeTrims(golden, PATH)).toEqual(trims);
+  },
+);
 
 test.each([
   ["it is empty", Buffer.alloc(0)],
@@ -44,6 +47,6 @@ test.each([
   ["its topic count is too high, despite a valid checksum", with32(12, 0xffff_ffff)],
   ["its topic count is too low", with32(12, 1)],
   ["its count of dropped segments is too high", with32(16, 0x7fff_ffff)],
-])("a trims file fails with store_corrupt if %s", (_what, bytes) => {
+])("the file that records removed messages fails to load with store_corrupt if %s", (_what, bytes) => {
   expect(() => decodeTrims(bytes, PATH)).toThrow(expect.objectContaining({ code: "store_corrupt" }));
 });

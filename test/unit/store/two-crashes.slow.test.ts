@@ -52,7 +52,7 @@ class Life {
   }
 }
 
-/** The mark that the state has after a run, and the messages written so far. */
+/** What a run is known to have stored: the store position of its last checkpoint, and the messages written so far. */
 interface Known {
   readonly mark: StoreMark;
   readonly stream: Stream;
@@ -73,7 +73,7 @@ async function disk(chance: Chance): Promise<{ readonly files: SimFiles; readonl
   return { files, known: { mark, stream } };
 }
 
-/** Checks that the store has everything up to the mark, except a prefix that retention may have removed. */
+/** Checks that the store has every message up to the checkpoint, except the oldest ones that retention may have removed. */
 async function check(
   files: SimFiles,
   chance: Chance,
@@ -92,7 +92,7 @@ async function check(
 
 /**
  * Crashes `task` at every disk call, and cuts the power at every `stride`th call of the next start, with a varying
- * offset. `task` reports each new mark through `tell`. A start that finishes appends more messages, and its mark
+ * offset. `task` reports each checkpoint through `tell`. A start that finishes appends more messages, and its checkpoint
  * becomes current.
  */
 async function everyPair(

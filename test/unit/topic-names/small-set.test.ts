@@ -21,7 +21,7 @@ test("after any adds and deletes, a SmallSet has the same values and order as a 
   );
 });
 
-test("a value deleted during iteration is not visited, and all others are", () => {
+test("iterating over a SmallSet skips a value that is deleted meanwhile, and visits all others", () => {
   const step = fc.record({ at: fc.nat(5), value: fc.nat(5) });
   fc.assert(
     fc.property(fc.uniqueArray(fc.nat(5)), fc.array(step), (values, removals) => {

@@ -124,7 +124,7 @@ describe("topic filter validation", () => {
   });
 });
 
-/** MQTT-4.8.2-1, MQTT-4.8.2-2. */
+/** These cases cover MQTT-4.8.2-1 and MQTT-4.8.2-2. */
 test.each([
   ["g", true],
   ["praça 1", true],

@@ -104,7 +104,7 @@ function matchesByLevels(filter: string[], name: string[]): boolean {
     .every((part, at) => part === "+" || part === name[at]);
 }
 
-test("a value stored under several matching filters is returned once", () => {
+test("the filter trie returns a value once, even if it is stored under several matching filters", () => {
   const trie = new TopicTrie<string>();
   for (const filter of ["#", "a/#", "a/+", "a/b"]) trie.add(filter, "x");
   expect([...trie.match("a/b")]).toEqual(["x"]);
@@ -112,7 +112,7 @@ test("a value stored under several matching filters is returned once", () => {
   expect([...trie.match("a/b")]).toEqual(["x"]);
 });
 
-test("removing an absent filter or value changes nothing", () => {
+test("removing an absent filter or value from the trie changes nothing", () => {
   const trie = new TopicTrie<string>();
   trie.add("a/b", "x");
   for (const filter of ["a", "a/b/c", "a/#", "z"]) trie.remove(filter, "x");

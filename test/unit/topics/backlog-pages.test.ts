@@ -1,4 +1,4 @@
-/** Pages that are read for the backlog of a persistent session may lack QoS 0 messages. */
+/** Tests catch-up reads for persistent sessions, which may leave out the QoS 0 messages from while a session was offline. */
 import { expect, it } from "vitest";
 import { Bench, RecordingSink, subscribe } from "./fan-out-bench.js";
 
@@ -16,7 +16,7 @@ class SessionSink extends RecordingSink {
   }
 }
 
-/** Subscribes the sinks together to four stored messages of QoS 0, and returns the number of reads. */
+/** Subscribes all the subscribers at once to four stored QoS 0 messages, and returns the number of store reads. */
 async function catchUp(sinks: readonly RecordingSink[]): Promise<number> {
   const bench = new Bench();
   const { store } = bench;
@@ -36,7 +36,7 @@ it("persistent sessions with the same backlog share one store read", async () =>
   expect(await catchUp(Array.from({ length: 50 }, () => new SessionSink(4)))).toBe(1);
 });
 
-it("a subscriber skips QoS 0 messages only within its own backlog", async () => {
+it("a persistent session skips only the QoS 0 messages from while it was offline, and other subscribers skip none", async () => {
   const sessions = [new SessionSink(4), new SessionSink(2)];
   const sinks = [...sessions, new RecordingSink()];
   await catchUp(sinks);

@@ -2,8 +2,8 @@
 import { describe, expect, test, vi } from "vitest";
 import { Bench, filterSet, RecordingSink, subscribe } from "./fan-out-bench.js";
 
-describe("catching up", () => {
-  test("replays pages from the store after the given position, and then continues live", async () => {
+describe("a subscriber that catches up from the store", () => {
+  test("gets the stored messages after its position, and then continues with live ones", async () => {
     const bench = new Bench({ catchUpPageMessagesMax: 2 });
     bench.publish(["a", "b", "a", "a", "a"]);
     const { sink, subscription } = subscribe(bench, "a", 1);
@@ -17,7 +17,7 @@ describe("catching up", () => {
     expect(sink.log).toEqual([[3, 4], [5], [6]]);
   });
 
-  test("caches pages only for a topic broker with several subscribers", async () => {
+  test("has its pages cached only if other subscribers use the same filters", async () => {
     const bench = new Bench();
     bench.publish(["a", "a"]);
     const read = vi.spyOn(bench.store, "readRecent");
@@ -29,7 +29,7 @@ describe("catching up", () => {
     }
   });
 
-  test("delivers a message that is published during a slow read once, after the page", async () => {
+  test("gets a message that is published during a slow read once, after the older messages", async () => {
     const bench = new Bench();
     bench.publish(["a", "a"]);
     bench.store.recentAbove = Number.POSITIVE_INFINITY;
@@ -42,7 +42,7 @@ describe("catching up", () => {
     expect(sink.log).toEqual([[1, 2], [3]]);
   });
 
-  test("pauses for a full sink until `resume`, and continues after the last accepted message", async () => {
+  test("is paused while it cannot accept more, and after `resume` continues from the last message that it accepted", async () => {
     const bench = new Bench();
     const { sink, subscription } = subscribe(bench, "a");
     sink.room = 2;
@@ -60,7 +60,7 @@ describe("catching up", () => {
     expect(subscription.behind).toBe(false);
   });
 
-  test("honours a `resume` that is called from within `deliver`", async () => {
+  test("can call `resume` from within `deliver`", async () => {
     const bench = new Bench();
     const { sink, subscription } = subscribe(bench, "a");
     sink.room = 1;
@@ -73,7 +73,7 @@ describe("catching up", () => {
     expect(sink.positions).toEqual([1, 2, 3]);
   });
 
-  test("reports a gap for messages that retention removed, and then delivers the rest", async () => {
+  test("is told of a gap for messages that retention removed, and then gets the rest", async () => {
     const bench = new Bench();
     bench.publish(["a", "b", "a", "a"]);
     bench.store.trim(bench.topics.get("a")!.id, 3);
@@ -84,7 +84,7 @@ describe("catching up", () => {
     expect(other.sink.log).toEqual([[2]]);
   });
 
-  test("reports one gap for a trimmed topic, and still delivers older messages of other topics", async () => {
+  test("is told of one gap for a topic that lost messages to retention, and still gets older messages of other topics", async () => {
     const bench = new Bench();
     bench.publish(["a", "b", "a", "b", "a", "b"]);
     bench.store.trim(bench.topics.get("a")!.id, 5);
@@ -93,7 +93,7 @@ describe("catching up", () => {
     expect(sink.log).toEqual(["gap 0-5", [2, 4, 6]]);
   });
 
-  test("reports a gap only once, even if the sink accepts nothing after it", async () => {
+  test("is told of a gap only once, even if it accepts nothing afterwards", async () => {
     const bench = new Bench();
     bench.publish(["a", "a"]);
     bench.store.trim(bench.topics.get("a")!.id, 1);
@@ -110,7 +110,7 @@ describe("catching up", () => {
     expect(sink.log).toEqual(["gap 0-1", [], [2]]);
   });
 
-  test("ends a gap at a filter change, even if the page is shared with a subscriber that keeps the filter", async () => {
+  test("is told of a gap only up to where it changed its filter, even if another subscriber shares the same read", async () => {
     const bench = new Bench({ recentBatchBytesMax: 8_000 });
     bench.publish(["a", "a"]);
     const changing = subscribe(bench, "a", 0);
@@ -118,7 +118,7 @@ describe("catching up", () => {
     changing.subscription.change(filterSet("b"));
     bench.publish(["b", "a", "a", "a"]);
     await bench.settle();
-    // Evicts the flushed batch from the cache.
+    // Publish a large message, which evicts the earlier batch from the cache.
     subscribe(bench, "large").sink.room = 0;
     bench.publish(["large"], 7_000);
     await bench.settle();
@@ -132,7 +132,7 @@ describe("catching up", () => {
     expect(changing.sink.log).toEqual(["gap 0-2", [3]]);
   });
 
-  test("reads nothing for a topic that does not exist yet, and delivers its later messages", async () => {
+  test("causes no read for a topic that does not exist yet, and gets that topic's later messages", async () => {
     const bench = new Bench();
     bench.publish(["b", "b"]);
     const { sink } = subscribe(bench, "a", 0);
@@ -143,7 +143,7 @@ describe("catching up", () => {
     expect(sink.log).toEqual([[3]]);
   });
 
-  test("delivers a topic that is created during the replay to a wildcard subscriber", async () => {
+  test("with a wildcard gets the messages of a topic that is created meanwhile", async () => {
     const bench = new Bench({ catchUpPageMessagesMax: 2 });
     bench.publish(["a/1", "a/1", "a/1"]);
     const { sink, subscription } = subscribe(bench, "a/#", 0);
@@ -161,7 +161,7 @@ describe("catching up", () => {
     ["few matching topics among many", 300, 9_000, ["ids"]],
     ["very many matching topics", 5_000, 5_000, ["accepts", "filters"]],
   ])(
-    "chooses between topic ids and a predicate for its store reads when there are %s",
+    "has its topics selected by a list of ids or by a predicate, whichever suits %s",
     async (_, matching, count, keys) => {
       const bench = new Bench();
       const asked: string[] = [];
@@ -180,7 +180,7 @@ describe("catching up", () => {
     },
   );
 
-  test("selects topics by id for narrow filters, and by predicate for wide ones", () => {
+  test("has its topics selected by id for narrow filters, and by predicate for wide ones", () => {
     const bench = new Bench();
     const topics = Array.from({ length: 5_000 }, (_, index) => bench.create(`a/${index}/${index % 2}`));
     const ids = (...filters: string[]) => bench.brokers.selection(filterSet(...filters));
@@ -194,7 +194,7 @@ describe("catching up", () => {
     expect("accepts" in most && topics.filter(({ id }) => most.accepts(id))).toHaveLength(2_500);
   });
 
-  test("fails only the subscribers that waited for a failed read", async () => {
+  test("is failed by a read error only if it was waiting for that read", async () => {
     const bench = new Bench();
     bench.publish(["a", "b"]);
     bench.store.recentAbove = Number.POSITIVE_INFINITY;
@@ -208,7 +208,7 @@ describe("catching up", () => {
     expect(bench.brokers.stats()).toMatchObject({ brokers: 1, subscriptions: 1 });
   });
 
-  test("spends a bounded time per event loop turn", async () => {
+  test("takes a bounded time per event loop turn", async () => {
     const bench = new Bench({ catchUpPageMessagesMax: 1 });
     bench.publish(Array<string>(100).fill("a"));
     const sinks = Array.from({ length: 20 }, () => {
@@ -261,7 +261,7 @@ describe("messages and topics that change without a publish", () => {
   );
 
   test.each(["a", "#"])(
-    "after a snapshot that recreates topics, a lagging subscriber of %s reads nothing of the deleted one",
+    "after a snapshot deletes and recreates a topic, a lagging subscriber of %s gets none of the old topic's messages",
     async (filter) => {
       const bench = new Bench();
       bench.publish(["a", "a"]);

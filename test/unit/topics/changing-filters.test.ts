@@ -2,7 +2,7 @@
 import { describe, expect, test } from "vitest";
 import { Bench, filterSet, subscribe } from "./fan-out-bench.js";
 
-test("a live subscriber's filter change applies only to messages after the current head", () => {
+test("a live subscriber's filter change applies only to messages that are published after it", () => {
   const bench = new Bench();
   const { sink, subscription } = subscribe(bench, "a");
   bench.publish(["a", "b"]);
@@ -31,7 +31,7 @@ test("a lagging subscriber gets each range of messages by the filters that appli
   expect(subscription).toMatchObject({ cursor: 12, behind: false });
 });
 
-test("a lagging subscriber with hundreds of filter changes misses nothing, and gets extras only from just before a change", async () => {
+test("a lagging subscriber with hundreds of filter changes misses no message, though it may get some from just before a change", async () => {
   const bench = new Bench();
   const { sink, subscription } = subscribe(bench, "a");
   sink.room = 0;
@@ -111,7 +111,7 @@ describe("follow() with a list of filter changes", () => {
   });
 });
 
-test("a filter change beyond the head, as from a snapshot, waits for the messages before it", async () => {
+test("a filter change at a position that this node has not reached yet takes effect only at that position", async () => {
   const bench = new Bench();
   const { sink, subscription } = subscribe(bench, "a");
   bench.publish(["a"]);

@@ -2,7 +2,7 @@
 import { expect, test } from "vitest";
 import { Bench, RecordingSink, subscribe } from "./fan-out-bench.js";
 
-/** Delivering a batch to this many subscribers, at a millisecond each, exceeds the time limit of a turn. */
+/** The number of lagging subscribers. At a millisecond each, serving them all takes longer than one event loop turn may. */
 const RETURNING = 500;
 
 test("live messages do not wait for subscribers that catch up", () => {

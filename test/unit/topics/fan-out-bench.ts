@@ -147,11 +147,11 @@ export class Bench {
   }
 }
 
-/** A sink that logs its calls: an array of positions for each batch, `gap a-b`, `deleted` and `failed`. */
+/** A subscriber that logs its calls: an array of positions for each batch, `gap a-b`, `deleted` and `failed`. */
 export class RecordingSink implements SubscriberSink {
   readonly log: (readonly number[] | string)[] = [];
   readonly batches: DeliveryBatch[] = [];
-  /** How many messages it accepts before it has to be resumed. */
+  /** How many more messages this subscriber accepts before it has to be resumed. */
   room = Number.POSITIVE_INFINITY;
   /** Runs within `deliver`, before it returns. */
   within: () => void = () => undefined;

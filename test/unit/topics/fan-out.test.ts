@@ -3,7 +3,7 @@ import { describe, expect, test } from "vitest";
 import { FEW_READERS } from "../../../src/topics/topic-broker.js";
 import { Bench, filterSet, RecordingSink, subscribe } from "./fan-out-bench.js";
 
-/** Subscribes more than a few readers, and returns the sink of one. */
+/** Adds enough subscribers for the topic's flushes to be delayed under load, and returns one of them. */
 function crowd(bench: Bench, filter: string): RecordingSink {
   for (let reader = 0; reader < FEW_READERS; reader += 1) subscribe(bench, filter);
   return subscribe(bench, filter).sink;
@@ -44,7 +44,7 @@ describe("live delivery", () => {
     expect(second.sink.log).toEqual([[2]]);
   });
 
-  test("keeps the cursor at the head, or just before the first matching message that is not flushed yet", () => {
+  test("keeps a subscriber's cursor at the newest position, or just before the first matching message that is still queued", () => {
     const bench = new Bench();
     const { subscription } = subscribe(bench, "a");
     bench.publish(["b", "b"]);
@@ -97,7 +97,7 @@ describe("live delivery", () => {
     },
   );
 
-  test("leaves publishers about as much time when a flush is split over turns as when it is not", () => {
+  test("takes about the same share of time whether or not a flush is split over several event loop turns", () => {
     const flushesOf = (flushReadersMax: number): number => {
       const bench = new Bench({ flushReadersMax });
       const all = Array.from({ length: 20 }, () => subscribe(bench, "a"));
@@ -112,7 +112,7 @@ describe("live delivery", () => {
     expect(flushesOf(8)).toBeLessThan(1.5 * flushesOf(100));
   });
 
-  test("notifies the subscribers of a paused flush when other topics have advanced their cursors", () => {
+  test("tells every subscriber its new cursor when another topic advances it in the middle of a flush", () => {
     const bench = new Bench({ flushReadersMax: 1 });
     const told: number[] = [];
     for (let nth = 0; nth < 3; nth += 1) {
@@ -174,7 +174,7 @@ describe("live delivery", () => {
     expect(busy.log).toEqual([[5, 8]]);
   });
 
-  test("counts all subscribers of a message together when it delays a flush, even across filter sets", () => {
+  test("delays the flush of a message with many subscribers, even if each of them has different filters", () => {
     const bench = new Bench();
     const sinks = Array.from(
       { length: FEW_READERS + 1 },
@@ -215,7 +215,7 @@ describe("deleting a topic", () => {
     expect(wild.sink.positions).toEqual([1, 2]);
   });
 
-  test("lets a sink subscribe again from within topicDeleted", async () => {
+  test("lets a subscriber subscribe again from within its topicDeleted callback", async () => {
     const bench = new Bench();
     const sink = new RecordingSink();
     const again = new RecordingSink();
@@ -316,9 +316,9 @@ describe("a subscriber that arrives after a topic's deletion gets none of its me
   });
 });
 
-describe("a misbehaving sink", () => {
+describe("a misbehaving subscriber", () => {
   test.each(["deliver", "isWritable"] as const)(
-    "whose %s throws is closed with the error, and other sinks are unaffected",
+    "whose %s throws is closed with the error, and other subscribers are unaffected",
     (method) => {
       const bench = new Bench();
       const bad = new RecordingSink();
@@ -364,7 +364,7 @@ describe("a misbehaving sink", () => {
   });
 });
 
-test("a subscriber with no filters gets nothing, and catches up to the head", async () => {
+test("a subscriber with no filters gets no messages, and its cursor still advances to the newest position", async () => {
   const bench = new Bench();
   bench.publish(["a"]);
   const { sink, subscription } = subscribe(bench, [], 0);

@@ -19,7 +19,7 @@ function pass({ clock }: Bench, ms: number): void {
   for (let left = ms; left > 0; left -= 10) clock.advance(10);
 }
 
-it("many latest-value filter sets stay within the memory limit, and are all served in one interval", () => {
+it("many latest-value subscribers with different filters stay within the memory limit, and are all served in one interval", () => {
   const bench = new Bench({ fanoutBytesMax: TOTAL_BYTES });
   const readers = maps(bench, 40, { latestMs: 60_000 });
   const used: number[] = [];
@@ -70,7 +70,7 @@ it("when many subscribers replay from disk, reads stay only a few pages ahead of
   bench.publish(CARS.slice(0, 10), 9_000);
   bench.store.recentAbove = Number.POSITIVE_INFINITY;
   const readers = maps(bench, 300, { after: 0 });
-  // Each turn has time for one subscriber, and the disk is faster.
+  // Make each subscriber use up a whole event loop turn, so that disk reads are faster than delivery.
   for (const { sink } of readers)
     sink.isWritable = () => {
       bench.clock.spend(100);

@@ -137,7 +137,7 @@ describe("the combined options of matching filters (MQTT 5.0, 3.3.4)", () => {
     ]);
   });
 
-  test("share a copy among equal identifiers above 64 subscriptions", () => {
+  test("list one copy per distinct identifier once more than 64 subscriptions match", () => {
     const many = Array.from({ length: 65 }, (_, levels) => ({
       filter: `${"+/".repeat(levels)}#`,
       qos: 0 as const,
@@ -148,7 +148,7 @@ describe("the combined options of matching filters (MQTT 5.0, 3.3.4)", () => {
     expect(copiesOf(65)?.map(({ subscriptionIds }) => subscriptionIds)).toEqual([[1], [2]]);
   });
 
-  test("treat the parts of a narrowed subscription as one subscription", () => {
+  test("list one copy for a subscription that permissions have split into several filters", () => {
     const one = new FilterSet([{ filter: "#", qos: 1, subscriptionId: 5, within: ["+/b", "a/+"] }]);
     const two = new FilterSet([
       { filter: "+/b", qos: 1, subscriptionId: 5 },

@@ -3,7 +3,7 @@ import { describe, expect, test } from "vitest";
 import { FlushTimer } from "../../../src/topics/flush-timer.js";
 import { ManualClock } from "../../support/manual-clock.js";
 
-/** A timer whose turns take `costMs` each; `turns` says when they ended. */
+/** Builds a flush timer whose flushes take `costMs` each. `turns` records when each one ended. */
 function script(costMs: number) {
   const clock = new ManualClock();
   const turns: number[] = [];
@@ -27,7 +27,7 @@ function script(costMs: number) {
 }
 
 describe("the flush timer", () => {
-  test("when idle, runs one turn at once for any number of requests", () => {
+  test("when idle, flushes once and immediately, however many flushes were requested", () => {
     const { clock, publish, turns } = script(0);
     publish();
     publish();
@@ -43,7 +43,7 @@ describe("the flush timer", () => {
     [1, 7],
     [4, 28],
     [30, 50],
-  ])("with busy publishers, follows a turn of %f ms with a wait of %f ms", (costMs, waitMs) => {
+  ])("with busy publishers, follows a flush of %f ms with a wait of %f ms", (costMs, waitMs) => {
     const { clock, publish } = script(costMs);
     publish();
     clock.turn();
@@ -52,7 +52,7 @@ describe("the flush timer", () => {
     expect(clock.nextTimerMs ?? 0).toBeCloseTo(waitMs);
   });
 
-  test("measures the wait from the end of the last turn", () => {
+  test("measures the wait from the end of the last flush", () => {
     const { clock, publish, turns } = script(4);
     publish();
     clock.turn();
@@ -84,7 +84,7 @@ describe("the flush timer", () => {
     expect(turns).toEqual([9, 18]);
   });
 
-  test("runs an urgent turn at once under any load, and adds its cost to a later wait", () => {
+  test("runs an urgent flush at once under any load, and lengthens a later wait to make up for it", () => {
     const { clock, publish, timer, turns, urgent } = script(2);
     publish();
     clock.turn();
@@ -93,11 +93,11 @@ describe("the flush timer", () => {
     timer.requestUrgent();
     clock.turn();
     expect(urgent).toEqual([4]);
-    // The turn scheduled for 16 ms does not move, because urgent turns must not delay the others indefinitely.
+    // The flush scheduled for 16 ms does not move, because urgent flushes must not delay the others indefinitely.
     expect(clock.nextTimerMs).toBe(12);
     clock.advance(12);
     expect(turns).toEqual([2, 18]);
-    // The next turn waits for the cost of all three: until 2 + 7 * (2 + 2 + 2) ms.
+    // The next wait is seven times the cost of all three flushes, so it ends at 2 + 7 * (2 + 2 + 2) ms.
     publish();
     expect(clock.nextTimerMs).toBe(26);
   });
@@ -109,7 +109,7 @@ describe("the flush timer", () => {
     expect(clock.nextTimerMs).toBe(50);
   });
 
-  test("runs no turn after stop()", () => {
+  test("runs no flush after stop()", () => {
     const { clock, publish, timer, turns, urgent } = script(1);
     publish();
     timer.requestUrgent();
@@ -119,7 +119,7 @@ describe("the flush timer", () => {
   });
 });
 
-describe("writes that Node sends after the turn", () => {
+describe("socket writes that Node performs after a flush", () => {
   function later(writes: number) {
     const clock = new ManualClock();
     const turns: number[] = [];
@@ -141,10 +141,10 @@ describe("writes that Node sends after the turn", () => {
   test.each([
     [1_000, 4, 28],
     [1_000, 30, 50],
-    // Ten writes cannot have taken 30 ms.
+    // Ten writes cannot have taken 30 ms, so only a small part of that time counts toward the wait.
     [10, 30, 7],
   ])(
-    "delay the next turn: %i writes that block the event loop for %i ms cause a wait of %i ms",
+    "delay the next flush: %i writes that block the event loop for %i ms cause a wait of %i ms",
     (writes, spentMs, waitMs) => {
       const { clock, publish, turns } = later(writes);
       publish();
@@ -156,7 +156,7 @@ describe("writes that Node sends after the turn", () => {
     },
   );
 
-  test("do not postpone a scheduled turn if they come from urgent turns", () => {
+  test("do not postpone a scheduled flush if they come from urgent flushes", () => {
     const { clock, timer, publish, turns } = later(1_000);
     publish();
     clock.turn();

@@ -138,7 +138,7 @@ it("latest-value delivery picks no messages until the connection has drained", a
   expect(sink.log).toEqual([[3]]);
 });
 
-it("a latest-value subscriber gets a gap only for a newest message that is neither stored nor retained", async () => {
+it("a latest-value subscriber is told of a gap only if a topic's newest message is lost and was not retained", async () => {
   const bench = new Bench();
   const messages = bench.publish(["cars/lost", "cars/moved", "cars/retained", "cars/moved"]);
   for (const { topic } of messages) bench.store.trim(topic.id, 3);
@@ -148,7 +148,7 @@ it("a latest-value subscriber gets a gap only for a newest message that is neith
   expect(readers.map(({ sink }) => sink.log)).toEqual([["gap 0-1", [3, 4]], [[3, 4]]]);
 });
 
-it("a latest-value subscriber gets a gap for a changed topic that was removed when empty", async () => {
+it("a latest-value subscriber is told of a gap if a topic changed and was then removed for being empty", async () => {
   const bench = new Bench();
   const connected = latest(bench);
   bench.publish(["cars/1"]);
@@ -190,7 +190,7 @@ const STEP = fc.record({
   count: fc.nat(4),
 });
 
-it("a latest-value subscriber reaches a full one's state across reconnects, snapshots, retention and deletions", async () => {
+it("a latest-value subscriber ends with the same values as an ordinary one, despite reconnects, retention and deletions", async () => {
   const property = fc.asyncProperty(fc.array(STEP, { maxLength: 60, size: "max" }), async (steps) => {
     const bench = new Bench({
       catchUpPageMessagesMax: 3,

@@ -31,7 +31,7 @@ class World {
   readonly clients: Client[] = [];
   readonly encoder = new CountingEncoder();
   readonly unit: () => number;
-  /** When set, no more random faults happen, and sinks accept everything. */
+  /** When set, no more random faults happen, and subscribers accept every message. */
   isCalm = false;
 
   constructor(seed: number) {
@@ -48,7 +48,7 @@ class World {
     return filterSet(...SETS[this.below(SETS.length)]!);
   }
 
-  /** Random filter changes between `start` and the head, as for a session that reconnects. */
+  /** Returns random filter changes between `start` and the newest position, as for a session that reconnects. */
   changes(start: number): { at: number; filters: FilterSet }[] {
     const { head } = this.bench;
     const places = Array.from({ length: this.below(4) }, () => start + 1 + this.below(head - start));
@@ -216,7 +216,7 @@ class Client implements SubscriberSink {
     if (this.world.chance(0.01)) throw new Error("broken socket");
   }
 
-  /** Random re-entrant actions on this sink and on others, from within a call. */
+  /** Performs random actions on this and other subscribers from within a callback, to test re-entrancy. */
   #act(): void {
     const { world } = this;
     if (world.chance(0.06)) this.change();
@@ -304,7 +304,7 @@ async function live(seed: number): Promise<World> {
   for (let step = 0; step < STEPS; step += 1) {
     await chosen(world.unit() * total)(world);
   }
-  // The faults stop and every sink accepts everything, so each must reach the head.
+  // The faults stop and every subscriber accepts everything, so each must reach the newest message.
   world.isCalm = true;
   world.bench.install(() => undefined);
   for (const client of world.clients) resumeWith(client, Number.POSITIVE_INFINITY);

@@ -21,7 +21,7 @@ function message(position: number, payload: Uint8Array = new Uint8Array(100)): S
   return { position, offset: position, topic, payload, ...rest };
 }
 
-/** A batch of every position in the range. */
+/** Builds a batch with one message for each position in the range. */
 function batch(after: number, through: number, payload?: Uint8Array): DeliveryBatch {
   const messages = Array.from({ length: through - after }, (_, index) => message(after + 1 + index, payload));
   return new DeliveryBatch(ALL, messages, after, through);
@@ -49,7 +49,7 @@ describe("the batch cache", () => {
     [59, 50, Number.POSITIVE_INFINITY],
     [60, null, Number.POSITIVE_INFINITY],
   ])(
-    "finds the batch that continues after cursor %d, and the start of the next one",
+    "finds the batch with the messages after cursor %d, and where the following batch starts",
     (cursor, after, nextStart) => {
       expect(kept.find(cursor)?.batch.after ?? null).toBe(after);
       expect(kept.nextStart(cursor)).toBe(nextStart);
@@ -62,7 +62,7 @@ describe("the batch cache", () => {
     [29, 31],
     [46, 51],
     [0, 100],
-  ])("does not store an overlapping range (%d, %d]", (after, through) => {
+  ])("rejects a batch for the positions (%d, %d], which overlap a cached batch", (after, through) => {
     const { bytes } = roomy;
     kept.add(batch(after, through), 0, roomy);
     expect(roomy.bytes).toBe(bytes);
@@ -97,7 +97,7 @@ describe("the memory limit of cached batches", () => {
     expect(recent.bytes - plain).toBe(2 * one);
   });
 
-  test("counts a small view as its whole buffer, once for all batches that share it", () => {
+  test("counts the whole buffer behind a small payload, and only once if several batches share that buffer", () => {
     const recent = new RecentBatches(10_000_000);
     const entry = new ArrayBuffer(1_000_000);
     const homes = [new BatchCache(), new BatchCache()];
@@ -154,7 +154,7 @@ describe("a part of a batch", () => {
   });
 });
 
-describe("encodings that become stale", () => {
+describe("cached encodings of a batch that become stale", () => {
   class Perishable extends CountingEncoder {
     isFresh = true;
 
@@ -183,7 +183,7 @@ describe("encodings that become stale", () => {
     expect([encoder.calls, whole.encodings]).toEqual([2, 1]);
   });
 
-  test("are not sliced for a part of the batch", () => {
+  test("are not reused for a part of the batch", () => {
     const [whole, encoder] = [batch(0, 3), new Perishable()];
     whole.encodedBy(encoder);
     encoder.isFresh = false;

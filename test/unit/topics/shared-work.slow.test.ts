@@ -83,7 +83,7 @@ describe("subscribers share work", () => {
     await bench.settle();
     for (const [index, { sink }] of everybody.entries()) expect(sink.positions).toHaveLength(1_000 - index);
     expect(bench.store.reads).toBe(3);
-    // Each encodes its own part of the first page, and all share the other two pages.
+    // Each subscriber needs its own encoding of a part of the first page. All share the encodings of the other two pages.
     expect(encoder.calls).toBe(300 + 2);
   });
 

@@ -52,7 +52,7 @@ describe("the sorted index of topic names", () => {
     expect(order.matching("+/17/settings", 5)).toEqual(["dev/17/settings"]);
     expect(order.matching("dev/nobody/#", 1)).toEqual([]);
     expect(order.matching("#", 1_000)).toBeNull();
-    // Earlier filters of the same subscriber may already have exceeded the limit.
+    // The limit can be negative, when earlier filters of the same subscriber have already exceeded it.
     expect(order.matching("#", -1)).toBeNull();
     expect(order.matching("dev/+/command", 50_000)).toHaveLength(20_000);
     for (let device = 0; device < 20_000; device += 1) order.remove(`dev/${device}/command`);

@@ -62,7 +62,7 @@ it("a transaction is rejected before cluster version 7", () => {
   ]);
 });
 
-it("a retained value counts as absent once it expires, and a patch keeps its expiry", () => {
+it("a transaction treats an expired retained value as absent, and a merge patch keeps the value's expiry", () => {
   const { driver, outcomes } = setUp();
   driver.apply(when([], set("lock", "{}", 5)));
   driver.timeMs += 4_999;
@@ -76,7 +76,7 @@ it("a retained value counts as absent once it expires, and a patch keeps its exp
   ]);
 });
 
-it("a version is not reused after a deletion or a restore, and a restored version still matches", () => {
+it("a retained message's version, used for compare-and-swap, is never reused after a deletion or a restore", () => {
   const { driver, outcomes } = setUp();
   driver.apply(
     when([], set("a", "1"), set("b", "1")),
@@ -106,7 +106,7 @@ it("a repeated idempotency key returns the first result without checking conditi
   expect(outcomes(keyed(SEVERAL, "other"))).toBe("idempotency_conflict");
 });
 
-it("a transaction applies all of its writes or none at every limit", () => {
+it("a transaction that hits any limit applies none of its writes", () => {
   const topic = fc.constantFrom(..."aabbccdde#");
   const write = fc.oneof(
     {
@@ -149,7 +149,7 @@ it("replacing a delayed message in a transaction uses no additional quota", () =
   expect(outcomes(later("a", "k"), when([], later("a", "k"), later("a", "l")))).toBe("delayed published");
 });
 
-it("a patch does not extend the expiry while log time lags", () => {
+it("a merge patch does not extend a retained value's expiry while log time lags behind the clock", () => {
   const { driver } = setUp();
   const commands = [when([], set("lock", "{}", 30)), when([], patch("lock", "{}"))];
   const [taken, patched] = appended(
@@ -159,7 +159,7 @@ it("a patch does not extend the expiry while log time lags", () => {
   expect(patched!.expiresAtMs).toBe(taken!.expiresAtMs);
 });
 
-it("a full retention budget rejects the whole transaction", () => {
+it("a retention rule whose disk quota is full rejects the whole transaction", () => {
   const { driver, outcomes } = setUp();
   driver.apply(
     { kind: "set-retention", rule: { filter: "audit", bytes: 10, whenFull: "refuse" } },
@@ -171,7 +171,7 @@ it("a full retention budget rejects the whole transaction", () => {
   ]);
 });
 
-it("patches beyond an envelope's byte limit are rejected as overloaded", () => {
+it("merge patches beyond the byte limit for one batch of commands are rejected as overloaded", () => {
   const { driver, outcomes } = setUp();
   driver.apply(when([], set("a", `{"a":"${"x".repeat(2 ** 20)}"}`)));
   const one = when([], patch("a", "{}"));
@@ -192,7 +192,7 @@ it("transaction commands and their idempotency record match the golden bytes", (
   expect(Buffer.from(value)).toEqual(golden.get("key"));
 });
 
-it("a reply is sent only if its transaction commits, and uses no topic or position", () => {
+it("a transaction's reply message is sent only if the transaction commits, and creates no topic and no stored message", () => {
   const { driver, outcomes } = setUp({ topicsMax: 1 });
   const writes = [set("$reply/k1", "done"), set("a", "1")];
   expect(story(driver.apply(when([at("a", 1)], ...writes)))).toBe("");
@@ -202,11 +202,11 @@ it("a reply is sent only if its transaction commits, and uses no topic or positi
   expect([story(driver.apply(command)), outcomes(command)]).toEqual(["", "published"]);
 });
 
-it("a write that passed the checks is not rejected after an earlier write of its transaction is applied", () => {
+it("once a transaction has passed its checks, none of its writes can be rejected halfway through", () => {
   const { driver } = setUp();
   driver.apply(when([], set("a", "1"), set("b", "2")));
   driver.checkpoint();
-  // No real node lowers this limit, so the checks assume that the state is within it.
+  // Put the state over its limit, which no real node does. The transaction's checks pass, so its writes must succeed too.
   driver.restart({ retainedMessagesMax: 1 });
   expect(driver.result(when([], set("a", ""), set("a", "3")))).toMatchObject({
     kind: "published",

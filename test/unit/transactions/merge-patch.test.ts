@@ -22,7 +22,7 @@ function naive(target: unknown, patch: unknown): unknown {
 const { value } = fc.letrec((tie) => ({
   value: fc.oneof({ maxDepth: 4 }, fc.jsonValue({ maxDepth: 1 }), {
     weight: 3,
-    // With so few names, `fc.dictionary` would make and throw away whole subtrees for each name that repeats.
+    // Avoid `fc.dictionary`, which is slow with so few names: it generates and discards a subtree for each repeated name.
     arbitrary: fc
       .array(fc.tuple(fc.constantFrom("a", "b", "", '"', "é\n", "7"), tie("value")), { maxLength: 6 })
       .map(Object.fromEntries),

@@ -29,7 +29,7 @@ it("a zod schema satisfies the client's Schema type", () => {
   void (() => client.subscribe("a", { schema: schema.parse }));
 });
 
-it("a publish takes the schema's input", () => {
+it("publish() with a schema accepts the schema's input type", () => {
   expectTypeOf(() => client.publish("a", { n: "1" }, { schema })).returns.resolves.toEqualTypeOf<Published>();
   expectTypeOf(() =>
     client.publish("a", { n: "1" }, { schema, delay: 1 }),
@@ -60,7 +60,7 @@ it("each message of a transaction has its own schema, or none", () => {
   void (() => client.transaction({ publish: [{ topic: "a", payload: 1, retian: true }] }));
 });
 
-it("readers get the schema's output", () => {
+it("messages that are read with a schema have the schema's output type", () => {
   expectTypeOf(itemOf(() => client.subscribe("a", { schema, last: 1 })).value).toEqualTypeOf<Output>();
   expectTypeOf(itemOf(() => client.history("a", { schema })).value).toEqualTypeOf<Output>();
   expectTypeOf(itemOf(() => client.retainedMessages("a", { schema })).value).toEqualTypeOf<Output>();

@@ -25,7 +25,7 @@ it("a client takes one address or several, or none", () => {
   expectTypeOf<number>().not.toExtend<ConstructorParameters<typeof Jangada>[0]>();
 });
 
-it("a payload is anything but undefined", () => {
+it("a payload may have any type except undefined", () => {
   interface Order {
     readonly id: number;
   }
@@ -87,7 +87,7 @@ it("a JangadaError is an Error with a code and an optional status", () => {
   expectTypeOf<JangadaError["status"]>().toEqualTypeOf<number | undefined>();
 });
 
-it("an update has the type of its value, and a schedule needs its key", () => {
+it("update() resolves to the type of its value, and publishing on a schedule requires a key", () => {
   expectTypeOf(
     async () => (await client.update<number>("a", (n = 0) => n + 1)).value,
   ).returns.resolves.toEqualTypeOf<number | undefined>();

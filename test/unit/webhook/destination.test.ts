@@ -13,7 +13,7 @@ it.each([
   ["https://chat.example/api/webhooks/1/sesame", "https://chat.example/api/webhooks/***"],
   ["https://notify.example/sesame", "https://notify.example/***"],
   ["http://[::1]:81/sesame/hook", "http://[::1]:81/***"],
-])("%s is masked as %s, and writing the masked form back keeps the original", (url, to) => {
+])("the webhook URL %s is masked as %s, and saving the masked form keeps the original", (url, to) => {
   const { destination } = make(url);
   expect(describeDestination(destination)).toEqual({ to, body: "record" });
   expect(urlOf(make(to, destination).destination)).toBe(new URL(url).href);

@@ -1,4 +1,4 @@
-/** The SSRF guard, alone and behind a fake resolver and dialer, so that even a broken guard could reach no blocked address. */
+/** Tests the guard against requests to internal addresses (SSRF). DNS and dialling are faked, so no such address can be reached. */
 import { Socket } from "node:net";
 import { describe, expect, it, vi } from "vitest";
 import { ADDRESS_CLASSES } from "../../../src/config/networks.js";

@@ -108,7 +108,7 @@ describe.each(PRESET_NAMES)("%s", (name) => {
   });
 });
 
-it("80 silence alarms in a minute and a leak take five requests, with each rule's first sent at once", async () => {
+it("80 silence alarms in one minute and one leak alarm need only five requests, and each rule's first alarm is sent at once", async () => {
   const { node, run, pass, texts, statuses } = await house();
   for (const reading of readings("quiet/", 80)) {
     await run(reading);
@@ -125,7 +125,7 @@ it("80 silence alarms in a minute and a leak take five requests, with each rule'
 });
 
 it.each([60, 300])(
-  "a topic that flaps every %i s uses under a third of ntfy's daily quota, and hides no other topic",
+  "an alarm that flaps every %i s uses under a third of ntfy's daily quota, and other topics' alarms are still sent",
   async (step) => {
     const { run, pass, texts, statuses } = await house();
     for (let change = 1; change <= 86_400 / step; change += 1) {
@@ -140,7 +140,7 @@ it.each([60, 300])(
   },
 );
 
-it("after an outage, one message gives each topic's final state and how often it was raised", async () => {
+it("after an outage, one notification gives each topic's final alarm state and how often the alarm was raised", async () => {
   const { node, run, pass, texts, faults } = await house();
   faults.of = () => ({ kind: "refused", reason: "503" });
   for (const value of "1010") await run(publishOf("door/a", value));
@@ -159,7 +159,7 @@ it("after an outage, one message gives each topic's final state and how often it
   expect(node.consumer).toMatchObject({ downSinceMs: 0, counts: { done: 5, dead: 0 } });
 });
 
-it("a rejected notification blocks no other rule, becomes a dead letter, and can be redriven", async () => {
+it("a rejected notification becomes a dead letter that can be sent again, and does not block other rules' alarms", async () => {
   const { node, run, pass, texts, faults } = await house();
   faults.of = ({ text }) => (text?.includes("door") ? { kind: "failed", reason: "400" } : null);
   await run(publishOf("door/a", "1"));
@@ -192,7 +192,7 @@ it.each([
   },
 );
 
-it("dead-lettering a rejected notification spares the alarms that were merged into it later", async () => {
+it("when a rejected notification becomes a dead letter, the alarms that were added to it later are still sent", async () => {
   const { node, run, pass, texts, faults } = await house("ntfy", { giveUpSeconds: 60 });
   faults.of = ({ text }) => (text?.includes("door/a") ? { kind: "failed", reason: "400" } : null);
   await run(publishOf("door/a", "1"));
@@ -202,7 +202,7 @@ it("dead-lettering a rejected notification spares the alarms that were merged in
   expect([texts, node.consumer.counts.dead]).toEqual([["door: door/b is 1."], 1]);
 });
 
-it("an alarm storm that takes all leases does not block another rule", async () => {
+it("an alarm storm from one rule that fills the webhook's in-flight limit does not block another rule's alarm", async () => {
   const { node, run, pass, texts } = await house();
   await node.put({ maxOpen: 20 });
   await run(...readings("door/", 70), publishOf("leak/cellar", "1"));
@@ -210,7 +210,7 @@ it("an alarm storm that takes all leases does not block another rule", async () 
   expect(texts).toContain(LEAK);
 });
 
-it("a new leader sends what was waiting or in flight", async () => {
+it("a new leader sends the notifications that were waiting or in flight", async () => {
   const { node, run, pass, texts } = await house();
   await run(publishOf("door/a", "1"));
   await pass(2);
@@ -236,7 +236,7 @@ it("a 410 pauses the webhook, and resuming sends what was waiting", async () => 
   expect(texts).toEqual([LEAK]);
 });
 
-it("a webhook with a preset waits for the delay that a 429 specifies", async () => {
+it("a webhook for a notification service waits for the delay that a 429 response specifies", async () => {
   const { run, pass, texts, faults } = await house("telegram");
   faults.of = () => ({ kind: "down", reason: "429", isRateLimited: true, retryAfterMs: 34_000 });
   await run(publishOf("leak/cellar", "1"));
@@ -247,7 +247,7 @@ it("a webhook with a preset waits for the delay that a 429 specifies", async () 
   expect(texts).toEqual([LEAK]);
 });
 
-describe("a webhook without a preset", () => {
+describe("a plain webhook (without a notification service preset)", () => {
   const plain = { preset: undefined, body: "payload" };
 
   it("stays slow after a 429, and still uses the allowed rate", async () => {
@@ -271,7 +271,7 @@ describe("a webhook without a preset", () => {
   });
 
   it.each([{}, { backoffSeconds: [60] }])(
-    "that is failing with the settings %j keeps its order when it is given a preset",
+    "that is failing with the settings %j keeps its alarms in order when it is switched to ntfy",
     async (given) => {
       const { node, run, pass, faults, texts } = await house("ntfy", { ...plain, ...given });
       faults.of = () => ({ kind: "failed", reason: "400" });

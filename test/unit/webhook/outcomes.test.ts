@@ -1,4 +1,4 @@
-/** How each response, and each failure to respond, maps to a push outcome, and which resources the push leaves open. */
+/** Tests the outcome that a webhook request gets for each response or failure, and that it leaves no resources open. */
 import { createServer as createHttpServer } from "node:http";
 import { createServer as createHttpsServer } from "node:https";
 import { Socket } from "node:net";
@@ -18,7 +18,7 @@ const CHUNKED = "HTTP/1.1 200 OK\r\nTransfer-Encoding: chunked\r\n\r\n";
 const LARGE = { message: { ...MESSAGE, payload: Buffer.alloc(16 << 20, "a") } };
 const saying = (kind: string, cause: string) => ({ kind, reason: expect.stringContaining(cause) });
 
-it("a push that is cancelled just as it connects sends nothing", async () => {
+it("a webhook request that is cancelled just as it connects sends nothing", async () => {
   const heard = vi.fn();
   const { url, sockets } = await rawEndpoint(heard);
   const cancel = testSender().sender.send(pushTo(url, { onConnected: () => cancel() }), heard);
@@ -26,7 +26,7 @@ it("a push that is cancelled just as it connects sends nothing", async () => {
   expect(heard).not.toHaveBeenCalled();
 });
 
-describe("a response", () => {
+describe("a webhook endpoint's response", () => {
   it.each([
     ["done", [200, 202, 204, 299]],
     ["down", [429]],
@@ -244,7 +244,7 @@ describe("connections", () => {
     await until(() => sockets.open === 0);
   });
 
-  it("a cancelled push has no outcome, and leaves neither a timer nor a connection", async () => {
+  it("a cancelled request has no outcome, and leaves neither a timer nor a connection", async () => {
     const { url, calls } = await receiver(() => undefined);
     const clock = new ManualClock();
     const { sender, sockets, dialled } = testSender({ clock });

@@ -31,17 +31,20 @@ it.each([
   ["telegram", "bot1:sesame", TELEGRAM],
   ["telegram", "api.telegram.org/bot1%3Asesame/getUpdates", TELEGRAM],
   ["telegram", `${TELEGRAM}?chat_id=7&text=hi&parse_mode=HTML`, TELEGRAM],
-] as const)("%s accepts %j, masks it, and keeps it through an edit", (preset, url, expected) => {
-  const destination = made({
-    url,
-    preset,
-    chat: preset === "telegram" && !url.includes("chat_id") ? "7" : null,
-  });
-  const { to } = describeDestination(destination);
-  expect(urlOf(destination)).toBe(expected);
-  expect(to).not.toMatch(/sesame|events|tk_a/);
-  expect(made({ url: to }, destination)).toBe(destination);
-});
+] as const)(
+  "the %s preset accepts the address %j, masks it, and keeps it through an edit",
+  (preset, url, expected) => {
+    const destination = made({
+      url,
+      preset,
+      chat: preset === "telegram" && !url.includes("chat_id") ? "7" : null,
+    });
+    const { to } = describeDestination(destination);
+    expect(urlOf(destination)).toBe(expected);
+    expect(to).not.toMatch(/sesame|events|tk_a/);
+    expect(made({ url: to }, destination)).toBe(destination);
+  },
+);
 
 it.each([
   ["ntfy", "ntfy.sh", "looks like https://ntfy.sh/YOUR-TOPIC"],
@@ -52,10 +55,13 @@ it.each([
   ["discord", "https://discord.com/channels/1/sesame", "create a webhook"],
   ["telegram", "t.me/sesame_bot", "@BotFather"],
   ["telegram", "1:sesame", "needs a chat id"],
-] as const)("%s refuses %j without quoting it", (preset, url, remedy) => {
-  expect(() => made({ url, preset })).toThrow(remedy);
-  expect(() => made({ url, preset })).not.toThrow("sesame");
-});
+] as const)(
+  "the %s preset refuses the address %j, and the error does not reveal it",
+  (preset, url, remedy) => {
+    expect(() => made({ url, preset })).toThrow(remedy);
+    expect(() => made({ url, preset })).not.toThrow("sesame");
+  },
+);
 
 it("a bare topic name does not switch a self-hosted ntfy to the public server", () => {
   const own = made({ url: "nas.example/a", preset: "ntfy" });
@@ -63,7 +69,7 @@ it("a bare topic name does not switch a self-hosted ntfy to the public server", 
   expect(urlOf(made({ url: "b" }, made({ url: "ntfy.sh/a" }, own)))).toBe("https://ntfy.sh/b");
 });
 
-it("recognises each service's address, and the forms of a Telegram chat", () => {
+it("each notification service is recognised from its address, and each form of a Telegram chat id is accepted", () => {
   expect(PRESET_NAMES.map((name) => presetOfAddress(PRESETS[name].example))).toEqual(PRESET_NAMES);
   expect(["", "a b", "https://notslack.com/a"].map(presetOfAddress)).toEqual([null, null, null]);
   const chats = [" -100 ", "https://t.me/house", "https://web.telegram.org/a/#-100"];

@@ -25,7 +25,7 @@ it("a request is signed, and its webhook-id is the same for retries but unique p
   expect(ids.join("")).toMatch(/^[\w-]+$/);
 });
 
-it("after a rotation, the old secret also signs until the grace period ends", async () => {
+it("after a webhook's secret is rotated, requests are also signed with the old secret until the grace period ends", async () => {
   const { url, calls } = await receiver();
   const clock = new ManualClock(Date.now());
   const { send } = testSender({ clock });

@@ -89,7 +89,7 @@ it("the main process serves connections itself after 3 seconds without a serving
   expect(first.connections).toBe(1);
 });
 
-it("during a connection storm, workers accept directly until their loads become uneven", async () => {
+it("during a connection storm, workers accept connections themselves until their loads become uneven", async () => {
   const { clock, first, second, server, flood } = await stage();
   flood(49);
   clock.advance(1_000);

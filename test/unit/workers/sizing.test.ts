@@ -47,7 +47,7 @@ it.each([
     },
     2,
   ],
-])("reads the CPU quota of %j", (files: Record<string, string>, cores) => {
+])("the container's CPU quota is read from %j", (files: Record<string, string>, cores) => {
   expect(cpuQuota((path) => files[path] ?? "")).toBe(cores);
 });
 
@@ -57,7 +57,7 @@ it("memory is divided evenly between processes, and a heap limit is only ever lo
   expect(heapFlags({ heapBytes: 200 * MIB, totalBytes: 400 * MIB })).toEqual([]);
 });
 
-it("divides the node's admission rate among its workers", () => {
+it("the node's rate limit for new connections is divided among its workers", () => {
   const config = { ...defaultConfig(), workers: 4 };
   expect(workerConfig(config).admissionsPerSecond).toBeNull();
   expect(workerConfig({ ...config, admissionsPerSecond: 10 }).admissionsPerSecond).toBe(2.5);

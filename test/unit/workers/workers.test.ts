@@ -57,7 +57,7 @@ it("startup does not wait for workers that cannot be admitted, and their restart
   expect(end.mock.calls.length).toBe(lines.length - 1);
 });
 
-it("kills a worker that does not stop in time", async () => {
+it("a worker that does not stop in time is killed", async () => {
   const { workers, started, lines, end } = workersThat('process.send({ kind: "serving" })');
   await started;
   await workers.stop();

@@ -19,7 +19,7 @@ const START_MS_MAX = 60_000;
 /** A dead proxy that blocks external requests, because Firefox contacts Mozilla at every start. */
 const NOWHERE = { host: "127.0.0.1", port: 9 } as const;
 
-/** The tests use self-signed certificates (W3C WebDriver 2, section 7). */
+/** Makes the browser accept the tests' self-signed certificates (W3C WebDriver 2, section 7). */
 const CAPABILITIES = { acceptInsecureCerts: true } as const;
 
 interface Started {

@@ -1,4 +1,4 @@
-/** Kubernetes without machines: the real etcd, API server and controllers, on loopback. Pods are run by kubelet.ts. */
+/** Runs the real etcd, Kubernetes API server and controllers on loopback, without worker machines. kubelet.ts runs the pods. */
 import { type ChildProcess, spawn } from "node:child_process";
 import { generateKeyPairSync, randomUUID } from "node:crypto";
 import { once } from "node:events";

@@ -151,7 +151,7 @@ export class Kubelet {
         target: { name: this.#namespace },
       });
     } catch {
-      // The pod stays pending while its claim is missing, or it was deleted in the meantime.
+      // Scheduling failed, because the pod's volume claim is still missing or the pod was deleted meanwhile.
       return undefined;
     }
     const running = new RunningPod(this, pod);

@@ -41,7 +41,7 @@ export class Network {
     await ip(`link delete ${this.#bridge}`);
   }
 
-  /** Both ranges are reserved for tests (RFC 2544 and RFC 5180). */
+  /** Allocates an address from a range that is reserved for tests (RFC 2544 for IPv4, RFC 5180 for IPv6). */
   #allocate(family: IpFamily): { readonly address: string; readonly options: string } {
     this.#hosts += 1;
     const address =

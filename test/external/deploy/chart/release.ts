@@ -1,4 +1,4 @@
-/** A Helm release in a namespace of its own, and the terminal of its operator. */
+/** Manages a Helm release in its own namespace, and runs an operator's commands against it. */
 import { exec } from "node:child_process";
 import { mkdirSync, symlinkSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
@@ -8,7 +8,7 @@ import { repositoryRoot } from "../../../../load/lib/paths.js";
 import { waitUntil } from "../../../../load/lib/support.js";
 import { Kubelet } from "./kubelet.js";
 
-/** Longer than the timeout of `helm --wait`, whose error says what it waits for. */
+/** The timeout of a command. It exceeds that of `helm --wait`, so that Helm's more helpful error comes first. */
 const TIMEOUT_MS = 360_000;
 const KUBECTL_EXEC = /kubectl exec (?:-i )?(\S+) --/g;
 
@@ -41,7 +41,7 @@ export class Release {
     writeFileSync(join(this.directory, "my-values.yaml"), stringify(this.#values));
   }
 
-  /** Runs command lines, and returns the last one's output. `kubectl exec` would need a real kubelet. */
+  /** Runs command lines, and returns the last one's output. `kubectl exec` is emulated, because it needs a real kubelet. */
   async type(...commands: readonly string[]): Promise<string> {
     const { api, pods } = this.kubelet;
     const options = { cwd: this.directory, env: api.environment(this.#namespace), timeout: TIMEOUT_MS };

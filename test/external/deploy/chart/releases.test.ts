@@ -117,7 +117,7 @@ async function expectRefusal(release: Release, command: string, reason: string):
   expect(release.serving(0, 1, 2)).toEqual(before);
 }
 
-/** Also checks the manual's way to continue after a refused rollback. */
+/** Checks that a rollback is refused, and that the manual's recovery step (rolling back to the last revision) works. */
 async function expectRefusedRollback(release: Release, revision: number, reason: string): Promise<void> {
   const { version } = JSON.parse(await release.type("helm status jangada --output json"));
   await expectRefusal(release, `helm rollback jangada ${revision}`, reason);
@@ -269,7 +269,7 @@ describe.concurrent("one member with IPv6, TLS, http-hosts and a worker", () => 
     await release.type(
       ...commandsOf(PAGE, "TLS and edges").map((line) => line.replaceAll(".default.", ".growing.")),
     );
-    // Nothing here would give a load balancer the address that Helm waits for.
+    // Use a NodePort, because this test cluster cannot give a load balancer an address, and Helm would wait for one.
     release.set({
       ...TLS_VALUES,
       members: 1,

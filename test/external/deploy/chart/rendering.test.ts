@@ -1,4 +1,4 @@
-/** The chart as Helm lints and renders it, without a cluster. releases.test.ts runs it. */
+/** Tests how Helm lints and renders the chart, without a cluster. releases.test.ts installs the chart. */
 import { execFileSync } from "node:child_process";
 import { cpSync, mkdirSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
@@ -36,7 +36,7 @@ const EVERYTHING = {
   podMonitor: { enabled: true, interval: "30s", labels: { release: "prometheus" } },
   extraEnv: [{ name: "TZ", value: "UTC" }],
 };
-/** The chart sets these itself, or its probes and Services rely on their defaults. */
+/** The node settings that users cannot set, because the chart sets them itself or relies on their defaults. */
 const NOT_OFFERED =
   `node-id single-node data-dir host mqtt-port http-port allow-anonymous tls-cert tls-key tls-client-ca auto-replace max-cluster-version
   mqtts-port https-port initial-cluster join learner edge-of peer-host peer-port peer-advertise cluster-secret-file
@@ -68,7 +68,7 @@ function environmentOf({ spec }: Rendered): Record<string, string> {
   return { JANGADA_DATA_DIR: "/data", JANGADA_HOST: "0.0.0.0", ...Object.fromEntries(variables) };
 }
 
-/** Runs a member's command up to the start of the node. `idOnVolume` is that of a node which has run there. */
+/** Returns the configuration that a member's pod would start with. `idOnVolume` is the node id already on its volume. */
 function configOf(objects: readonly Rendered[], ordinal: number, idOnVolume?: string) {
   const root = temporaryDirectory("pod");
   onTestFinished(() => removeDirectory(root));
@@ -93,7 +93,7 @@ function configOf(objects: readonly Rendered[], ordinal: number, idOnVolume?: st
   return config;
 }
 
-it("has the package's version, as the recipes' images have", () => {
+it("the Helm chart and the images in the Kubernetes recipes have the same version as the npm package", () => {
   expect(parse(readText(`${CHART}/Chart.yaml`))).toMatchObject({
     name: "jangada",
     version,
@@ -111,21 +111,27 @@ it.each([
   ["1.35.0", true],
   ["1.35.3-eks-1234", true],
   ["1.35.4-gke.100", false],
-])("on Kubernetes %s, the notes warn that a broken pod is not replaced: %s", (kubeVersion, warns) => {
-  // Helm prints the notes only when it installs, and then takes the version from a cluster. So render them as an object.
-  const chart = join(directory, kubeVersion);
-  cpSync(CHART, chart, { recursive: true });
-  const notes = readText(`${CHART}/templates/NOTES.txt`);
-  writeFileSync(join(chart, "templates/notes.yaml"), `text: {{ tpl ${JSON.stringify(notes)} . | toJson }}`);
-  const rendered = helm("template jangada --show-only templates/notes.yaml", {}, kubeVersion, chart);
-  expect(parse(rendered).text.includes("replaces no pod while one is not ready")).toBe(warns);
-});
+])(
+  "on Kubernetes %s, whether the install notes warn that a broken pod is not replaced: %s",
+  (kubeVersion, warns) => {
+    // Helm prints NOTES.txt only during an install, which needs a cluster. So the test renders it as an ordinary template.
+    const chart = join(directory, kubeVersion);
+    cpSync(CHART, chart, { recursive: true });
+    const notes = readText(`${CHART}/templates/NOTES.txt`);
+    writeFileSync(join(chart, "templates/notes.yaml"), `text: {{ tpl ${JSON.stringify(notes)} . | toJson }}`);
+    const rendered = helm("template jangada --show-only templates/notes.yaml", {}, kubeVersion, chart);
+    expect(parse(rendered).text.includes("replaces no pod while one is not ready")).toBe(warns);
+  },
+);
 
-it.each([{}, { members: 1, admin: { enabled: false } }, EVERYTHING])("passes helm lint (%#)", (values) => {
-  expect(helm("lint --strict", values)).toContain("0 chart(s) failed");
-});
+it.each([{}, { members: 1, admin: { enabled: false } }, EVERYTHING])(
+  "the chart passes helm lint (case %#)",
+  (values) => {
+    expect(helm("lint --strict", values)).toContain("0 chart(s) failed");
+  },
+);
 
-it("lists every node setting in values.schema.json, except those that the chart controls", () => {
+it("values.schema.json lists every node setting, except those that the chart sets itself", () => {
   const offered = Object.keys(
     JSON.parse(readText(`${CHART}/values.schema.json`)).properties.settings.properties,
   );
@@ -160,7 +166,7 @@ describe("a member", () => {
     });
   });
 
-  it("that has replaced itself keeps its first id, unless autoReplace is off", () => {
+  it("that took a new id after replacing itself is configured with its original id, unless autoReplace is off", () => {
     expect(configOf(render(), 1, "2002")).toMatchObject({ nodeId: "2", joinUrl: null, autoReplace: true });
     expect(configOf(render({ members: 1 }), 0, "1001")).toMatchObject({ nodeId: "1001", autoReplace: false });
     const joinAs = { "pod-1": 4 };
@@ -171,7 +177,7 @@ describe("a member", () => {
     });
   });
 
-  it("leaves /tmp and the settings file to values that name their own", () => {
+  it("uses the /tmp mount and the settings file from the chart's values instead of the defaults", () => {
     const objects = render({
       extraEnv: [{ name: "JANGADA_CONFIG", value: "/own.yaml" }],
       extraVolumeMounts: [{ name: "own", mountPath: "/tmp" }],
@@ -191,7 +197,7 @@ describe("a member", () => {
     });
   });
 
-  it("joins as the node of joinAs, and stays that node without it", () => {
+  it("joins with the node id given in joinAs, and keeps that id after joinAs is removed", () => {
     const [before, after] = [render(), render({ joinAs: { "pod-1": 4 } })];
     const joined = {
       nodeId: "4",
@@ -204,7 +210,7 @@ describe("a member", () => {
   });
 });
 
-it("passes the settings unchanged, and TLS, to members and edges", () => {
+it("the chart passes the node settings and TLS on to both members and edges", () => {
   const objects = render(EVERYTHING);
   const edges = find(objects, "Deployment");
   const edge = loadConfig({ argv: [], environment: environmentOf(edges), readFile: () => "" });
@@ -221,16 +227,16 @@ it("passes the settings unchanged, and TLS, to members and edges", () => {
   expect(JSON.stringify(edges)).not.toContain("jangada-admin");
 });
 
-it("renders the same objects each time if the user supplies the Secrets", () => {
+it("the chart renders the same objects each time if the user supplies the Secrets", () => {
   const values = { clusterSecret: { existingSecret: "ours" }, admin: { existingSecret: "ours" } };
   expect(render(values)).toEqual(render(values));
 });
 
-it("needs no Role without the upgrade check", () => {
+it("the chart creates no Role, Job or ServiceAccount when the upgrade check is off", () => {
   expect(render({ upgradeCheck: false }).filter(({ kind }) => /Role|Job|Account/.test(kind))).toEqual([]);
 });
 
-it("omits user and group ids that are set to null, as OpenShift requires", () => {
+it("the chart omits user and group ids that are set to null, as OpenShift requires", () => {
   const objects = render({ podSecurityContext: { runAsUser: null, runAsGroup: null, fsGroup: null } });
   const keys = Object.keys(find(objects, "StatefulSet").spec.template.spec.securityContext);
   expect(keys).toEqual(["fsGroupChangePolicy", "runAsNonRoot", "seccompProfile"]);

@@ -26,7 +26,7 @@ import type { Kubelet } from "./kubelet.js";
 import type { Pod, Probe, Variable, Volume } from "./objects.js";
 
 const RESTART_MS = 10_000;
-/** Readiness is reported as this old, so that the tests do not wait for `minReadySeconds`. */
+/** A pod's readiness is backdated by this much, so that the tests do not wait for `minReadySeconds`. */
 const BACKDATED_MS = 60_000;
 
 /** Kubernetes turns $$ into $. */

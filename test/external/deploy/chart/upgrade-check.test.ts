@@ -88,7 +88,7 @@ async function check(pods: readonly Pod[], options: Options = {}): Promise<strin
   });
 }
 
-/** Starts a mock member that reports this tolerance. Without one, it responds like release 1.1.0. */
+/** Starts a mock member that reports how many failures the cluster tolerates. Without a number, it acts like release 1.1.0. */
 function mockMember(failures?: number): Promise<number> {
   const tolerance = failures === undefined ? undefined : { failures, needed: [], summary: "The summary." };
   return listen(createHttpServer((_request, response) => response.end(JSON.stringify({ tolerance }))));
@@ -113,18 +113,21 @@ describe("a rolling restart", () => {
     ["five members, with one down and another fault", "doooo", 0, NOT_TOLERATED],
     ["three healthy members of release 1.1.0", "ooo", undefined, ALLOWED],
     ["three members of release 1.1.0, whose broken one comes last", "doo", undefined, `${POD_0_DOWN} See`],
-  ])("of %s (%s, tolerance %s) gives: %s", async (_title, states, failures, expected) => {
-    const port = await mockMember(failures);
-    const pods = [...states].map((state) => ({ port, isReady: state !== "d", isOutdated: state !== "u" }));
-    expect(await check(pods)).toContain(expected);
-  });
+  ])(
+    "of %s (pod states %s, %s failures tolerated) gets the upgrade check's verdict: %s",
+    async (_title, states, failures, expected) => {
+      const port = await mockMember(failures);
+      const pods = [...states].map((state) => ({ port, isReady: state !== "d", isOutdated: state !== "u" }));
+      expect(await check(pods)).toContain(expected);
+    },
+  );
 
-  it("uses the tolerance of an updated member if the others report none", async () => {
+  it("is refused if an updated member reports that no failure is tolerated, and the older members report nothing", async () => {
     const [old, updated] = [{ port: await mockMember() }, { port: await mockMember(0), isOutdated: false }];
     expect(await check([old, old, updated])).toContain(NOT_TOLERATED);
   });
 
-  it("is not checked with pauseUpdates, which restarts nothing", async () => {
+  it("is not checked when pauseUpdates is set, because no pod restarts", async () => {
     const pod = { port: await mockMember(0) };
     expect(await check([{ ...pod, isReady: false }, pod, pod], { isRolling: false })).toBe(ALLOWED);
   });
@@ -138,7 +141,7 @@ describe("an API server with an IPv6 address", () => {
     tls.checkServerIdentity = (host, certificate) => check(host.includes(":") ? "" : host, certificate);
   }`;
 
-  it("is accepted by a Node that cannot verify such an address", async () => {
+  it("is accepted by the upgrade check, even on a Node.js version that cannot verify IPv6 certificates", async () => {
     expect(await check([{ port: await mockMember(0) }], { apiHost: "::1", preamble })).toBe(ALLOWED);
   });
 
@@ -166,7 +169,7 @@ class SeparableTestbed extends LoopbackTestbed {
   }
 }
 
-it("refuses to restart real members while the link between the two ready followers is broken", async () => {
+it("the upgrade check refuses a restart of real members while the two followers cannot reach each other", async () => {
   const folder = testDirectory("members");
   const secretFile = join(folder, "secret");
   writeFileSync(secretFile, SECRET, { mode: 0o600 });
