@@ -333,7 +333,7 @@ describe("a snapshot that was found damaged", () => {
   });
 });
 
-describe("a snapshot that holds disk space for data that the state has dropped", () => {
+describe("a snapshot that wastes disk space on deleted data", () => {
   /** Marks the newest snapshot as holding data that the state has dropped. */
   function letGo(): void {
     const outgrown = snapshots.latest();

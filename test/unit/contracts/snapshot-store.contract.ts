@@ -111,11 +111,11 @@ export function describeSnapshotStore(name: string, createPlace: () => Promise<S
       expect(await contentOf((await again()).latest()!)).toEqual({ state: "at 9" });
     });
 
-    describe("hold()", () => {
+    describe("a reader's reference to a snapshot, taken with hold()", () => {
       const make = (store: SnapshotStore, index: number): Promise<SnapshotSource> =>
         store.create(marker(index, 1), (sink) => sink.write("state", Buffer.from(`at ${index}`)));
 
-      it("returns the newest snapshot, or null if there is none", async () => {
+      it("points to the newest snapshot, or is null if there is none", async () => {
         const { store } = await start();
         expect(store.hold()).toBeNull();
         await make(store, 3);
@@ -147,7 +147,7 @@ export function describeSnapshotStore(name: string, createPlace: () => Promise<S
         expect(await contentOf(store.latest()!)).toEqual({ state: "at 9" });
       });
 
-      it("does not cause the newest snapshot to be removed on release", async () => {
+      it("can be released without removing the newest snapshot", async () => {
         const { store, again } = await start();
         await make(store, 3);
         for (let nth = 0; nth < 3; nth += 1) store.hold()?.release();
@@ -156,7 +156,7 @@ export function describeSnapshotStore(name: string, createPlace: () => Promise<S
         expect((await again()).latest()?.meta.index).toBe(5);
       });
 
-      it("does not outlive the process: after a restart, the newest snapshot is used", async () => {
+      it("does not survive a restart, after which the newest snapshot is used", async () => {
         const { store, again } = await start();
         await make(store, 3);
         store.hold();

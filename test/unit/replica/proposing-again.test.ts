@@ -180,7 +180,7 @@ describe("a submitter whose proposals can be lost", () => {
     expect(proposedAgainMs(600)).toEqual([50]);
   });
 
-  test("holds commands while there is no leader, and proposes them when there is one", () => {
+  test("queues commands while there is no leader, and proposes them once there is one", () => {
     hasLeader = false;
     submit("a");
     submit("b");
