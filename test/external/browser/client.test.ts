@@ -117,7 +117,7 @@ it("when BroadcastChannel is blocked, each tab opens its own connection", async 
   for (const tab of tabs) await expect.poll(() => textsIn(tab)).toEqual(["1"]);
 });
 
-it("a cross-origin page receives a topic's last two messages, with and without a ticket", async () => {
+it("a cross-origin page receives a topic's last two messages, with and without a ticket (a signed URL)", async () => {
   await client.publishBatch("answer", ["1", "2", "3"], { end: true, retain: true });
   const ticket = await client.createTicket("answer");
   const tab = await openTab("answer", { last: 2, retained: true, presence: "reading/1" });

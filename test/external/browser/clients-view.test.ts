@@ -157,24 +157,27 @@ it.each([
   ["refused", { client: "shelly-plug-7C87CE" }, ".diagnosis", "does not exist"],
   ["long", { client: HOSTILE }, ".client-events", "It connected."],
   ["unknown", { client: "garage-door" }, "tbody", "unknown user"],
-])("the %s view passes axe, and fits a desktop and a phone window", async (name, query, selector, text) => {
-  await open(query);
-  await shows(selector, text);
-  for (const [size, colorScheme] of [
-    [DESK, "light"],
-    [PHONE, "dark"],
-  ] as const) {
-    await page.setViewportSize(size);
-    await page.emulateMedia({ colorScheme });
-    await page.screenshot({ path: join(PICTURES, `clients-${name}-${size.width}.png`), fullPage: true });
-    expect([await brokenRules(page), await pixelsTooWide(page), await wrappedCells(page)]).toEqual([
-      [],
-      0,
-      [],
-    ]);
-  }
-  expect(said).toEqual([]);
-});
+])(
+  "the %s view passes the accessibility checks, and fits a desktop and a phone window",
+  async (name, query, selector, text) => {
+    await open(query);
+    await shows(selector, text);
+    for (const [size, colorScheme] of [
+      [DESK, "light"],
+      [PHONE, "dark"],
+    ] as const) {
+      await page.setViewportSize(size);
+      await page.emulateMedia({ colorScheme });
+      await page.screenshot({ path: join(PICTURES, `clients-${name}-${size.width}.png`), fullPage: true });
+      expect([await brokenRules(page), await pixelsTooWide(page), await wrappedCells(page)]).toEqual([
+        [],
+        0,
+        [],
+      ]);
+    }
+    expect(said).toEqual([]);
+  },
+);
 
 it("a reader of $SYS sees no action buttons, and only the topics that their grants allow", async () => {
   const watcher = await root.addUser("watcher");

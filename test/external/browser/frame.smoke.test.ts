@@ -70,21 +70,24 @@ const LOADED = {
   access: "This node is open",
 };
 
-it.each(VIEWS)("the %s tab passes axe, and fits a desktop and a phone window", async (view) => {
-  await open(view);
-  await expect.poll(() => page.locator("main").textContent(), PATIENCE).toContain(LOADED[view]);
-  for (const [size, colorScheme] of [
-    [DESK, "light"],
-    [PHONE, "dark"],
-  ] as const) {
-    await page.setViewportSize(size);
-    await page.emulateMedia({ colorScheme });
-    expect(await brokenRules(page)).toEqual([]);
-    expect(await pixelsTooWide(page)).toBe(0);
-    expect(await wrappedCells(page)).toEqual([]);
-  }
-  expect(said).toEqual([]);
-});
+it.each(VIEWS)(
+  "the %s tab passes the accessibility checks, and fits a desktop and a phone window",
+  async (view) => {
+    await open(view);
+    await expect.poll(() => page.locator("main").textContent(), PATIENCE).toContain(LOADED[view]);
+    for (const [size, colorScheme] of [
+      [DESK, "light"],
+      [PHONE, "dark"],
+    ] as const) {
+      await page.setViewportSize(size);
+      await page.emulateMedia({ colorScheme });
+      expect(await brokenRules(page)).toEqual([]);
+      expect(await pixelsTooWide(page)).toBe(0);
+      expect(await wrappedCells(page)).toEqual([]);
+    }
+    expect(said).toEqual([]);
+  },
+);
 
 it("the dashboard opens on Topics, and URLs of older releases lead to the matching tabs", async () => {
   for (const [address, tab, text] of [

@@ -45,7 +45,7 @@ it("the app shows who is online and each user's own notifications, with and with
   await online(ana).toEqual(["ana"]);
 });
 
-it("the guide's other commands announce a presence and create a ticket", async () => {
+it("the commands of the live pages guide announce a user as online, and create a signed stream URL", async () => {
   const others = commandsIn(GUIDE).filter(({ section }) => section !== APP && section !== PRIVATE);
   expect(others.map(({ section }) => section)).toEqual(["Creating a ticket", "Announcing presence"]);
   const [ticket = "", hold] = others.map(({ text }) => text);

@@ -108,7 +108,7 @@ it("when the tab that owns the shared connection enters the back/forward cache, 
   await textsIn(leader).toEqual(["before", "meanwhile"]);
 });
 
-it("a cross-site stream with a ticket resumes after the browser was offline, without repeating retained messages", async () => {
+it("a cross-site stream with a signed URL resumes after the browser was offline, without repeating retained messages", async () => {
   await client.publish("offline", "retained", { retain: true });
   const { url } = await client.createTicket("offline");
   const page = await autoClose(browser.newPage());

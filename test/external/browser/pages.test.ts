@@ -42,7 +42,7 @@ describe.each([
     await page.emulateMedia({ colorScheme });
   });
 
-  it("the chat page passes axe and fits the window, before and after joining", async () => {
+  it("the chat page passes the accessibility checks and fits the window, before and after joining", async () => {
     await page.goto(addressOf("/chat#sala"));
     // Clear the stored name, because a returning user skips the form.
     await page.evaluate("localStorage.clear()");

@@ -344,7 +344,7 @@ describe.each([
   ["on a desktop", DESK, "light"],
   ["on a phone", PHONE, "dark"],
 ] as const)("%s", (_, size, colorScheme) => {
-  it("markup in topic names and payloads is shown as text, fits the window and passes axe", async () => {
+  it("markup in topic names and payloads is shown as text, without breaking the layout or accessibility", async () => {
     const tag = "<img src=x onerror=alert(1)>";
     const topic = `${colorScheme}/${tag}/../a b%2F?&=/`.padEnd(90, "x");
     for (const n of [1, 2]) {

@@ -121,7 +121,7 @@ it("a dead letter that is sent again (redriven) reaches a worker, and the list t
   expect(said).toEqual([]);
 });
 
-it("a failing job can be retried at once, and single dead letters can be redriven or discarded", async () => {
+it("a failing job can be retried at once, and a single dead letter can be sent again or discarded", async () => {
   for (const n of [1, 2, 3]) await bury("single", "single", { n }, `reason ${n}`);
   await ask("PATCH", "/consumers/single", { maxAttempts: 2, backoffSeconds: [3_600] });
   await client.publish("single", "late");

@@ -1,4 +1,4 @@
-/** How each proxy handles a node that is frozen with SIGSTOP, as docs/operations/deploying.md describes it. */
+/** Tests how each proxy handles a node that is frozen with SIGSTOP, as docs/operations/deploying.md describes it. */
 import { join } from "node:path";
 import { connectAsync } from "mqtt";
 import { afterAll, beforeAll, expect, it, onTestFinished } from "vitest";

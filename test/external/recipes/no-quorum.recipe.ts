@@ -1,4 +1,4 @@
-/** The proxies during a loss of quorum. Of the three nodes behind each, one is down, one is starting, and one is running. */
+/** Tests the proxies during a loss of quorum. Of the three nodes behind each, one is down, one is starting, and one is running. */
 import { readFileSync } from "node:fs";
 import { request as httpRequest } from "node:http";
 import { request as httpsRequest } from "node:https";

@@ -26,7 +26,7 @@ afterAll(async () => {
 });
 
 it.for(PROXY_NAMES)(
-  "a ticket issued through %s has the proxy's address, and is not logged",
+  "a signed stream URL that is issued through %s has the proxy's address, and is not logged",
   async (name, context) => {
     const { address } = stage.front(name, "one", context);
     for (const home of [`http://${address}`, `http://${address}/jangada`]) {

@@ -1,4 +1,4 @@
-/** The examples of docs/web/clients.md, installed and run by the page's own commands, each against a node of its own. Only the ports are changed. */
+/** Installs and runs each example of docs/web/clients.md with the page's own commands. Only the ports are changed. */
 import { mkdir, writeFile } from "node:fs/promises";
 import { dirname, join } from "node:path";
 import { expect, it, vi } from "vitest";
@@ -35,7 +35,7 @@ async function expectBothWays(
   await vi.waitFor(async () => expect(await shown()).toContain("room/2 <b>100%s</b>"), PATIENCE);
 }
 
-it("every example in docs/clients.md is either run by these tests or marked as not run", () => {
+it("every example in docs/web/clients.md is either run by these tests or marked as not run", () => {
   const otherSections = [
     "Authentication",
     "Keep-alive",

@@ -1,4 +1,4 @@
-/** The occurrences of cron expressions, compared with the local wall-clock time sampled every quarter of an hour. */
+/** Tests the occurrences of cron expressions, compared with the local wall-clock time sampled every quarter of an hour. */
 import { expect, it } from "vitest";
 import { nextOccurrence, warningOfCron } from "../../../src/services/schedules/cron.js";
 import { sample } from "../../support/effort.js";

@@ -148,7 +148,7 @@ it("5,000 due schedules are published in ordered batches, with another user's sc
   expect([of("other")[0]?.position, node.proposals]).toEqual([1_024, 5]);
 });
 
-it("a schedule skips occurrences while it lacks permission, and ends when its user is removed", () => {
+it("a schedule skips its runs while its user lacks permission, and ends when that user is removed", () => {
   const { clock, driver, apply, secondsOf } = leading(
     ...manyOfAnn(1, 1_000),
     change(revoke("@everyone", "write", "#")),

@@ -1,4 +1,4 @@
-/** Claims from common identity providers, parsed with the settings that docs/security/tokens.md gives for each. */
+/** Tests claims from common identity providers, parsed with the settings that docs/security/tokens.md gives for each. */
 import { expect, it } from "vitest";
 import { readText } from "../../tidy/source.js";
 import { RSA } from "./provider.js";

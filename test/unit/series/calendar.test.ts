@@ -7,7 +7,7 @@ import { LocalTime } from "../../../src/store/series/local-time.js";
 const [HOUR_MS, DAY_MS] = [3_600_000, 86_400_000];
 const localIn = (zone: string) => new LocalTime(zoneNamed(zone));
 
-/** Days on which the clocks change at 3:00, at midnight in both directions, by half an hour, by a whole day, or not at all. */
+/** These are days on which a zone's clocks change in an unusual way (at midnight, by half an hour, by a day), and ordinary ones. */
 const CHANGES = [
   ["Europe/Berlin", "2026-03-29"],
   ["Europe/Berlin", "2026-10-25"],

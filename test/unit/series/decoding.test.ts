@@ -25,7 +25,7 @@ it("the fast field decoder matches the general one, also for malformed or trunca
   fc.assert(property, { numRuns: 2_000 });
 });
 
-it("parseDeviceTime handles every precision, decimal mark and offset format", () => {
+it("the parser of device timestamps handles every precision, decimal separator and offset format", () => {
   const offsets = { "": 0, Z: 0, " utc": 0, "+02": 120, "-0330": -210, " +05:45": 345 };
   const precisions = fc.constantFrom([16, 60_000], [19, 1_000], [21, 100], [23, 1], [26, 1]);
   const times = fc.integer({ min: 2e11, max: 5e12 });

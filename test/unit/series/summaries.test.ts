@@ -1,4 +1,4 @@
-/** When summaries are built, used and removed. line.test.ts checks their results on random data. */
+/** Tests when summaries are built, used and removed. line.test.ts checks their results on random data. */
 import { expect, it, vi } from "vitest";
 import { parseCondition } from "../../../src/base/fields/syntax.js";
 import { importedTopicOf } from "../../../src/base/topic-names/imported-topic.js";

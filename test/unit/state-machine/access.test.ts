@@ -1,4 +1,4 @@
-/** Access changes in the state machine: their effect on sessions, their limits and their stored records. */
+/** Tests access changes in the state machine: their effect on sessions, their limits and their stored records. */
 
 import { expect, it } from "vitest";
 import type { AccessChange } from "../../../src/base/access/model.js";

@@ -1,4 +1,4 @@
-/** The CPU cost of alarms with many rules and many topics. */
+/** Tests the CPU cost of alarms with many rules and many topics. */
 import fc from "fast-check";
 import { expect, it, vi } from "vitest";
 import { parseCondition } from "../../../src/base/fields/syntax.js";

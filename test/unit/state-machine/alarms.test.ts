@@ -1,4 +1,4 @@
-/** Alarms in the state machine. A name in parentheses is a public bug report about the same problem in another system. */
+/** Tests alarms in the state machine. A name in parentheses is a public bug report about the same problem in another system. */
 
 import { describe, expect, it } from "vitest";
 import { decodeEnvelope } from "../../../src/commands/decode.js";

@@ -1,4 +1,4 @@
-/** The mapping from log time to dates, after common kinds of wall-clock error. */
+/** Tests the mapping from log time to dates, after common kinds of wall-clock error. */
 import fc from "fast-check";
 import { expect, it } from "vitest";
 import { RecordBatch } from "../../../src/state-machine/records/record-batch.js";

@@ -1,4 +1,4 @@
-/** How a wall-clock correction affects delayed publishes, from cluster version 8. */
+/** Tests how a wall-clock correction affects delayed publishes, from cluster version 8. */
 import { expect, it } from "vitest";
 import { decodeEnvelope } from "../../../src/commands/decode.js";
 import type { Command } from "../../../src/state-machine/command.js";

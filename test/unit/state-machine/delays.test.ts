@@ -1,4 +1,4 @@
-/** Delayed publishes in the state machine, from cluster version 6. */
+/** Tests delayed publishes in the state machine, from cluster version 6. */
 
 import fc from "fast-check";
 import { describe, expect, it } from "vitest";
@@ -96,7 +96,7 @@ it("a delayed message can be replaced or cancelled by topic and key until it is 
   expect(appended(late)).toMatchObject([{ payload: Buffer.from("renewed") }]);
 });
 
-it("a backlog of due messages is spread over several envelopes, without splitting a batch", () => {
+it("a backlog of due messages is published over several log entries, without splitting one publish's messages", () => {
   const driver = started();
   driver.apply(
     ...Array.from({ length: 4_000 }, (_, n) => delayOf("t", `${n}`)),

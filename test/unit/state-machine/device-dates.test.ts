@@ -1,4 +1,4 @@
-/** The calendar arithmetic with which alarms parse timestamps, because the state machine may not use `Date`. */
+/** Tests the calendar arithmetic with which alarms parse timestamps, because the state machine may not use `Date`. */
 import { expect, it } from "vitest";
 import { parseDeviceTime } from "../../../common/device-time.js";
 

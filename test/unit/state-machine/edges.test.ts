@@ -1,4 +1,4 @@
-/** Edges in the replicated state: a member admits them, and they are removed when they are declared down. */
+/** Tests edges in the replicated state: a member admits them, and they are removed when they are declared down. */
 import { describe, expect, it } from "vitest";
 import type { Command } from "../../../src/state-machine/command.js";
 import type { Applied } from "../../../src/state-machine/effects.js";

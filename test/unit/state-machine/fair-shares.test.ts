@@ -1,4 +1,4 @@
-/** Per-user accounting in the state machine, and which user's data is dropped at a limit. */
+/** Tests per-user accounting in the state machine, and which user's data is dropped at a limit. */
 
 import { readFileSync } from "node:fs";
 import fc from "fast-check";

@@ -1,4 +1,4 @@
-/** The table of features: what is derived from a command's declaration, and rules that the compiler cannot check. */
+/** Tests the table of features: what is derived from a command's declaration, and rules that the compiler cannot check. */
 import { readdirSync, readFileSync } from "node:fs";
 import fc from "fast-check";
 import { describe, expect, it } from "vitest";

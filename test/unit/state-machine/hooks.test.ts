@@ -1,4 +1,4 @@
-/** The order of the features' hooks, and what the compiler requires of them. */
+/** Tests the order of the features' hooks, and what the compiler requires of them. */
 import { expect, expectTypeOf, it } from "vitest";
 import { ALARMS } from "../../../src/state-machine/alarms/rules/feature.js";
 import { CONSUMERS } from "../../../src/state-machine/consumers/rules/feature.js";

@@ -1,4 +1,4 @@
-/** Idempotency keys: a repeat gets the first result, a different request is rejected, and an expired key can be reused. */
+/** Tests idempotency keys: a repeat gets the first result, a different request is rejected, and an expired key can be reused. */
 import { describe, expect, it } from "vitest";
 import type { Command } from "../../../src/state-machine/command.js";
 import { publishOf } from "../commands/arbitrary-command.js";
@@ -28,7 +28,7 @@ describe("an idempotency key", () => {
     expect(driver.machine.head).toBe(4);
   });
 
-  it("detects repeats and conflicts within one envelope", () => {
+  it("detects repeats and conflicts within one batch of commands", () => {
     const applied = new Driver().apply(keyed("a", "k"), keyed("a", "k"), keyed("a", "k", "other"));
     expect(applied.results).toEqual([isNew, expect.objectContaining({ replayed: true }), conflict]);
     expect(appended(applied)).toHaveLength(1);
@@ -96,7 +96,7 @@ describe("the table of idempotency keys", () => {
     expect(driver.result(keyed("a", "2"))).toEqual(isNew);
   });
 
-  it("removes many expired keys over several envelopes, but treats them as expired at once", () => {
+  it("removes many expired keys over several log entries, but treats them as expired at once", () => {
     const driver = new Driver({ idempotencyAgeMs: AGE_MS });
     const keys = Array.from({ length: 1200 }, (_, i) => keyed("a", `k${i}`));
     driver.apply(...keys);

@@ -1,4 +1,4 @@
-/** The commands that store imported readings and guard their budget. */
+/** Tests the commands that store imported readings, and those that protect the disk quota for imports. */
 import { expect, it } from "vitest";
 import { importedTopicOf } from "../../../src/base/topic-names/imported-topic.js";
 import { isTopicFilter } from "../../../src/base/topic-names/topic-name.js";

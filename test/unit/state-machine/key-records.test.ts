@@ -1,4 +1,4 @@
-/** The record keys under which idempotency keys are stored, and their effect on the size of the state file. */
+/** Tests the record keys under which idempotency keys are stored, and their effect on the size of the state file. */
 import { mkdtempSync, rmSync, statSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";

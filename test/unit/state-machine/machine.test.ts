@@ -1,4 +1,4 @@
-/** The state machine's basic commands: the result, the state change and the effects of each. */
+/** Tests the state machine's basic commands: the result, the state change and the effects of each. */
 import { describe, expect, it } from "vitest";
 import type { Command, CreateTopicCommand } from "../../../src/state-machine/command.js";
 import { Machine } from "../../../src/state-machine/machine.js";

@@ -1,4 +1,4 @@
-/** Nodes in the replicated state: what happens to their connections when they start or are declared down. */
+/** Tests nodes in the replicated state: what happens to their connections when they start or are declared down. */
 import { describe, expect, it } from "vitest";
 import { publishOf } from "../commands/arbitrary-command.js";
 import { Driver, story } from "./driver.js";

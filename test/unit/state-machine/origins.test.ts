@@ -1,4 +1,4 @@
-/** Exactly-once proposals: which of a series of proposals are applied. */
+/** Tests that each proposal is applied exactly once, even if it is repeated or arrives out of order. */
 import { describe, expect, it } from "vitest";
 import { Machine } from "../../../src/state-machine/machine.js";
 import { publishOf } from "../commands/arbitrary-command.js";

@@ -1,4 +1,4 @@
-/** A session's delivery progress and the packet identifiers of its publishes: the state that acknowledgements change. */
+/** Tests a session's delivery progress and the packet identifiers of its publishes: the state that acknowledgements change. */
 import { describe, expect, it } from "vitest";
 import type { Command, SessionProgress } from "../../../src/state-machine/command.js";
 import { publishOf } from "../commands/arbitrary-command.js";

@@ -1,4 +1,4 @@
-/** Retention rules in the state machine: validation, precedence, full budgets, and stored formats. */
+/** Tests retention rules in the state machine: validation, precedence, full disk quotas, and stored formats. */
 import { describe, expect, it } from "vitest";
 import { limits } from "../../../src/base/limits/limits.js";
 import { decodeEnvelope } from "../../../src/commands/decode.js";

@@ -1,4 +1,4 @@
-/** Schedules in the state machine, from cluster version 7. */
+/** Tests schedules in the state machine, from cluster version 7. */
 import fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import { decodeEnvelope } from "../../../src/commands/decode.js";

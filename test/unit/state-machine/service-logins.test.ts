@@ -1,4 +1,4 @@
-/** Identities from a login service in the state machine: their grants apply wherever a permission is checked again. */
+/** Tests identities from a login service in the state machine: their grants apply wherever a permission is checked again. */
 
 import { expect, it } from "vitest";
 import type { Identity } from "../../../src/base/access/model.js";

@@ -1,4 +1,4 @@
-/** Sessions and their connections, by clause of the MQTT standard: the result of a CONNECT, and the state after a disconnect. */
+/** Tests sessions and their connections, by clause of the MQTT standard: the result of a CONNECT, and the state after a disconnect. */
 
 import { describe, expect, it } from "vitest";
 import { SESSION_NEVER_EXPIRES } from "../../../src/state-machine/command.js";

@@ -1,4 +1,4 @@
-/** Members of shared subscriptions that leave with messages in flight (MQTT 5.0, 4.8.2): which messages are reassigned. */
+/** Tests members of shared subscriptions that leave with messages in flight (MQTT 5.0, 4.8.2): which messages are reassigned. */
 
 import { describe, expect, it } from "vitest";
 import { sharedCounts } from "../../support/counts.js";
@@ -45,7 +45,7 @@ describe("when a shared subscription member's connection ends", () => {
     expect(script.held("a")).toBe("2q2! 5q2!");
   });
 
-  it("its exchanges past PUBREC resume with PUBREL, in the order of the PUBRECs (MQTT-4.6.0-4)", () => {
+  it("its QoS 2 messages that got a PUBREC resume with PUBREL, in the order of the PUBRECs (MQTT-4.6.0-4)", () => {
     const script = new ShareScript();
     script.join("a", { qos: 2 });
     script.publish(2, 4);
@@ -152,7 +152,7 @@ describe("a member that unsubscribes", () => {
     expect(script.held("a")).toBe("1q1!");
   });
 
-  it("and subscribes again while it holds a message rejoins the same shared subscription", () => {
+  it("and subscribes again before acknowledging a message rejoins the same shared subscription", () => {
     const script = scriptOf({ sharedOutstandingMax: 1 }, "a");
     script.publish(1);
     const source = script.source("a");

@@ -1,4 +1,4 @@
-/** The records of shared subscriptions: version 2 keeps its bytes, and damage stops the node. Backlog chunks are records too. */
+/** Tests the records of shared subscriptions: version 2 keeps its bytes, and damage stops the node. Backlog chunks are records too. */
 
 import fc from "fast-check";
 import { describe, expect, it } from "vitest";
@@ -109,7 +109,7 @@ describe("damaged records of shared subscriptions", () => {
     expect(codeOf(changed("g/00000002", () => first))).toBe("store_corrupt");
   });
 
-  it("fail with store_corrupt for a member whose message refers to a position beyond the head", () => {
+  it("fail with store_corrupt for a member whose message has a position beyond the newest one", () => {
     const item = (asOf: number): StateRecord[] =>
       changed("g/00000001/m/00000001", () => Buffer.of(2, 1, 0, asOf, 0, 1));
     expect(codeOf(item(3))).toBe("none");

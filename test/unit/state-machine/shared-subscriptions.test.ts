@@ -1,4 +1,4 @@
-/** Shared subscriptions (MQTT 5.0, 4.8.2), clause by clause. "a 1q2" says that client a was given the message at position 1 with QoS 2. */
+/** Tests shared subscriptions (MQTT 5.0, 4.8.2), clause by clause. "a 1q2" says that client a was given the message at position 1 with QoS 2. */
 
 import { describe, expect, it } from "vitest";
 import { sharedCounts } from "../../support/counts.js";

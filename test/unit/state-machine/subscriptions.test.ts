@@ -1,4 +1,4 @@
-/** Subscriptions of persistent sessions, by clause (MQTT 5.0, 3.8 and 3.10): matching, replacement and retained messages. */
+/** Tests subscriptions of persistent sessions, by clause (MQTT 5.0, 3.8 and 3.10): matching, replacement and retained messages. */
 import { describe, expect, it } from "vitest";
 import { limits } from "../../../src/base/limits/limits.js";
 import type { Command, SessionProgress, SubscriptionOptions } from "../../../src/state-machine/command.js";

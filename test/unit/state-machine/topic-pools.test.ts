@@ -1,4 +1,4 @@
-/** Whether system topics count against the replicated limit on topics. */
+/** Tests whether system topics count against the replicated limit on topics. */
 import { describe, expect, it } from "vitest";
 import { NEWEST_CLUSTER_VERSION } from "../../../src/state-machine/cluster-version.js";
 import type { Command } from "../../../src/state-machine/command.js";

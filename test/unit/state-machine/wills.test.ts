@@ -1,4 +1,4 @@
-/** Wills, by clause (MQTT 5.0, 3.1.2.5 and 3.1.3.2; MQTT 3.1.1, 3.1.2.5): when they are published and when they are not. */
+/** Tests wills, by clause (MQTT 5.0, 3.1.2.5 and 3.1.3.2; MQTT 3.1.1, 3.1.2.5): when they are published and when they are not. */
 
 import { describe, expect, it } from "vitest";
 import type { Command, Will } from "../../../src/state-machine/command.js";

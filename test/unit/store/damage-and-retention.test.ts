@@ -1,4 +1,4 @@
-/** Retention while a file is damaged, and after its repair. */
+/** Tests retention while a file is damaged, and after its repair. */
 import { describe, expect, it } from "vitest";
 import type { RetentionRule } from "../../../src/state-machine/command.js";
 import type { TopicLimits } from "../../../src/store/retention-store.js";

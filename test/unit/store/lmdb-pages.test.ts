@@ -1,4 +1,4 @@
-/** Tracking which pages of an LMDB file are in use, and validating its lists of free pages. */
+/** Tests how the LMDB file check tracks the pages in use, and validates the lists of free pages. */
 import { describe, expect, it } from "vitest";
 import { LmdbPages } from "../../../src/store/state/lmdb-file.js";
 

@@ -1,4 +1,4 @@
-/** The LMDB-specific parts of the state store: damaged files, file growth, and views across a close. */
+/** Tests the LMDB-specific parts of the state store: damaged files, file growth, and views across a close. */
 
 import { mkdir, mkdtemp, open, readFile, rename, rm, stat, truncate, writeFile } from "node:fs/promises";
 import { tmpdir } from "node:os";
@@ -349,7 +349,7 @@ describe("entries that are changed directly in LMDB", () => {
   });
 });
 
-it("the file grows automatically, even while a view is held", async () => {
+it("the LMDB file grows automatically, even while a read transaction is open", async () => {
   const store = await opened();
   await store.commit([put("first", "1")]);
   const view = store.view();

@@ -1,4 +1,4 @@
-/** Power cuts while segments are compressed and merged, and damage in compressed files. */
+/** Tests power cuts while segments are compressed and merged, and damage in compressed files. */
 import { describe, expect, it } from "vitest";
 import { COMPRESSION_SIZES } from "../../../src/store/retention/compressor.js";
 import { sample } from "../../support/effort.js";

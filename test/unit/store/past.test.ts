@@ -1,4 +1,4 @@
-/** `startOfHistory` on real segments: its results compared with a naive model, and its disk reads as the store grows. */
+/** Tests `startOfHistory` on real segments: its results compared with a naive model, and its disk reads as the store grows. */
 import fc from "fast-check";
 import { describe, expect, test } from "vitest";
 import type { HistoryStartQuery, TopicSelection } from "../../../src/store/message-store.js";

@@ -1,4 +1,4 @@
-/** The store on a file system that keeps only the synced names and bytes after a power loss, as POSIX allows. */
+/** Tests the store on a file system that keeps only the synced names and bytes after a power loss, as POSIX allows. */
 import { expect, test } from "vitest";
 import { SegmentStore } from "../../../src/store/segment-store.js";
 import { MountedDisk } from "../../sim/disks/sim-file-ports.js";

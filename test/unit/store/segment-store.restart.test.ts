@@ -1,4 +1,4 @@
-/** Reopening the segment store: what it recovers, and how it reports damage. */
+/** Tests reopening the segment store: what it recovers, and how it reports damage. */
 import { crc32 } from "node:zlib";
 import { describe, expect, it } from "vitest";
 import type { StoreMark } from "../../../src/store/message-store.js";

@@ -1,4 +1,4 @@
-/** Which segments retention keeps, and which messages stay in the in-memory cache. */
+/** Tests which segments retention keeps, and which messages stay in the in-memory cache. */
 import { describe, expect, it } from "vitest";
 import type { RetentionPolicy } from "../../../src/store/retention-store.js";
 import { SimulatedDisk } from "../../support/simulated-disk.js";

@@ -1,4 +1,4 @@
-/** The stored format of the trims file, which records what retention has removed. */
+/** Tests the stored format of the trims file, which records what retention has removed. */
 import { crc32 } from "node:zlib";
 import { expect, test } from "vitest";
 import { decodeTrims, encodeTrims, type Trims } from "../../../src/store/messages/trims.js";

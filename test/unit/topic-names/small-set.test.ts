@@ -1,4 +1,4 @@
-/** `SmallSet` compared with a `Set`, including deletions during iteration. */
+/** Compares `SmallSet` with a `Set`, including deletions during iteration. */
 import fc from "fast-check";
 import { expect, test } from "vitest";
 import { SmallSet } from "../../../src/base/topic-names/small-set.js";

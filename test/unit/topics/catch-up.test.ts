@@ -1,4 +1,4 @@
-/** How lagging subscribers catch up, one case at a time. no-gap-no-repeat.test.ts combines all cases at random. */
+/** Tests how lagging subscribers catch up, one case at a time. no-gap-no-repeat.test.ts combines all cases at random. */
 import { describe, expect, test, vi } from "vitest";
 import { Bench, filterSet, RecordingSink, subscribe } from "./fan-out-bench.js";
 

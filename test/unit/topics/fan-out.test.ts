@@ -1,4 +1,4 @@
-/** The guarantees for live subscribers, one case at a time. no-gap-no-repeat.test.ts combines all cases at random. */
+/** Tests the guarantees for live subscribers, one case at a time. no-gap-no-repeat.test.ts combines all cases at random. */
 import { describe, expect, test } from "vitest";
 import { FEW_READERS } from "../../../src/topics/topic-broker.js";
 import { Bench, filterSet, RecordingSink, subscribe } from "./fan-out-bench.js";

@@ -1,4 +1,4 @@
-/** Memory that grows with filter sets times topics stays within the node's limit, and every subscriber is still served. */
+/** Tests that fan-out memory stays within the node's limit with many filters and topics, and that every subscriber is served. */
 import { expect, it } from "vitest";
 import { Bench, filterSet, RecordingSink } from "./fan-out-bench.js";
 

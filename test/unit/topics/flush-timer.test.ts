@@ -1,4 +1,4 @@
-/** The flush policy on a manual clock: how long each flush waits. */
+/** Tests the flush policy on a manual clock: how long each flush waits. */
 import { describe, expect, test } from "vitest";
 import { FlushTimer } from "../../../src/topics/flush-timer.js";
 import { ManualClock } from "../../support/manual-clock.js";

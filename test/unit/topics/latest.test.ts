@@ -1,4 +1,4 @@
-/** Latest-value delivery: what a subscriber gets, when it gets it, and how much work that takes. */
+/** Tests latest-value delivery: what a subscriber gets, when it gets it, and how much work that takes. */
 import fc from "fast-check";
 import { expect, it } from "vitest";
 import type { StoredMessage } from "../../../src/state-machine/message.js";

@@ -1,4 +1,4 @@
-/** The types that a schema gives the client's calls. The compiler checks them (`npm run check`). */
+/** Tests the types that a schema gives the client's calls. The compiler checks them (`npm run check`). */
 import { expectTypeOf, it } from "vitest";
 import * as z from "zod";
 import {

@@ -1,4 +1,4 @@
-/** The client's public types. The compiler checks them (`npm run check`); running the file shows that the methods exist. */
+/** Tests the client's public types. The compiler checks them (`npm run check`); running the file shows that the methods exist. */
 import { expectTypeOf, it } from "vitest";
 import {
   type ConnectionState,

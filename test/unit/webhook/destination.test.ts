@@ -1,4 +1,4 @@
-/** Webhook URLs and secrets: how they are stored, and how they are masked in listings. */
+/** Tests webhook URLs and secrets: how they are stored, and how they are masked in listings. */
 import { expect, it } from "vitest";
 import { describeDestination, makeDestination, urlOf } from "../../../src/protocols/webhook/destination.js";
 

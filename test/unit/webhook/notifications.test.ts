@@ -1,4 +1,4 @@
-/** Alarm notifications from the state machine to a mock service, on a manual clock. */
+/** Tests alarm notifications from the state machine to a mock service, on a manual clock. */
 import { describe, expect, it } from "vitest";
 import { PRESET_NAMES, type PresetName } from "../../../common/notification-presets.js";
 import {

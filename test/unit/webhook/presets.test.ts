@@ -1,4 +1,4 @@
-/** Notification service URLs in the forms that people paste. They are only parsed, never requested. */
+/** Tests notification service URLs in the forms that people paste. They are only parsed, never requested. */
 import { expect, it } from "vitest";
 import { PRESET_NAMES, PRESETS, presetOfAddress } from "../../../common/notification-presets.js";
 import {

@@ -1,4 +1,4 @@
-/** The request that a webhook receiver gets, verified with the Standard Webhooks library. */
+/** Tests the request that a webhook receiver gets, verified with the Standard Webhooks library. */
 import { expect, it } from "vitest";
 import { makeDestination, rotateSecret } from "../../../src/protocols/webhook/destination.js";
 import { buildMessageProperties, EMPTY_PROPERTIES } from "../../../src/state-machine/message-properties.js";

@@ -1,4 +1,4 @@
-/** How connections are dispatched to worker processes, with fake workers and real listening sockets. */
+/** Tests how connections are dispatched to worker processes, with fake workers and real listening sockets. */
 import { once } from "node:events";
 import { type AddressInfo, createServer, type Server, Socket } from "node:net";
 import { expect, it, onTestFinished, vi } from "vitest";

@@ -1,4 +1,4 @@
-/** Starting, restarting and stopping worker processes, with a small script in place of the worker program. */
+/** Tests starting, restarting and stopping worker processes, with a small script in place of the worker program. */
 
 import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
