@@ -40,6 +40,6 @@ test("in safety mode, a run is twice as long and injects faults until its end", 
     results.push(result);
   }
   expect(violations(results)).toEqual([]);
-  // A default run has no crash that late. The last quarters of these runs have several times the asserted number.
+  // A run in the default mode has no crash this late. These runs usually have several times as many late crashes as asserted here.
   expect(lateCrashes).toBeGreaterThan(SEEDS / 2);
 });

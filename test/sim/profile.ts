@@ -20,7 +20,7 @@ export interface Profile {
   readonly clients: number;
   /** The number of MQTT clients whose sessions end, each with its own subscriptions. */
   readonly roamers: number;
-  /** The number of such clients that are members of one shared subscription. */
+  /** The number of MQTT clients with expiring sessions that are members of one shared subscription. */
   readonly members: number;
   /** The numbers of publishers that time out and retry at another node: over MQTT (`movers`), and without a session (`writers`). */
   readonly movers: number;
@@ -33,11 +33,11 @@ export interface Profile {
   };
   /** Which voters may have wrong clocks. Durations are guaranteed only while a majority's clocks are right. */
   readonly wrongClocks: "minority" | "any";
-  /** Whether founders may start with an old build, which supports only cluster version 1 or that of an earlier release. */
+  /** Whether founding members may start with an old build, which supports only an earlier cluster version. */
   readonly hasOldBuilds?: boolean;
   /** Whether every fault is a series of leader failures. */
   readonly fellsLeadersOnly: boolean;
-  /** The number of pulling workers. If there are any, an operator manages consumers, some of which push. */
+  /** The number of job workers that pull from consumers. If it is above 0, the run also has consumers that push to a webhook. */
   readonly workers: number;
   /** Whether there is a bridge to another broker, in both directions. */
   readonly hasBridge: boolean;
@@ -47,15 +47,15 @@ export interface Profile {
   readonly callers: number;
   /** With `hasDelays`, whether some delayed publishes are recurring schedules. */
   readonly hasSchedules: boolean;
-  /** About how many tabs hold presences at a time. */
+  /** The approximate number of browser tabs that announce their presence at any time. */
   readonly tabs: number;
-  /** Whether `$clients/` is turned on, and now and then off again. Only with tabs. */
+  /** Whether the `$clients/` announcements are turned on and off during the run. This applies only to runs with tabs. */
   readonly announcesClients: boolean;
-  /** State machine limits. With a small `jobsMax`, consumers keep switching between taking live publishes and being filled from the store. */
+  /** The state machine's limits. A small `jobsMax` makes consumers alternate between live publishes and reading from the store. */
   readonly ceilings: { readonly jobsMax: number; readonly delayedMessagesMax: number };
-  /** Whether editors and workers use transactions. Short runs have them only if a test or a mutant asks. */
+  /** Whether clients use transactions. In short runs this is off, unless a test or a planted bug turns it on. */
   readonly hasTransactions: boolean;
-  /** The shortest wait of the alarm rules, or 0 for no alarms. Short runs have them only if a test or a mutant asks. */
+  /** The shortest wait of the alarm rules, or 0 for no alarms. In short runs it is 0, unless a test or a planted bug sets it. */
   readonly alarmWaitMs: number;
   /** Whether the cluster has users whose permissions change. The other clients then rely on grants to `@anonymous`. */
   readonly hasUsers: boolean;
@@ -70,7 +70,7 @@ export interface Profile {
   readonly thinkMs: number;
   /** The mean time between two linearizable reads. */
   readonly readMs: number;
-  /** The factor by which `thinkMs` and `readMs` grow after the fault phase, when more traffic would reveal little. */
+  /** The factor by which publishers and readers slow down after the fault phase, when more traffic would reveal little. */
   readonly calmFactor: number;
   /** The mean time between two inspections of a running node's store and state. */
   readonly inspectMs: number;
@@ -82,21 +82,21 @@ export interface Profile {
   /** The time from a topic's deletion to the erasure of its data. */
   readonly erasureMs: number;
   readonly retentionBytes: number;
-  /** A day, or so short that topics in use are emptied. In that case publishers also use topics that only a publish creates. */
+  /** The retention age: either a day, or so short that topics in use are emptied. With a short age, publishes also create topics. */
   readonly retentionAgeMs: number;
-  /** The backlog limit. Only offline sessions expect to lose messages, so a run with a small limit has no other persistent ones. */
+  /** The limit on a session's backlog. If it is small, all persistent sessions stay offline, because only offline ones expect losses. */
   readonly sessionBacklogBytes: number;
-  /** By node id, the settings that differ from the three above. */
+  /** Per-node overrides of the retention settings above, by node id. */
   readonly memberSettings: Readonly<Record<string, Partial<RetentionSettings>>>;
-  /** The largest payload of the camera; 0 for a run without one. */
+  /** The largest payload of the simulated camera, or 0 if the run has no camera. */
   readonly pictureBytes: number;
   /** The number of persistent sessions that never reconnect. It is 0 in runs with users. */
   readonly offlineSessions: number;
   /** Whether topics are given a retention of their own while they are used. */
   readonly topicRetention: boolean;
-  /** Whether retention rules are set and removed. Short runs have them only if a test or a mutant asks. */
+  /** Whether retention rules are set and removed. In short runs this is off, unless a test or a planted bug turns it on. */
   readonly hasRules: boolean;
-  /** How long a topic has to be empty before it ends. */
+  /** How long a topic has to be empty before it is removed. */
   readonly topicEmptyMs: number;
   readonly snapshotLogBytes: number;
   readonly applyBytesMax: number;
@@ -117,9 +117,9 @@ export interface Profile {
   readonly goneAfterMs: number;
   /** The probability that an injected fault is a membership change. */
   readonly membershipChance: number;
-  /** The fraction of the membership faults that revert a member to a copy, while the cluster can afford that. */
+  /** The fraction of the membership faults that revert a member's data directory to an earlier copy, when that is safe. */
   readonly revertChance: number;
-  /** Whether all other nodes lose power as soon as one learns of its removal, which must be on their disks by then. */
+  /** Whether all other nodes lose power as soon as a node learns of its removal. This checks that the removal is on their disks by then. */
   readonly cutsAtFarewell: boolean;
   /** The settings of the production file stores, or `null` if the nodes use in-memory stores. */
   readonly files: FilesProfile | null;
@@ -130,7 +130,7 @@ export type RetentionSettings = Pick<Profile, "retentionAgeMs" | "retentionBytes
 export interface EdgesProfile {
   /** The number of edges on their own machines. */
   readonly apart: number;
-  /** The nodes with an id up to this one have a worker each. */
+  /** Each node whose id is at most this number has one worker process. */
   readonly workers: number;
   /** The mean time between two faults at the edges. */
   readonly strokeMs: number;
@@ -235,7 +235,7 @@ function retentionAgeOf(chance: Chance): number {
   return chance.of(0.15) ? chance.pick([50, 500]) : DAY_MS;
 }
 
-/** Draws the alarm wait. One of up to five minutes restarts after an outage; only a longer one shows whether the outage was counted. */
+/** Picks the alarm wait. Some waits exceed five minutes, because a shorter wait restarts after an outage instead of being extended. */
 function alarmWaitOf(chance: Chance, length: Length): number {
   if (length === "short" || chance.of(0.6)) return 0;
   return chance.of(0.1) ? 360_000 : chance.pick([1_000, 1_000, 3_000]);
@@ -254,13 +254,13 @@ function workOf(chance: Chance, length: Length): Pick<Profile, "workers" | "hasD
   };
 }
 
-/** Draws the presence settings. Short runs have tabs only if a test or a mutant asks. */
+/** Picks the presence settings. Short runs have no tabs, unless a test or a planted bug asks for them. */
 function presenceOf(chance: Chance, length: Length): Pick<Profile, "tabs" | "announcesClients"> {
   const hasTabs = length === "long" && chance.of(0.4);
   return { tabs: hasTabs ? chance.whole(2, 6) : 0, announcesClients: hasTabs && chance.of(0.6) };
 }
 
-/** Draws the idle periods, which short runs have only on request. The longest outlast the minute after which a leader logs the time. */
+/** Picks the idle periods, which short runs have only on request. Some last over a minute, so that the idle leader logs the time. */
 function lullsOf(chance: Chance, length: Length): Pick<Profile, "movers" | "writers" | "lulls"> {
   const count = length === "long" && chance.of(0.4) ? chance.whole(1, 3) : 0;
   return {
@@ -270,7 +270,7 @@ function lullsOf(chance: Chance, length: Length): Pick<Profile, "movers" | "writ
   };
 }
 
-/** Draws the edge settings. Short runs have edges only if a test or a mutant asks. */
+/** Picks the edge settings. Short runs have no edges, unless a test or a planted bug asks for them. */
 function edgesOf(chance: Chance, length: Length, strokeMs: number): Pick<Profile, "hasEdges" | "edges"> {
   return {
     hasEdges: chance.of(0.3) && length === "long",
@@ -285,8 +285,8 @@ function edgesOf(chance: Chance, length: Length, strokeMs: number): Pick<Profile
 }
 
 /**
- * Narrows the filter "#" when needed, because an MQTT client recognizes messages by their unique id. Presence messages
- * have none, and those of a bridge or a schedule may be stored twice.
+ * Narrows the filter "#" to the topics whose messages have unique ids, which the MQTT clients need for their checks.
+ * Presence messages have no id, and the ids of bridged or scheduled messages may repeat.
  */
 export function mqttFilterOf({ tabs, hasBridge, hasDelays, hasSchedules }: Profile, filter: string): string {
   return (tabs > 0 || hasBridge || (hasDelays && hasSchedules)) && filter === "#" ? "keep/#" : filter;
@@ -317,7 +317,7 @@ function allSettingsOf(profile: Profile): RetentionSettings[] {
   return [profile, ...Object.keys(profile.memberSettings).map((node) => retentionSettingsOf(profile, node))];
 }
 
-/** Gives about half of the founders, and of the first two nodes that join, settings of their own. */
+/** Gives their own retention settings to about half of the nodes, chosen among the founders and the first two nodes that join. */
 function memberSettingsOf(chance: Chance, nodes: Size): Profile["memberSettings"] {
   const settings: Record<string, Partial<RetentionSettings>> = {};
   for (let node = 1; node <= nodes + 2; node += 1) {
@@ -330,7 +330,7 @@ function memberSettingsOf(chance: Chance, nodes: Size): Profile["memberSettings"
   return settings;
 }
 
-/** Draws the conditions under which retention could remove too much. Short runs have them only if a test asks. */
+/** Picks the settings that make retention remove many messages. Short runs use them only on request. */
 function retentionPressureOf(chance: Chance, nodes: Size): Partial<Profile> {
   const mixed = {
     memberSettings: chance.of(0.3) ? memberSettingsOf(chance, nodes) : {},
@@ -432,7 +432,7 @@ const FILES_CHANCE = 0.35;
 /** The factor by which disk faults are rarer in a long run. Otherwise the nodes would hardly serve. */
 const LONGER = 4;
 
-/** Draws the settings of the file stores, or returns `null` for in-memory stores ("twins"). */
+/** Picks the settings of the file stores, or returns `null` if the run uses in-memory stores. */
 function filesProfileOf(
   chance: Chance,
   stores: "either" | "files" | "twins",

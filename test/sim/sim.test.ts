@@ -10,7 +10,7 @@ import { runAll, SLICE_TIMEOUT_MS, total, totalFaults, violations } from "./runn
 import { run } from "./simulation.js";
 
 const SEEDS = sample(45, 100);
-/** The session events that must each occur at least WAYS_MIN times, or the runs prove too little about them. */
+/** The session events that the runs must cover. Each event must occur at least WAYS_MIN times. */
 const WAYS = [
   "sessions expired",
   "clean starts",

@@ -1,4 +1,4 @@
-/** One run of a seed: a fault phase, then a recovery, after which every invariant must hold through idle periods and one more restart. */
+/** Runs one seed: a fault phase, a recovery, idle periods and one more restart. Every invariant must hold throughout. */
 
 import { setImmediate as nextTurn } from "node:timers/promises";
 import { isEdge } from "../../src/state-machine/effects.js";
@@ -47,9 +47,9 @@ import { SimNetwork } from "./world/sim-network.js";
 import { type Counts, World } from "./world/world.js";
 
 /**
- * What a run tests. `safety` doubles the fault phase, checks the invariants, and does not require a recovery.
- * `liveness` has a short fault phase, then a long one in which a bare majority is spared and must serve, and then a
- * recovery. `both` has the usual fault phase, sometimes a spared majority, and a recovery.
+ * What a run tests. `safety` doubles the fault phase, and checks the invariants without requiring a recovery.
+ * `liveness` has a short fault phase, then a long phase in which a majority is free of faults and must serve, and then
+ * a recovery. `both` has the usual fault phase, sometimes a phase with a fault-free majority, and a recovery.
  */
 export type Mode = "both" | "safety" | "liveness";
 
@@ -57,7 +57,7 @@ export interface RunOptions {
   readonly seed: number;
   readonly nodes: Size;
   readonly length: Length;
-  /** `both` by default. `power-cuts` always has one node: see power-cuts/power-cuts.ts. */
+  /** The mode, which is `both` by default. The mode `power-cuts` always has one node: see power-cuts/power-cuts.ts. */
   readonly mode?: Mode | "power-cuts";
   /** The names of the injected faults to skip. */
   readonly skipped?: readonly string[];
@@ -89,14 +89,14 @@ const RECOVERY_MS = 10_000;
 const CLIENTS_MS = 60_000;
 /** The time within which all joins and removals must complete. A lost request is given up only after ten seconds. */
 const SETTLING_MS = 15_000;
-/** The time within which the longest delay must end. It is below the minute after which a leader logs the time anyway. */
+/** The time within which every delayed message must be published. It is under a minute, so the leader's periodic entry cannot hide a bug. */
 const DELAYS_MS = 25_000;
 
 /** How long to wait for a command's result before trying another node. */
 const ASKED_MS = 2_500;
 /** The number of ticks for which commands must succeed despite a one-way partition. */
 const BESIDE_A_CUT_TICKS = 60;
-/** The minimum number of ticks for which a spared majority is watched. The maximum is twice that. */
+/** The minimum number of ticks for which a fault-free majority must keep serving. The maximum is twice that. */
 const ALONE_TICKS: Readonly<Record<Mode, number>> = { both: 80, safety: 0, liveness: 250 };
 const ALONE_CHANCE: Readonly<Record<Mode, number>> = { both: 0.3, safety: 0, liveness: 1 };
 const HOSTILE_FACTOR: Readonly<Record<Mode, number>> = { both: 1, safety: 2, liveness: 0.3 };
@@ -272,7 +272,7 @@ class Simulation {
     }
   }
 
-  /** Checks liveness under a lasting one-way partition: the nodes that are not at its ends must commit commands. */
+  /** Checks liveness while the traffic from one node to another is blocked. The remaining nodes must keep committing commands. */
   async #goesOnBesideACut(): Promise<void> {
     if (this.#world.violation !== null) return;
     const ends = this.#nemesis.cutForGood();
@@ -282,7 +282,7 @@ class Simulation {
     const edges = this.#edges
       .serving()
       .filter(({ node, scope }) => node === null && scope.pausedUntilMs <= this.#world.nowMs)
-      // The edge of a cluster that began as one node has one address, and an edge dials no others.
+      // Skip an edge that knows only the two partitioned nodes, because an edge dials only its configured addresses.
       .filter((life) => life.knowsOtherThan(ends.map(({ id }) => id)));
     for (const life of edges)
       await this.#commits("an edge finds a member that reaches the leader", [{ isServing: true, life }]);
@@ -290,8 +290,8 @@ class Simulation {
   }
 
   /**
-   * Checks that a command commits through one of the nodes. It tries another after a failure or a timeout, because one
-   * node may be partitioned from a leader that the others reach.
+   * Checks that a command commits through one of the nodes. After a failure or a timeout it tries the next node,
+   * because the first may be cut off from the leader.
    */
   async #commits(what: string, nodes: readonly { isServing: boolean; life: Life | null }[]): Promise<void> {
     const world = this.#world;
@@ -359,7 +359,7 @@ class Simulation {
       if (life !== null) await this.#inspected(life, inspect(this.#setting, id, life));
   }
 
-  /** Awaits an inspection while running the simulation, because a read waits while a rewrite renames its file. */
+  /** Keeps the simulation running while it awaits an inspection, because a read may have to wait for a file to be renamed. */
   async #inspected(life: Life | null, inspection: Promise<void>): Promise<void> {
     let isOver = false;
     const end = (): void => {
@@ -371,7 +371,7 @@ class Simulation {
     if (isOver) await inspection;
   }
 
-  /** Checks that the state comes to list exactly the running edges, and that each can commit a command. */
+  /** Checks that the replicated state eventually lists exactly the running edges, and that each edge can commit a command. */
   async #edgesSettle(): Promise<void> {
     const world = this.#world;
     const edges = this.#edges;
@@ -390,7 +390,7 @@ class Simulation {
     );
   }
 
-  /** Pauses an edge until the leader has forgotten it. During the fault phase, few edges survive that for long. */
+  /** Pauses an edge until the leader has dropped it. This rarely happens in the fault phase, because edges are killed sooner. */
   async #edgeIsForgotten(): Promise<void> {
     const world = this.#world;
     const chance = world.chance.stream("forgotten edge");
@@ -407,7 +407,7 @@ class Simulation {
     world.wake(scope);
   }
 
-  /** Checks that the presences come to match the open tabs, also when one more tab opens and closes on a quiet cluster. */
+  /** Checks that the online topics eventually match the open tabs. It then opens and closes one more tab, and checks again. */
   async #presencesFollow(tabs: SimTabs): Promise<void> {
     const world = this.#world;
     const patienceMs = RECOVERY_MS + tabs.graceMsMax;
@@ -436,7 +436,7 @@ class Simulation {
       [...this.#clients, book, consumers, delays, this.#setting.otherBroker.book].flatMap(
         ({ name, lacks }) => (lacks === null ? [] : [`${name} lacks ${lacks}`]),
       );
-    // A window of one job, with failing jobs that back off, takes minutes for a long backlog, so keep waiting while it shrinks.
+    // A consumer that runs one job at a time and retries failures can take minutes, so keep waiting as long as its backlog shrinks.
     for (let before = Number.POSITIVE_INFINITY; consumers.unfinished < before; ) {
       before = consumers.unfinished;
       if (await this.#world.runUntil(this.#world.nowMs + CLIENTS_MS, () => lacking().length === 0)) return;
@@ -444,7 +444,7 @@ class Simulation {
     this.#world.fail(`not within ${CLIENTS_MS} ms: ${lacking().join(", ")}`);
   }
 
-  /** Returns a condition that publishes until one publish is acknowledged, because a slow disk may still cost a leader its term. */
+  /** Returns a condition that is true once a publish is acknowledged. It keeps retrying, because a slow disk may still cause an election. */
   #probed(): () => boolean {
     const { ledger } = this.#setting;
     const seen = ledger.acknowledgedThrough;
@@ -525,7 +525,7 @@ async function runPowerCuts(options: RunOptions): Promise<RunResult> {
 
 export async function run(options: RunOptions): Promise<RunResult> {
   const { poolSize } = Buffer;
-  // Disable buffer pooling: it depends on what the process did before, and brokers count that memory, so runs would differ.
+  // Disable buffer pooling. The pool's state depends on earlier runs and affects the memory counts, so runs would not be repeatable.
   Buffer.poolSize = 0;
   try {
     const { mode = "both" } = options;

@@ -1,8 +1,8 @@
 /**
- * Checks users' permissions against the committed log, with a model that shares no access code with the product. A
- * message may reach a user only if the user had read permission at some point after both the message and the connection
- * were committed. A publish is stored only if the user has write permission at its place in the log, and is refused as
- * unauthorized only if not.
+ * Checks users' permissions against the committed log, with a model that shares no access code with the product. A user
+ * may receive a message only with read permission. That permission must have existed at some point after the message
+ * and the connection were committed. A publish is stored or refused according to the user's write permission at that
+ * place in the log.
  */
 import type { AccessChange } from "../../../src/base/access/model.js";
 import { filterMatches } from "../../../src/base/topic-names/topic-name.js";
@@ -53,7 +53,7 @@ export class AccessBook {
   readonly #versions: Rules[] = [{ grants: new Set(), groups: new Map(), blocked: new Set() }];
   /** The rules version under which each message was committed, indexed by position - 1. */
   readonly #committedUnder: number[] = [];
-  /** The rules version at the last known position. A will's place within its entry is unknown, so it is checked from this version on. */
+  /** The version of the access rules at the last known position. Wills are checked from this version on, as their exact place is unknown. */
   #placedVersion = 0;
   /** The connections, keyed by the id of their will. */
   readonly #connections = new Map<string, Connection>();
@@ -92,7 +92,7 @@ export class AccessBook {
       const connection = { user, willTopic: will.topic, version: this.version };
       if (this.rules.groups.has(user)) this.#connections.set(identityOf(will), connection);
     } else if (command.kind === "open-session") {
-      // The server dropped an unauthorized will, so this is the user's latest connection attempt or an earlier one.
+      // The command has no will, because the server drops an unauthorized will. Assume that it is the user's latest connection attempt.
       const { clientId: user } = command;
       const will = this.#attempts.get(user);
       if (will !== undefined && !this.#connections.has(will))
@@ -119,7 +119,7 @@ export class AccessBook {
     );
   }
 
-  /** Records the rules version of all new positions up to `head`. */
+  /** Records the current version of the access rules for each new message, up to position `head`. */
   appended(head: number): void {
     while (this.#committedUnder.length < head) this.#committedUnder.push(this.#placedVersion);
     this.#placedVersion = this.version;
@@ -136,7 +136,7 @@ export class AccessBook {
     return false;
   }
 
-  /** Checks that the connection with this will is allowed to receive the message. */
+  /** Checks that a connection is allowed to receive the message. The id of its will identifies the connection. */
   received(will: string, { id, topic, position }: Fact): void {
     const { user, version } = this.#connections.get(will)!;
     const since = Math.max(version, this.#committedUnder[position - 1]!);

@@ -74,7 +74,7 @@ export class SimAdministrator {
     }
   }
 
-  /** Isolates another node, so that it misses the next changes, often so many that it learns of them from a snapshot. */
+  /** Isolates another node, so that it misses the next access changes. It often misses so many that it needs a snapshot. */
   #cutOffOneBeside(life: Life): void {
     const { world, network, profile } = this.#setting;
     const { id } = this.#chance.pick(this.#nodes());
@@ -89,7 +89,7 @@ export class SimAdministrator {
     const chance = this.#chance;
     const name = chance.pick(UNSTEADY);
     const op = chance.pick(["grant", "revoke"] as const);
-    // Never block the users who must receive all of `ALWAYS`, because a blocked user's session queues nothing.
+    // Some users must receive every message of the topic `ALWAYS`. Never block them, because a blocked user's session queues nothing.
     if (chance.of(0.05))
       return { op: "set-user", name: chance.pick(["clean", "sharer", "guestsharer"]), blocked: true };
     if (chance.of(0.15)) return { op: "set-user", name, groups: op === "grant" ? [TEAM] : [] };
@@ -97,7 +97,7 @@ export class SimAdministrator {
     return { op, ...chance.pick(PASSING_GRANTS) };
   }
 
-  /** Publishes before the node has applied the change, so that the permission may be gone by the commit. That is rare by chance. */
+  /** Publishes before the node has applied an access change, so that the permission may be gone at the commit. Random runs rarely do this. */
   #publishBehindChange(life: Life, user: string): void {
     const { access } = life.broker.state;
     const identity = simLogin(user, "", access.revision);

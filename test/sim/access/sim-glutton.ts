@@ -1,4 +1,4 @@
-/** A user that floods a node with one kind of command in one turn. Another user's command follows, and must not be refused for it. */
+/** A user that floods a node with one kind of command. A second user then sends a command, which the flood must not cause to be refused. */
 import { ANONYMOUS_IDENTITY, type Identity } from "../../../src/base/access/model.js";
 import { type Command, immediateWrite } from "../../../src/state-machine/command.js";
 import { DELAYED } from "../delays/delay-book.js";
@@ -76,7 +76,7 @@ export class SimGlutton {
       cancellations: (key) => ({ kind: "cancel-delay", topic: LATER, key }),
       replies: (id) => ({ kind: "reply", topic: `$reply/${id}`, message: value(id).messages[0]! }),
       transactions: (id) => transactionOf({ writes: [immediateWrite(value(id), null), delay(this.#id())] }),
-      // A patch's result has no message id, so patches are used only when no MQTT client subscribes to "#".
+      // A JSON patch creates a message without an id, which MQTT clients cannot check. So send patches only if none subscribes to "#".
       ...(mqttFilterOf(this.#setting.profile, "#") !== "#" && { patches: patch }),
     };
   }

@@ -1,14 +1,14 @@
-/** The identities of the simulated users. A guest's comes from a login service, whose grants differ between connections. */
+/** The identities of the simulated users. Guests are authenticated by a login service, which grants different topics to each connection. */
 import { ANONYMOUS_IDENTITY, type Identity } from "../../../src/base/access/model.js";
 
-/** The topic that the login service grants to guests. No stored grant gives it to a guest by name. */
+/** The topic that the login service grants to guests. They have no stored permission of their own for it. */
 const ANSWERED_TOPIC = "keep/b";
 
 export function isGuest(user: string): boolean {
   return user.startsWith("guest");
 }
 
-/** Returns the topics that a guest may read. They depend on the connection number, with which the password ends. */
+/** Returns the topics that a guest may read. They depend on the connection number at the end of the password. */
 export function guestReads(user: string, password: string): readonly string[] {
   return isGuest(user) && /[0-24-68]$/.test(password) ? [ANSWERED_TOPIC] : [];
 }

@@ -1,7 +1,8 @@
 /**
  * An MQTT 5 client that authenticates, subscribes and publishes while its permissions change. `AccessBook` checks
- * everything that it receives and sends. A persistent session must still get the topic that it may always read, in
- * order and exactly once at QoS 2. The shared subscription must lose no message to a member that lost its permission.
+ * everything that it receives and sends. One topic is always readable. A persistent session must get its messages in
+ * order, and exactly once at QoS 2. A shared subscription must lose no message when one of its clients loses the
+ * permission.
  */
 import type { IConnackPacket, IPublishPacket, Packet } from "mqtt-packet";
 import { LOGIN_SERVICES_SINCE } from "../../../src/state-machine/cluster-version.js";
@@ -54,7 +55,7 @@ export class SimUser {
   readonly #setting: Setting;
   readonly #chance: Chance;
   readonly #nodes: () => readonly Life[];
-  /** Checks the deliveries of `ALWAYS`. For "steady", its `dueAbove` is that of the shared subscription. */
+  /** Checks the deliveries on the topic `ALWAYS`. For the user "steady", the required messages start where the shared subscription starts. */
   readonly #handler: Handler;
   /** QoS 2 packet identifiers that wait for PUBREL, with their messages. */
   readonly #incoming = new Map<number, string>();
@@ -77,7 +78,7 @@ export class SimUser {
   /** Describes what the client is still waiting for, or is `null` if there is nothing. */
   get lacks(): string | null {
     const { ledger, history } = this.#setting;
-    // A group with an old build in it has no login service.
+    // A cluster with an old build does not support the login service.
     const isOld = this.#nodes().every(({ broker }) => broker.state.clusterVersion < LOGIN_SERVICES_SINCE);
     if (isGuest(this.name) && isOld) return null;
     if (!this.#isReady) return "a connection";

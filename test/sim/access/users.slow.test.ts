@@ -6,7 +6,7 @@ import { type RunResult, run } from "../simulation.js";
 
 const SEEDS = 4;
 
-test("no message committed after a revocation is delivered to, or accepted from, the user who lost the permission", {
+test("after a permission is revoked, its user can neither receive nor publish new messages", {
   timeout: SLICE_TIMEOUT_MS,
 }, async () => {
   const results: RunResult[] = [];

@@ -1,7 +1,7 @@
 /**
- * Checks alarms against docs/devices/alarms.md, with a model that shares no code with the product. State changes that a message
- * or command causes at once are queued, and must be published in that order. Any other alarm message must raise an
- * alarm whose wait has elapsed in simulator time.
+ * Checks alarms against docs/devices/alarms.md, with a model that shares no code with the product. When a message or command
+ * changes an alarm at once, the model queues that change. The product must publish the queued changes in order. Any
+ * other alarm message must raise an alarm whose waiting time is over.
  */
 
 import { filterMatches } from "../../../src/base/topic-names/topic-name.js";
@@ -26,7 +26,7 @@ interface Episode {
   /** When the period began, and when its rule detected it, both in simulator time. */
   readonly beganMs: number;
   readonly foundMs: number;
-  /** The latest value above the threshold, or `null` for a silence. */
+  /** The latest value above the threshold, or `null` if the rule watches for a silent topic. */
   value: number | null;
   isRaised: boolean;
 }
@@ -55,18 +55,18 @@ interface Report {
 export class AlarmBook {
   readonly outages = new Outages();
   readonly rules = new Map<string, Rule>();
-  /** When a new leader or the loss of a node was last committed. */
+  /** The time of the last committed leader change or node loss. */
   troubledMs = 0;
   readonly #world: World;
   readonly #time: TimeBook;
   readonly #machine: Machine;
-  /** How long a stall or clock step can go undetected. While an alarm waits, an entry is due every tenth of the wait, plus 1 s of slack. */
+  /** How long a stall or clock jump can go undetected: the gap between two log entries (a tenth of the alarm's wait), plus 1 s. */
   readonly #unnoticedMs: number;
   readonly #last = new Map<string, Report>();
   /** The expected but unpublished changes ("state value"), by topic under `$alarms/`. */
   readonly #owed = new Map<string, string[]>();
   #processes: readonly string[] = [];
-  /** When the current batch was proposed, and when the last one that lost a node was. */
+  /** The proposal times of the current batch, and of the last batch that declared a node dead. */
   #proposedMs = 0;
   #lostMs = Number.NEGATIVE_INFINITY;
 
@@ -176,7 +176,7 @@ export class AlarmBook {
     const report = { position, sentMs: this.#proposedMs, value: Number.isNaN(value) ? null : value };
     this.#last.set(topic, report);
     if (text === "" && message.retain) return;
-    // Only late readings have properties. A sensor sends them in one batch between two current readings.
+    // A message with properties is a late reading: one that was measured in the past. Sensors set no properties on other readings.
     const isLate = message.properties.length > 0 && this.#machine.clusterVersion >= 9;
     for (const rule of this.rules.values()) {
       if (!filterMatches(rule.settings.filter, topic)) continue;
@@ -189,7 +189,7 @@ export class AlarmBook {
     }
   }
 
-  /** Handles an existing topic that a new rule finds. The model evaluates the last message itself, unless retention has removed it. */
+  /** Applies a new rule to a topic that already exists. The model evaluates the topic's last message, if that is still stored. */
   #found(rule: Rule, { topic, position, verdict }: LastReading): void {
     const last = this.#last.get(topic);
     const isCurrent = position === last?.position;
@@ -257,7 +257,7 @@ export class AlarmBook {
     if (beganMs < foundMs) counts["alarms older than their rule"] += 1;
     if (beganMs < troubleMs) counts["alarms put off by trouble"] += 1;
     this.#check(mutedUntilMs <= this.#machine.timeMs, () => `${alarm} is raised while it is muted`);
-    // Short outages from before the rule was set are not counted. Only the grace period, checked below, covers them.
+    // Count only the outages since the rule found the topic. The check of the grace period below covers earlier outages.
     const deafMs = Math.round(this.outages.totalMs(foundMs, this.#unnoticedMs));
     const earlyMs = Math.round(beganMs + forMs + deafMs - nowMs);
     this.#check(
@@ -270,7 +270,7 @@ export class AlarmBook {
     );
   }
 
-  /** The tolerance for early alarms. It is larger once a majority's clocks are wrong, because log time may then jump. */
+  /** How early an alarm may be raised. The tolerance grows once most nodes have had wrong clocks, because log time may then jump. */
   get #slackMs(): number {
     return PRECISION_MS + (this.#time.isTrue ? 0 : this.#unnoticedMs);
   }

@@ -10,7 +10,7 @@ import type { Chance } from "../world/chance.js";
 import { SimClock } from "../world/sim-clock.js";
 import { SENSORS, WAITS_DIFFER_MS } from "./alarm-book.js";
 
-/** "quiet" detects silence. "warm" and "hot" detect a high value, with and without a wait. "either" switches between the kinds. */
+/** The rule names: "quiet" detects silence, "warm" a lasting high value, and "hot" any high value. "either" switches between kinds. */
 export const RULES = ["quiet", "warm", "hot", "either"] as const;
 export const TOPICS = [1, 2, 3, 4].map((number) => SENSORS + number);
 /** A topic that never gets a message. */
@@ -39,7 +39,7 @@ export class AlarmOperator {
     });
   }
 
-  /** Takes one step towards making the rule complete and unmuted. Returns true if it already is. */
+  /** Sends the next command that is needed to finish setting up the rule and to unmute it. Returns true if none is needed. */
   completes(name: string): boolean {
     const { alarms, machine } = this.#setting.history;
     const rule = alarms.rules.get(name);

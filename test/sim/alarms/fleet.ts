@@ -1,6 +1,6 @@
 /**
  * Runs the sensors and their operator. After the fault phase, each sensor gets a fixed reporting pattern, and one more
- * fault may be injected. Exactly the alarms that those patterns should cause must then be raised.
+ * fault may be injected. The raised alarms must then match those patterns exactly.
  */
 
 import { filterMatches } from "../../../src/base/topic-names/topic-name.js";
@@ -16,7 +16,7 @@ const PATIENCE_MS = 30_000;
 const RETRY_MS = 250;
 /** The longest time by which an alarm may be late. */
 const LATE_MS = 1_000;
-/** The patterns used at the end. "high, then between" is omitted, because its outcome depends on when the second report comes. */
+/** The reporting patterns for the end of a run. "high, then between" is left out, because its outcome depends on timing. */
 const PLANTED = HABITS.filter(({ first, later }) => first === "low" || later !== "between");
 
 export class Fleet {
@@ -98,7 +98,7 @@ export class Fleet {
     await this.#allServe();
   }
 
-  /** Waits until all alarms are due. A leader change or node loss restarts the wait; log time may run 5% slow, and 5% may not count. */
+  /** Waits until all alarms are due, starting again after a leader change or node loss. It adds 10%, because log time may run slow. */
   async #allAreDue(): Promise<void> {
     const { world, profile, history } = this.#stage.setting;
     const waitMs = (profile.alarmWaitMs + WAITS_DIFFER_MS) / 0.9 + LATE_MS;
@@ -139,7 +139,7 @@ export class Fleet {
     );
   }
 
-  /** Runs the simulation until `isDone`. It polls rarely, because `isDone` may send something. */
+  /** Runs the simulation until `isDone` returns true. It calls `isDone` rarely, because each call may send a command. */
   async #until(what: string, isDone: () => boolean, patienceMs = PATIENCE_MS): Promise<void> {
     const { world } = this.#stage.setting;
     for (const endMs = world.nowMs + patienceMs; world.violation === null && !isDone(); ) {

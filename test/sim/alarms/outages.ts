@@ -15,7 +15,7 @@ export class Outages {
   readonly #all: Outage[] = [];
   #present: Outage | null = null;
 
-  /** Polls for outages. One lasts from the first poll that sees it to the last, so its length is never overestimated. */
+  /** Polls for outages. An outage is measured from the first poll that sees it to the last, so its length is never overestimated. */
   watch(setting: Setting, group: Group): void {
     const { world, profile, history } = setting;
     const leaders = group.nodes.flatMap(({ life }) => (life?.raft.isLeader ? [life] : []));

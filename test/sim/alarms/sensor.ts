@@ -5,7 +5,7 @@ import type { Setting } from "../nodes/setting.js";
 import { publishOf } from "../order/writer.js";
 import type { Chance } from "../world/chance.js";
 
-/** "between" lies between the thresholds of every rule with `until`. "erased" deletes the retained message. */
+/** The value for each level. "between" lies between a rule's thresholds for raising and clearing. "erased" deletes the retained message. */
 const VALUES = {
   low: [0, 5],
   between: [8, 10],
@@ -17,7 +17,7 @@ const VALUES = {
 } as const;
 type Level = keyof typeof VALUES;
 const LEVELS = Object.keys(VALUES).filter((level) => level !== "late") as Level[];
-/** The properties of a late reading, which was taken before any date that a simulated clock shows. */
+/** The properties that mark a reading as late. Their timestamp is earlier than any date that a simulated clock shows. */
 const LATE = withUserProperty(new Uint8Array(0), TIME_PROPERTY, "1974-01-01");
 
 /** A reporting pattern: the sensor reports `first` once, and then `later` repeatedly, or nothing if that is `null`. */
@@ -85,7 +85,7 @@ export class Sensor {
     world.after(0, submit, life.scope);
   }
 
-  /** Returns a batch of random levels, or one with so many state changes that not all of them are published. */
+  /** Returns a batch of levels to report. They are either random, or change so often that the alarm cannot publish every change. */
   #burst(): Level[] {
     const chance = this.#chance;
     return chance.of(0.15)

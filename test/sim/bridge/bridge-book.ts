@@ -1,7 +1,7 @@
 /**
- * Checks the messages that cross the bridge. In either direction a message may arrive twice, but first arrivals on a
- * topic are in order, and the last arrival is the newest. `ConsumerBook` checks that all outgoing messages are sent;
- * this class checks that all incoming ones are stored.
+ * Checks the messages that cross the bridge. A message may arrive twice, in either direction. Apart from such
+ * duplicates, each topic's messages must arrive in order, and the newest message must arrive last. `ConsumerBook`
+ * checks that all outgoing messages are sent; this class checks that all incoming ones are stored.
  */
 import { type Fact, isFromBridge, type Ledger } from "../checkers/ledger.js";
 import type { World } from "../world/world.js";
@@ -22,9 +22,9 @@ export class BridgeBook {
   /** The messages that the remote broker has published for the bridge, by id. */
   readonly #published = new Map<string, { readonly topic: string; readonly place: number }>();
   readonly #missing = new Set<string>();
-  /** By position: how many connections ended while the message was the only one without a PUBACK. */
+  /** For each message position, the number of connections that ended while only that message awaited its PUBACK. */
   readonly #ends = new Map<number, number>();
-  /** The positions that were refused temporarily. Later messages that were in flight may have been accepted meanwhile. */
+  /** The positions of the messages that the remote broker refused temporarily. Later messages may have overtaken them. */
   readonly #refused = new Set<number>();
   #readThrough = 0;
 
@@ -61,10 +61,10 @@ export class BridgeBook {
     this.#world.check(!this.#missing.has(id), () => `the bridge acknowledges ${id} before its commit`);
   }
 
-  /** Checks a message that the remote broker accepts. A probe may arrive early, and one that was about to be dead-lettered late. */
+  /** Checks a message that the remote broker accepts. Two kinds may be out of order: probes (see `isProbe`) and suspects (`isSuspect`). */
   arrived(fact: Fact, isUnfinished: boolean, isProbe: boolean): void {
     const { topic, position } = fact;
-    // A finished message must not be resent: its topic's later messages may be finished too, and would not follow it again.
+    // The bridge must not resend a finished message, because the old value would then arrive after newer ones.
     this.#world.check(
       isUnfinished || this.#ledger.mayStayAway(fact) || this.isSuspect(position),
       () => `the bridge sends ${position} of ${topic}, which it has finished`,
@@ -75,7 +75,7 @@ export class BridgeBook {
     this.#world.counts["bridged out"] += 1;
   }
 
-  /** Returns whether a connection's first message is a probe, which overtakes one that ended a connection and is resent in order later. */
+  /** Returns whether the message is a probe: the bridge sends it out of order to test the link, after an earlier message ended a connection. */
   isProbe({ position }: Fact, open: Iterable<{ readonly position: number }>): boolean {
     return [...open].some((job) => job.position < position && this.#ends.has(job.position));
   }
@@ -110,7 +110,7 @@ export class BridgeBook {
   }
 }
 
-/** Returns false for a first arrival that a later message has overtaken. */
+/** Records an arrival. Returns false if the message arrives for the first time, but after a later message. */
 function arrive(topics: Map<string, Arrivals>, topic: string, place: number): boolean {
   const arrivals = topics.get(topic) ?? { seen: new Set(), newest: 0, last: 0 };
   const isInOrder = arrivals.seen.has(place) || place > arrivals.newest;

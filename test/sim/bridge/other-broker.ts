@@ -14,7 +14,7 @@ import { BridgeBook } from "./bridge-book.js";
 import { BRIDGE, PREFIX } from "./bridge-operator.js";
 import { SimLink } from "./sim-link.js";
 
-/** The topics that it publishes to. The last cannot be stored, because topic names must not contain control characters. */
+/** The topics that the remote broker publishes to. Jangada cannot store the last topic, because its name has a control character. */
 const TOPICS = ["far/a", "far/a", "far/b", "far/b", "far/b/c", "far/\u0001"];
 
 function isRefused({ offset }: Fact): boolean {
@@ -99,7 +99,7 @@ export class OtherBroker {
     if (link !== this.#link) return;
     const { world, history, ledger } = this.parts;
     const { number, open } = history.machine.consumers.byName(BRIDGE)!;
-    // With no other message being accepted, the bridge cannot distinguish a refusal from an outage, so make the refusal explicit.
+    // If all pending messages are refused, the bridge cannot tell a refusal from an outage. The broker then states the refusal explicitly.
     const isTold = world.isCalm && [...open].every(({ position }) => isRefused(ledger.at(position)!));
     if (this.#refusesNow(fact)) {
       world.counts["refusals by PUBACK"] += 1;

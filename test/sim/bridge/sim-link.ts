@@ -17,7 +17,7 @@ export class SimLink implements BridgeLink {
   readonly #listener: LinkListener;
   /** When the last packet of each direction arrives. */
   readonly #arrivalMs = { there: 0, here: 0 };
-  /** The messages without a PUBACK, each with the set in which `ConsumerBook` collects its outcomes. */
+  /** The messages that await a PUBACK. Each maps to the set in which `ConsumerBook` collects the results of its deliveries. */
   readonly #unanswered = new Map<Fact, Set<string>>();
   /** The packets that have arrived at the node but have not been read yet. */
   readonly #unread: (() => void)[] = [];

@@ -1,4 +1,4 @@
-/** Checks the messages that a session client receives for one subscription identifier, or all of them if it uses none. */
+/** Checks the messages that a client receives for one subscription identifier. If the client uses no identifiers, it checks all messages. */
 import { filterMatches } from "../../../src/base/topic-names/topic-name.js";
 import type { Setting } from "../nodes/setting.js";
 import type { World } from "../world/world.js";
@@ -13,7 +13,7 @@ export class Handler {
   readonly order: InOrder;
   /** Every matching message above this position must be delivered. It is `null` before SUBACK. */
   dueAbove: number | null = null;
-  /** The stream's head when the first SUBSCRIBE was sent. No message at or below it may be delivered. */
+  /** The newest position when the first SUBSCRIBE was sent. Only later messages may be delivered. */
   maybeAbove: number | null = null;
   readonly #name: string;
   readonly #setting: Setting;
@@ -43,7 +43,7 @@ export class Handler {
     return Math.max(0, ...this.filters.map(({ filter, qos }) => (filterMatches(filter, topic) ? qos : 0)));
   }
 
-  /** Checks a delivery. An expiring or deleted message may be redelivered late, because one node still has it while others skip it. */
+  /** Checks a delivery. An expired or deleted message may be redelivered out of order, because only some nodes still have it. */
   took(fact: Fact, qos: number, dup: boolean): void {
     const { world, ledger } = this.#setting;
     const { id, position } = fact;
@@ -79,7 +79,7 @@ class InOrder {
   readonly #name: string;
   readonly #world: World;
   readonly #ledger: Ledger;
-  /** The last position received on this connection, or `null` if the subscriptions change during it, which repeats some messages. */
+  /** The last position received on this connection. It is `null` if the subscriptions change, because some messages then repeat. */
   #last: number | null = null;
   /** The positions received on this connection and not acknowledged yet. */
   readonly #unacknowledged = new Set<number>();

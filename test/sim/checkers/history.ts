@@ -1,7 +1,7 @@
 /**
- * The committed history as the nodes apply it. Each index must hold the same entry on every node and across restarts. A
- * reference state machine, which never crashes, applies each entry once, and the membership is derived from the entries
- * too.
+ * The history of the log entries that the nodes have applied. Each index must hold the same entry on every node and
+ * across restarts. A reference state machine, which never crashes, applies each entry once, and the membership is
+ * derived from the entries too.
  */
 
 import { EntryKind, type MembershipChange, type NodeId } from "../../../cluster/base/types.js";
@@ -28,7 +28,7 @@ import { TransactionBook } from "../transactions/transaction-book.js";
 import type { World } from "../world/world.js";
 import { SessionBook } from "./session-book.js";
 
-/** The index of the first real entry. Index 1 is the base that every group starts from. */
+/** The index of the first real entry. Index 1 is the initial state of every cluster. */
 const FIRST_INDEX = 2;
 
 export class History {
@@ -48,7 +48,7 @@ export class History {
   readonly learners = new Set<NodeId>();
   /** The index of the entry that removed each former member. */
   readonly removed = new Map<NodeId, number>();
-  /** The members' directory tags, as far as the log has recorded them. */
+  /** The identifier (tag) of each member's data directory, if the log has recorded it. */
   readonly tags = new Map<NodeId, string>();
   readonly #world: World;
   readonly #clients: ClientBook;
@@ -78,7 +78,7 @@ export class History {
     this.room = new RoomBook(world);
     this.#clients = new ClientBook(world, this.machine, this.book);
     this.#transactions = new TransactionBook(world);
-    // A single node knows its own tag from the start.
+    // A single node knows the identifier of its own data directory from the start.
     if (voters.length === 1) for (const id of voters) this.tags.set(id, tagOf(id, 0));
   }
 
@@ -90,7 +90,7 @@ export class History {
     return this.voters.has(id) || this.learners.has(id);
   }
 
-  /** Checks that a node does not begin to apply entries after the one that removed it. */
+  /** Checks that a removed node applies no entry after the entry that removed it. */
   begins(nodeId: string, index: number): void {
     const removedAt = this.removed.get(nodeId);
     const belongs = removedAt === undefined || index <= removedAt;
@@ -152,7 +152,7 @@ export class History {
     this.edges.applied(envelope, applied);
   }
 
-  /** Checks that an entry that an edge is about to apply equals the one that the members applied. */
+  /** Checks that an edge is about to apply the same entry that the members applied at this index. */
   mirrored(name: string, { index, data }: CommittedEntry): void {
     const known = this.#entries[index - FIRST_INDEX];
     this.#world.check(
@@ -195,7 +195,7 @@ export class History {
   }
 }
 
-/** Hides commands that were refused as late from the checkers, so that any effect of one is a violation. */
+/** Hides the commands that missed their deadline from the checkers. Any effect of such a command then counts as a violation. */
 function withoutLate(envelope: Envelope, applied: Applied): [Envelope, Applied] {
   const counts = (_: unknown, at: number): boolean => applied.results[at] !== LATE;
   return [

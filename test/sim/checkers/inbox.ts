@@ -24,7 +24,7 @@ export interface InboxOptions {
 export class Inbox {
   interest: Interest;
   readonly #options: InboxOptions;
-  /** The QoS 2 packet identifiers that await PUBREL, with their message ids (MQTT 5.0, 4.3.3), and all that this session has seen. */
+  /** The QoS 2 packet identifiers that await PUBREL, with their message ids (MQTT 5.0, 4.3.3). The next field has all identifiers ever seen. */
   readonly #incoming = new Map<number, string>();
   readonly #known = new Set<number>();
 
@@ -54,10 +54,10 @@ export class Inbox {
     this.#incoming.delete(messageId);
   }
 
-  /** Returns whether an unknown PUBREL is legitimate: the server sends one for an expired or replaced message that the client may have. */
+  /** Returns whether a PUBREL for an unknown identifier is allowed. The server sends it in place of a message that expired or was replaced. */
   #mayBeTakenBack(messageId: number): boolean {
     const { ledger, profile } = this.#options.setting;
-    // Spare identifiers are allocated from the top of the range, and may stand for any message.
+    // A packet identifier normally equals the message's position. Any other identifier is a spare, and may belong to any message.
     const isDerived = messageId <= ledger.head && profile.packetIds === PACKET_IDS;
     return (isDerived ? ledger.facts.slice(messageId - 1, messageId) : ledger.facts).some(
       (fact) => fact.expiresAtMs > 0 || (fact.retain && ledger.retainedUntil(fact) < ledger.head),
@@ -73,7 +73,7 @@ export class Inbox {
     const what = `${topic} "${String(packet.payload)}"`;
     world.counts.deliveries += 1;
     if (fact === undefined) {
-      // Without a content type, a short payload does not identify one message.
+      // MQTT 3.1.1 has no content type to carry the message id, and a short payload is not enough to identify the message.
       const isNameless = level === 4 && qos < 2 && !packet.payload.includes(".");
       world.check(isNameless, () => `${name} gets ${what}, which nobody has seen`);
       return;
@@ -137,7 +137,7 @@ export class Inbox {
   }
 }
 
-/** Returns whether the payload has the whole id. `Publisher` truncates it in short payloads; MQTT clients, the only QoS 2 users, do not. */
+/** Returns whether the payload contains the whole message id. Short payloads truncate the id, except at QoS 2. */
 function isNamedByPayload({ id, bytes, qos }: Fact): boolean {
   return bytes > id.length || qos === 2;
 }

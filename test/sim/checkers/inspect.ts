@@ -17,7 +17,7 @@ async function messagesOf(life: MemberLife, through: number): Promise<StoredMess
   return messages;
 }
 
-/** Checks that each message is stored once, at its first observed position, and that each missing one was trimmed or deleted. */
+/** Checks that each message is stored once, at the position where it was first seen. A missing message must have been removed on purpose. */
 async function checkStore({ world, ledger, profile }: Setting, id: string, life: MemberLife): Promise<void> {
   const through = life.store.lastPosition;
   const there = new Set<number>();
@@ -36,11 +36,11 @@ async function checkStore({ world, ledger, profile }: Setting, id: string, life:
     if (position > through) break;
     // A deleted topic's message may be gone before this node has reapplied the entry that deleted it.
     if (there.has(position) || ledger.isDeleted(topicId)) continue;
-    // `LossAudit` has already checked the trim floors and the ends of topics.
+    // `LossAudit` has already checked that retention was allowed to remove what it removed.
     const topics = { ids: [topicId] };
     if (ledger.hasEnded(topicId) || position <= life.store.trimmedThrough(topics, 0, 0)) continue;
-    // A repair gives up the damaged messages that all other members have removed. A full backlog drops its QoS 0
-    // messages. Readers must be notified of both gaps.
+    // A message may be missing for two more reasons: it was damaged and no other member still had it, or it has QoS 0
+    // and a full session backlog dropped it. In both cases, readers must be notified of the gap.
     const mayBeGivenUp = mayTrim(profile) && (profile.files?.corruptionMs ?? 0) > 0;
     const mayBeDropped = qos === 0 && profile.sessionBacklogBytes < PLENTY;
     const isInGap = life.store.trimmedThrough(topics, position - 1, position, qos > 0) >= position;

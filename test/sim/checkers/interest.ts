@@ -1,7 +1,7 @@
 /**
- * Checks a session's non-shared subscriptions against what it receives: ranges of the stream, and retained messages.
- * Between a request and its acknowledgement, a client cannot know whether a position must be delivered. Before and
- * after, it can.
+ * Checks the live and retained messages that a session receives against its non-shared subscriptions. While a SUBSCRIBE
+ * or UNSUBSCRIBE awaits its acknowledgement, a message may or may not be delivered. At all other times, the expected
+ * messages are known exactly.
  */
 import { filterMatches } from "../../../src/base/topic-names/topic-name.js";
 import type { World } from "../world/world.js";
@@ -21,7 +21,7 @@ interface Span {
   hasThrough: number;
 }
 
-/** The range of stream heads at which one request for retained messages may have been served. */
+/** The range of positions at which the server may have read the retained messages for one SUBSCRIBE. */
 interface Pass {
   readonly low: number;
   /** The end of the range, or `null` until it is known. */

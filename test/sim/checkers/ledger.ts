@@ -26,7 +26,7 @@ export interface Fact {
 }
 
 const ID_PREFIX = "sim/";
-/** The prefix of the id of every scheduled message. `DelayBook` checks how often one is published. */
+/** The prefix of the id of every scheduled message. `DelayBook` checks how often such a message is published. */
 export const REPEATED = "later-again-";
 export const CLIENTS = "$clients/";
 export const ALARMS = "$alarms/";
@@ -58,7 +58,7 @@ function originsOf(message: StoredMessage): (readonly [topic: string, position: 
   );
 }
 
-/** Returns whether a dead letter must be erased. `deleted` has the stream's head at each topic name's last deletion. */
+/** Returns whether a dead letter must be erased because its original topic was deleted. `deleted` has the position of each deletion. */
 export function isFromDeleted(message: StoredMessage, deleted: ReadonlyMap<string, number>): boolean {
   return originsOf(message).some(([topic, position]) => position <= (deleted.get(topic) ?? 0));
 }
@@ -67,7 +67,7 @@ export function isFromBridge({ publisher }: Pick<Fact, "publisher">): boolean {
   return publisher > BRIDGE_PUBLISHERS;
 }
 
-/** Returns whether the state machine wrote the message (presence, alarm or `$clients/`). Other checkers verify those bodies. */
+/** Returns whether the state machine itself wrote the message, as it does for presence, alarms and `$clients/`. */
 function isOfMachine({ contentType, payload }: StoredMessage): boolean {
   return contentType === "" ? payload.byteLength === 0 : contentType === "application/json";
 }
@@ -77,7 +77,7 @@ function nameOf(message: StoredMessage): string {
   // These ids can repeat: the remote broker resends unacknowledged messages, and schedules recur.
   if (isFromBridge(message) || identityOf(message).startsWith(REPEATED))
     return `${identityOf(message)} at ${message.position}`;
-  // A dead letter has the body of its original. `ConsumerBook` checks that it is no duplicate.
+  // A dead letter has the same body as its original, so it needs another id. `ConsumerBook` checks dead letters for duplicates.
   return isDeadLetter(message) ? `letter ${message.position}` : identityOf(message);
 }
 
@@ -111,13 +111,13 @@ function isSame(a: Fact, b: Fact, downtime: Downtime): boolean {
 
 export class Ledger {
   readonly #world: World;
-  /** The downtime that the members have applied, which makes readers see earlier expiries. */
+  /** The cluster downtime that the members have accounted for. It makes stored messages expire earlier. */
   downtime = new Downtime();
   /** The observed messages, indexed by position - 1. */
   readonly facts: Fact[] = [];
   readonly #byId = new Map<string, Fact>();
   readonly #nextOffset = new Map<number, number>();
-  /** The stream's head at each topic's deletion, by topic id. */
+  /** The newest position at the time of each topic's deletion, by topic id. */
   readonly #deleted = new Map<number, number>();
   /** When each topic's newest message was first observed, by topic id. */
   readonly #newestMs = new Map<number, number>();
@@ -125,12 +125,12 @@ export class Ledger {
   readonly #ended = new Set<number>();
   /** The next offset of each topic that ended, by name. */
   readonly #pastOffsets = new Map<string, number>();
-  /** The names of all topics ever deleted, with the stream's head at the last deletion. */
+  /** The names of all topics ever deleted, each with the newest position at the time of its last deletion. */
   readonly deletedNames = new Map<string, number>();
   /** The positions of retained messages by topic id, including empty ones. */
   readonly #retained = new Map<number, number[]>();
   readonly #refused = new Set<string>();
-  /** A cache of the retained messages, valid for one stream head and one number of deleted topics. */
+  /** A cache of the retained messages. It is valid until a message is added or a topic is deleted. */
   #retainedNow: { readonly state: string; readonly last: ReadonlyMap<string, number> } = {
     state: "",
     last: new Map(),
@@ -154,7 +154,7 @@ export class Ledger {
     return this.#byId.get(id);
   }
 
-  /** Returns whether a dead letter is validly erased. It names only its last origin, so one that came from another dead letter passes. */
+  /** Returns whether a dead letter was rightly erased. A dead letter of another dead letter always passes, because its origin is unknown. */
   #isErased(letter: StoredMessage): boolean {
     const isOfLetter = originsOf(letter).some(([topic]) => topic.startsWith("$dead/"));
     return letter.payload.length === 0 && (isOfLetter || isFromDeleted(letter, this.deletedNames));
@@ -203,8 +203,8 @@ export class Ledger {
   }
 
   /**
-   * Returns the last stream head at which this was its topic's retained message, before the next one or the topic's
-   * deletion. Returns Infinity if it still is, and 0 if it never was.
+   * Returns the last position at which this message was still its topic's retained message. Returns Infinity if it
+   * still is, and 0 if it never was.
    */
   retainedUntil({ position, topicId, retain, bytes }: Fact): number {
     if (!retain || bytes === 0) return 0;
@@ -245,7 +245,7 @@ export class Ledger {
     this.deletedNames.set(topic.name, this.head);
   }
 
-  /** Records the end of a topic, and checks that it had no publish for at least `emptyMs`. */
+  /** Records that an empty topic was removed, and checks that it had no publish for at least `emptyMs`. */
   ended({ id, name }: TopicRef, emptyMs: number): void {
     if (this.#ended.has(id)) return;
     const quietMs = this.#world.nowMs - (this.#newestMs.get(id) ?? 0);
@@ -267,7 +267,7 @@ export class Ledger {
     return expiresAtMs > 0 || this.isDeleted(topicId);
   }
 
-  /** Returns each topic's retained position by name, except under `$clients/` and `$alarms/`. An empty message clears it. */
+  /** Returns the position of each topic's retained message, by topic name. Topics under `$clients/` and `$alarms/` are left out. */
   retained(): Map<string, number> {
     const state = `${this.head}/${this.#deleted.size}`;
     if (this.#retainedNow.state !== state) this.#retainedNow = { state, last: this.#lastRetained() };

@@ -32,7 +32,7 @@ export interface Stay {
   readonly isPresent: boolean;
   /** Whether the session outlives its connection, as decided when the session began. */
   readonly isPersistent: boolean;
-  /** A lower bound for the stream's head when the connection began. */
+  /** A lower bound for the newest position when the connection began. */
   readonly openedAt: number;
   /** Whether the log has ended the connection. */
   isOver: boolean;
@@ -64,7 +64,7 @@ export class SessionBook {
   readonly #time: TimeBook;
   readonly #order: OrderBook;
   #timeMs = 0;
-  /** The stream's head before the current batch. */
+  /** The newest position before the current batch. */
   #head = 0;
   #sessions: Session[] = [];
   /** The current incarnation of each node. */
@@ -76,12 +76,12 @@ export class SessionBook {
   readonly #goodbyes = new Set<string>();
   /** The wills that the current batch must publish. */
   #willsDue: string[] = [];
-  /** Due wills that may wait behind others or for disk space. One whose user has lost the permission may never be published. */
+  /** The due wills that may be waiting for other messages or for disk space. A will whose user lost the permission may never be published. */
   readonly #willsWaiting = new Map<string, { readonly clientId: string; isSure: boolean }>();
   /** Whether the disks were full for the current batch. */
   #lacksRoom = false;
   #mayWait = false;
-  /** The wills of connections that one of several access changes in the batch ended. The effects do not show which change it was. */
+  /** The wills of the connections that an access change ended, in a batch with several changes. It is unknown which change ended each. */
   #willsUnsure: (string | null)[] = [];
 
   constructor(world: World, time: TimeBook, order: OrderBook) {
@@ -146,7 +146,7 @@ export class SessionBook {
     this.shares.ends(appended, this.#head);
   }
 
-  /** Handles an access change. The state machine decides which connections end, and `AccessBook` whether their wills are allowed. */
+  /** Handles an access change. The state machine decides which connections end, and `AccessBook` decides whether their wills are allowed. */
   #revoke(later: readonly Command[], effects: Applied["effects"]): void {
     for (const [will, waiting] of this.#willsWaiting) waiting.isSure &&= this.access.permitsWill(will);
     for (const effect of effects) {
@@ -177,7 +177,7 @@ export class SessionBook {
     for (const will of published) this.#willsWaiting.delete(will);
   }
 
-  /** Expires sessions and publishes the delayed wills that are due. A session that ends before its will is due publishes it too. */
+  /** Expires sessions, and publishes the delayed wills that are due. When a session expires, its will is published even if it is not due yet. */
   #letHappen(): void {
     for (const session of [...this.#sessions]) {
       const { endsAtMs, willAtMs } = session;
@@ -288,7 +288,7 @@ export class SessionBook {
     this.#world.check(isAsAsked, () => `what ${will} asks for as it connects is not what is committed`);
   }
 
-  /** Detaches an existing session for a new connection and returns it, or ends it and returns `undefined`. */
+  /** Returns the existing session if the new connection resumes it. Otherwise ends the session and returns `undefined`. */
   #goesOn(known: Session, cleanStart: boolean): Session | undefined {
     if (cleanStart || known.expirySeconds === 0) {
       if (cleanStart) this.#world.counts["clean starts"] += 1;
@@ -362,7 +362,7 @@ export class SessionBook {
     if (this.#lacksRoom) this.#world.counts["wills that waited for room"] += 1;
   }
 
-  /** Makes a client's waiting will due, because it must precede the client's next connection even on a full disk. */
+  /** Marks a client's waiting will as due. The will must be published before the client's next connection, even on a full disk. */
   #endWaitingOf(clientId: string): void {
     for (const [will, waiting] of this.#willsWaiting) {
       if (waiting.clientId !== clientId) continue;

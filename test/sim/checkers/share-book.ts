@@ -1,6 +1,6 @@
 /**
- * Checks shared subscriptions: which messages each must receive according to the committed log, and which member
- * received them. A message goes to one member at a time, and to another only if the first has gone without
+ * Checks shared subscriptions. It derives the required messages from the committed log, and records which client
+ * received each. A message goes to one client at a time. It may go to a second client only if the first left without
  * acknowledging it.
  */
 
@@ -29,9 +29,9 @@ class Share {
   readonly members = new Map<number, 0 | 1 | 2>();
   /** The sessions that are or were members. */
   readonly sessions = new Set<number>();
-  /** The sessions that ever had QoS 2. Messages assigned to them stay theirs, even after they unsubscribe. */
+  /** The sessions that ever subscribed at QoS 2. A message assigned to such a session stays with it, even after it unsubscribes. */
   readonly atTwo = new Set<number>();
-  /** The sessions that unsubscribed, with the stream's head at that time, or `null` during that batch. */
+  /** The sessions that unsubscribed, each with the newest position at that time. The position is `null` until that batch ends. */
   readonly left = new Map<number, number | null>();
   /** Whether there was no member at QoS 1 or 2 at some point of the current batch. */
   wasEmpty = true;
@@ -55,9 +55,9 @@ class Share {
 export class ShareBook {
   readonly #world: World;
   readonly #shares = new Map<string, Share>();
-  /** By session, the positions acknowledged through a shared subscription. A simulated member has only one. */
+  /** By session, the positions acknowledged through a shared subscription. Each simulated client has at most one such subscription. */
   readonly #done = new Map<number, Set<number>>();
-  /** The positions that, if their QoS is 2, may have been lost with a session. */
+  /** The positions of the messages that may have been lost when a session ended. This applies only to QoS 2 messages. */
   readonly #lost = new Set<number>();
 
   constructor(world: World) {
@@ -116,7 +116,7 @@ export class ShareBook {
     this.#done.set(session, known);
   }
 
-  /** Records the messages that a batch has appended. `head` is the stream's head after it. */
+  /** Records the messages that a batch has appended. `head` is the newest position after the batch. */
   ends(appended: readonly StoredMessage[], head: number): void {
     for (const share of this.#shares.values()) {
       for (const [session, at] of share.left) share.left.set(session, at ?? head);
@@ -140,7 +140,7 @@ export class ShareBook {
     known?.add(position);
   }
 
-  /** Checks a delivery to a member. A message on a connection that the log has ended may already be with another member. */
+  /** Checks a delivery to a subscriber. If the log has already ended its connection, another subscriber may have the message too. */
   takes(key: string, taking: Taking, position: number): void {
     const share = this.#shares.get(key);
     if (share === undefined) {

@@ -89,7 +89,7 @@ export class MqttConnection {
     if (this.#isOpen) this.#socket.fromClient(generate(packet, { protocolVersion: this.level }));
   }
 
-  /** Closes the connection. The server receives the bytes in flight only with `inOrder`. */
+  /** Closes the connection. The bytes in flight are lost, unless `inOrder` is set. */
   end(inOrder = false): void {
     this.#isOpen = false;
     this.#isClosed = true;

@@ -20,7 +20,7 @@ interface Outgoing {
   readonly qos: 1 | 2;
   readonly retain: boolean;
   readonly expirySeconds: number | null;
-  /** The number of transmissions. At QoS 1 each may be stored, so each has its own id. */
+  /** The number of transmissions. At QoS 1 every transmission may be stored, so each gets its own message id. */
   attempts: number;
   /** Whether PUBREC has arrived. */
   isReceived: boolean;

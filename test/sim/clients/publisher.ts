@@ -14,7 +14,7 @@ import type { Chance } from "../world/chance.js";
 
 const KEPT_TOPICS = ["keep/a", "keep/b", "keep/b/c"];
 const PASSING_TOPICS = ["temp/a", "temp/b"];
-/** Topics without retained messages, keys or explicit creation, so that they end when their messages are gone. */
+/** Topics that are removed once their messages are gone, because they have no retained message or key and were not created explicitly. */
 const REPLY_TOPICS = ["keep/reply/a", "keep/reply/b", "temp/reply"];
 /** The timeout for a result in a cluster of several voters, whose leader may be partitioned. */
 const PATIENCE_MS = 1_500;
@@ -31,7 +31,7 @@ interface Keyed {
   readonly ids: readonly string[];
   readonly messages: readonly OutgoingMessage[];
   answer: Published | null;
-  /** Whether a result has reported the publish as new (not replayed), which may happen only once. */
+  /** Whether a result has reported the publish as new rather than as a duplicate. That may happen only once. */
   isTold: boolean;
 }
 
@@ -43,7 +43,7 @@ interface Op {
   /** Whether the idempotency key was used with a different request before. */
   readonly conflicts: boolean;
   readonly sentMs: number;
-  /** The highest acknowledged position when this was sent. A new message must be stored above it. */
+  /** The highest acknowledged position when the publish was sent. A new message must get a higher position. */
   readonly after: number;
 }
 
@@ -245,7 +245,7 @@ export class Publisher {
       );
       if (UNKNOWN.has(result.code)) this.#giveUp(op);
       else if (op.keyed === null) ledger.refused(op.ids);
-      // A key may be in the log already although this attempt was refused.
+      // Retry later: this attempt was refused, but an earlier attempt with the same idempotency key may be in the log.
       else if (op.keyed.answer === null) this.#unknown.push(op.keyed);
     } else world.check(op.ids.length === 0, () => `a publish was answered ${result.kind}`);
   }

@@ -1,13 +1,13 @@
 /**
- * A client that makes linearizable reads on one node or on all at once. After the read barrier, the node must have
- * everything that was acknowledged anywhere before the read began, and must reject a cursor beyond its head.
+ * A client that makes linearizable reads on one node or on all at once. The node must then have every message that any
+ * node acknowledged before the read began. It must also reject a cursor beyond its newest position.
  */
 import { JangadaError } from "../../../src/base/errors.js";
 import type { Life } from "../nodes/life.js";
 import { calmly, type Setting } from "../nodes/setting.js";
 import type { Chance } from "../world/chance.js";
 
-/** The probabilities that a read goes to every node at once, and that it is followed by a cursor beyond the head. */
+/** The probability that a read goes to every node at once. The next constant is the probability of also trying an invalid cursor. */
 const EVERYWHERE_CHANCE = 0.15;
 const AHEAD_CHANCE = 0.2;
 

@@ -1,7 +1,7 @@
 /**
  * An MQTT client whose sessions end, by a clean start, by expiry, or because they are not persistent. It uses MQTT 5.0
- * or 3.1.1, has delayed wills, and subscribes and unsubscribes, possibly to a shared subscription. Its expectations
- * follow its session in the committed log.
+ * or 3.1.1, has delayed wills, and subscribes and unsubscribes, possibly to a shared subscription. It derives what it
+ * must receive from its session's state in the committed log.
  */
 import type { IConnackPacket, IPublishPacket, Packet } from "mqtt-packet";
 import { SESSION_NEVER_EXPIRES } from "../../../src/state-machine/command.js";
@@ -53,7 +53,7 @@ export class Roamer {
   #will = "";
   #request: Request | null = null;
   #isSubscribed = false;
-  /** The number of the client's current session, and what it has received in it. */
+  /** The number of the client's current session. */
   #session = 0;
   readonly #inbox: Inbox;
 
@@ -325,7 +325,7 @@ export class Roamer {
     // MQTT 3.1.1 always sends retained messages on subscribing (MQTT-3.8.4-3).
     const rh = this.#level === 4 ? 0 : this.#chance.pick([0, 1, 1, 2] as const);
     this.#tell(`subscribes ${topic}, retain handling ${rh}`);
-    // A non-persistent session's subscriptions are local to its node, and start at that node's possibly older head.
+    // A non-persistent session subscribes only at its own node, which may lag, so it may start at an older position.
     const low = this.#stay?.isPersistent === true ? ledger.head : (this.#stay?.openedAt ?? 0);
     this.#inbox.interest.asks(this.#share === "" ? rh : 2, low);
     const terms = this.#level === 5 ? { rh, nl: false, rap: false } : {};

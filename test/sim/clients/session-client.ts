@@ -175,7 +175,7 @@ export class SessionClient {
     }
   }
 
-  /** Stays offline and checks that the will is not published. Only on a single node: in a cluster, the node may be declared dead first. */
+  /** Stays offline, and checks that the will is not published. The check runs only on a single node, since a cluster may declare a node dead. */
   #rest(life: Life, will: string | null): void {
     const { world, ledger } = this.#setting;
     this.#restsUntilMs = world.nowMs + REST_MS;
@@ -253,7 +253,7 @@ export class SessionClient {
     this.#subscribe(connection);
   }
 
-  /** The handler that subscribes next. */
+  /** The handler whose subscription the client requests next. */
   get #asking(): Handler | undefined {
     return this.#handlers.find(({ dueAbove }) => dueAbove === null);
   }

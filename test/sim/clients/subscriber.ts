@@ -22,9 +22,9 @@ export class SimSubscriber {
   isCalm = false;
   /** The last position received, or the starting position. It is `null` before the first connection. */
   seenThrough: number | null = null;
-  /** The end of the latest announced gap. Below it, trimmed messages may be missing, but all others must still arrive. */
+  /** The end of the latest gap that the server announced. Below this position, only messages removed by retention may be missing. */
   #gapToldThrough = 0;
-  /** By topic id, the trim floor when a gap was announced. */
+  /** By topic id, the position up to which retention had removed messages when a gap was announced. */
   readonly #floors = new Map<number, number>();
   readonly #setting: Setting;
   readonly #chance: Chance;
@@ -115,7 +115,7 @@ export class SimSubscriber {
     this.#subscription = life.broker.subscribe({ filters: this.#filters, sink: this.#sink(life), after });
   }
 
-  /** Returns the position to resume from, by the last event id or the first start. Returns `null` if this node lags behind it. */
+  /** Returns the position to resume from: that of the last event id, or the initial one. Returns `null` if this node is not there yet. */
   #startAt(life: Life): number | null {
     const { broker } = life;
     if (this.#lastEventId !== null) {
@@ -185,7 +185,7 @@ export class SimSubscriber {
       const floor = store.trimmedThrough({ ids: [id] });
       this.#floors.set(id, Math.max(floor, this.#floors.get(id) ?? 0));
     }
-    // If damage also destroyed the index, the node does not know the topics of the messages that it gave up (docs/storage/damage.md).
+    // If the index was damaged too, the node does not know which topics its lost messages belonged to (docs/storage/damage.md).
     const isOfAnyTopic = store.trimmedThrough({ ids: [UNKNOWN_TOPIC] }) >= resumedAt;
     world.check(
       isOfAnyTopic ||
@@ -197,7 +197,7 @@ export class SimSubscriber {
     this.#gapToldThrough = Math.max(this.#gapToldThrough, resumedAt);
   }
 
-  /** Returns whether an announced gap covers the message, and the subscriber's node has trimmed it. */
+  /** Returns whether the message lies in an announced gap, and retention has removed it on the subscriber's node. */
   #isTrimmed({ position, topicId }: Fact): boolean {
     if (position > this.#gapToldThrough) return false;
     if (position <= (this.#floors.get(topicId) ?? 0) || this.#life === null) return true;

@@ -1,5 +1,5 @@
 /**
- * Checks consumers against the committed log. It passes the log's commands and leases to each consumer's model
+ * Checks consumers against the committed log. It passes the log's commands and job leases to each consumer's model
  * (consumer-model.ts), and compares the deliveries to workers and endpoints with that model.
  */
 
@@ -36,7 +36,7 @@ export class ConsumerBook implements Moment {
   /** All models by consumer number, including deleted consumers, because a lagging node may still deliver for them. */
   readonly #all = new Map<number, ConsumerModel>();
   readonly #live = new Map<number, ConsumerModel>();
-  /** The reference state machine. It supplies new consumers' numbers and push leases, which appear in no result or effect. */
+  /** The reference state machine. The model reads consumer numbers and the leases of pushed jobs from it, because no result shows them. */
   readonly #machine: Machine;
   readonly #access: AccessBook;
   readonly #mayTrim: boolean;
@@ -45,13 +45,14 @@ export class ConsumerBook implements Moment {
   /** A lower bound for the stream's length at the current command. */
   #head = 0;
   /**
-   * Messages up to this position may lie before or after a change of consumers or permissions. Wills, delayed messages
-   * and dead letters have no result that shows their place within a batch.
+   * For messages up to this position, it is unknown whether they came before or after a change of consumers or
+   * permissions. The reason is that no result shows where in a batch a will, a delayed message or a dead letter was
+   * published.
    */
   #unsureThrough = 0;
   /** The current batch's dead letters that have not been matched with a command yet. */
   #letters: StoredMessage[] = [];
-  /** The outcomes that the endpoint returned under each lease. */
+  /** The results that the webhook endpoint has returned, for each lease of a job. */
   readonly #heard = new WeakMap<Grant | Work, Set<string>>();
 
   constructor(world: World, time: TimeBook, machine: Machine, access: AccessBook, mayTrim: boolean) {
@@ -74,7 +75,7 @@ export class ConsumerBook implements Moment {
     return null;
   }
 
-  /** The number of messages that consumers have yet to finish or skip. It only falls once nothing is published or changed. */
+  /** The number of messages that consumers have yet to finish or skip. It cannot grow after publishes and changes have stopped. */
   get unfinished(): number {
     return [...this.#live.values()].reduce((sum, { unfinished }) => sum + unfinished.size, 0);
   }
@@ -138,8 +139,8 @@ export class ConsumerBook implements Moment {
   }
 
   /**
-   * Checks a push by a node that has applied entry `index` and access rules `version`. Returns the set that collects
-   * the endpoint's outcomes, which all pushes under one lease share.
+   * Checks a job that a node pushes to the endpoint. The node has applied log entry `index` and has `version` of the
+   * access rules. Returns the set that collects the endpoint's responses. All pushes under one lease share that set.
    */
   pushed(consumer: number, push: Omit<JobDelivery, "receipt">, index: number, version: number): Set<string> {
     const model = this.#all.get(consumer)!;
@@ -150,7 +151,7 @@ export class ConsumerBook implements Moment {
     return this.#heardUnder(grant);
   }
 
-  /** Like `pushed`, for a bridge, whose link checks the bytes. Outcomes are kept per job, since one can outlast its lease. */
+  /** Like `pushed`, but for a message that a bridge sends. Results are kept per job, because a response can arrive after the lease ends. */
   bridged(consumer: number, position: number, index: number): Set<string> {
     const grant = grantAt(this.#all.get(consumer)!, position, index);
     this.world.check(grant !== undefined, () => `the bridge sends ${position} without a lease`);
@@ -174,7 +175,7 @@ export class ConsumerBook implements Moment {
       return;
     }
     const { original } = grant.work;
-    // A reader of dead letters may get an erased one, but a redrive must not bring it back as a job.
+    // A worker that reads dead letters may get one whose body was erased. A redrive (a retry of dead letters) must skip such a letter.
     const isErased = grant.work.stored === original && this.#isErased(message, grant.work);
     const isSame =
       (isErased ||
@@ -252,11 +253,11 @@ export class ConsumerBook implements Moment {
     model.configure(settings);
     if (seek !== null || revision === 0) {
       model.seek();
-      // These messages are optional if retention may have removed them before the consumer existed.
+      // The consumer need not deliver these messages if retention may have removed them before it was created.
       for (const message of this.#messages.slice(seek ?? SEEK_LATEST, this.#head))
         this.#offer(model, message, this.#mayTrim);
     } else {
-      // New filters may match older messages in the backlog, so those are optional.
+      // New filters may match older messages in the backlog. The consumer may deliver or skip such messages.
       for (const message of unread) if (!model.knows(message.position)) this.#offer(model, message, true);
     }
     if (isPaused !== null) model.isPaused = isPaused;
@@ -273,9 +274,9 @@ export class ConsumerBook implements Moment {
 
   #offer(model: ConsumerModel, message: StoredMessage, isOptional: boolean): void {
     const { name } = message.topic;
-    // A run has one bridge, so such a message would be an echo.
+    // A run has only one bridge, so sending out a message that came in through the bridge would be an echo.
     if (isFromBridge(message) && model.isBridge) return;
-    // A message whose place in the batch is unknown may have matched the filters from before a change.
+    // A message may have come before a change of filters in the same batch, and so have matched the old filters.
     if (isDeadLetter(message) || !(model.matches(name) || message.position <= this.#unsureThrough)) return;
     model.add(message, message, isOptional || !this.#keeps(model, name));
   }
@@ -286,7 +287,7 @@ export class ConsumerBook implements Moment {
       work.isOptional ||= !this.#keeps(model, work.original.topic.name);
   }
 
-  /** Returns whether the consumer must keep this topic's messages. One that may read nothing keeps its backlog until a grant. */
+  /** Returns whether the consumer must keep this topic's messages. A consumer without any read permission keeps its whole backlog. */
   #keeps(model: ConsumerModel, topic: string): boolean {
     const isOnlyTopic = model.settings.filters.every((filter) => filter === topic);
     return model.matches(topic) && (isOnlyTopic || this.#mayRead(model, topic));
@@ -318,7 +319,7 @@ export class ConsumerBook implements Moment {
       );
       if (work === null) world.counts["stale receipts"] += 1;
       if (work === null) continue;
-      // Only pushed jobs need an endpoint outcome: a worker's late "done" still counts after the consumer became a push consumer.
+      // Only a pushed job needs a response from the endpoint. A worker may still finish a job that it pulled before pushing was turned on.
       const isPush = model.isPushed && work.state === "leased";
       const needed = { done: "done", retry: "failed", failed: "refused", dead: "dead" }[
         ack.outcome as string
@@ -359,7 +360,7 @@ export class ConsumerBook implements Moment {
     this.#leased(number, open.filter((job) => !model.isGranted(job)).map(leaseOf));
     model.noteDates();
     const isAsked = model.owner !== null || consumer.waitingPulls(this.timeMs) > 0;
-    // A runnable job must be offered, unless the leader has yet to read it from the store.
+    // A job that is ready must be offered to a waiting worker, unless the leader has yet to read that job from the store.
     const isRead = this.setsAside
       ? consumer.wanted + consumer.hungry.size === 0
       : consumer.backlog === null && consumer.redrive === null;

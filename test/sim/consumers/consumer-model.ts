@@ -1,6 +1,6 @@
 /**
- * A model of one consumer that shares no code with the product. It has no cursor, window or fill. It tracks which
- * messages must be delivered, and checks each lease, acknowledgement and dead letter in log order.
+ * A model of one consumer that shares no code with the product. It tracks which messages must be delivered, and checks
+ * each lease, acknowledgement and dead letter in log order.
  */
 
 import { filterMatches } from "../../../src/base/topic-names/topic-name.js";
@@ -13,9 +13,9 @@ import { isFromDeleted } from "../checkers/ledger.js";
 import type { TimeBook } from "../time/time-book.js";
 import type { World } from "../world/world.js";
 
-/** One message as a job of one consumer. A seek or a redrive creates a new job for the same message. */
+/** A message as a job of one consumer. Rewinding the consumer or retrying its dead letters creates a new job for the same message. */
 export interface Work {
-  /** The stored message that the job is read from. For a redrive, this is the dead letter. */
+  /** The stored message that the job is read from. If the job retries a dead letter, this is the dead letter. */
   readonly stored: StoredMessage;
   readonly original: StoredMessage;
   /** Whether the consumer may skip the job, for example because its filters or permissions once did not cover it. */
@@ -24,7 +24,7 @@ export interface Work {
   attempts: number;
   /** When the job's lease ends or, for a waiting job, the earliest time at which it may be leased. */
   dueMs: number;
-  /** The lease whose receipt is still valid. */
+  /** The lease that a worker can still acknowledge, or `null` if there is none. */
   grant: Grant | null;
   /** The reason that the worker or endpoint gave for the last failure. */
   reason: string;
@@ -32,11 +32,11 @@ export interface Work {
   failedAt: number | null;
   /** Whether the job is held back because its last failure looks like an outage of the endpoint. */
   isHeld: boolean;
-  /** Whether the job's last lease expired, so that it must be leased alone. */
+  /** Whether the job's last lease expired. If so, the job must next be leased alone, and not in a batch. */
   isAlone: boolean;
-  /** The job's timestamp under each calendar in force while it was leased. A redriven job's derives from its dead letter's date. */
+  /** The timestamps that a delivery of this job may show. There can be several, because a clock correction changes a message's date. */
   readonly timesMs: Set<number>;
-  /** The job's date under each calendar in force while it awaited dead-lettering. The leader may use any of them. */
+  /** The dates that this job's dead letter may show. There can be several if the clock is corrected before the letter is written. */
   readonly datesMs: Set<number>;
 }
 
@@ -47,7 +47,7 @@ export interface Grant extends Lease {
   endIndex: number;
   /** The version of the access rules when the lease began. */
   readonly version: number;
-  /** Whether the lease was granted under the current per-topic ordering. */
+  /** Whether the consumer's current setting for per-topic order already applied when the lease was granted. */
   isOrdered: boolean;
   readonly isInBatch: boolean;
 }
@@ -59,7 +59,7 @@ export interface Moment {
   readonly index: number;
   readonly timeMs: number;
   readonly version: number;
-  /** Whether the rules of cluster version 7 are in force. */
+  /** Whether the consumer rules that cluster version 7 introduced apply. */
   readonly setsAside: boolean;
   readonly deletedTopics: ReadonlySet<number>;
   readonly deletedNames: ReadonlyMap<string, number>;
@@ -79,12 +79,12 @@ export class ConsumerModel {
   readonly #finished = new Map<number, Work>();
   readonly #byJob = new Map<number, Work>();
   readonly #open = new Set<Work>();
-  /** The dead letters since the last redrive. */
+  /** The dead letters that were written since the last redrive (the command that retries dead letters). */
   #letters: Pick<Work, "stored" | "original">[] = [];
   /** The dead letters whose last lease expired, by job number. */
   readonly #late = new Map<number, { readonly lease: number; readonly letter: StoredMessage }>();
   #hasNewLeader = false;
-  /** The time of the first outage-like failure since the endpoint last accepted a job. */
+  /** When the endpoint began to look unavailable, or `null` if it has accepted a job since then. */
   #failingSinceMs: number | null = null;
 
   constructor(now: Moment, name: string, settings: ConsumerSettings) {
@@ -133,7 +133,7 @@ export class ConsumerModel {
     });
   }
 
-  /** Records the jobs' timestamps and dates at the end of a batch, which may have changed the calendar. */
+  /** Records the jobs' timestamps and dates at the end of a batch, because the batch may have corrected the clock. */
   noteDates(): void {
     const { calendar } = this.#now.time;
     for (const { state, stored, original, timesMs, datesMs } of this.unfinished.values()) {
@@ -155,7 +155,7 @@ export class ConsumerModel {
     }
   }
 
-  /** Forgets all jobs except redriven dead letters. */
+  /** Handles a move of the consumer's cursor: forgets all jobs, except those that retry a dead letter. */
   seek(): void {
     const isForgotten = ({ stored, original }: Work): boolean => stored === original;
     for (const work of this.#open) if (isForgotten(work)) this.#endLease(work, "dropped");
@@ -189,7 +189,7 @@ export class ConsumerModel {
     this.#hasNewLeader ||= this.#now.setsAside && !this.isPushed;
   }
 
-  /** Withdraws a dead letter if the acknowledgement is a late "done" for it, and returns whether it was. */
+  /** Withdraws a dead letter if a worker reports late that its job is done. Returns whether a letter was withdrawn. */
   withdraws({ job, lease, outcome }: JobAcknowledgement, origin: string): boolean {
     const late = this.#late.get(job);
     const at = this.#letters.findIndex(({ stored }) => stored === late?.letter);
@@ -205,7 +205,7 @@ export class ConsumerModel {
     this.#letters = [];
   }
 
-  /** Changes the pushing process. Open leases end without using up an attempt. */
+  /** Hands the pushing of jobs to another process. Open leases end without counting as an attempt. */
   claim(owner: string | null): void {
     for (const work of this.#open) this.#release(work);
     this.owner = owner;
@@ -257,7 +257,7 @@ export class ConsumerModel {
     return this.#now.time.begins(`a lease of ${this.name}`, this.settings.ackWaitMs);
   }
 
-  /** Returns a mandatory job that could be leased now, regardless of the product's job table. */
+  /** Returns a job that the consumer must deliver and could lease now. The model decides this without the product's job table. */
   ready(): Work | undefined {
     if (this.isPaused || this.#open.size >= this.settings.maxOpen) return undefined;
     const isOrdered = this.settings.order === "topic";
@@ -271,7 +271,7 @@ export class ConsumerModel {
     );
   }
 
-  /** Returns the failed message that a bridge must retry before this one. */
+  /** Returns the failed job that a bridge must retry before it sends the given job. */
   #failedBefore({ stored }: Work): Work | undefined {
     if (!this.isBridge) return undefined;
     for (const other of this.unfinished.values()) {
@@ -281,7 +281,7 @@ export class ConsumerModel {
     return undefined;
   }
 
-  /** Returns each topic's oldest job, skipping topics with a redriven dead letter, which has no place in their order. */
+  /** Returns each topic's oldest job. It skips topics in which a dead letter is being retried, because such a retry has no fixed order. */
   #firstOfEachTopic(): Work[] {
     const firsts = new Map<string, Work | null>();
     for (const work of this.unfinished.values()) {
@@ -294,7 +294,7 @@ export class ConsumerModel {
     return [...firsts.values()].filter((work) => work !== null);
   }
 
-  /** Returns the job that an acknowledgement applies to, or `null` for a stale receipt. A late "done" counts until the next lease. */
+  /** Returns the job that an acknowledgement applies to, or `null` if it is stale. A late "done" is valid until the job is leased again. */
   workOf({ job, lease, outcome }: JobAcknowledgement, origin: string): Work | null {
     const work = this.#byJob.get(job);
     if (work?.grant?.lease !== lease || (this.isPushed && origin !== this.owner)) return null;
@@ -325,7 +325,7 @@ export class ConsumerModel {
     } else this.drop(work, outcome);
   }
 
-  /** Handles an outage-like failure. The product decides when to give up, and the model checks that this is not early. */
+  /** Handles a failure that looks like an endpoint outage. The product decides when to give up; the model checks that it waited long enough. */
   #failWithoutBlame(work: Work, reason: string, restMs: number, isGivenUp: boolean): void {
     const { world, timeMs, time } = this.#now;
     this.#failingSinceMs ??= timeMs;
@@ -380,7 +380,7 @@ export class ConsumerModel {
     return this.settings.order === "topic" ? this.#objectionOfOrder(work) : null;
   }
 
-  /** Describes how a lease would violate topic order, if it would. A redriven job is unordered, but must be its topic's only open one. */
+  /** Describes how leasing the job would violate topic order, or returns `null`. A retried dead letter only has to be leased alone in its topic. */
   #objectionOfOrder(work: Work): string | null {
     const { topic, position } = work.original;
     if (this.#now.deletedTopics.has(topic.id)) return null;
@@ -427,7 +427,7 @@ export function dateIn({ properties }: StoredMessage): number {
   return Number(new Map(readMessageProperties(properties).userProperties).get("jangada-timestamp"));
 }
 
-/** Returns the message whose expiry applies to the job. Among dead-lettered messages, only requests keep their original expiry. */
+/** Returns the message whose expiry applies to the job. A retried dead letter keeps its original's expiry only if it is a request. */
 function expiringOf({ stored, original }: Work): StoredMessage {
   return readMessageProperties(original.properties).responseTopic === "" ? stored : original;
 }

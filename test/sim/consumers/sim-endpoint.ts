@@ -7,7 +7,7 @@ import type { Profile } from "../profile.js";
 import type { Chance } from "../world/chance.js";
 import type { World } from "../world/world.js";
 
-/** Returns whether every worker and endpoint fails on this message. A redriven dead letter has its original's offset. */
+/** Returns whether every worker and endpoint fails on this message. The offset decides, so a retried dead letter fails again. */
 export function alwaysFails({ offset }: StoredMessage): boolean {
   return offset % 11 === 3;
 }
@@ -29,7 +29,7 @@ export class SimEndpoint {
 
   senderOf(life: Life): PushSender {
     const world = this.#world;
-    /** The leases with a push in flight, each represented by its outcome set from `ConsumerBook`. */
+    /** The leases whose push is in flight. Each lease is represented by the set in which `ConsumerBook` collects its results. */
     const underWay = new Set<Set<string>>();
     const send: PushSender["send"] = (push, done) => {
       if (!life.scope.alive) return () => undefined;
@@ -57,7 +57,7 @@ export class SimEndpoint {
     return { send, close: () => undefined };
   }
 
-  /** Checks a push against the node's own state. A partitioned node may act on an old state, but must never contradict it. */
+  /** Checks that a push agrees with the state of the node that sends it. That state may be outdated if the node is partitioned. */
   #check(life: Life, push: Push): Set<string> {
     const { appliedIndex, access, consumers } = life.replica.machine;
     const { number, isPaused, owner, settings } = consumers.byName(push.consumer)!;
@@ -69,7 +69,7 @@ export class SimEndpoint {
     return this.#history.consumers.pushed(number, push, appliedIndex, access.revision);
   }
 
-  /** Draws the outcome of a push. With `isBlamed`, failures are "refused", and the product decides whether the job is at fault. */
+  /** Picks a random result for a push. With `isBlamed`, a failure may be "refused", which leaves open whether the job or the endpoint failed. */
   #outcomeOf({ consumer, message }: Push, isBlamed: boolean): PushOutcome {
     const { nowMs, isCalm } = this.#world;
     const chance = this.#chance;

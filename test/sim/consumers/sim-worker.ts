@@ -1,6 +1,6 @@
 /**
- * A worker that pulls at any node, with and without waiting, and sometimes disconnects. It acknowledges at once or
- * late, at any node, twice or never. `ConsumerBook` checks what it receives.
+ * A simulated job worker that pulls from any node, with or without waiting, and sometimes disconnects. It may
+ * acknowledge a job at once, late, twice or never, and at any node. `ConsumerBook` checks what it receives.
  */
 
 import { ANONYMOUS_IDENTITY, type Identity } from "../../../src/base/access/model.js";
@@ -126,7 +126,7 @@ export class SimWorker {
     });
   }
 
-  /** Publishes a result while holding the job, or together with finishing it. A result is a job too, but gets no result itself. */
+  /** Publishes a job's result, either before or together with its acknowledgement. A result becomes a job too, but causes no further result. */
   #publish({ receipt, message }: JobDelivery): void {
     const lives = this.#nodes();
     if (lives.length === 0 || message.topic.name === RESULTS) return;
@@ -163,7 +163,7 @@ export class SimWorker {
     this.#await({ life, what }, life.consumers.ack(consumer, answers), (stale) => stale);
   }
 
-  /** Tracks a request until it settles. `take` returns what the trace shows of the result. */
+  /** Tracks a request until it settles. `take` handles the result, and returns the text for the trace. */
   #await<Result>(request: Request, work: Promise<Result>, take: (result: Result) => readonly string[]): void {
     const { world } = this.#setting;
     const { life, what } = request;

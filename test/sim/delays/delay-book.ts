@@ -1,14 +1,15 @@
 /**
- * Checks delayed publishes against the committed log, with a model that shares no code with the product. Each is
- * published by the first entry at or after its due time, unless it was replaced or cancelled, or its user has lost the
- * permission. Nothing else is published. A schedule is published by the first `recur` command that names its current
- * occurrence once that is due.
+ * Checks delayed publishes against the committed log, with a model that shares no code with the product. The first
+ * entry at or after a message's due time must publish it, unless it was replaced or cancelled, or its user has lost the
+ * permission. Nothing else may be published. A schedule's occurrence is published by the first `recur` command that
+ * names it after it is due. An entry that was appended while the leader's disk was full publishes nothing.
  *
- * From cluster version 8, one-off delays that are a second late wait for such a command while any schedule exists. The
- * command publishes both kinds in the order of their last missed time, which late messages carry, and skips an
- * occurrence that is late by more than its expiry. In version 9, a date-based schedule skips the three hours before its
- * last occurrence if they repeat. From version 10, only a schedule with fixed times of day does. An entry appended
- * while the leader's disk was full publishes nothing.
+ * From cluster version 8, a one-off message that is a second late also waits for a `recur` command, if any schedule
+ * exists. That command publishes all late messages in the order of their last missed due time, which each message
+ * carries. It skips an occurrence that is later than its expiry allows.
+ *
+ * When the clock goes back, a date-based schedule does not repeat the three hours before its last occurrence. In
+ * version 9 this applies to all such schedules, and from version 10 only to those with fixed times of day.
  */
 
 import { isDeepStrictEqual } from "node:util";
@@ -32,10 +33,10 @@ import type { World } from "../world/world.js";
 /** The prefix of every delayed message's id. */
 export const DELAYED = "later-";
 
-/** An expression without a wildcard in its time of day that still occurs often enough for a short run. */
+/** A cron expression with fixed times of day (no wildcards) that still fires every second, so that a short run sees it. */
 export const EVERY_FIXED_SECOND = "0-59 0-59 0-23 * * *";
 
-/** Returns the period of a simulated cron expression. All but EVERY_FIXED_SECOND are steps of seconds. */
+/** Returns the period of a simulated cron expression. Each expression except EVERY_FIXED_SECOND has the form "every N seconds". */
 function periodMsOf(cron: string): number {
   return cron === EVERY_FIXED_SECOND ? 1_000 : 1_000 * Number.parseInt(cron.slice(2), 10);
 }
@@ -74,7 +75,7 @@ export class DelayBook {
   readonly #waiting = new Map<string, Waiting>();
   /** The due time in the first response for each Idempotency-Key. */
   readonly #answered = new Map<string, number>();
-  /** The due times of the wills that wait for disk space. They queue with the one-off delays, and `SessionBook` checks them. */
+  /** The due times of the wills that wait for disk space. They share a queue with the one-off delayed messages. */
   #willsDueMs: readonly number[] = [];
   #timeMs = 0;
   #offsetMs = 0;
@@ -89,7 +90,7 @@ export class DelayBook {
 
   /** Describes a delayed publish that is still outstanding, or is `null` if there is none. */
   get lacks(): string | null {
-    // Skip a publish whose date a clock correction has moved by an hour, because a run ends before that.
+    // Ignore a publish that a clock correction has postponed by an hour, because the run ends before it is due.
     const first = [...this.#waiting].find(
       ([, { command, isDated, dueMs }]) =>
         !isDated || command.schedule !== undefined || dueMs - this.#timeMs < PUT_OFF_MS,
@@ -132,7 +133,7 @@ export class DelayBook {
     this.#learn([...left]);
   }
 
-  /** Copies the delays' numbers from the state machine, because pending wills use up numbers too. */
+  /** Copies each delayed publish's number from the state machine. The model cannot predict it, because wills use the same counter. */
   #learn(left: readonly DelayedView[]): void {
     this.#willsDueMs = left.filter(({ key }) => key.startsWith("will\t")).map(({ dueMs }) => dueMs);
     for (const { topic, key, number } of left) {
@@ -141,7 +142,7 @@ export class DelayBook {
     }
   }
 
-  /** Returns a delay's due time. From cluster version 7, no node's clock can lengthen a delay by more than about 100 ms. */
+  /** Returns when a delayed publish is due. From cluster version 7, a wrong clock can add at most about 100 ms. */
   #dueMs(key: string, { delayMs, atMs, schedule }: DelayCommand): number {
     if (this.#behaviour >= 8 && schedule !== undefined && "cron" in schedule)
       return Math.max(UNTIMED + 1, atMs - this.#offsetMs);
@@ -152,7 +153,7 @@ export class DelayBook {
     );
   }
 
-  /** Applies a clock correction. Date-based delays move with it, and a schedule restarts if the clock goes back by a minute or more. */
+  /** Applies a clock correction, which moves the publishes that are due at a date. Going back a minute or more restarts a schedule. */
   #correct(offsetMs: number): void {
     const stepMs = offsetMs - this.#offsetMs;
     for (const [key, waiting] of this.#waiting) {
@@ -211,7 +212,7 @@ export class DelayBook {
     { command: { topic, messages, expirySeconds, actor }, user }: Waiting,
     dueMs: number,
   ): string[] {
-    // A publish delayed while the cluster had no users has the grants of `@anonymous`, which cover everything.
+    // A delayed publish from before the cluster had users gets the permissions of `@anonymous`, which cover every topic.
     const hasRight =
       user === "" ||
       actor?.identity?.grants?.write.includes("#") ||
@@ -268,7 +269,7 @@ export class DelayBook {
     const [key, waiting] = found;
     const isCron = "cron" in schedule;
     const periodMs = isCron ? periodMsOf(schedule.cron) : schedule.everyMs;
-    // Before cluster version 8, a first occurrence that had passed before its commit is due at that commit, between two steps.
+    // Count cron periods from a fixed origin. Before cluster version 8, the first occurrence could be due between two cron times.
     const originMs = isCron ? -this.#offsetMs : dueMs;
     const followingMs = originMs + periodMs * (1 + Math.floor((this.#timeMs - originMs) / periodMs));
     world.check(
@@ -281,7 +282,7 @@ export class DelayBook {
     ];
   }
 
-  /** Returns the existing schedule if the command registers the same one again. */
+  /** Returns the existing schedule if the command registers an identical schedule. */
   #sameSchedule(key: string, { schedule }: DelayCommand): Waiting | undefined {
     const old = this.#waiting.get(key);
     if (old?.dueMs === UNTIMED) return undefined;
@@ -307,7 +308,7 @@ export class DelayBook {
     const others = [...this.#waiting].filter(([other]) => other !== key);
     const count = others.reduce((sum, [, it]) => sum + it.command.messages.length, command.messages.length);
     const isFull = count > this.#messagesMax;
-    // `OrderBook` checks which publishes of an ended connection take effect.
+    // Skip a publish from a connection that has ended, because `OrderBook` checks those.
     if (said === "session_displaced" && command.publisher !== 0) return;
     if (result.kind !== "delayed") {
       const isTrue =

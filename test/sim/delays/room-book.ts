@@ -7,9 +7,9 @@ import type { World } from "../world/world.js";
 
 export class RoomBook {
   readonly #world: World;
-  /** By node, a function that returns since when its disk has been full, or `null` while it has free space. */
+  /** For each node, a function that returns when its disk became full, or `null` while the disk has free space. */
   readonly #disks = new Map<string, () => number | null>();
-  /** When an entry was last committed under a cluster version without this flag. */
+  /** When an entry was last committed under a cluster version that has no `lacksCapacity` flag. */
   #olderMs = 0;
 
   constructor(world: World) {
@@ -24,7 +24,7 @@ export class RoomBook {
     this.#disks.set(node, fullSinceMs);
   }
 
-  /** Checks a batch, which was appended between its proposal and now. `behaviour` is the cluster version before it. */
+  /** Checks a batch's flag against the disks at any time since its proposal. `behaviour` is the cluster version before the batch. */
   applied({ lacksCapacity }: Envelope, { atMs }: Proposal, behaviour: number): void {
     const world = this.#world;
     if (behaviour < ADMISSION_SINCE) this.#olderMs = world.nowMs;

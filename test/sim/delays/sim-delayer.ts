@@ -103,7 +103,7 @@ export class SimDelayer {
     );
   }
 
-  /** Returns the user's identity if it may write the topic, as a server checks before it submits. */
+  /** Returns the user's identity if the user may write to the topic. A real server makes the same check before it submits a command. */
   #loginFor({ broker }: Life, topic: string): Identity | undefined {
     const { access } = broker.state;
     const identity = {

@@ -1,4 +1,4 @@
-/** Registers schedules at any node, mostly the same ones again, and replaces and cancels them. `DelayBook` checks the log. */
+/** Registers, replaces and cancels schedules at any node. Most registrations repeat an existing schedule. `DelayBook` checks the log. */
 
 import { type DelayTiming, timingAt } from "../../../src/protocols/delay-rules.js";
 import { type DelayCommand, NO_PROPERTIES } from "../../../src/state-machine/command.js";
@@ -33,7 +33,7 @@ export class SimScheduler {
     else life.submit(this.#command(life, key, timing), () => undefined);
   }
 
-  /** Registers schedules with periods long enough to be late after an outage. The returned function reports whether all have a result. */
+  /** Registers schedules that will be overdue after an outage. The returned function reports whether every registration has a result. */
   beforeOutage(life: Life): () => boolean {
     const chance = this.#chance;
     let left = KEYS.length;
@@ -50,7 +50,7 @@ export class SimScheduler {
     return () => left === 0;
   }
 
-  /** Cancels each schedule after two more occurrences. A stuck one remains, and `DelayBook` reports it as outstanding. */
+  /** Cancels each schedule after two more occurrences. A schedule that is stuck is never cancelled, so `DelayBook` reports it. */
   windUp(): void {
     const { world, history, profile } = this.#setting;
     const countOf = (key: string): number | undefined => history.delays.occurrencesOf(TOPIC, key);
@@ -60,7 +60,7 @@ export class SimScheduler {
         const count = countOf(key);
         const lives = this.#nodes();
         if (count === undefined) return;
-        // A replacement that was in flight resets the count, so lower the goal.
+        // Replacing a schedule resets its count of occurrences, so lower the goal if that has happened.
         goal = Math.min(goal, count + 2);
         if (count >= goal && lives.length > 0) this.#cancel(this.#chance.pick(lives), key);
         world.after(profile.whimMs, look);

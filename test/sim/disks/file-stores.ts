@@ -29,7 +29,7 @@ export interface FileBase {
   readonly onPacked?: () => void;
   /** Called with the path of a message file that a repair has just replaced. */
   readonly onRepaired?: (path: string) => void;
-  /** Called when a retention round ends without a result, although the store stayed open. */
+  /** Called when a retention round is abandoned while the store is still open. */
   readonly onRoundGivenUp?: () => void;
 }
 
@@ -60,7 +60,7 @@ export class FileMessages extends SegmentStore {
       dir: GROUP_DIRECTORY,
       segmentBytes,
       syncLog,
-      // Small sizes, so that a compressed segment has several groups, and a group several pieces.
+      // Use small sizes, so that even a small segment is compressed in several independent parts.
       compressionSizes: { groupBytesMax: segmentBytes / 4, pieceBytes: segmentBytes / 20 },
       scheduler: new Scheduler({ monotonicMs: () => 0, soon: (task) => mount.sleep(1).then(task) }),
       recentBytesMax: sizes.recentBytesMax,

@@ -1,4 +1,4 @@
-/** The factories for a process's stores, which a planted bug replaces without touching the product's code. */
+/** The factories that create a process's stores. A planted bug replaces them, so the product's code needs no change. */
 
 import type { LogStore } from "../../../cluster/log/log-store.js";
 import type { SnapshotStore } from "../../../cluster/log/snapshot-store.js";

@@ -116,7 +116,7 @@ export class SimDisk {
   }
 }
 
-/** Returns the tag of a node's data directory. Each new disk has a different one. */
+/** Returns the identifier (tag) of a node's data directory. Each new disk gets a different identifier. */
 export function tagOf(id: string, generation: number): string {
   return `disk ${generation} of ${id}`;
 }

@@ -1,7 +1,7 @@
 /**
  * A file on a simulated disk. It holds the bytes that processes see, and the previous content of each unsynced change,
- * so that a power loss can undo any part of it. As on Linux, a change whose sync failed stays in the cache but counts
- * as clean: no later sync writes it unless it is written again.
+ * so that a power loss can undo any part of it. As on Linux, a change whose sync failed stays in the cache, but later
+ * syncs skip it.
  */
 import type { Chance } from "../world/chance.js";
 
@@ -159,7 +159,7 @@ export class SimFile {
     this.#size = Math.max(this.#size, end);
   }
 
-  /** Undoes the bytes `from` to `to` of a change, and returns `from`, the length of the part before them. */
+  /** Undoes the bytes `from` to `to` of a change. Returns `from`, which is the length of the part that is kept. */
   #undo({ at, bytes, before }: Change, from: number, to = bytes): number {
     const middle = Math.min(to, Math.max(from, before.byteLength));
     if (middle > from) before.copy(this.#bytes, at + from, from, middle);

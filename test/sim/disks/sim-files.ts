@@ -1,6 +1,7 @@
 /**
  * The file system of a simulated node. A directory entry is durable only once its directory is synced; syncing the file
- * is not enough. A power loss keeps a prefix of the unsynced directory changes or, as without a journal, any subset.
+ * is not enough. A power loss keeps some of the unsynced directory changes: either the oldest ones, or a random subset
+ * as on a file system without a journal.
  */
 import type { Chance } from "../world/chance.js";
 import { SimFile } from "./sim-file.js";

@@ -1,6 +1,6 @@
 /**
- * The free disk space that a node's core sees. If the profile says so, the disk fills up and the member pauses. Then
- * the space either returns, or is enough only for a snapshot that replaces the member's own messages.
+ * The free disk space that a node's core sees. If the profile says so, the disk fills up and the member pauses.
+ * Afterwards, either space is freed, or the member has to discard its messages to make room for a snapshot.
  */
 import type { FreeSpaceThreshold } from "../../../cluster/disk-pressure.js";
 import type { StorageSpace } from "../../../src/replica/storage.js";
@@ -35,14 +35,14 @@ export class SimSpace {
     return this.#phase !== "ample" && world.nowMs < profile.hostileMs;
   }
 
-  /** Returns a process's view of the disk. Simulated clients cannot be evicted, so only one that has not served discards its messages. */
+  /** Returns a process's view of the disk. Only a process that has never served may discard its messages, because clients cannot be evicted here. */
   of(life: MemberLife): StorageSpace {
     const { world } = this.#setting;
     const isFull = (): boolean => this.#isFull;
     const isCramped = (): boolean => this.#phase === "cramped";
     const hasRoom = (floor: FreeSpaceThreshold): boolean =>
       !isFull() || floor === "last" || (isCramped() && life.replica.needsSnapshot);
-    // When space is low, every snapshot that frees anything is taken, and a checkpoint is written every period.
+    // When space is low, the node takes every snapshot that frees space, and writes checkpoints as often as it may.
     const isTight = this.#chance.of(TIGHT_CHANCE);
     let hasServed = false;
     return {

@@ -1,10 +1,10 @@
-/** Tests that the disk contents after a crash can be computed whatever the dead process was waiting for. */
+/** Tests that the simulator can compute the disk contents after a crash, even if the process died while waiting for something. */
 import { expect, test } from "vitest";
 import { Chance } from "../world/chance.js";
 import { emptyImages, SimDisk } from "./sim-disk.js";
 import { SimStateStore } from "./sim-stores.js";
 
-test("a state replacement whose chunks were still being read at the crash leaves nothing on disk", async () => {
+test("a crash while a snapshot is still being read leaves none of that snapshot on disk", async () => {
   const disk = new SimDisk(emptyImages(), async () => undefined);
   const never = new Promise<never>(() => undefined);
   const chunks = async function* (): AsyncGenerator<{ key: string; value: Uint8Array }[]> {

@@ -50,7 +50,7 @@ export class SimStateStore extends MemoryStateStore {
     return this.#disk.write(() => super.commit(all));
   }
 
-  /** Reads all chunks first, because finishing the write after a crash cannot wait for the dead process that produced them. */
+  /** Reads all chunks before writing. After a crash, the simulator may have to finish the write without the dead process. */
   override async replace(chunks: Chunks): Promise<void> {
     const all: ChunkOf<Chunks>[] = [];
     for await (const chunk of chunks) all.push(chunk);
@@ -61,7 +61,7 @@ export class SimStateStore extends MemoryStateStore {
 /** A message store with write-back caching: only synced messages are certain to survive a crash. */
 export class SimMessageStore extends MemoryMessageStore {
   readonly #disk: SimDisk;
-  /** The image that the in-memory store writes to, and treats as durable at once. */
+  /** The image that the in-memory store writes to. The store assumes that these writes are durable at once. */
   readonly #believed: MemoryMessageImage;
 
   constructor(disk: SimDisk, believed: MemoryMessageImage = { ...disk.messages }) {
@@ -70,7 +70,7 @@ export class SimMessageStore extends MemoryMessageStore {
     this.#believed = believed;
   }
 
-  /** Opens the store, and adopts staged snapshot messages if their position matches the mark. */
+  /** Opens the store. Messages from a received snapshot are adopted if they end at the checkpoint's position (`mark`). */
   override async open(mark: StoreMark, resolve: (topicId: number) => TopicRef | undefined): Promise<void> {
     const { staged, messages } = this.#disk;
     if (staged !== null && staged.position === mark.position) {
@@ -98,7 +98,7 @@ export class SimMessageStore extends MemoryMessageStore {
     return mark;
   }
 
-  /** Returns a mark at the end of everything appended so far. `sync` makes what it covers durable. */
+  /** Returns a mark for the current end of the store. `sync` makes the messages up to that mark durable. */
   protected takeMark(): Promise<StoreMark> {
     return super.sync();
   }

@@ -1,7 +1,7 @@
 /**
- * Checks the guarantee that an edge's clients notice a switch to another member only as a pause. After the faults, a
- * client connects to an edge, and the edge loses its member once. The client must stay connected for longer than the
- * leader waits for an edge.
+ * Checks that an edge's clients stay connected when the edge switches to another member. After the faults, a client
+ * connects to an edge, and the edge loses its member once. The client must stay connected for longer than the leader
+ * waits for an edge.
  */
 
 import { Guest } from "../idle-periods/guest.js";
@@ -12,7 +12,7 @@ import type { EdgeLife } from "./edge-life.js";
 
 const TOPIC = "keep/a";
 const PATIENCE_MS = 10_000;
-/** How many heartbeats to watch. An edge waits 6 for a silent member; the leader waits 10 after an edge's last report, valid for 3. */
+/** How many heartbeats to watch the client. This outlasts the 13 heartbeats after which the leader would drop a silent edge. */
 const WATCHED_BEATS = 16;
 
 export async function changesMember(setting: Setting, group: Group, edge: EdgeLife): Promise<void> {
@@ -20,7 +20,7 @@ export async function changesMember(setting: Setting, group: Group, edge: EdgeLi
   const chance = world.chance.stream("change of member");
   const visitor = new Guest(world, chance, edge, { clientId: "visitor" });
   visitor.subscribe(TOPIC);
-  // The subscription may be refused: the command queue may be full, or a cluster that is about to get users has no grants yet.
+  // Go on only if the subscription is granted. A full command queue, or permissions that are not set up yet, may refuse it.
   if (await visitor.hears("suback")) {
     const { incarnation } = edge;
     const how = takeMember(setting, group, edge, chance);
@@ -39,7 +39,7 @@ export async function changesMember(setting: Setting, group: Group, edge: EdgeLi
 function takeMember({ history, profile }: Setting, group: Group, { link }: EdgeLife, chance: Chance): string {
   const member = group.nodes.find(({ life }) => life === link?.atMember.process);
   if (link === null || member === undefined) return "it has none";
-  // An edge has one address for each founder, so it knows no second member of a cluster that began with one.
+  // Crash the member only if the edge can switch to another. An edge knows only the addresses of the founding members.
   if (history.voters.size >= 3 && chance.of(0.6) && profile.voters.length >= 3) {
     member.crash("under its edge");
     return "its member dies";

@@ -1,7 +1,7 @@
 /**
  * A device with a will, which stays connected to an edge for as long as it can. It reconnects under a new client id, so
- * no takeover ends the old connection: only the edge can, or the leader when it forgets the edge. Each will must be
- * published, and the ledger checks that none is published twice.
+ * the new connection does not take over the old one. The edge must end the old connection, or the leader must do so
+ * when it drops the edge. Each will must be published, and the ledger checks that none is published twice.
  */
 
 import { contentTypeOf } from "../checkers/ledger.js";

@@ -1,7 +1,7 @@
 /**
- * Checks the edges that the committed log has admitted and not forgotten. No incarnation is assigned twice, and only an
- * edge's current one may change the state. `SessionBook` and `PresenceBook` check what an edge's end does to its
- * clients.
+ * Checks the edges that the committed log currently lists. An incarnation is never assigned twice, and an edge may
+ * change the state only under its current incarnation. `SessionBook` and `PresenceBook` check what happens to the
+ * clients of an edge that ends.
  */
 import type { Envelope } from "../../../src/state-machine/command.js";
 import { type Applied, isEdge } from "../../../src/state-machine/effects.js";

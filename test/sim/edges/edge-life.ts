@@ -107,7 +107,7 @@ export class EdgeLife implements Life {
     ports.lifecycle.onPause = () => this.#mqtt.sendAway(PAUSED);
   }
 
-  /** The edge's store. Its trim floors include those that members' pages showed, which the edge learns only after a retention round. */
+  /** A view of the edge's store. It also counts as removed whatever a member has reported as removed, since the edge learns that later. */
   get store(): Life["store"] {
     const { store } = this.cluster;
     const shown = (id: number): number[] => [...this.#members].map((it) => it.shownFloors.get(id) ?? 0);
@@ -148,7 +148,7 @@ export class EdgeLife implements Life {
     if (errors.length > 0) throw errors[0];
   }
 
-  /** Returns whether an error is expected, which it is only after a read from a member has failed. */
+  /** Returns whether an error is expected. Errors are expected only after a read from a member has failed. */
   readonly explains = (error: unknown): boolean =>
     this.#failedReads > 0 && error instanceof JangadaError && /^(not_ready|shutting_down)$/.test(error.code);
 

@@ -1,4 +1,4 @@
-/** Injects faults into edges, workers and their links. The other fault injectors (nemeses) target the members. */
+/** Injects faults into edges, workers and their links. The other fault injectors target the members. */
 
 import type { Group } from "../nodes/group.js";
 import type { Setting } from "../nodes/setting.js";
@@ -7,7 +7,7 @@ import { wrongClock } from "../world/sim-clock.js";
 import type { EdgeLife } from "./edge-life.js";
 import type { Edges } from "./edges.js";
 
-/** Heartbeats until a silent edge is forgotten: its member reports it for 10, a report is valid for 3, and the leader waits 10 more. */
+/** The heartbeats until the leader drops a silent edge: the member reports the edge for 10, the last report lasts 3, and the leader waits 10. */
 const FORGOTTEN_BEATS = 26;
 
 export class EdgeNemesis {

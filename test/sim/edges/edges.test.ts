@@ -29,7 +29,7 @@ test("under faults, every invariant holds for the clients of edges and workers",
 }, async () => {
   const results: RunResult[] = [];
   const unseen = (): string[] => WAYS.filter((way) => total(results, way) === 0);
-  // Any product change alters what a seed does, so keep running seeds until each case in WAYS has occurred.
+  // A product change alters what each seed does, so run more seeds until every expected case has occurred.
   for (let seed = 1; seed <= SEEDS || (seed <= 8 * SEEDS && unseen().length > 0); seed += 1) {
     const [nodes, more] = KINDS[(seed - 1) % KINDS.length]!;
     results.push(await run({ length: "short", seed, nodes, ...withEdges(more) }));

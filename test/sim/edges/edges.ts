@@ -1,4 +1,4 @@
-/** The edges and workers of a run. One that ends is replaced under a new name, and a worker ends with its node. */
+/** The edges and workers of a run. A process that ends is replaced under a new name, and a worker ends together with its node. */
 import { EDGES_SINCE } from "../../../src/state-machine/cluster-version.js";
 import type { Group } from "../nodes/group.js";
 import type { Life } from "../nodes/life.js";
@@ -35,7 +35,7 @@ export class Edges {
     return this.all.filter(({ isServing }) => isServing);
   }
 
-  /** Describes how the state differs from the running edges, or is `null`. A cluster with an old build has no edges. */
+  /** Describes how the state's list of edges differs from the running edges, or is `null`. A cluster with an old build has no edges. */
   get difference(): string | null {
     const { world, history } = this.#setting;
     const { machine, edges } = history;
@@ -51,7 +51,7 @@ export class Edges {
     return null;
   }
 
-  /** Kills an edge. With `isSilent` its machine is gone too, so its member sees no close. */
+  /** Kills an edge. With `isSilent` its machine fails too, so its member does not see the connection close. */
   end(edge: EdgeLife, isSilent: boolean): void {
     if (!edge.scope.alive) return;
     this.#setting.world.tell(edge.id, `is gone${isSilent ? " with its machine" : ""}`);
@@ -81,7 +81,7 @@ export class Edges {
     );
   }
 
-  /** Ends a dead member's workers and links. After a power loss, its edges see no close. */
+  /** Ends a dead member's workers and links. After a power loss, the member's edges do not see their connections close. */
   memberEnded(member: MemberLife, isPowerLoss: boolean): void {
     for (const edge of this.all) {
       const end = edge.link?.atMember;

@@ -72,7 +72,7 @@ class End implements FeedSocket {
       world.counts["links full"] += 1;
     }
     const { scope } = this.process;
-    // Simulated clients call into a paused process too, and that must not keep its link alive.
+    // A paused process must send nothing, even if a simulated client calls into it, so defer the sending until the pause ends.
     if (scope.pausedUntilMs > world.nowMs) world.after(0, () => this.#send(), scope);
     else this.#send();
   }

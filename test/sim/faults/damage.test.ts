@@ -25,7 +25,7 @@ function logOn(files: SimFiles): SegmentLog {
   });
 }
 
-/** Returns a log whose newest end mark, which covers all frames, is only in the page cache because its sync failed. */
+/** Returns a log whose last end mark (the record of how far the log is complete) is only in the page cache, because its sync failed. */
 async function logWithLostMark(): Promise<SimFiles> {
   const files = new SimFiles();
   files.makeDirectory(GROUP_DIRECTORY, true);
@@ -42,7 +42,7 @@ async function logWithLostMark(): Promise<SimFiles> {
   return files;
 }
 
-test("when the newest end mark never reached the disk, injected damage is harmless or detected as log_corrupt", async () => {
+test("when the record of the log's end was not synced, injected damage is harmless or reported as log_corrupt", async () => {
   let damaged = 0;
   for (let seed = 1; seed <= SEEDS; seed += 1) {
     const files = await logWithLostMark();

@@ -1,6 +1,7 @@
 /**
- * Injects corruption into a node's files: a flipped bit, a truncated or lost file, or a log whose end is zeroed. Only
- * the log frames beyond the end mark are spared, because damage there cannot be distinguished from a torn write.
+ * Injects corruption into a node's files: a flipped bit, a truncated or lost file, or a log whose end is zeroed. The
+ * log's end mark records how far the log is known to be complete. Frames beyond that mark are never damaged, because
+ * damage there looks like a torn write.
  */
 import { decodeEndMark, END_MARK_NAME } from "../../../cluster/log/end-mark.js";
 import { FrameReader } from "../../../cluster/log/frame-reader.js";
@@ -23,9 +24,9 @@ export interface Damage {
 const END_CHANCE = 0.4;
 /** The probability that damage to the message files loses a whole file. */
 const LOSS_CHANCE = 0.35;
-/** The probability of losing a whole file in runs with retention budgets, which count the bytes of a repaired file. */
+/** The probability of losing a whole file in runs with retention size limits. It is higher, to test how a repaired file counts toward them. */
 const LOSS_CHANCE_UNDER_BUDGETS = 0.75;
-/** The largest number of frames, counted back from the end mark, that are zeroed. */
+/** The largest number of frames that are zeroed at the end of the log. */
 const END_FRAMES_MAX = 3;
 /** The offset of the format version in a message file's header. */
 const VERSION_AT = 8;
@@ -79,7 +80,7 @@ function cut(files: SimFiles, path: string, at: number): Damage {
   };
 }
 
-/** Empties a message file and its index, so that nothing shows what it held or whether it was compressed. */
+/** Empties a message file and its index, so that no trace of the file's contents or compression remains. */
 function loseFile(files: SimFiles, paths: readonly string[], chance: Chance): Damage | null {
   const indexOf = (path: string): string => path.replace(".seg", ".idx");
   const sealed = paths.filter((path) => path.endsWith(".seg") && paths.includes(indexOf(path)));
@@ -130,7 +131,7 @@ function loseEnd(files: SimFiles, paths: readonly string[], chance: Chance): Dam
   return {
     kind: "end of the log lost",
     text: `${path} from byte ${at} to ${end}`,
-    // A running node appends after the zeroed range, so the damage goes only when that range is rewritten or deleted.
+    // A running node appends after the zeroed range, so the damage remains until that range is rewritten or deleted.
     isGone: () => !isNamed(files, file) || !isZero(bytesOf(file, at, MAGIC_BYTES)),
   };
 }
@@ -143,14 +144,14 @@ function newestOf(paths: readonly string[]): string | undefined {
   return paths.filter((each) => each.endsWith(".seg")).at(-1);
 }
 
-/** Returns whether the offset lies in a complete frame of the newest segment that the end mark does not cover. */
+/** Returns whether the offset lies in a frame that was written after the end mark, the record of how far the log is complete. */
 function isUnproven(files: SimFiles, paths: readonly string[], path: string, at: number): boolean {
   if (path !== newestOf(paths)) return false;
   const { provenEnd, end } = framesOf(files, path);
   return at >= provenEnd && at < end;
 }
 
-/** Returns the offsets of a segment's frames that the end mark covers, the end of those, and the end of all frames. */
+/** Returns the offsets of a segment's frames up to the log's end mark, where the last of them ends, and where all frames end. */
 function framesOf(
   files: SimFiles,
   path: string,
@@ -178,7 +179,7 @@ function framesOf(
   return { proven, provenEnd, end };
 }
 
-/** Returns the last frame sequence in the synced end marks. A mark that is only in the page cache may be lost in a crash. */
+/** Returns the sequence number of the last frame that a synced end mark records as complete. An unsynced mark may be lost in a crash. */
 function provenSequence(files: SimFiles): number {
   const path = `${LOG_DIRECTORY}/${END_MARK_NAME}`;
   if (files.find(path) === undefined) return 0;

@@ -41,7 +41,7 @@ const GROWING: ReadonlySet<DiskCall> = new Set(["write", "durable write", "name"
 const SYNCING: ReadonlySet<DiskCall> = new Set(["durable write", "sync"]);
 
 export class DiskFaults {
-  /** The armed fault, and the number of matching calls until it fires. */
+  /** The pending fault, and the number of matching disk calls until it fires. */
   #armed: { readonly kind: Armed; calls: number } | null = null;
   #fullUntilMs = 0;
   #noDescriptorsUntilMs = 0;

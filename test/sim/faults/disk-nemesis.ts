@@ -76,7 +76,7 @@ export class DiskNemesis {
     const leader = members.find(({ life }) => life?.raft.status().role === "leader");
     const isLeaders = leader !== undefined && luck.of(LEADER_CHANCE);
     const node = isLeaders ? leader : luck.pick(members.length > 0 ? members : nodes);
-    // Usually restart the node, because most corruption is detected when files are read at startup.
+    // Usually the node is restarted, because it detects most corruption when it reads its files at startup.
     if (this.#membership.mayBeLost(node) && node.damageDisk(luck) && luck.of(0.7)) {
       node.crash("to come back with a damaged disk");
     }

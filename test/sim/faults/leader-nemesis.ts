@@ -1,7 +1,7 @@
 /**
- * Brings down successive leaders. Each is isolated or crashed soon after its first message, with entries that few or no
- * other members have, and the previous one is then reconnected. This resurfaces partly replicated entries of older
- * terms (Raft thesis 3.6.2, figure 3.7).
+ * Brings down successive leaders. Each leader is isolated or crashed soon after its election, while few other members
+ * have its entries. The previous leader is then reconnected. This resurfaces partly replicated entries of older terms
+ * (Raft thesis 3.6.2, figure 3.7).
  */
 import type { NodeId } from "../../../cluster/base/types.js";
 import type { Setting } from "../nodes/setting.js";
@@ -11,13 +11,13 @@ import type { Chance } from "../world/chance.js";
 const FALLS_MAX = 6;
 /** The number of ticks to wait for a new leader before the series ends. */
 const PATIENCE_TICKS = 100;
-/** The longest time that a leader lasts, so that none, some or all of its first entries may have been replicated. */
+/** The longest time that a leader lasts. It is short, so that a leader may fail before, during or after replicating its first entries. */
 const REIGN_TICKS_MAX = 3;
 
 interface Fall {
   readonly reignMs: number;
   readonly how: "crash" | "cut";
-  /** Whether the leader is brought down earlier if it commits an entry. */
+  /** Whether the leader is brought down as soon as it commits an entry. */
   readonly endsAtCommit?: true;
 }
 
@@ -116,9 +116,9 @@ function anyFalls(luck: Chance, reignMsMax: number): Fall[] {
 }
 
 /**
- * Returns the scenario of figure 3.7. The first leader lasts long enough to have unreplicated entries. The second is
- * isolated at once. The first is re-elected, as no other can win, and fails while replicating its old entries. The
- * second, whose entry is newer, can then win.
+ * Returns the scenario of figure 3.7 in the Raft thesis. Leader A fails with unreplicated entries, and leader B is
+ * isolated at once. A is re-elected, and fails while it replicates its old entries. B has a newer entry, so B can then
+ * win the election.
  */
 function fallsOfTheFigure(luck: Chance, reignMsMax: number): Fall[] {
   return [

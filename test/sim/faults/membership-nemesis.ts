@@ -16,7 +16,7 @@ import { addressOf } from "../world/sim-network.js";
 
 /** The number of voters that must remain, unless the cluster was founded with fewer. */
 const VOTERS_MIN = 3;
-/** The fewest voters with which a disk may be lost. With fewer, that would lose the majority. */
+/** A disk may be lost only if the cluster has this many voters. A smaller cluster would lose its majority. */
 const LOSS_VOTERS_MIN = 3;
 const VOTERS_MAX = 5;
 const LOOK_MS = 40;
@@ -67,7 +67,7 @@ export class MembershipNemesis {
     return [...this.#doomed].some(({ id }) => this.#setting.history.removed.has(id));
   }
 
-  /** Whether a member is replacing itself, or is being reverted and may have to. */
+  /** Whether a member is replacing itself, or may soon do so because its data directory is being reverted to a copy. */
   get #isReplacing(): boolean {
     return this.#replacements.isActive || this.#copies.isActive;
   }
@@ -149,7 +149,7 @@ export class MembershipNemesis {
   mayBeLost(node: SimNode): boolean {
     const { members } = this.#group;
     const { history, profile } = this.#setting;
-    // A sole founder would found a new cluster on an empty disk.
+    // A node that founded the cluster alone would found a new cluster if it restarted with an empty disk.
     const isFounder = profile.voters.length === 1 && profile.voters.includes(node.id);
     const goingToo = [...this.#going].filter(
       (other) => other !== node && history.voters.has(other.id),
@@ -211,7 +211,7 @@ export class MembershipNemesis {
     world.after(LOOK_MS, () => this.#look());
   }
 
-  /** Returns whether a removed node knows only removed peers. It never learns of its removal, so an operator must stop it. */
+  /** Returns whether all peers that a removed node knows were removed too. Nobody can then tell it of its removal, so it must be stopped. */
   #isForgotten({ id, life }: SimNode): boolean {
     const { history } = this.#setting;
     const known = life?.raft.peers() ?? [];

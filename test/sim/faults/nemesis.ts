@@ -1,4 +1,4 @@
-/** The main fault injector: crashes at random and named points, clean stops, wrong clocks, data loss, network faults and pauses. */
+/** The main fault injector. It causes crashes (at random times or at named points), stops, wrong clocks, data loss, network faults and pauses. */
 
 import type { History } from "../checkers/history.js";
 import type { Group } from "../nodes/group.js";
@@ -17,7 +17,7 @@ import type { Strokes } from "./strokes.js";
 /** The longest election timeout, which is twice the configured election ticks. */
 const ELECTION_TICKS_MAX = 20;
 
-/** How often a rolling restart polls, 100 ms apart, for all nodes to serve again. */
+/** How many times a rolling restart checks whether all nodes serve again. The checks are 100 ms apart. */
 const ROLL_PATIENCE = 50;
 const CUTS = { "one way": "one-way cut", "both ways": "two-way cut", off: "isolated node" } as const;
 
@@ -66,8 +66,9 @@ export class Nemesis {
   }
 
   /**
-   * Stops injecting faults into a bare majority of the voters, their disks and the network between them, while the
-   * other nodes keep failing. Returns that majority, or `null` if there is none or no node outside it.
+   * Stops injecting faults into the smallest majority of the voters, including their disks and the network between
+   * them. The other nodes keep failing. Returns that majority, or `null` if no majority exists or it would include
+   * every node.
    */
   spareMajority(): readonly SimNode[] | null {
     this.#disks.end();
@@ -90,9 +91,9 @@ export class Nemesis {
   }
 
   /**
-   * Permanently blocks one direction between two voters; the others must keep working. Returns the two ends. Returns
-   * `null` if the cluster could not survive that: founding needs all members, and a majority of lasting voters must
-   * remain without either end.
+   * Permanently blocks the traffic from one voter to another, and returns the two voters. The other nodes must keep
+   * working. Returns `null` if they could not: either the cluster is still being founded, or it has no majority without
+   * one of the two.
    */
   cutForGood(): readonly [SimNode, SimNode] | null {
     const { voters, machine } = this.#history;
@@ -209,7 +210,7 @@ export class Nemesis {
     for (const node of this.#nodes) node.crash("in a power cut", "power cut of all nodes", true);
   }
 
-  /** Cuts the power while some nodes are paused, and pauses some again just after the restart, so that their timers are stale. */
+  /** Cuts the power while some nodes are paused. Some nodes are paused again just after the restart, so that their timers fire late. */
   #powerCutAmongPauses(): void {
     this.#world.fault("power cut among pauses");
     const luck = this.#luck;

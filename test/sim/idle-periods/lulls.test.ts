@@ -1,4 +1,4 @@
-/** Simulation runs with idle periods, each followed by one fault. Four in ten long runs of `npm run sim` have them. */
+/** Simulation runs with idle periods, each followed by one fault. In `npm run sim`, 40% of the long runs have such periods. */
 import { expect, test } from "vitest";
 import { sample } from "../../support/effort.js";
 import { withLulls } from "../mutants/mutant.js";
@@ -23,7 +23,7 @@ test("after a fault in an idle cluster, writes stay in order, no timer ends earl
     ...WAYS.filter((way) => total(results, way) === 0),
     ...FAULTS.filter((kind) => totalFaults(results, kind) === 0),
   ];
-  // Any product change alters what a seed does, so keep running seeds until each expected case has occurred.
+  // A product change alters what each seed does, so run more seeds until every expected case has occurred.
   for (let seed = 1; seed <= SEEDS || (seed <= 8 * SEEDS && unseen().length > 0); seed += 1)
     results.push(
       await run({

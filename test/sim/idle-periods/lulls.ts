@@ -1,8 +1,8 @@
 /**
- * Idle periods ("lulls") after the fault phase. Some bugs show only in an idle cluster, because every entry corrects
- * the nodes' clocks, and every election makes nodes propose lost batches again. In a lull, clients connect to one
- * process, nothing is written for seconds or minutes, and then one fault is injected. Some clients move to another
- * process, and others wait for the recovery.
+ * Idle periods ("lulls") after the fault phase. Some bugs show only in an idle cluster, because activity hides them:
+ * every log entry corrects the nodes' clocks, and every election makes nodes resend lost batches. In a lull, clients
+ * connect to one process, nothing is written for seconds or minutes, and then one fault is injected. Some clients move
+ * to another process, and others wait for the recovery.
  */
 
 import { NEWEST_CLUSTER_VERSION } from "../../../src/state-machine/cluster-version.js";
@@ -22,7 +22,7 @@ import { ADD_CONSUMER, CONSUMER, JOBS, Waiters } from "./waiters.js";
 
 /** After a fault, every process serves again within this time. */
 const RECOVERY_MS = 15_000;
-/** A process that serves reads must serve its other clients within this time. */
+/** Once a process serves reads again, it must serve its waiting clients within this time. */
 const SOON_MS = 3_000;
 /** A partitioned process disconnects its clients after 30 heartbeats of five ticks. */
 const SENT_AWAY_TICKS = 5 * 36;
@@ -91,7 +91,7 @@ export class Lulls {
     if (scheduler !== null) await this.#until("schedules are registered", scheduler.beforeOutage(place));
     const faultMs = strike(mishap, this.#stage, place, luck);
     sleepers.leave(this.#serving);
-    // Skip this after a restart, because these clients' writes would give the starting node the time.
+    // Send nothing if the fault restarts the process, because new log entries would correct its clock and so hide bugs.
     if (place.scope.alive) world.after(luck.around(2 * profile.tickMs), () => this.#stir(place, luck));
     await world.runUntil(world.nowMs + faultMs);
     const isCutOff = mishap.endsWith("cut") && setting.history.voters.size > 1;
@@ -117,7 +117,7 @@ export class Lulls {
     else edges.all.find((it) => it.id === id)?.setClock(wrongClock(luck));
   }
 
-  /** Sends publishes and new connections into the fault. */
+  /** Sends publishes and opens connections while the fault lasts. */
   #stir(place: Life, luck: Chance): void {
     for (const writer of this.#cast.writers) writer.write(place);
     for (const mover of this.#cast.movers) {
@@ -153,7 +153,7 @@ export class Lulls {
     const answered = (): void => {
       reads = true;
     };
-    // A read that was sent during the fault may hang for long, so each attempt is independent.
+    // A read that was sent during the fault may hang for a long time, so start each attempt without waiting for the previous one.
     for (let left = RECOVERY_MS / RETRY_MS; left > 0 && !isServed(); left -= 1) {
       place.cluster.readBarrier().then(answered, () => undefined);
       await world.runUntil(world.nowMs + RETRY_MS, isServed);
@@ -162,7 +162,7 @@ export class Lulls {
     await this.#commits(place, { kind: "tick" }, SOON_MS);
   }
 
-  /** Starts clients with timers (`Sleepers`) at the replacement of an ended process, as soon as that serves. */
+  /** Waits until a new process replaces the ended one, and at once connects clients that start timers (`Sleepers`). */
   async #firstClientsReturn(name: string, ended: Life, luck: Chance): Promise<void> {
     const { group, edges } = this.#stage;
     const successor = (): Life | null | undefined =>

@@ -1,4 +1,4 @@
-/** The single fault that ends an idle period. Unlike those of the fault phase, it may outlast every timeout, or go unnoticed. */
+/** The single fault that ends an idle period. Unlike the faults of the main phase, it may outlast every timeout, or go unnoticed. */
 
 import type { Edges } from "../edges/edges.js";
 import type { Group } from "../nodes/group.js";
@@ -49,7 +49,7 @@ export function strike(mishap: Mishap, stage: Stage, place: Life, luck: Chance):
   }
 }
 
-/** Cuts the members' power; they return together or one by one. A `survivor` is only paused, and keeps its time. */
+/** Cuts the power of all members, which then restart together or one by one. The `survivor` is only paused, so its clock keeps running. */
 function outage({ setting: { world }, group }: Stage, survivor: Life | null, luck: Chance): number {
   const leastMs = luck.pick([0, 500, 5_000, 30_000]);
   let mostMs = 0;

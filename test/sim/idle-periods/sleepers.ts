@@ -19,7 +19,7 @@ export class Sleepers {
   readonly #guest: Guest;
   readonly #closeTab: () => void;
 
-  /** Connects a client whose session and will outlast its connection, and opens a tab. */
+  /** Connects an MQTT client with a persistent session and a delayed will, and opens a simulated browser tab for presence. */
   constructor(name: string, setting: Setting, place: Life, luck: Chance) {
     this.#name = name;
     this.#setting = setting;
@@ -40,7 +40,7 @@ export class Sleepers {
     await this.#guest.hears("connack");
   }
 
-  /** Publishes a delayed message and an expiring retained one, and disconnects. Checks that no node expires the second early. */
+  /** Publishes a delayed message and a retained message with an expiry, and disconnects. Checks that the retained message does not expire early. */
   leave(nodes: () => readonly Life[]): void {
     const { world, history, ledger } = this.#setting;
     const [id, topic] = [`${this.#name}-brief`, `lull/${this.#name}`];

@@ -1,6 +1,6 @@
 /**
- * Clients that wait at one process through a fault: a pull, an MQTT subscriber and a stream. Soon after the recovery,
- * each must be served or disconnected. None may be left waiting at a process that looks healthy.
+ * Three clients that wait at one process during a fault: a job worker, an MQTT subscriber and an event stream. Soon
+ * after the recovery, each must be served or disconnected. None may be left waiting at a process that looks healthy.
  */
 import type { Command } from "../../../src/state-machine/command.js";
 import { FilterSet } from "../../../src/topics/filter-set.js";
@@ -12,7 +12,7 @@ import type { Chance } from "../world/chance.js";
 import { Guest } from "./guest.js";
 
 export const JOBS = "lull/jobs";
-/** The name of the consumer for these pulls. The other workers ignore it. */
+/** The name of the consumer that the waiting job worker pulls from. The other job workers ignore this consumer. */
 export const CONSUMER = "lull";
 export const ADD_CONSUMER: Command = putOf(
   {
@@ -39,7 +39,7 @@ export class Waiters {
   readonly #place: Life;
   readonly #job: string;
   readonly #subscriber: Guest;
-  /** The names of the pull and the stream, while they are still waiting. */
+  /** The names of the clients (the job worker and the event stream) that are still waiting. */
   readonly #waiting = new Set<string>();
   readonly #closeStream: () => void;
 

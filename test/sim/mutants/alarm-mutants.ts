@@ -5,7 +5,7 @@ import { type Conditions, type Edit, edit, type Mutant, withLulls } from "./muta
 const FEATURE = "dist/src/state-machine/alarms";
 const UNDUE = /alarms: .* is due/;
 
-/** Sensors and their operator, with few other clients. */
+/** Returns the conditions for runs with sensors, alarm rules and few other clients. */
 export function withAlarms(more: Partial<Profile> = {}): Conditions {
   return withLulls(
     { count: 0 },
@@ -39,7 +39,7 @@ export const ALARMS: readonly Mutant[] = [
     "time in which the cluster could not hear is no silence",
     edit(`${FEATURE}/uptime.js`, "this.#downMs += timeMs - lastMs;", ""),
     /could not hear for [1-9]/,
-    // A shorter wait begins anew after each outage.
+    // Use a long wait, because a shorter one restarts after each outage and would hide the bug.
     { alarmWaitMs: 360_000 },
   ),
   {

@@ -1,4 +1,4 @@
-/** A copy of the built program with some lines changed, in a directory of its own. */
+/** Creates a copy of the built program with some lines changed, in a separate directory. */
 import {
   cpSync,
   existsSync,
@@ -13,20 +13,20 @@ import { repositoryRoot } from "../../../load/lib/paths.js";
 import { removeDirectory, temporaryDirectory } from "../../../load/lib/support.js";
 import type { Edit, Mutant } from "./mutant.js";
 
-/** The package of the engine: the only one that is ever changed. */
+/** The npm scope of the consensus engine, which is the only dependency that a planted bug may change. */
 const SCOPE = "@coaty";
 const PACKAGE = "consensus.raft";
 /** The folders of dist/ that the simulator imports from. */
 const SIMULATED = ["clients", "cluster", "common", "load", "src", "test"];
 
-/** Where the simulator of a changed program is, and how to be rid of it. */
+/** The location of a changed program's simulator, and a function that deletes the copy. */
 export interface ChangedProgram {
-  /** As `Worker` takes it. */
+  /** The directory of the simulator, as passed to `Worker`. */
   readonly directory: string;
   remove(): void;
 }
 
-/** Packages are linked, apart from the engine, which is copied when it is to be changed. */
+/** Links the packages into the copy. The consensus engine is copied instead if the planted bug changes it. */
 function provideModules(root: string, to: string, isEngineChanged: boolean): void {
   const from = join(root, "node_modules");
   if (!isEngineChanged) {
@@ -42,7 +42,7 @@ function provideModules(root: string, to: string, isEngineChanged: boolean): voi
   }
 }
 
-/** One line for each search text of the mutant that is not in the built program exactly once. */
+/** Returns an error line for each of the mutant's search texts that does not occur exactly once in the built program. */
 export function mismatches({ edits }: Mutant): string[] {
   return edits.flatMap(({ file, find }) => {
     const path = join(repositoryRoot(), file);
@@ -57,7 +57,7 @@ function apply(base: string, { file, find, replace }: Edit): void {
   writeFileSync(path, readFileSync(path, "utf8").split(find).join(replace));
 }
 
-/** The mutant must have no `mismatches`. */
+/** Copies the built program and applies the mutant's edits. Check the mutant with `mismatches` first. */
 export function changedProgram({ edits }: Mutant): ChangedProgram {
   const root = repositoryRoot();
   const base = temporaryDirectory("mutant");

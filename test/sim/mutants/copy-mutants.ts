@@ -5,7 +5,7 @@ const COPY_GUARD = "dist/cluster/copy-guard.js";
 const RULE = "docs/operations/cluster.md: a copy does not vote until the others show that this is safe";
 const LOST_ENTRIES = /has committed log entries|applies another entry/;
 
-/** Short ticks and few other faults, so that several reverts fit into the time of the faults. */
+/** These runs have short ticks and few other faults, so that the fault phase has time to revert several data directories. */
 export const REVERTING: Conditions = {
   profile: {
     ...CHANGING_MEMBERS.profile,

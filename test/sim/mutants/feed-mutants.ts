@@ -13,7 +13,7 @@ export const FEED: readonly Mutant[] = [
     rule: SAME_STATE,
     nodes: 3,
     conditions: withEdges(),
-    // The edge's own assertion would stop it first.
+    // The second edit removes an assertion in the edge, which would otherwise stop the edge before the bug shows.
     edits: [
       ...edit(FEED_OF_ONE, '"" ? null : hello.index;', '"" ? null : hello.index + 1;'),
       ...edit("dist/src/replica/feed/mirror.js", "index === machine.appliedIndex + 1", "true"),

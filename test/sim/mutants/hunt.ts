@@ -8,32 +8,32 @@ import { Worker } from "../runner/crew.js";
 import type { Assignment } from "../runner/worker.js";
 import type { Mutant } from "./mutant.js";
 
-/** A bug planted at a port, or a changed program. */
+/** The bug to search for. It is planted either in a simulated store or in a changed copy of the program. */
 export interface Quarry extends Pick<Mutant, "nodes" | "conditions" | "shows"> {
-  /** Of the simulator to run; `undefined` for this one. */
+  /** The directory of the simulator to run, or `undefined` for the unchanged simulator. */
   readonly directory?: string;
   readonly plant?: string;
 }
 
 export interface Finding {
-  /** Until it was seen, or as many as were tried. */
+  /** The number of seeds that were run. */
   readonly seeds: number;
-  /** What the simulator said; `null` when it saw nothing. */
+  /** The violation that the simulator reported, or `null` if it reported none. */
   readonly said: string | null;
-  /** Why it does not count; `null` when it does. */
+  /** Why the violation does not count as finding the bug, or `null` if it counts. */
   readonly objection: string | null;
 }
 
-/** The built program as it is, wherever this runs from. */
+/** The directory of the unchanged simulator. */
 const SOUND_PROGRAM = join(repositoryRoot(), "dist", "test", "sim", "runner");
-/** Deaths of the process show no rule broken. */
+/** Matches the report of a process that died or hung. Such a report does not count as a violated invariant. */
 const DEATH = /^(its process ended|hangs)/;
 
-/** A changed program may loop for ever. Its process is then replaced, at most this often. */
+/** How often a dead or hung process is replaced. A changed program may loop for ever. */
 const DEATHS_MAX = 3;
 const HANG_MS = 60_000;
 
-/** A seed may show another violation first, such as a lack of progress. After this many the hunt gives up. */
+/** The search gives up after this many seeds have shown an unexpected violation, such as a lack of progress. */
 const OTHERWISE_MAX = 20;
 
 async function objectionOfSound(assignment: Assignment): Promise<string | null> {
@@ -43,10 +43,10 @@ async function objectionOfSound(assignment: Assignment): Promise<string | null> 
   return result.violation === null ? null : `the sound program breaks a rule there, too: ${result.violation}`;
 }
 
-/** Goes through seeds until it shows, or there are no more to be tried. */
+/** Runs one seed after another until the bug shows, up to `seedsMax` seeds. */
 export async function hunt(quarry: Quarry, seedsMax: number): Promise<Finding> {
   const { nodes, conditions, shows, directory, plant } = quarry;
-  // Users, consumers and delays would only make the hunt for another bug slower, and move the seed where it shows.
+  // Turn off users, consumers and delays by default. They slow the search, and change which seed shows the bug.
   const profile = { hasUsers: false, workers: 0, hasDelays: false, ...conditions?.profile };
   let worker = new Worker(directory, HANG_MS);
   let deaths = 0;

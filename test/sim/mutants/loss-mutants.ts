@@ -1,11 +1,11 @@
-/** The planted bugs by which one topic or one member removes the data of another. */
+/** The planted bugs that make one topic or member cause the loss of another's messages. */
 import type { Profile } from "../profile.js";
 import { type Conditions, edit, type Mutant, withRules } from "./mutant.js";
 
 const EVICTION = "dist/src/store/retention/eviction.js";
 const UNFAIR = /its topic has a size of/;
 
-/** A camera beside small publishers, on the production stores. */
+/** Returns the conditions for runs with a camera that sends large messages, some small publishers, and the production stores. */
 function withCamera(more: Partial<Profile>): Conditions {
   return withRules({
     hasRules: false,
@@ -30,7 +30,7 @@ export function withBacklog(sessionBacklogBytes: number): Conditions {
   return withCamera({ offlineSessions: 1, retentionBytes: 2_000, sessionBacklogBytes });
 }
 
-/** With only the last pass, all topics of a pool lose in the order of publication. */
+/** This edit keeps only the last eviction pass, so that the oldest messages are removed first, whatever the size of their topic. */
 const OLDEST_FIRST = edit(EVICTION, "[...PASSES]", "PASSES.slice(-1)");
 
 export const LOSSES: readonly Mutant[] = [

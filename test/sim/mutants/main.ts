@@ -1,7 +1,7 @@
 /**
- * `npm run campaign mutants [-- --only TEXT] [--jobs J] [--seeds-max N] [--check]`: hunts every planted bug until the simulator sees
- * it. It first lists the search texts that no longer match the built program; `--check` stops there. Ends with 1 when a text does
- * not match or a bug is not found.
+ * `npm run campaign mutants [-- --only TEXT] [--jobs J] [--seeds-max N] [--check]` plants each bug in turn, and runs
+ * seeds until the simulator detects it. It first lists the search texts that no longer match the built program;
+ * `--check` stops there. It exits with 1 if a text does not match or a bug is not found.
  */
 import { availableParallelism } from "node:os";
 import { Options } from "../../../load/lib/options.js";
@@ -12,7 +12,7 @@ import type { Mutant } from "./mutant.js";
 import { MUTANTS } from "./mutants.js";
 import { PLANTS, type Plant } from "./plants.js";
 
-/** Far more than a bug needs, because a change of the program moves the seed where it shows. */
+/** The default limit on seeds for each bug. It is generous, because any product change alters which seed shows a bug. */
 const SEEDS_MAX = 400;
 
 type Bug = Mutant | Plant;
@@ -40,7 +40,7 @@ async function plantAndHunt(bug: Bug, seedsMax: number): Promise<Finding> {
   }
 }
 
-/** Prints what became of each bug, and returns how many were found. */
+/** Searches for each bug, prints the result, and returns how many bugs were found. */
 async function huntAll(bugs: readonly Bug[], jobs: number, seedsMax: number): Promise<number> {
   const waiting = [...bugs];
   let found = 0;

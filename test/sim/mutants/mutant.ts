@@ -1,31 +1,32 @@
 /**
- * A bug made by changing a line of the built program: the rule that it breaks, where, and what the simulator is to say of it. A text that
- * is not found exactly once is an error, so that no mutant stops being one when the code changes.
+ * A mutant is a bug that is planted by changing lines of the built program. It names the rule that it breaks, its
+ * edits, and the violation that the simulator must report. Each search text must occur exactly once, so that a code
+ * change cannot silently disable a mutant.
  */
 import { MISHAPS } from "../idle-periods/mishaps.js";
 import { DAY_MS, type EdgesProfile, PLENTY, type Profile, type Size } from "../profile.js";
 import type { RunOptions } from "../simulation.js";
 
 export interface Edit {
-  /** Below `dist/`, or below `node_modules/` for the engine. */
+  /** The path of the file to edit. It is in `dist/`, or in `node_modules/` for the consensus engine. */
   readonly file: string;
   readonly find: string;
   readonly replace: string;
 }
 
-/** The mode and the profile of a hunt's runs. */
+/** The mode and the profile of the runs that search for a bug. */
 export type Conditions = Pick<RunOptions, "mode" | "profile">;
 
 const PUBLISHERS = { publishers: 3, subscribers: 0, clients: 0, roamers: 0, members: 0 } as const;
 
-/** Without the other clients a seed takes a third of the time. `more` overrides the profile. */
+/** Returns the conditions for runs whose only clients are publishers, which are three times as fast. `more` overrides the profile. */
 function publishersAlone(more: Partial<Profile>): Conditions {
   return { mode: "safety", profile: { ...PUBLISHERS, ...more } };
 }
 
-/** Most faults change the membership. */
+/** In these runs, most faults change the membership. */
 export const CHANGING_MEMBERS = publishersAlone({ membershipChance: 0.9, revertChance: 0, files: null });
-/** Leaders fall, and each entry travels by itself, so that a follower may have a leader's older entry without the next. */
+/** In these runs, leaders fail often and each entry is sent separately, so a follower may receive only some of a leader's entries. */
 export const ENTRY_BY_ENTRY = publishersAlone({
   messageBytesMax: 1,
   fellsLeadersOnly: true,
@@ -38,19 +39,19 @@ export const SMALL_FILES = {
   messageSegmentBytes: 4_000,
   recentBytesMax: 1_000,
 };
-/** The production stores, on disks whose calls often fail. */
+/** These runs use the production stores, on disks whose calls often fail. */
 export const FAILING_DISKS = publishersAlone({ files: { ...SMALL_FILES, faultMs: 100, corruptionMs: 0 } });
-/** The production stores, on disks whose bytes often change by themselves. */
+/** These runs use the production stores, on disks that often corrupt data. */
 export const DECAYING_DISKS = publishersAlone({ files: { ...SMALL_FILES, faultMs: 0, corruptionMs: 60 } });
-/** Members pause because their disks are full, while the log reaches back far enough to bring them back. */
+/** In these runs, members pause because their disks are full. The log is long enough for them to catch up afterwards. */
 export const FULL_DISKS = publishersAlone({
   hasFullDisks: true,
   membershipChance: 0,
   snapshotLogBytes: 1 << 30,
 });
-/** Topics are emptied and end while they are used. */
+/** In these runs, retention empties and removes topics that are still in use. */
 export const EMPTIED = publishersAlone({ retentionAgeMs: 50, topicEmptyMs: 20 });
-/** Readers too, on small files in which topics of different retention meet, so that segments are rewritten all the time. */
+/** These runs have readers, and small segment files that mix topics with different retention, so that segments are rewritten constantly. */
 export const REWRITTEN: Conditions = {
   profile: {
     ...PUBLISHERS,
@@ -70,30 +71,30 @@ export const REWRITTEN: Conditions = {
     },
   },
 };
-/** Mostly clients that come and go, and whose sessions expire. */
+/** In these runs, most clients disconnect and reconnect, and their sessions expire. */
 export const ROAMERS: Conditions = { profile: { ...PUBLISHERS, publishers: 1, roamers: 4 } };
-/** Mostly the members of one share. */
+/** In these runs, most clients are members of one shared subscription. */
 export const SHARE_MEMBERS: Conditions = { profile: { ...PUBLISHERS, publishers: 2, members: 3 } };
-/** Clients with so few packet identifiers that the one that follows from a position is often taken. */
+/** In these runs, clients have so few packet identifiers that the identifier derived from a message's position is often in use. */
 export const FEW_PACKET_IDS: Conditions = {
   profile: { publishers: 1, subscribers: 0, clients: 4, packetIds: 31 },
 };
-/** Users whose rights come and go. The behaviour that has users is adopted early, by the period of `topicEmptyMs`. */
+/** In these runs, users gain and lose permissions. A short `topicEmptyMs` makes the cluster adopt the version with users early. */
 export const USERS: Conditions = {
   profile: { ...PUBLISHERS, publishers: 1, hasUsers: true, topicEmptyMs: 20 },
 };
 
 const WORK = { ...PUBLISHERS, publishers: 1, workers: 2, topicEmptyMs: 20, files: null } as const;
-/** Workers, an endpoint and an operator of consumers. `more` overrides the profile. */
+/** Returns the conditions for runs with consumers, job workers and a webhook endpoint. `more` overrides the profile. */
 export function consuming(more: Partial<Profile> = {}): Conditions {
   return { profile: { ...WORK, ...more } };
 }
-/** Publishes that are delayed, replaced and cancelled. */
+/** Returns the conditions for runs in which publishes are delayed, replaced and cancelled. */
 export function delaying(more: Partial<Profile> = {}): Conditions {
   return { profile: { ...WORK, workers: 0, hasDelays: true, ...more } };
 }
 
-/** A bridge and its other broker. It takes a quarter of a second to connect again, so the faults last longer. */
+/** Returns the conditions for runs with a bridge. Their fault phase is longer, because the bridge takes 250 ms to reconnect. */
 export function bridging(more: Partial<Profile> = {}): Conditions {
   return {
     profile: {
@@ -108,7 +109,7 @@ export function bridging(more: Partial<Profile> = {}): Conditions {
   };
 }
 
-/** Retention rules on the production stores, and no other reason to remove a message. */
+/** Returns the conditions for runs on the production stores in which only retention rules remove messages. */
 export function withRules(more: Partial<Profile>): Conditions {
   return publishersAlone({
     hasRules: true,
@@ -125,17 +126,17 @@ export function withRules(more: Partial<Profile>): Conditions {
   });
 }
 
-/** Tabs that hold presences. */
+/** Returns the conditions for runs with browser tabs that announce their presence. */
 export function withTabs(more: Partial<Profile> = {}): Conditions {
   return { profile: { ...WORK, workers: 0, hasDelays: false, hasUsers: false, tabs: 4, ...more } };
 }
 
-/** Callers and their responders. */
+/** Returns the conditions for runs with request/reply clients. */
 export function calling(more: Partial<Profile> = {}): Conditions {
   return withTabs({ tabs: 0, callers: 2, hostileMs: 2_000, strokeMs: 400, ...more });
 }
 
-/** Edges and a worker, which are struck often, while their members are mostly left alone. */
+/** Returns the conditions for runs in which faults often hit the edges and a worker, but rarely the members. */
 export function withEdges(more: Partial<Profile> = {}, edges: Partial<EdgesProfile> = {}): Conditions {
   return {
     profile: {
@@ -159,7 +160,7 @@ export function withEdges(more: Partial<Profile> = {}, edges: Partial<EdgesProfi
   };
 }
 
-/** Hardly any hostile time, and then lulls with the ticks of production. */
+/** Returns the conditions for runs with a very short fault phase, followed by idle periods with the production tick length. */
 export function withLulls(lulls: Partial<Profile["lulls"]>, more: Partial<Profile> = {}): Conditions {
   return withTabs({
     tabs: 1,
@@ -187,17 +188,17 @@ export function withLulls(lulls: Partial<Profile["lulls"]>, more: Partial<Profil
 
 export interface Mutant {
   readonly name: string;
-  /** The rule that it breaks, and where that is written. */
+  /** The rule that the bug breaks, and where that rule is documented. */
   readonly rule: string;
   readonly nodes: Size;
   readonly edits: readonly Edit[];
-  /** Without it, each seed draws its own profile. */
+  /** The conditions of the runs that search for the bug. By default, each seed picks its own profile. */
   readonly conditions?: Conditions;
-  /** What the outside sees of it. */
+  /** A pattern for the violation message that the bug causes. */
   readonly shows: RegExp;
 }
 
-/** The usual case: one line of one file. */
+/** Returns an edit list with a single replacement in one file, which is all that most mutants need. */
 export function edit(file: string, find: string, replace: string): readonly Edit[] {
   return [{ file, find, replace }];
 }

@@ -36,10 +36,10 @@ const STORE = "dist/src/store";
 const MACHINE = "dist/src/state-machine";
 const MQTT = "dist/src/protocols/mqtt";
 
-/** What the simulator says when the histories of two nodes differ. */
+/** Matches the violations that the simulator reports when the histories of two nodes differ. */
 const DIVERGED =
   /another entry|out of range|the log lost its end|two leaders|a hole|has lost|were applied|another state|is not in the log|consensus core|invariant/;
-/** What it says when durable data is gone. */
+/** Matches the violations that the simulator reports when durable data is lost. */
 const MISSING = /does not start|stopped by itself|was made durable|were made durable|has lost|was seen/;
 
 const CONSENSUS: readonly Mutant[] = [
@@ -139,7 +139,7 @@ const CONSENSUS: readonly Mutant[] = [
     name: "consensus: a leader that is removed leads on",
     rule: "engine rule 3: transfer first",
     nodes: 3,
-    // Without the second edit the leader stops as soon as it applies its removal, which is no bug.
+    // The second edit keeps the leader running. Otherwise it would correctly stop as soon as it applies its own removal.
     edits: [
       ...edit("dist/cluster/member-changes.js", "if (id === own) {", "if (id === null) {"),
       ...edit("dist/cluster/node.js", "change.id === this.#options.id) {", "change.id === null) {"),
@@ -232,7 +232,7 @@ const DISKS: readonly Mutant[] = [
     name: "disks: segments of messages are not cut back to the mark",
     rule: "ARCHITECTURE: at start the message segments are cut back to the mark",
     nodes: 1,
-    // The salvage of a damaged segment cuts it back too.
+    // The second edit is needed because the recovery of a damaged segment also truncates the file.
     edits: [
       ...edit(
         `${STORE}/messages/recovery.js`,

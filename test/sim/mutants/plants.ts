@@ -41,7 +41,7 @@ class LyingLog extends MemoryLog {
 
   override async append(batch: LogAppend): Promise<void> {
     const { log } = this.#disk;
-    // Skip a log that is being created, because without a base there is nothing to lose.
+    // Skip a log that is still being created, because it has no earlier state to fall back to.
     if (log.snapshot !== null) this.#before ??= { ...log, entries: [...log.entries] };
     this.#syncs += 1;
     await super.append(batch);
@@ -58,7 +58,7 @@ class LyingLog extends MemoryLog {
   }
 }
 
-/** A store that takes its mark after the sync, so that the mark covers messages that the checkpoint's changes do not. */
+/** A buggy store that records its end position after the sync instead of before. The position then includes messages newer than the checkpoint. */
 class LateMark extends SimMessageStore {
   readonly #disk: SimDisk;
 

@@ -1,4 +1,4 @@
-/** The bugs that are planted in presences and in the announcements of clients. */
+/** The bugs that are planted in presence tracking and in the `$clients/` announcements. */
 import { edit, type Mutant, withTabs } from "./mutant.js";
 
 const MACHINE = "dist/src/state-machine";
@@ -8,9 +8,9 @@ const SERVICE = "dist/src/services/presences.js";
 const NOT_OUTLIVED = "no presence outlives its connections";
 const HELD = "a live holder at a connected node is present";
 const AGREES = "$clients/ID says whether the client is connected";
-/** Few other faults, so that a node lives through the partition in which it is taken for dead. */
+/** These runs have few other faults, so that a node survives a partition that is long enough to have it declared dead. */
 const CUT_OFF = withTabs({ strokeMs: 2_000, thinkMs: 100, goneAfterMs: 20, hostileMs: 4_000 });
-/** Commands are often refused as overloaded. */
+/** With these limits, the node often refuses commands because it is overloaded. */
 const TIGHT_SUBMITTER = {
   proposalBytesTarget: 80,
   proposalsInFlightMax: 1,

@@ -1,4 +1,4 @@
-/** Planted bugs that each take out one of the mechanisms for order, for true time, and for serving the clients that wait. */
+/** Planted bugs that each disable one safeguard: for the order of writes, for correct time, or for serving clients that wait. */
 import type { Profile } from "../profile.js";
 import { type Conditions, edit, type Mutant, withLulls } from "./mutant.js";
 
@@ -10,7 +10,7 @@ const TIME = "guarantees: nothing happens early";
 const SERVED = "guarantees: a node that looks well serves";
 const EARLY = /^time: /;
 
-/** Lulls with hardly any quiet, which these bugs do not need. */
+/** Returns the conditions for runs with the given faults. The idle periods are very short, because these bugs do not depend on them. */
 function struckBy(...mishaps: Profile["lulls"]["mishaps"]): Conditions {
   return withLulls({ mishaps, quietMs: [500], count: 6 });
 }
@@ -28,7 +28,7 @@ export const PROMISES: readonly Mutant[] = [
     name: "order: a caller is answered before the deadline has passed",
     rule: ORDER,
     nodes: 3,
-    // A batch whose callers were answered is also marked as late before it is sent again.
+    // The second edit disables another safeguard: an overdue batch is marked as late before it is sent again.
     edits: [
       ...edit(SUBMITTER, "const DEADLINE_RATIO = 0.9;", "const DEADLINE_RATIO = 2;"),
       ...edit(SUBMITTER, "markOverdue(batch.payload)", "batch.payload"),

@@ -4,7 +4,7 @@ import { CHANGING_MEMBERS, type Conditions, edit, type Mutant } from "./mutant.j
 const EMPTY_NODE = "dist/src/node/empty-node.js";
 const ONE_DIRECTORY = "ARCHITECTURE: a node id belongs to one data directory";
 
-/** Short ticks and few other faults, so that whole replacements fit into the time of the faults. */
+/** These runs have short ticks and few other faults, so that a replacement can finish within the fault phase. */
 export const REPLACING: Conditions = {
   profile: { ...CHANGING_MEMBERS.profile, tickMs: 10, hostileMs: 4_000, strokeMs: 200, thinkMs: 80 },
 };

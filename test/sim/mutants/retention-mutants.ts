@@ -4,7 +4,7 @@ import { edit, type Mutant, SMALL_FILES, withRules } from "./mutant.js";
 const FEATURE = "dist/src/state-machine/retention";
 const STORE = "dist/src/store";
 const REMOVED = /which its rule keeps/;
-/** Members whose files decay while rules remove messages. */
+/** In these runs, the members' files are corrupted while retention rules remove messages. */
 export const REPAIRS_UNDER_RULES = withRules({
   files: { ...SMALL_FILES, faultMs: 0, corruptionMs: 100 },
   hostileMs: 3_000,

@@ -5,7 +5,7 @@ const RULES = "dist/src/state-machine/transactions/rules";
 
 export const TRANSACTING = consuming({
   hasTransactions: true,
-  // Only runs with tabs have patches.
+  // The simulator sends JSON patches only in runs with browser tabs.
   tabs: 1,
   hasOldBuilds: false,
   hostileMs: 3_000,

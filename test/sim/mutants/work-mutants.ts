@@ -288,7 +288,7 @@ const SCHEDULES: readonly Mutant[] = [
     rule: "each occurrence is published once",
     nodes: 3,
     conditions: delaying({ hasSchedules: true }),
-    // Either check alone keeps a repeated proposal out.
+    // Both checks must be removed, because either is enough to reject a repeated proposal.
     edits: [
       ...edit(`${MACHINE}/delays/rules/recur.js`, "waiting.dueMs !== dueMs", "false"),
       ...edit(`${MACHINE}/delays/rules/recur.js`, "waiting.dueMs > state.timeMs", "false"),

@@ -1,4 +1,4 @@
-/** All nodes of a run, including joining and removed ones, and which of them currently serve. */
+/** All nodes of a run, including those that are joining or were removed. It also tracks which nodes currently serve clients. */
 import type { RaftNode } from "../../../cluster/node.js";
 import type { Chance } from "../world/chance.js";
 import type { MemberLife } from "./member-life.js";
@@ -43,7 +43,7 @@ export class Group {
     return this.nodes.filter(({ id }) => this.#setting.history.isMember(id));
   }
 
-  /** Whether every member has its own, undamaged disk. */
+  /** Whether every member still has its original disk, without damage. */
   get isIntact(): boolean {
     return this.members.every((it) => it.generation === 0 && it.damage === null && it.retired === null);
   }
@@ -60,7 +60,7 @@ export class Group {
     return this.nodes.flatMap((node) => (node.isServing && node.life !== null ? [node.life] : []));
   }
 
-  /** Returns a random serving node. Any of them accepts commands, whichever is the leader. */
+  /** Returns a random serving node. Every node accepts commands, so it need not be the leader. */
   door(): MemberLife | null {
     const serving = this.serving();
     return serving.length === 0 ? null : this.#chance.pick(serving);
@@ -71,7 +71,7 @@ export class Group {
     return this.door()?.raft ?? null;
   }
 
-  /** Inspects a random node periodically, because a restart could repair a violation before it is seen. */
+  /** Inspects a random node periodically. Checking only at the end could miss a violation that a restart has repaired. */
   #watch(): void {
     const { world, profile } = this.#setting;
     world.after(this.#chance.around(profile.inspectMs), () => {

@@ -1,4 +1,4 @@
-/** A `Life` is one process of a member, edge or worker, from start to exit, as clients see it. What it does after exit is ignored. */
+/** A `Life` is one process of a member, edge or worker, from its start to its exit. Anything that it does after its exit is ignored. */
 import type { Duplex } from "node:stream";
 import type { Identity } from "../../../src/base/access/model.js";
 import type { Serving } from "../../../src/node/serving.js";
@@ -36,7 +36,7 @@ export interface Life {
   submit(command: Command, done: Done, identity?: Identity): void;
 }
 
-/** Records every message and every end of a topic in the ledger, before a subscriber can receive it. */
+/** Records every new message and every removed topic in the ledger, before any subscriber can learn of it. */
 export function watchEffects({ ledger, profile }: Setting, { id, scope }: Life, { listener }: Serving): void {
   const who = `node ${id}`;
   intercept(listener, "onEffect", (onEffect) => (effect) => {

@@ -50,11 +50,11 @@ export class MemberLife implements Life {
   readonly feeds: Feeds;
   readonly removals: RemovalObserver;
   isServing = false;
-  /** Whether the member accepts edges, which it also does while paused by a full disk. */
+  /** Whether the member accepts connections from edges. It does so even while a full disk has paused it. */
   takesEdges = false;
   /** A counter that increases at the start and the end of each restore. It is odd while a snapshot replaces the state. */
   restores = 0;
-  /** By topic id, the trim floor when one of this member's pages last showed a gap. It is kept only in runs with edges. */
+  /** By topic id, the position through which this member has told a reader that messages were removed. Only runs with edges record it. */
   readonly shownFloors = new Map<number, number>();
   readonly #host: Host;
   readonly retention: RetentionControl;
@@ -119,7 +119,7 @@ export class MemberLife implements Life {
     return isAlone(this.#host.setting.profile);
   }
 
-  /** Resolves when the member serves. Rejects as the product does, or with `Crashed` if the failure was already reported. */
+  /** Resolves when the member serves. Rejects with the product's startup error, or with `Crashed` if that error was already reported. */
   async start(): Promise<void> {
     const { clock, setting } = this.#host;
     try {

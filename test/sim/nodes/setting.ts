@@ -29,7 +29,7 @@ export interface Setting {
   readonly strokes: Strokes;
 }
 
-/** Scales the pause `ms` of publishers and readers, which is longer after the fault phase. */
+/** Scales a publisher's or reader's pause of `ms`. Pauses are longer after the fault phase. */
 export function calmly({ world, profile }: Setting, ms: number): number {
   return world.isCalm ? profile.calmFactor * ms : ms;
 }

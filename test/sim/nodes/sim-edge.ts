@@ -31,14 +31,14 @@ const SILENT_EDGE: ProtocolMetrics = {
 
 export interface SimEdgeOptions {
   readonly broker: NodeBroker;
-  /** Not needed if the cluster has no users. */
+  /** Checks the clients' passwords. It is needed only if the cluster has users. */
   readonly authenticator?: Authenticator;
-  /** Not needed where no client asks for a presence. */
+  /** Keeps presence topics online. It is needed only if a client announces its presence. */
   readonly presences?: Pick<PresenceService, "hold">;
   readonly clock: Clock;
   readonly random: Random;
   readonly packetIds?: number;
-  /** Called when the server logs an error, which no client action may cause. */
+  /** Called when the server logs an error. Nothing that a client does should cause that. */
   readonly onError: (text: string, error: unknown) => void;
 }
 

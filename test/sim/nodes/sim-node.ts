@@ -26,14 +26,14 @@ const RELEASED_CLUSTER_VERSIONS = [8, 9];
 /** The error codes with which a node reports corrupt data. */
 const DAMAGED = /^(log|snapshot|store)_corrupt$/;
 
-/** The data that is missing at a restart: nothing, the state store, or that and the messages. The log is never lost. */
+/** The data that is missing at a restart: nothing, the state store, or both the state store and the messages. The log is never lost. */
 export type Loss = "nothing" | "state" | "state and messages";
 
 export interface SimNodeOptions {
   readonly id: string;
   readonly setting: Setting;
   readonly arrival: Arrival;
-  /** The first directory of a member that has replaced itself. */
+  /** The identity of the new data directory, for a member that has replaced itself. */
   readonly assigned?: { readonly tag: string; readonly ticket: JoinTicket } | undefined;
   /** Returns a node that currently serves, to send the join request to. */
   readonly door: () => ClusterControl | null;
@@ -48,7 +48,7 @@ export interface SimNodeOptions {
 export class SimNode {
   readonly id: string;
   life: MemberLife | null = null;
-  /** The armed crash: the node crashes when it has passed `point` this many more times. */
+  /** The planned crash, if any. The node crashes when it has passed `point` another `passings` times. */
   armed: { readonly point: CrashPoint; passings: number } | null = null;
   wallOffsetMs = 0;
   /** The clock of the latest start. */
@@ -91,7 +91,7 @@ export class SimNode {
     const restart = (): void => this.crash("with a full disk");
     this.#space = new SimSpace(options.setting, this.id, restart);
     const { hasOldBuilds, hasUsers, hasDelays, hasEdges, workers, tabs } = options.setting.profile;
-    // Users, consumers, delays, presences and edges are refused while any node supports only cluster version 1.
+    // Users, consumers, delays, presence and edges all need a cluster version above 1.
     const hasFeatures = hasDelays || hasEdges || workers + tabs > 0;
     const isFirst = !hasUsers && this.#builds.of(hasFeatures ? 0.25 : 0.6);
     const isNew = !hasOldBuilds || options.arrival !== "founds" || this.#builds.of(0.7);
@@ -160,7 +160,7 @@ export class SimNode {
     await this.start();
   }
 
-  /** Starts the node if it is down. The start ends in serving, a crash, a permanent stop, or a violation. */
+  /** Starts the node if it is down. Afterwards the node is serving, has crashed or has stopped permanently, or the run has failed. */
   async start(loss: Loss = "nothing"): Promise<void> {
     if (!this.isDown || this.retired !== null) return;
     const { setting } = this.#options;
@@ -182,7 +182,7 @@ export class SimNode {
     }
     if (!life.scope.alive) return;
     this.#tell(`serves, applied ${life.replica.appliedIndex}, head ${life.store.lastPosition}`);
-    // A node may serve on a new disk only if its old directory tag was never recorded.
+    // A node may serve from a new disk only if the log never recorded the identifier of its old data directory.
     const known = setting.history.tags.get(this.id) ?? this.tag;
     setting.world.check(known === this.tag, () => `node ${this.id} serves, though it lost its disk`);
     this.#options.onServes(life);
@@ -284,7 +284,7 @@ export class SimNode {
     world.after(this.#chance.between(0, 20), end, life.scope);
   }
 
-  /** Handles a stop as a non-member, and checks that the reason is true. The process runs on briefly, and must do no harm. */
+  /** Handles a node that stops because it is no longer a member, and checks that this is true. Its process runs on briefly. */
   #expelled(life: MemberLife, code: string): void {
     const { world, history } = this.#options.setting;
     this.#tell(`stops for good: ${code}`);
@@ -408,7 +408,7 @@ export class SimNode {
     };
   }
 
-  /** Of node.json, only the tag, the ticket and the copy flag matter here. `wait` takes as long as a write. */
+  /** Simulates the parts of node.json that matter here: the directory's identifier, the join ticket and the copy flag. `wait` simulates a write. */
   #directory(wait: () => Promise<void>): Host["directory"] {
     return {
       root: "/",
@@ -442,7 +442,7 @@ export class SimNode {
     throw new Crashed();
   }
 
-  /** Arms a crash at a random named crash point, on one of its next few passes. */
+  /** Plans a crash at a random named crash point. The node crashes one of the next few times that it gets there. */
   arm(chance: Chance): void {
     const point = chance.pick(CRASH_POINTS);
     const isRare = point === "compacted" || point.startsWith("snapshot");
@@ -480,7 +480,7 @@ function unlessFinal(error: unknown): null {
   return null;
 }
 
-/** Resolves with `null` after `ms`, as the other node may be dead. The result uses the caller's clock, so a dead caller gets none. */
+/** Waits for `work`, or resolves with `null` after `ms`, because the other node may be dead. It never resolves if the caller has died. */
 function within<Result>(clock: Clock, ms: number, work: Promise<Result>): Promise<Result | null> {
   return new Promise((resolve, reject) => {
     const cancel = clock.after(ms, () => resolve(null));

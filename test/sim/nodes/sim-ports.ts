@@ -1,4 +1,4 @@
-/** The ports of one process's core (src/node/ports.ts): virtual time, seeded randomness, a simulated disk and network, and small limits. */
+/** The interfaces that a simulated process runs on (src/node/ports.ts): virtual time, seeded randomness, disk, network and small limits. */
 
 import { JangadaError } from "../../../src/base/errors.js";
 import type { Logger } from "../../../src/base/runtime/logger.js";
@@ -12,7 +12,7 @@ import { addressOf } from "../world/sim-network.js";
 import type { Host } from "./setting.js";
 
 const ELECTION_TICKS = 10;
-/** The shortest edge heartbeat. The leader checks the edges four times a second, and a member's report is valid for three beats. */
+/** The shortest heartbeat interval for edges. A report on an edge lasts three heartbeats, and must outlast the leader's 250 ms check interval. */
 const BEAT_MS_MIN = 125;
 const UNCOUNTED = { inc: () => undefined };
 const UNTIMED = { observe: () => undefined };

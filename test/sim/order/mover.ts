@@ -50,7 +50,7 @@ export class Mover {
     if (this.#connection?.life === life) this.#connection.lost();
   }
 
-  /** Publishes a few messages and a ping, which is a QoS 0 publisher's only sign that its node is alive. */
+  /** Publishes a few messages and sends a ping. At QoS 0, only the ping's response shows that the node is alive. */
   publish(): void {
     const connection = this.#connection;
     this.#hasNews = !this.#isReady;

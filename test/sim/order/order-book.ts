@@ -1,7 +1,7 @@
 /**
- * Checks that a command whose sender has given up does not take effect after later ones. Clients report what they send,
- * and this class checks the committed log for each publisher's order across connections, the deadline of writes, and
- * which CONNECT may take over which.
+ * Checks that a command whose sender has given up does not take effect after later ones. Clients report what they send.
+ * This class then checks three things in the committed log: each publisher's order across connections, the deadlines of
+ * writes, and the order of session takeovers.
  */
 import type { Envelope } from "../../../src/state-machine/command.js";
 import type { Applied } from "../../../src/state-machine/effects.js";
@@ -11,7 +11,7 @@ import type { MqttConnection } from "../clients/mqtt-client.js";
 import type { World } from "../world/world.js";
 import type { Proposal } from "./proposals.js";
 
-/** Nodes must correctly order two events this far apart. A node that was frozen knows a packet's arrival time less exactly. */
+/** Nodes must order two events correctly if they are this far apart. The margin is needed because a frozen node misjudges arrival times. */
 const CLEARLY_MS = 900;
 const CLEARLY_FROZEN_MS = 2_500;
 /** The kinds of command that, if applied late, could overwrite a client's own later writes. */
@@ -25,7 +25,7 @@ const WRITES: ReadonlySet<string> = new Set([
   "change-access",
 ]);
 
-/** A message with the numbers of its first and last transmission. A QoS 2 resend keeps its id, and any transmission may be stored. */
+/** A message, with the sequence numbers of its first and last transmission. At QoS 2, any of its transmissions may be the stored one. */
 interface Sent {
   readonly id: string;
   readonly publisher: string;

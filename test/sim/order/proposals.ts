@@ -1,4 +1,4 @@
-/** Records the simulator time at which each batch was first proposed. The log lacks it, and the order and time checks need it. */
+/** Records the simulator time at which each batch was first proposed. The checks of order and time need it, and the log does not have it. */
 
 import { decodeEnvelope } from "../../../src/commands/decode.js";
 import type { Serving } from "../../../src/node/serving.js";
@@ -9,7 +9,7 @@ import type { World } from "../world/world.js";
 
 export interface Proposal {
   readonly atMs: number;
-  /** Whether all its commands were submitted under a cluster version that guarantees their order and deadline. */
+  /** Whether the cluster version guaranteed order and deadlines when the batch's commands were submitted. */
   readonly isPromised: boolean;
 }
 
@@ -25,7 +25,7 @@ export class Proposals {
     this.#world = world;
   }
 
-  /** Observes a process's proposals. `way` is where it sends its batches: Raft, or an edge's uplink. */
+  /** Observes a process's proposals. `way` is the object that receives its batches: Raft on a member, or the link to a member on an edge. */
   watch({ submitter, broker }: Serving, way: { propose(payload: Uint8Array): boolean }): void {
     let isPromised = false;
     intercept(submitter, "submit", (submit) => (...args) => {

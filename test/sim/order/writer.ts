@@ -12,7 +12,7 @@ import type { Life } from "../nodes/life.js";
 import type { Setting } from "../nodes/setting.js";
 import type { Chance } from "../world/chance.js";
 
-/** The timeout for a frozen node. A write is settled after the submit timeout plus the two seconds needed to detect a stall. */
+/** How long to wait for a frozen node. A write's outcome is final after the submit timeout, plus two seconds to detect the stall. */
 const SILENCE_MS = limits.submitTimeoutMs + 2_000;
 
 export function publishOf(topic: string, id: string): Extract<Command, { kind: "publish" }> {
@@ -51,7 +51,7 @@ export class Writer {
     return this.#open === null ? null : `the answer to ${this.#open.id}`;
   }
 
-  /** Drops the ordering check for a write whose node has died, because this writer does not wait out that write's deadline. */
+  /** Stops checking the order of a write whose node has died. The writer continues before that write's deadline, so no order is guaranteed. */
   lost(life: Life): void {
     if (this.#open?.life !== life) return;
     this.#setting.history.order.sends(this.name, this.#open.id, false);

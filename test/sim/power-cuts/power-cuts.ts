@@ -103,7 +103,7 @@ export class PowerCuts {
     }
   }
 
-  /** Work must begin within an event, because the world lets promises continue only after an event. */
+  /** Waits for a simulation event. Work must start inside an event, because the simulator runs pending promises only after events. */
   #nextEvent(): Promise<void> {
     return new Promise((resolve) => this.#setting.world.after(0, resolve));
   }

@@ -1,4 +1,4 @@
-/** The commands of a power-cut simulation: mostly QoS 0 readings, and everything that must be synced. */
+/** The commands of a power-cut simulation. Most are QoS 0 readings, mixed with every kind of command that must be synced. */
 import { type Command, NO_PROPERTIES, type PublishCommand } from "../../../src/state-machine/command.js";
 import type { Machine } from "../../../src/state-machine/machine.js";
 import { put } from "../../unit/consumers/script.js";

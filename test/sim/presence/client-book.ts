@@ -1,7 +1,7 @@
 /**
  * Checks the messages under `$clients/`. Each client's messages alternate between connected and disconnected. After
- * every entry, the retained ones name exactly the connections in `SessionBook`, with their nodes. While announcements
- * are off, there are none.
+ * every entry, the retained messages must list exactly the connections in `SessionBook`, with their nodes. While
+ * announcements are off, no message may be retained.
  */
 import type { Envelope } from "../../../src/state-machine/command.js";
 import { type Applied, nodeOfProcess } from "../../../src/state-machine/effects.js";
@@ -44,7 +44,7 @@ export class ClientBook {
     const messages = effects
       .flatMap((effect) => (effect.kind === "append" ? effect.messages : []))
       .filter(({ topic }) => topic.name.startsWith(CLIENTS));
-    // An effect does not show whether it came before or after announcements were switched, so resynchronize.
+    // If this batch turned announcements on or off, the order of its effects is unknown, so reload the list of connected clients.
     if (isSwitched) this.#connected = new Set(this.#sessions.connections().keys());
     else for (const message of messages) this.#alternates(message);
     if (this.#isOn || isSwitched) this.#compareRetained();

@@ -1,8 +1,8 @@
 /**
- * Checks presences against the committed log and the tabs that are really open, with a model that shares no code with
- * the product. A topic's messages alternate between an arrival and an empty message. The empty one comes exactly with
- * the first entry, at or after the end of the last grace period, for which the disks have space. A hold is released
- * only when its tab has closed or its node counts as dead.
+ * Checks presence ("who is online") against the committed log and the open browser tabs. The model shares no code with
+ * the product. Each open tab has a hold, a record that keeps its topic online. A hold ends only when the tab closes or
+ * its node is declared dead. A topic's messages alternate between an arrival and an empty message. The empty message
+ * must be published by the first entry after the last grace period, or later if the disks are full.
  */
 
 import type { Command, Envelope, HoldPresenceCommand } from "../../../src/state-machine/command.js";
@@ -14,7 +14,7 @@ import type { World } from "../world/world.js";
 /** Every presence topic begins with this. */
 export const ONLINE = "online/";
 
-/** A browser tab that holds a presence. Its name is the `info` of its hold. */
+/** A browser tab that keeps a presence topic online. Its name is sent as the `info` field of its presence command. */
 export interface Tab {
   readonly name: string;
   readonly topic: string;
@@ -28,7 +28,7 @@ interface Holder {
   readonly tab: Tab;
 }
 
-/** Returns whether the command shows the state machine that its node has restarted. A refused hold does not. */
+/** Returns whether the command tells the state machine that its node has restarted. A refused presence command does not. */
 export function provesStart(command: Command, result: CommandResult | undefined): boolean {
   if (command.kind === "hold-presence") return result?.kind !== "failed";
   return command.kind === "node-up" || command.kind === "open-session";
@@ -40,9 +40,9 @@ export class PresenceBook {
   /** All tabs, by name. */
   readonly #tabs = new Map<string, Tab>();
   readonly #open = new Set<Tab>();
-  /** The current holds, keyed by node, incarnation and hold number. */
+  /** The records ("holds") that keep topics online, one for each open tab. The key is the node, its incarnation and the hold's number. */
   readonly #holders = new Map<string, Holder>();
-  /** The topics that are present, with the latest end of a grace period so far. */
+  /** The topics that are online, each with the time at which its last grace period ends. */
   readonly #graceEndsMs = new Map<string, number>();
   /** The topics whose newest message is an arrival. */
   readonly #arrived = new Set<string>();
@@ -51,7 +51,7 @@ export class PresenceBook {
   /** The messages that the current batch must publish. */
   #due: string[] = [];
   #timeMs = 0;
-  /** The date offset as of the current command. `TimeBook`'s is already that of the whole batch. */
+  /** The date minus log time, as of the current command. `TimeBook` has only the value at the end of the batch. */
   #offsetMs = 0;
 
   constructor(world: World, time: TimeBook) {
@@ -140,7 +140,7 @@ export class PresenceBook {
     }
   }
 
-  /** Checks a refused hold. Only a permission change may cause one, because no limit is reached in these runs. */
+  /** Checks a refused presence command. The only valid reason is a permission change, because these runs reach no limit. */
   #refused({ info, actor }: HoldPresenceCommand & Pick<Command, "actor">, code: string): void {
     const isOfRights = actor !== undefined && /^(not_authorized|login_)/.test(code);
     this.#world.check(isOfRights, () => `presence: the hold of ${info} is refused with ${code}`);

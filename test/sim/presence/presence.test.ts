@@ -1,4 +1,4 @@
-/** Simulation runs with browser tabs that hold presences, and with `$clients/`, in addition to the usual faults. */
+/** Simulation runs with browser tabs that announce their presence, and with `$clients/` announcements, in addition to the usual faults. */
 import { expect, test } from "vitest";
 import { sample } from "../../support/effort.js";
 import { withTabs } from "../mutants/mutant.js";
@@ -17,7 +17,7 @@ const WAYS = [
   "clients announced",
 ] as const;
 
-/** With few faults, a tab lasts until its permission is revoked, or through a partition in which its node is declared dead. */
+/** These runs have few faults, so that a tab stays open long enough to lose its permission or to see its node declared dead. */
 const KINDS: readonly (readonly [Size, Partial<Profile>])[] = [
   [1, { announcesClients: true, roamers: 2, hostileMs: 1_500 }],
   [1, { announcesClients: true, hasUsers: true, strokeMs: 2_000, hostileMs: 2_000 }],
@@ -25,12 +25,12 @@ const KINDS: readonly (readonly [Size, Partial<Profile>])[] = [
   [3, { announcesClients: true, roamers: 1, hostileMs: 1_000 }],
 ];
 
-test("under faults, no presence outlives its connections, and $clients/ agrees with the sessions", {
+test("under faults, users go offline after their connections close, and $clients/ lists the connected clients", {
   timeout: SLICE_TIMEOUT_MS,
 }, async () => {
   const results: RunResult[] = [];
   const unseen = (): string[] => WAYS.filter((way) => total(results, way) === 0);
-  // Any product change alters what a seed does, so keep running seeds until each case in WAYS has occurred.
+  // A product change alters what each seed does, so run more seeds until every expected case has occurred.
   for (let seed = 1; seed <= SEEDS || (seed <= 8 * SEEDS && unseen().length > 0); seed += 1) {
     const [nodes, more] = KINDS[seed % KINDS.length]!;
     const conditions = withTabs(more);

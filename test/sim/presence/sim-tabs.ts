@@ -1,7 +1,7 @@
 /**
- * Browser tabs that open, reload and close at any node, holding presences as the HTTP server does. Several share a
- * topic, with different grace periods. An operator also changes their users' permissions, and turns `$clients/` on and
- * off.
+ * Browser tabs that open, reload and close at any node, and announce their presence as the HTTP server does. Several
+ * tabs share a topic, with different grace periods. An operator also changes their users' permissions, and turns
+ * `$clients/` on and off.
  */
 import { ANONYMOUS_IDENTITY, type Identity } from "../../../src/base/access/model.js";
 import type { Hold } from "../../../src/services/presences.js";
@@ -12,7 +12,7 @@ import type { Chance } from "../world/chance.js";
 import { ONLINE, type Tab } from "./presence-book.js";
 
 const TOPICS = ["a", "a", "b", "c"].map((name) => ONLINE + name);
-/** The grace periods, in multiples of `whimMs`. */
+/** The grace periods, as multiples of the mean time between two client actions (`whimMs`). */
 const GRACES = [0, 1, 3, 10];
 /** The tabs' users. The first never loses its permission, and the second is also blocked at times. */
 const USERS = ["steady", "clean", "exact"];
@@ -45,7 +45,7 @@ export class SimTabs {
     return Math.max(...GRACES) * this.#setting.profile.whimMs;
   }
 
-  /** Describes how the presences differ from the open tabs, or is `null`. A cluster with an old build has no presences. */
+  /** Describes how the online topics differ from the open tabs, or is `null`. A cluster with an old build does not support presence. */
   get difference(): string | null {
     const { machine, presences, book } = this.#setting.history;
     if (machine.clusterVersion < PRESENCE_SINCE) return null;
@@ -66,7 +66,7 @@ export class SimTabs {
     });
   }
 
-  /** Forgets the tabs of a dead process, which releases none of its holds. */
+  /** Forgets the tabs of a dead process. A dead process cannot report that its tabs have closed. */
   lost(life: Life): void {
     for (const [tab, open] of this.#open) if (open.life === life) this.#forget(tab, "is lost");
   }
@@ -139,7 +139,7 @@ export class SimTabs {
     return tab;
   }
 
-  /** Returns a user that may write the topic, as a server would check first, or else the anonymous user, who may write everything. */
+  /** Returns a user who may write to the topic, as a server would check. The fallback is the anonymous user, who may write to every topic. */
   #loginFor({ broker }: Life, topic: string): Identity {
     const { access } = broker.state;
     const user = this.#chance.pick(USERS);

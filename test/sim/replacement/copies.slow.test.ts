@@ -7,7 +7,7 @@ import { type RunResult, run } from "../simulation.js";
 const SEEDS = sample(9, 100);
 const KINDS = ["member reverted to a copy", "copy catches up", "copy is outdated"] as const;
 
-test("members that are reverted to a copy catch up or are replaced, and no entry is lost", {
+test("members restored from an old copy of their data catch up or are replaced, and no entry is lost", {
   timeout: SLICE_TIMEOUT_MS,
 }, async () => {
   const results: RunResult[] = [];

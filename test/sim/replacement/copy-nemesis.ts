@@ -1,9 +1,9 @@
 /**
- * A member's data directory is copied, and later put back. The member knows that it runs on a copy. One member
- * is reverted at a time, because acknowledged entries are lost for certain if all that have them are reverted.
+ * Copies a member's data directory, and later reverts the member to that copy. The member knows that it runs on a copy.
+ * Only one member is reverted at a time, because an acknowledged entry is lost if every member that has it is reverted.
  *
- * Often the revert comes at the worst moment: some voters lag, and those that are up to date are cut off, so
- * that the lagging ones would have a majority with the copy.
+ * The revert often comes at the worst moment: the up-to-date voters are cut off, so that the lagging voters and the
+ * reverted member together would form a majority.
  */
 
 import type { Group } from "../nodes/group.js";
@@ -23,18 +23,18 @@ export class CopyNemesis {
   readonly #group: Group;
   readonly #replace: (node: SimNode, chance: Chance) => void;
 
-  /** `replace` does what `--auto-replace` does with a member that has stopped with `member_outdated`. */
+  /** `replace` replaces a member that has stopped with `member_outdated`, as `--auto-replace` would. */
   constructor(setting: Setting, group: Group, replace: (node: SimNode, chance: Chance) => void) {
     this.#setting = setting;
     this.#group = group;
     this.#replace = replace;
   }
 
-  /** Sometimes begins a revert. Call this only while no membership change is in progress. */
+  /** Sometimes starts to revert a member's data directory to a copy. Call this only while no membership change is in progress. */
   strike(chance: Chance): void {
     const { history, profile } = this.#setting;
     const { members, isIntact } = this.#group;
-    // The copy of a sole founder may predate its peers, and then has no voter to wait for.
+    // Skip a cluster that one node founded. A copy of that node may date from before its peers joined, and would then run alone.
     if (profile.voters.length === 1 || history.voters.size < VOTERS_MIN) return;
     if (!isIntact || history.machine.streamTag === "" || !chance.of(profile.revertChance)) return;
     const copied = members.filter(({ copies }) => copies.hasCopy);

@@ -5,7 +5,7 @@ import { configOf, networkOf, simServingPorts } from "../nodes/sim-ports.js";
 import { Scope } from "../world/event-queue.js";
 import { SimClock } from "../world/sim-clock.js";
 
-/** The longest pause after a refusal, plus the timeout of an attempt to connect. */
+/** How long an empty node may have to wait for a peer to connect: the longest pause after a refusal, plus the connect timeout. */
 export const REDIAL_TICKS = 50;
 
 interface EmptyProcessOptions {

@@ -38,7 +38,7 @@ export class ReplacementNemesis {
     if (!isIntact || history.voters.size < VOTERS_MIN || history.machine.streamTag === "") return;
     if (!chance.of(REPLACEMENT_CHANCE)) return;
     const node = chance.pick(members);
-    // The only founder has no peers in its command, and bootstraps a new cluster if a partition hides them.
+    // Skip a node that founded the cluster alone. It is configured without peers, so during a partition it would found a new cluster.
     if (node.life === null || profile.voters.join() === machineOf(node.id)) return;
     this.replace(node, chance);
   }
@@ -55,7 +55,7 @@ class Replacement {
   readonly #group: Group;
   readonly #chance: Chance;
   readonly #machine: string;
-  /** The member that last ran on the machine. It is retired while `#empty` runs there. */
+  /** The member that last ran on the machine. It stays stopped while the empty replacement process runs there. */
   #node: SimNode;
   #empty: EmptyProcess | null = null;
   #disks = 0;
@@ -138,7 +138,7 @@ class Replacement {
     else this.#empty.restart(this.#chance.between(5, 300));
   }
 
-  /** Cuts a machine off, often for longer than an empty node waits to be dialed. */
+  /** Isolates a machine, often for longer than an empty node waits for a peer to connect. */
   #isolate(id: string): void {
     const { world, network, profile } = this.#setting;
     world.fault("partition during a replacement");

@@ -8,7 +8,7 @@ import { type RunResult, run } from "../simulation.js";
 const SEEDS = sample(12, 100);
 const KINDS = FAULT_KINDS.filter((kind) => /replaces itself|during a replacement/.test(kind));
 
-test("wiped members replace themselves, whatever fails at each step", {
+test("members with wiped disks rejoin automatically, despite faults at every step", {
   timeout: SLICE_TIMEOUT_MS,
 }, async () => {
   const results: RunResult[] = [];

@@ -1,7 +1,7 @@
 /**
  * An HTTP-style request/reply client with several concurrent requests to its own responder, and the checks of their
- * outcomes. A request gets the first of its own replies that its process applies, or ends when it has expired. One with
- * a key is repeated at other processes, and the ledger checks that it is stored once.
+ * outcomes. A request must return the first reply that its process applies, or end when it expires. A request with an
+ * idempotency key is repeated at other processes, and must be stored only once.
  */
 import { ANONYMOUS_IDENTITY, OPEN_IDENTITY } from "../../../src/base/access/model.js";
 import { replyTopicOf } from "../../../src/services/requests/reply-topic.js";
@@ -72,7 +72,7 @@ export class Caller {
     const { world, profile, history } = this.#setting;
     const chance = this.#chance;
     world.after(chance.around(2 * profile.whimMs), () => {
-      // A group with an old build has no requests.
+      // A cluster with an old build does not support requests.
       this.#isServed ||= this.isCalm && history.machine.clusterVersion < REQUESTS_SINCE;
       if (this.#isServed || chance.of(0.03)) this.#responder.leave();
       if (this.#isServed) return;
@@ -146,7 +146,7 @@ export class Caller {
     world.tell(this.name, `${id} -> ${said}`);
     check(this.#open.has(attempt), "a second time");
     this.#close(attempt);
-    // A repeat may be at a process that applied replies before it was watched, or that is still reading the first attempt.
+    // The first reply is known only for a first attempt. For a repeated request, the process may have applied replies unobserved.
     const first = stored === "now" ? this.#firstReplies.get(life)?.get(id) : undefined;
     check(first === undefined || first === said, `although ${first} came first`);
     if (outcome.kind === "replied") {

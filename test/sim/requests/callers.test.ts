@@ -13,7 +13,7 @@ const KINDS = [
   [3, withEdges({ callers: 2, hostileMs: 2_000 })],
 ] as const;
 
-test("under faults, a request gets its own first reply, or ends when it has expired", {
+test("under faults, each request returns the first reply to it, or fails once it has expired", {
   timeout: SLICE_TIMEOUT_MS,
 }, async () => {
   const results: RunResult[] = [];

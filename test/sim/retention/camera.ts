@@ -5,7 +5,7 @@ import type { Life } from "../nodes/life.js";
 import type { Setting } from "../nodes/setting.js";
 import type { Chance } from "../world/chance.js";
 
-/** Some events share the topic of the pictures. */
+/** The topic of the pictures. Some of the small events go to this topic too. */
 const PICTURES = "keep/camera";
 const EVENTS = [PICTURES, "keep/camera/events"];
 /** The average number of messages while faults are injected. */

@@ -1,7 +1,6 @@
 /**
- * What the committed log says about retention: the messages of each topic, and the rules and the topics' own
- * settings at each entry. Like the rest of the model, it follows docs/storage/retention.md and imports only types from
- * the product.
+ * A model of what the committed log says about retention. It has each topic's messages, and the rules and per-topic
+ * settings at each entry. It follows docs/storage/retention.md, and imports only types from the product.
  */
 import type { Command, Envelope, RetentionRule } from "../../../src/state-machine/command.js";
 import type { Applied, Effect } from "../../../src/state-machine/effects.js";
@@ -26,7 +25,7 @@ export interface Topic {
   readonly id: number;
   readonly name: string;
   readonly messages: Message[];
-  /** The index of the entry that deleted or ended it, or Infinity. */
+  /** The index of the log entry that removed the topic, or Infinity while the topic exists. */
   goneAt: number;
 }
 
@@ -35,7 +34,7 @@ export interface OwnRetention {
   readonly bytes?: number | undefined;
 }
 
-/** The replicated settings between two changes. */
+/** The replicated retention settings that apply from one change until the next. */
 export interface Policy {
   readonly fromIndex: number;
   readonly rules: ReadonlyMap<string, RetentionRule>;
@@ -60,7 +59,7 @@ export class LogModel {
   #policy: Policy = { fromIndex: 0, rules: new Map(), own: new Map(), untilMs: 0 };
   readonly #policies: Policy[] = [this.#policy];
   readonly #offlineSessions = new Set<number>();
-  /** By filter, the payload that a refusing rule has accepted since it was last set or measured. */
+  /** By filter, the payload bytes accepted under a rule that refuses publishes when full. Setting or measuring the rule resets the count. */
   readonly #accepted = new Map<string, number>();
 
   constructor(world: World) {
@@ -177,7 +176,7 @@ export function messagesBetween({ messages }: Topic, above: number, through: num
   return messages.filter(({ position }) => position > above && position <= through);
 }
 
-/** Returns a copy of a map in which the key has this value, or is missing. */
+/** Returns a copy of the map with the key set to the value, or with the key removed if there is no value. */
 function withEntry<Value>(
   map: ReadonlyMap<string, Value>,
   key: string,

@@ -5,7 +5,7 @@
  * - the member installed a snapshot from a member that was allowed to remove it;
  * - its topic was deleted, or it was given up after damage (../inspect.ts, which reads the whole store).
  *
- * The end of a topic accounts for nothing: every member must have removed its messages before.
+ * The removal of an empty topic is not a valid reason, because every member must have removed its messages first.
  */
 import type { Envelope } from "../../../src/state-machine/command.js";
 import type { Applied } from "../../../src/state-machine/effects.js";
@@ -15,11 +15,11 @@ import { type Floors, RemovalRules, type Round, type Verdict } from "./removal-r
 
 /** The removals from one member's disk, or from the files in a snapshot. */
 interface Removals {
-  /** By topic id, the highest trim floor that a rule has accounted for. */
+  /** By topic id, the highest position up to which a rule explains the removal of messages. */
   readonly floors: Map<number, number>;
-  /** The rounds that are running or were interrupted, whose removals may show later. */
+  /** The retention rounds that are running or were interrupted. Their removals may become visible later. */
   readonly rounds: Set<Round>;
-  /** The finished rounds after which compaction may remove QoS 0 messages from a backlog. That moves no floor. */
+  /** The finished retention rounds that allow a later compaction to remove QoS 0 messages from a session's backlog. */
   readonly backlogRounds: Set<Round>;
   /** The newest position at the time when the simulator last damaged a message file. */
   damagedThrough: number;
@@ -31,7 +31,7 @@ export class LossAudit {
   readonly #disks = new Map<string, Removals>();
   /** The removals in each snapshot, by the snapshot's index. */
   readonly #snapshots = new Map<number, Removals>();
-  /** By member, the head of the stream when it joined. */
+  /** By member, the newest position at the time when it joined. */
   readonly #members: Map<string, number>;
 
   constructor(world: World, founders: readonly string[]) {
@@ -78,7 +78,7 @@ export class LossAudit {
     if (hasRisen) this.#world.counts["snapshots with less history"] += 1;
   }
 
-  /** Accounts for the messages that a member has removed since the last check. */
+  /** Checks that a rule explains each message that the member has removed since the last check. */
   check(node: string, floors: Floors): void {
     const disk = removalsOf(this.#disks, node);
     for (const [id, floor] of floors) {
@@ -116,7 +116,7 @@ export class LossAudit {
       const disk = removalsOf(this.#disks, node);
       // A repair cannot restore a damaged message that retention has removed on the other members.
       if (isRemovedSomewhere && disk.damagedThrough >= newest.position) continue;
-      // Skip a member that joined after the newest message, because it may have joined after the leader checked that the topic is empty.
+      // Skip a member that has removed the newest message, or joined after it. The leader's check for an empty topic may have missed a new member.
       if (Math.max(joinedAt, disk.floors.get(topicId) ?? 0) >= newest.position) continue;
       const rounds = newest.qos === 0 ? [...disk.rounds, ...disk.backlogRounds] : disk.rounds;
       this.#world.check(
@@ -138,7 +138,7 @@ function removalsOf<Key>(all: Map<Key, Removals>, key: Key): Removals {
   return removals;
 }
 
-/** Returns whether any floor has risen. */
+/** Merges the removals of `from` into `into`, and returns whether any topic has lost more messages as a result. */
 function merge(into: Removals, from: Removals): boolean {
   const higher = [...from.floors].filter(([id, floor]) => floor > (into.floors.get(id) ?? 0));
   for (const [id, floor] of higher) into.floors.set(id, floor);

@@ -1,4 +1,4 @@
-/** Runs in which retention removes much, and the model in retention/ has to account for every message. */
+/** Simulation runs in which retention removes many messages. The model in retention/ must find a reason for every removal. */
 
 import { expect, onTestFinished, test, vi } from "vitest";
 import { sample } from "../../support/effort.js";
@@ -38,7 +38,7 @@ test.each([
   },
 );
 
-/** Three members store one reading. A fourth with a short retention has removed it, and is the leader. */
+/** Sets up a cluster in which three members store one reading. The fourth member is the leader, and its short retention has removed it. */
 async function withShortRetentionLeader(retentionAgeMs: number) {
   const world = new World(1);
   world.isCalm = true;
@@ -89,12 +89,12 @@ async function withShortRetentionLeader(retentionAgeMs: number) {
   return { world, group, until, publish, storedMessages };
 }
 
-test("a new leader with a shorter retention ends a topic only when it is empty on all members", async () => {
+test("a new leader with a shorter retention removes a topic only when it is empty on all members", async () => {
   const { until, storedMessages } = await withShortRetentionLeader(6_000);
   await until(() => storedMessages().every((count) => count === undefined));
 });
 
-test("a member that needs a snapshot gets it from a member with a longer retention than the leader's", async () => {
+test("when the leader has a short retention, a snapshot is fetched from a member with a longer retention", async () => {
   const { world, group, until, publish, storedMessages } = await withShortRetentionLeader(20_000);
   const lagging = group.nodes[0]!;
   void lagging.stop();

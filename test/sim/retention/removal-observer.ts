@@ -1,6 +1,6 @@
 /**
- * Reports a member's rounds of retention and its snapshots to the audit. It passes on what the store has
- * removed, and none of the limits that the product has computed.
+ * Reports a member's retention rounds and snapshots to `LossAudit`. It reports only what the store has removed, so that
+ * the audit does not rely on limits that the product has computed.
  */
 import type { Clock } from "../../../src/base/runtime/clock.js";
 import { COMPRESSION_SINCE } from "../../../src/state-machine/cluster-version.js";
@@ -54,7 +54,7 @@ export class RemovalObserver {
     });
   }
 
-  /** Checks the store's current floors, unless a round is running, which checks them when it ends. */
+  /** Checks what the store has removed so far. While a retention round is running, the check waits for the end of that round. */
   check(): void {
     if (this.#round === null) this.#setting.history.losses.check(this.#life.id, this.#floors());
   }
@@ -111,7 +111,7 @@ export class RemovalObserver {
     if (bytes !== this.#packed.bytes) this.#packed = { bytes, through: replica.machine.head };
   }
 
-  /** Whether the store has all the messages above its floors. */
+  /** Returns whether the store has every message that retention has not removed. */
   #isIntact(): boolean {
     const { store, replica } = this.#life;
     if (replica.needsSnapshot || store.repairs?.isIntact === false) return false;
@@ -130,7 +130,7 @@ function progressOf({ appliedIndex, head }: Machine): Progress {
   return { index: appliedIndex, head };
 }
 
-/** Returns the cursors from the replicated state. The simulated clients verify them through what they receive. */
+/** Returns the subscribers' cursors from the replicated state. They can be trusted here, because the simulated clients check them. */
 function cursorsOf({ sessions, shares, consumers }: Machine): Cursor[] {
   const ofSessions = sessions.page(0, sessions.size).flatMap(({ subscriptions, live, passes }) => {
     const pasts = passes.flatMap(({ historyAfter }) => historyAfter ?? []);

@@ -19,7 +19,7 @@ import {
 
 /** An upper bound for a message's size on disk beyond its payload and properties, even alone in a file. */
 const OVERHEAD_BYTES_MAX = 500;
-/** These five are the figures of docs/storage/retention.md#eviction. */
+/** These five constants are the fractions that docs/storage/retention.md#eviction specifies. */
 const PASS_SHARES = [1 / 4, 1 / 32, 0];
 const SECOND_PASS_SHARE_MIN = 1 / 3;
 const EXEMPT_SHARE = 1 / 8;
@@ -27,7 +27,7 @@ const DEAD_SHARE_MAX = 1 / 8;
 const SECOND_POOL_SHARE_MIN = 1 / 10;
 /** The store estimates sizes within a block of messages, so they may be off by this factor. */
 const ESTIMATE_FACTOR = 1.25;
-/** The log's time runs this much faster while it catches up, and clocks this close count as equal. */
+/** Log time may run faster by this factor while it catches up. Clocks that differ by less than the next constant count as equal. */
 const CLOCK_RATE_MAX = 1.05;
 const CLOCK_SLACK_MS = 2_000;
 
@@ -43,26 +43,26 @@ export interface Progress {
 /** What the simulator has observed of one round of retention on one member. */
 export interface Round {
   readonly settings: RetentionSettings;
-  /** Whether the member uses file stores. The in-memory store counts only payloads, and has one pool for each limit. */
+  /** Whether the member uses file stores. The in-memory store is simpler: it counts only payloads, and treats all topics alike. */
   readonly hasFiles: boolean;
-  /** An upper bound for the messages of a topic that are written together. */
+  /** An upper bound for the size of a block, which is a run of one topic's messages that are written together. */
   readonly blockBytesMax: number;
   readonly start: Progress;
   end: Progress;
   /** The member's own reading of the log's time. */
   readonly clockMs: number;
-  /** Whether the member is paused but needed for the quorum. It then keeps ageing messages by the rules that it knows. */
+  /** Whether the member is paused but needed for the quorum. Such a member keeps removing old messages by the rules that it knows. */
   readonly isPausedAndNeeded: boolean;
-  /** The simulator time, or Infinity once a majority's clocks have been wrong. */
+  /** The simulator time, or Infinity once most nodes have had wrong clocks. */
   readonly trueMs: number;
   /** The messages above this position are not compressed. */
   readonly packedThrough: number;
-  /** Whether QoS 0 messages count towards backlogs. Files can drop them only once the cluster version allows compression. */
+  /** Whether QoS 0 messages count towards backlogs. File stores can drop them only under a cluster version that supports compression. */
   readonly backlogsCountQos0: boolean;
   /** Every cursor that sessions, shared subscriptions and consumers may have held during the round. */
   readonly cursors: Cursor[];
   readonly before: Floors;
-  /** The floors after the round, or `null` if it did not finish or files were awaiting a repair. */
+  /** How far each topic was removed after the round. It is `null` if the round did not finish, or files were awaiting a repair. */
   after: Floors | null;
 }
 
@@ -81,7 +81,7 @@ export type Verdict = { readonly reason: Reason } | { readonly objection: string
 export class RemovalRules {
   readonly #log: LogModel;
   readonly #round: Round;
-  /** A round uses the rules that it began with, and the topics' own settings of any moment. */
+  /** The settings at the start of the round. A round keeps these rules, but may see later changes to a topic's own settings. */
   readonly #first: Policy;
   readonly #policies: readonly Policy[];
 
@@ -116,7 +116,7 @@ export class RemovalRules {
     return undefined;
   }
 
-  /** Returns a message's age. It stops growing on a member that missed a policy change, and never outruns simulator time. */
+  /** Returns a message's age on this member. The age stops growing if the member missed a settings change, and never exceeds the true age. */
   #ageOf({ timestampMs, proposedAtMs }: Message): number {
     const { clockMs, isPausedAndNeeded, trueMs } = this.#round;
     const nowMs = isPausedAndNeeded ? clockMs : Math.min(clockMs, this.#first.untilMs);
@@ -128,7 +128,7 @@ export class RemovalRules {
     const budget = this.#budgetOf(topic);
     if (budget?.whenFull === "refuse") return { objection: "a budget that refuses evicts nothing" };
     const limit = budget?.bytes ?? settings.retentionBytes;
-    // Outside budgets, whole blocks and files go, so only the size before the round is certain.
+    // Without a rule's size budget, file stores remove whole blocks and files, so only the size before the round is known exactly.
     const isRounded = hasFiles && budget === undefined;
     const own = this.#storedBefore(topic).filter(({ position }) => isRounded || position >= message.position);
     const neighbours = this.#topics().filter((other) => other !== topic && this.#budgetOf(other) === budget);
@@ -171,7 +171,7 @@ export class RemovalRules {
     return { reason: budget === undefined ? "the node's bytes" : "a rule's budget" };
   }
 
-  /** Returns the messages that eviction has left in a topic, or none if they may have stayed for another reason. */
+  /** Returns a topic's messages that survived eviction. Returns none if something else may explain why they were kept. */
   #keptByEviction(topic: Topic): Message[] {
     const { after, start, end, cursors } = this.#round;
     if (after === null || topic.goneAt <= end.index) return [];
@@ -212,7 +212,7 @@ export class RemovalRules {
     return rule?.bytes === undefined ? undefined : rule;
   }
 
-  /** Each limit has two pools, and the second gets what the first leaves. A topic can move during a round. */
+  /** Returns the topic's pool under a size limit. The second pool gets the space that the first leaves. A topic may change pools in a round. */
   #poolOf({ name }: Topic): "first" | "second" | "either" {
     const rule = ruleOf(this.#first, name);
     if (rule !== undefined && rule.bytes === undefined) return "first";

@@ -14,7 +14,9 @@ const WAYS = [
   "refused by a rule",
 ] as const;
 
-test("no member removes a message that its rule keeps", { timeout: SLICE_TIMEOUT_MS }, async () => {
+test("members keep every message that the retention rules require", {
+  timeout: SLICE_TIMEOUT_MS,
+}, async () => {
   const results: RunResult[] = [];
   const unseen = (): string[] => WAYS.filter((way) => total(results, way) === 0);
   for (let seed = 1; seed <= SEEDS || (seed <= 8 * SEEDS && unseen().length > 0); seed += 1) {

@@ -5,7 +5,7 @@ import { expect, it, onTestFinished } from "vitest";
 import { removeDirectory, temporaryDirectory } from "../../../load/lib/support.js";
 import { runCrew } from "./crew.js";
 
-/** A fake child process that exits on seed 2, is killed on seed 3 and once on seed 1, and records its seeds in a file. */
+/** A fake child process that records its seeds in a file. It exits on seed 2, is always killed on seed 3, and is killed once on seed 1. */
 const WORKER = `
 const { appendFileSync, existsSync, readFileSync } = require("node:fs");
 const file = __dirname + "/had";

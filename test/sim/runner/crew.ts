@@ -18,7 +18,7 @@ export interface CrewOptions {
   readonly onOutcome: (assignment: Assignment, outcome: Outcome) => void;
   /** Called when a seed is rerun, with the reason. */
   readonly onRepeat: (assignment: Assignment, why: string) => void;
-  /** The directory of the built simulator. The default is this one. */
+  /** The directory of the built simulator. The default is the directory of this file. */
   readonly directory?: string;
 }
 

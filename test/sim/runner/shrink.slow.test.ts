@@ -6,7 +6,7 @@ import { type RunOptions, run } from "../simulation.js";
 import { ruleOf, shrink } from "./shrink.js";
 import { SLICE_TIMEOUT_MS } from "./slice.js";
 
-test("a run that detects a planted bug shrinks to fewer than four faults, with the same violation on every replay", {
+test("a failing run shrinks to fewer than four faults, and still shows the same violation on every replay", {
   timeout: SLICE_TIMEOUT_MS,
 }, async () => {
   const { seams, nodes } = PLANTS.find(

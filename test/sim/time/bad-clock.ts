@@ -1,4 +1,4 @@
-/** The faults of one member's clocks. Its monotonic clock stays right, because durations follow it when it leads. */
+/** Injects faults into one member's clocks. The monotonic clock stays correct, because a leader measures all durations with it. */
 
 import type { SimNode } from "../nodes/sim-node.js";
 import type { Chance } from "../world/chance.js";
@@ -6,9 +6,9 @@ import { wrongClock } from "../world/sim-clock.js";
 import type { World } from "../world/world.js";
 import type { TimeBook } from "./time-book.js";
 
-/** The jump sizes. A run can wait for a date that moves by seconds, and gives up on one that moves by an hour. */
+/** The sizes of clock jumps. A run waits for a timer that moves by seconds, but not for a timer that moves by an hour. */
 const JUMPS_MS = [3_000, 3_600_000];
-/** A slew of 8%, in steps that are too small for a node to notice. */
+/** The settings of a gradual clock drift of 8%. Its steps are too small for a node to notice. */
 const SLEW = { stepMs: 20, periodMs: 250, steps: 150 } as const;
 
 export function breakClock(world: World, time: TimeBook, node: SimNode, luck: Chance): void {
@@ -35,7 +35,7 @@ export function breakClock(world: World, time: TimeBook, node: SimNode, luck: Ch
   if (fault === "apparent suspension") node.setClock(node.wallOffsetMs + jumpMs);
 }
 
-/** Slews the wall clock step by step. It ends early when the clock is set, or when it would be right again. */
+/** Makes the wall clock drift in small steps. The drift ends early if the clock is set, or if the next step would make it correct. */
 function slew(world: World, time: TimeBook, node: SimNode, stepMs: number, steps: number): void {
   const offsetMs = node.wallOffsetMs + stepMs;
   if (steps === 0 || offsetMs === 0) return;

@@ -1,4 +1,4 @@
-/** A model of missed downtime, which counts once for each stop and shortens the durations that began before that stop. */
+/** A model of cluster downtime that is noticed late. It counts once for each stop, and shortens the timers that began before that stop. */
 import type { Command } from "../../../src/state-machine/command.js";
 import type { CommandResult } from "../../../src/state-machine/effects.js";
 
@@ -19,7 +19,7 @@ export class Downtime {
     return shorten;
   }
 
-  /** Returns each expiry that a message has had, from the stored one to the present one. */
+  /** Returns every expiry time that a message has had, from the originally stored time to the current time. */
   expiriesOf({ timestampMs, expiresAtMs }: { timestampMs: number; expiresAtMs: number }): number[] {
     const all = [expiresAtMs];
     for (const shorten of this.#byStop.values()) all.push(shorten(timestampMs, all.at(-1)!));

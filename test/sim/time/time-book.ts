@@ -1,8 +1,8 @@
 /**
- * Compares log time with the simulator's true time. The other checkers verify that things happen when log time says so.
- * This one verifies that log time is not early: each duration lasts at least its length from the proposal of its
- * command. That is guaranteed while a majority's clocks are right. Whatever the clocks do, the date is never ahead of
- * what a majority's have shown.
+ * Compares log time with the simulator's true time. The other checkers verify that things happen at the right log time,
+ * and this class verifies that log time does not run ahead. While most nodes have correct clocks, no timer may end
+ * early, counted from the proposal of its command. Even with wrong clocks, the cluster's date must never be later than
+ * a date that most nodes' clocks have shown.
  */
 import type { Command, Envelope } from "../../../src/state-machine/command.js";
 import type { Applied, CommandResult } from "../../../src/state-machine/effects.js";
@@ -17,7 +17,7 @@ import { Downtime } from "./downtime.js";
 const SLACK_MS = 2_000;
 /** The tolerance for durations. A node learns the time from messages, whose latency it does not know. */
 export const PRECISION_MS = 100;
-/** A step in log time of at least this size counts as downtime, which may reveal that earlier clocks were behind. */
+/** A jump in log time of at least this size counts as downtime. Such a jump may also mean that the clocks were behind before. */
 const DOWNTIME_MS = 120_000;
 
 interface Duration {
@@ -56,7 +56,7 @@ export class TimeBook {
     this.#voters = voters;
   }
 
-  /** Whether the clocks of a majority have been right all along. */
+  /** Whether a majority of the nodes has had correct clocks throughout the run. */
   get isTrue(): boolean {
     return this.#wasMajorityRight;
   }
@@ -136,7 +136,7 @@ export class TimeBook {
     this.#world.counts["corrections of the dates"] += 1;
   }
 
-  /** Before cluster version 9, a duration that begins while log time lags is longer by up to 5% plus a second. */
+  /** Returns the longest that a timer of `ms` may last. Before cluster version 9, lagging log time could add 5% plus a second. */
   #stretched(ms: number): number {
     return ms <= 0 ? ms : ms + Math.min(this.#lagMs, Math.ceil(0.05 * ms) + 1_000);
   }

@@ -1,7 +1,8 @@
 /**
  * The last phase of a run: all members boot with a wrong clock, which is then corrected, with or without another boot.
- * Dates must follow within a minute, a delay keeps its length, and earlier messages keep their date and age. Some runs
- * first boot with the time that was saved at the stop, as computers without a battery-backed clock do.
+ * The cluster's date must be correct again within a minute. A delayed message must keep its delay, and earlier messages
+ * must keep their date and age. Some runs first boot with the time that was saved at the stop, as computers without a
+ * battery-backed clock do.
  */
 
 import { NEWEST_CLUSTER_VERSION } from "../../../src/state-machine/cluster-version.js";
@@ -16,7 +17,7 @@ import { PRECISION_MS } from "./time-book.js";
 const [HOUR_MS, DAY_MS] = [3_600_000, 86_400_000];
 const WRONG_MS = [-7 * DAY_MS, -HOUR_MS, HOUR_MS, 365 * DAY_MS];
 const PATIENCE_MS = 60_000;
-/** The tolerance for dates, which covers the error left to slewing and the latency of a response. */
+/** The tolerance for dates. It covers a small error that the cluster corrects only gradually, and the latency of a response. */
 const SLACK_MS = 3_000;
 /** The length of the test delay, which is longer than a leader takes to notice that its clock was set. */
 const DELAY_MS = 5_000;
@@ -88,7 +89,7 @@ export async function bootsWithWrongClocks(stage: Stage): Promise<void> {
     await delay("after", DELAY_MS);
     setClocks(0);
     await ends("after", dueMs);
-    // Only the first leader after the start knows of the stop.
+    // The downtime is certain to be counted only under the first leader after the restart, because later leaders do not know of the stop.
     const isPromised = lagMs === 0 && calendar.setBackMs(timeMs) === 0 && term() === stoppedTerm + 1;
     world.check(
       !isPromised || history.delays.occurrencesOf("keep/a", "before") === undefined,

@@ -1,4 +1,4 @@
-/** Reads values at one node and changes them at another: with conditions, expiries, patches and delays, and often twice under one key. */
+/** A client that reads values at one node and changes them at another. It uses conditions, expiries, patches, delays and repeated requests. */
 
 import { parseMessageVersion } from "../../../src/protocols/version-rules.js";
 import {
@@ -82,7 +82,7 @@ export class SimEditor {
   #parts(reader: Life): Partial<TransactionCommand> {
     const chance = this.#chance;
     const what = chance.unit();
-    // A patch's result has no message id, so use patches only when no simulated MQTT client subscribes to "#".
+    // A JSON patch creates a message without an id, which MQTT clients cannot check. So send patches only if none subscribes to "#".
     if (what < 0.2 && mqttFilterOf(this.#setting.profile, "#") !== "#") {
       const payload = Buffer.from(
         JSON.stringify({ [chance.pick(["x", "y", "z"])]: chance.pick([null, this.#id()]) }),

@@ -1,7 +1,7 @@
 /**
  * Checks transactions against the committed log, with a model that shares no code with the product. Only transactions
  * write the topics under `VALUES`, so the model knows each version and every message that may appear there.
- * `ConsumerBook` checks the receipts.
+ * `ConsumerBook` checks the jobs that transactions complete.
  */
 import type {
   Command,
@@ -38,7 +38,7 @@ export class TransactionBook {
     this.#world = world;
   }
 
-  /** Checks a batch, and returns it for the other checkers with each transaction followed by its equivalent plain commands. */
+  /** Checks a batch. Returns a copy for the other checkers, in which each transaction is followed by the equivalent plain commands. */
   applied(envelope: Envelope, applied: Applied): [Envelope, Applied] {
     this.#timeMs = Math.max(this.#timeMs, envelope.timeMs);
     this.#messages = applied.effects

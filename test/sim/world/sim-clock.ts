@@ -10,7 +10,7 @@ import type { World } from "./world.js";
 export const EPOCH_MS = 1_750_000_000_000;
 const HOUR_MS = 3_600_000;
 
-/** Draws the error of a wall clock after a step. It may be 0, which corrects the clock. */
+/** Picks the error of a wall clock after a jump. An error of 0 corrects the clock. */
 export function wrongClock(luck: Chance): number {
   return luck.pick([0, -HOUR_MS, HOUR_MS, -10_000, luck.whole(-5_000, 5_000)]);
 }

@@ -15,7 +15,7 @@ import type { World } from "./world.js";
 /** etcd's type numbers of the messages that only leaders send: appends and heartbeats. */
 const LEADERS_WORDS: ReadonlySet<number> = new Set([3, 8]);
 
-/** Returns a node's machine. A member that has replaced itself runs on the machine of its first id. */
+/** Returns the machine that a node runs on. A member that has replaced itself has a new id, but stays on the same machine. */
 export function machineOf(id: NodeId): string {
   return id.length > 3 && /^\d+$/.test(id) ? String(Number(id) % 1_000) : id;
 }
@@ -38,9 +38,9 @@ export class SimNetwork {
   /** The arrival time of the newest frame in each direction. Later frames do not arrive before it. */
   readonly #busyUntilMs = new Map<string, number>();
   readonly #leaderOf = new Map<number, NodeId>();
-  /** Called when a leader sends its first message of a term, before that has arrived anywhere. */
+  /** Called when a leader sends its first message of a term, before any node has received that message. */
   onLeader: (id: NodeId) => void = () => undefined;
-  /** Called when a leader first sends a new commit index, before that has arrived anywhere. */
+  /** Called when a leader first sends a new commit index, before any node has received it. */
   onCommit: (id: NodeId) => void = () => undefined;
   #commit = 0;
   lossChance = 0;

@@ -120,7 +120,7 @@ export class SimTransport implements Transport {
     this.#network.stopped(this);
   }
 
-  /** Receives a peer's frame, unless this side no longer has that peer's connection. */
+  /** Receives a peer's frame. The frame is dropped if this side has already lost the connection to that peer. */
   arrived(from: SimTransport, frame: PeerFrame): void {
     if (!this.#takes(from)) return;
     this.#heard(from.id);
