@@ -34,11 +34,11 @@ interface Plan {
 interface Sample {
   readonly times: readonly number[];
   readonly elections: number;
-  /** The endpoints, and the log, in which catch-up progress was reported. */
+  /** The places (HTTP endpoints or the node's log) that reported catch-up progress. */
   readonly shown: ReadonlySet<string>;
 }
 
-/** Evicts a node's files from the page cache, where old data rarely is. Without GNU dd they stay cached. */
+/** Evicts a node's files from the page cache, because old data is rarely cached in production. This needs GNU dd. */
 function uncache({ place }: ClusterNode): void {
   spawnSync("find", [place.dataDir, "-size", "+1M", "-exec", "dd", "if={}", "iflag=nocache", "count=0", ";"]);
 }

@@ -41,14 +41,14 @@ export interface Contestant<Ends> {
   readonly version?: string;
   /** Whether the server syncs a message to disk before it acknowledges it. */
   readonly syncs?: boolean;
-  /** The reason why it cannot be measured here. */
+  /** The reason why this server cannot be measured on this machine. */
   readonly missing?: string;
   start(group: Group): Promise<Ends>;
 }
 
 /** The settings of a run that say which Jangada nodes to start. */
 export interface NodeSettings {
-  /** The program of another build, measured beside this one. */
+  /** The program file of another build, which is measured for comparison. */
   readonly old: string | undefined;
   /** The retention limit to which a single node's store is filled. By default the store is empty. */
   readonly storeMib?: number;
@@ -58,7 +58,7 @@ export type Broker = Pick<Server, "mqtt">;
 export type Node = Pick<Server, "mqtt" | "http">;
 export type Build = Pick<ServerOptions, "program">;
 
-/** The processes and directories of one run of a contestant. */
+/** The processes and directories of one server or cluster during one run. */
 export class Group {
   readonly children: Child[] = [];
   /** Load generators that end with the servers. They do not count towards CPU usage or memory. */
@@ -185,7 +185,7 @@ export function installed(
   return { version: `${program} ${/\d+\.\d+\.\d+/.exec(describe(path))?.[0] ?? "of unknown version"}` };
 }
 
-/** Returns contestants for this build and for that of `--old`, with `variant` appended to their names. */
+/** Returns the servers to measure for this build and for the `--old` build, with `variant` appended to their names. */
 export function builds<Ends>(
   { old }: NodeSettings,
   variant: string,
@@ -199,7 +199,7 @@ export function builds<Ends>(
   };
   if (old === undefined) return [ours];
   const checkout = dirname(dirname(old));
-  // An exported tree has no history, but may have the commit in its name.
+  // An exported source tree has no Git history, but its directory name may contain the commit.
   const named = /\b[0-9a-f]{7}/.exec(basename(checkout))?.[0] ?? "of an unknown commit";
   const version = `${OLD} ${output("git", ["--git-dir=.git", "rev-parse", "--short=7", "HEAD"], checkout) || named}`;
   return [ours, { ...ours, name: OLD + variant, version, start: (group) => start(group, { program: old }) }];
@@ -255,7 +255,7 @@ interface MosquittoSetup extends Setup {
   /** Turns Nagle's algorithm off, which suits a load that measures latency. */
   readonly noDelay?: boolean;
   /**
-   * Uses the settings of Debian's package, which saves the state every 30 minutes. Otherwise mosquitto runs
+   * Whether to use the settings of Debian's package, which saves the state every 30 minutes. Otherwise mosquitto runs
    * at its fastest, without persistence or queue limits.
    */
   readonly isPackaged?: boolean;
@@ -266,7 +266,7 @@ function mosquittoConfig(
   directory: string,
   { noDelay = false, isPackaged }: MosquittoSetup,
 ): string {
-  // Without `user`, a mosquitto that root starts changes to an account that cannot write to the directory.
+  // Set `user`, because mosquitto would otherwise switch from root to an account that cannot write to the directory.
   const storage = isPackaged
     ? ["persistence true", `persistence_location ${directory}/`, "user root"]
     : ["persistence false", "max_queued_messages 0", "max_inflight_messages 0"];

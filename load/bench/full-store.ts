@@ -35,7 +35,7 @@ const storedMib = async (http: Address): Promise<number> =>
 const removed = (http: Address): Promise<number> =>
   metricOf(http, 'jangada_retention_early_messages_total{retention="node"}');
 
-/** Fills most of the store with random bytes, because it would take ninety million compressed readings. */
+/** Fills most of the store with random bytes, because filling it with readings, which compress well, would take ninety million messages. */
 async function fillStore(program: string | undefined, limitMib: number): Promise<string> {
   const dataDir = temporaryDirectory("full-store");
   const flags = ["--retention-bytes", `${2 * limitMib}MiB`];

@@ -12,7 +12,7 @@ const formatDecimal = (value: number): string => (value < 10 ? value.toFixed(2) 
 const formatMs = (ms: number): string => `${formatDecimal(ms)} ms`;
 const formatSeconds = (seconds: number): string => `${seconds.toFixed(2)} s`;
 
-/** Each figure's format, and whether more (1) or less (-1) is better; 0 for a figure that only explains others. */
+/** The format of each figure, and its direction: 1 if more is better, -1 if less is better, and 0 if it is only informative. */
 const FIGURES = {
   rate: [unit(""), 1],
   deliveries: [unit(""), 1],
@@ -61,7 +61,7 @@ export interface Sample extends Figures {
 export interface Row {
   readonly work: string;
   readonly name: string;
-  /** Program and version of a peer. */
+  /** The program name and version of another server. */
   readonly version?: string | undefined;
   /** Whether the server syncs a message to disk before it acknowledges or delivers it. */
   readonly syncs?: boolean | undefined;
@@ -70,7 +70,7 @@ export interface Row {
   failure?: string | undefined;
 }
 
-/** The names of this build's rows begin with `OURS`, those of the other build with `OLD`. */
+/** The names of this build's rows begin with `OURS`, and the names of the other build's rows begin with `OLD`. */
 export const OURS = "jangada";
 export const OLD = "old build";
 export const NO_DIFFERENCE = "no clear difference";
@@ -168,7 +168,7 @@ function noiseNotes(rows: readonly Row[]): string[] {
   return hasRanges(rows) ? [] : ["Each row is a single run, so a difference may be noise."];
 }
 
-/** The table for the terminal. A line below each other server compares this build's first row with it. */
+/** Returns the table for the terminal. Each other server's row is followed by a line that compares this build with it. */
 export function tableOf({ title, columns, note }: Layout, rows: readonly Row[]): Table {
   const figures = figuresOf(columns).filter((figure) => figure !== "worstP99" || hasRanges(rows));
   const linesOf = (row: Row): string[][] => {

@@ -12,7 +12,7 @@ export interface Settings extends NodeSettings {
   readonly seconds: number;
   /** Selects the sizes that the results page shows. */
   readonly isPage?: boolean;
-  /** The contestants to measure; empty for all. */
+  /** The names of the servers to measure. An empty list means all servers. */
   readonly keys: readonly string[];
   /** The command line, for options that only one benchmark has. */
   readonly given: Pick<Options, "has" | "number" | "numbers">;
@@ -25,18 +25,18 @@ export interface Headline {
   readonly work?: string;
 }
 
-/** How a part appears on the results page. */
+/** Describes how a benchmark appears on the results page. */
 export interface Section {
   readonly title: string;
   /** A few sentences of Markdown that describe the workload. */
   readonly text: string;
   readonly columns: Columns;
   readonly headlines: readonly Headline[];
-  /** Whether the part starts Jangada on the store of `Settings.storeMib`. */
+  /** Whether the benchmark starts Jangada with a store that is already filled to `Settings.storeMib`. */
   readonly hasFullStore?: boolean;
-  /** The contestants to measure. The default is all. */
+  /** The names of the servers to measure. The default is all servers. */
   readonly keys?: Settings["keys"];
-  /** Replaces the default chart, which has bars for the first two columns of each work. */
+  /** Replaces the default chart, which has bars for the first two columns of each workload. */
   readonly chart?: { readonly caption: string; panels(rows: readonly Row[]): Panel[] };
 }
 
@@ -68,10 +68,10 @@ export const MARGIN_MS = 120_000;
 /** V8 needs about eight seconds of load to optimise two Node processes that share a core. */
 const WARM_UP_SECONDS = 8;
 
-/** A short trial gets a short warm-up. */
+/** Returns the length of the warm-up, which is shorter for a short trial run. */
 export const warmUpMsOf = (seconds: number): number => 1000 * Math.min(2 * seconds, WARM_UP_SECONDS);
 
-/** Servers that are compiled ahead of time only have to grow their buffers, while the load generator warms up. */
+/** The warm-up for natively compiled servers. It is short, because only their buffers and the load generator need it. */
 const NATIVE_WARM_UP_MS = 3_000;
 
 /** Returns `ms` for servers that run on Node, and a shorter warm-up for the others. */
@@ -141,7 +141,7 @@ async function runTurn<Ends>(
   for (const group of groups) await group.stop();
 }
 
-/** Returns a row for each workload and server. A missing or failing server is noted in its row, and others continue. */
+/** Measures each workload on each server, and returns the rows. If a server is missing or fails, its row says so and the run continues. */
 export async function contest<Ends>(
   { rounds, keys }: Pick<Settings, "rounds" | "keys">,
   plan: Contest<Ends>,

@@ -6,7 +6,7 @@ import { launch, type Program } from "../lib/launcher.js";
 import { repositoryRoot } from "../lib/paths.js";
 
 interface Campaign extends Program {
-  /** Its form in CI: the options of each short run, or the test or script that runs its code. */
+  /** How CI runs the campaign: either the options of each short run, or the test or script that covers its code. */
   readonly short: readonly [string, ...string[]] | { readonly test: string };
 }
 
@@ -82,7 +82,7 @@ const CAMPAIGNS: Readonly<Record<string, Campaign>> = {
   compatibility: {
     file: "load/campaigns/compatibility/main.js",
     summary: "short user programs on each 1.x release and on this build; needs Linux and Chromium",
-    // It is a part of its own there, which runs all the programs.
+    // `.ci/full` has a separate step for this campaign, which runs all its programs.
     short: { test: ".ci/full" },
   },
   backup: {
@@ -106,7 +106,7 @@ const CAMPAIGNS: Readonly<Record<string, Campaign>> = {
   "home-assistant": {
     file: "load/campaigns/home-assistant/main.js",
     summary: "Home Assistant with 200 devices while it restarts and nodes die; needs a Python that has it",
-    // It is a part of its own there, because it has so much to install.
+    // `.ci/full` has a separate step for this campaign, because it has to install so much.
     short: { test: ".ci/full" },
   },
   "crash-places": {

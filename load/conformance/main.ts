@@ -57,7 +57,7 @@ function wayOf(given: Options): Way {
 
 interface Entry {
   readonly name: string;
-  /** The option that names the checkout; null for the project's own suite. */
+  /** The option that gives the path of the suite's checkout, or null for the project's own suite. */
   readonly checkout: "paho" | "mosquitto" | "mqttjs" | null;
   readonly run: (checkout: string, address: Address) => Promise<SuiteReport>;
 }

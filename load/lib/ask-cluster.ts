@@ -6,7 +6,7 @@ import { delay } from "./support.js";
 
 const RETRY_MS = 100;
 
-/** Repeats a request, at one node after the other, while they are dead or have no leader. */
+/** Retries a request at each node in turn, for as long as the nodes are down or have no leader. */
 export async function ask(
   { nodes }: Cluster,
   path: string,
@@ -33,7 +33,7 @@ export function withJson(method: string, body: object): RequestInit {
   return { method, headers: JSON_BODY, body: JSON.stringify(body) };
 }
 
-/** Stores the payloads once, however often the request is repeated. */
+/** Publishes the payloads as a batch. They are stored exactly once, even if the request has to be retried. */
 export async function publishBatch(
   cluster: Cluster,
   topic: string,
@@ -47,7 +47,7 @@ export async function publishBatch(
   });
 }
 
-/** All records of a topic; none if it does not exist. */
+/** Returns all records of a topic, or an empty list if the topic does not exist. */
 export async function recordsOf(cluster: Cluster, topic: string): Promise<HistoryRecord[]> {
   if ((await ask(cluster, `/topic/messages?topic=${topic}`)).status === 404) return [];
   const connection = new HttpConnection((await cluster.leader()).http);

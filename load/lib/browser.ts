@@ -3,7 +3,7 @@ import { existsSync } from "node:fs";
 import { type BrowserContext, chromium } from "playwright-core";
 import { findProgram } from "./paths.js";
 
-/** The headless shell, which Playwright itself prefers, takes half the processor time of the whole browser. */
+/** The browser to launch. The headless shell comes first, because it needs half the CPU time of the full browser. */
 const EXECUTABLE = process.env["CHROMIUM"] ?? findProgram("chromium-headless-shell") ?? "/usr/bin/chromium";
 const LAUNCH_ARGS = [
   "--headless",

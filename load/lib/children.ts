@@ -13,7 +13,7 @@ const live = new Map<Child, NodeJS.Signals>();
 let hooked = false;
 let signalsEndUs = true;
 
-/** For a program that stops its children in its own way when it is told to end. Call it before the first child. */
+/** Turns off this module's signal handlers, for a program that stops its children itself. Call it before the first child starts. */
 export function handleSignalsYourself(): void {
   signalsEndUs = false;
 }
@@ -42,9 +42,9 @@ export interface SpawnOptions {
   readonly env?: Readonly<Record<string, string>>;
   /** The working directory. The default is that of this process. */
   readonly cwd?: string;
-  /** Starts it in its own process group, so that Ctrl-C in the terminal reaches only this process. */
+  /** Whether the child gets its own process group, so that Ctrl-C in the terminal reaches only this process. */
   readonly ownGroup?: boolean;
-  /** Sends it SIGTERM instead of SIGKILL at exit, so that it can stop its own children. */
+  /** Whether the child gets SIGTERM instead of SIGKILL at exit, so that it can stop its own children. */
   readonly endsItsChildren?: boolean;
 }
 
@@ -101,12 +101,12 @@ export class Child {
     return this.#ended;
   }
 
-  /** The last lines that it printed. */
+  /** The last lines that the child printed. */
   get tail(): string {
     return this.#tail.join("\n");
   }
 
-  /** Sends one line to its standard input. */
+  /** Sends one line to the child's standard input. */
   write(line: string): void {
     this.#process.stdin?.write(`${line}\n`);
   }
@@ -120,7 +120,7 @@ export class Child {
     return () => this.#listeners.delete(listener);
   }
 
-  /** Resolves with the first result of `match` for a new line that is not `undefined`. Rejects on exit or timeout. */
+  /** Calls `match` for each new line, and resolves with its first result other than `undefined`. Rejects on exit or timeout. */
   waitForLine<T>(match: (line: string) => T | undefined, timeoutMs: number, what: string): Promise<T> {
     return new Promise((resolve, reject) => {
       const done = (): void => {

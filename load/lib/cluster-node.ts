@@ -5,7 +5,7 @@ import { HttpConnection, metricOf } from "./http-client.js";
 import { type Address, type Server, type ServerOptions, spawnServer, startServer } from "./server.js";
 import type { Place } from "./testbed.js";
 
-/** `GET /cluster`. */
+/** The response of `GET /cluster`. */
 export interface ClusterStatus {
   readonly nodeId: string;
   readonly leaderId: string;
@@ -59,12 +59,12 @@ export class ClusterNode {
     return this.#server?.https ?? null;
   }
 
-  /** Whether it is started with `--join`, and not as an initial member. */
+  /** Whether the node is started with `--join`, and not as an initial member. */
   get joins(): boolean {
     return this.#flags.includes("--join");
   }
 
-  /** Sets the `--join` address for its next start, because the member that it first joined through may be gone. */
+  /** Sets the `--join` address for the node's next start, because the member that it first joined through may be gone. */
   joinAt({ host, port }: Address): void {
     this.#flags = this.#flags.map((flag, at, all) =>
       all[at - 1] === "--join" ? `http://${host}:${port}` : flag,
@@ -80,13 +80,13 @@ export class ClusterNode {
     return this.#memberId;
   }
 
-  /** Throws when it is not running. */
+  /** The node's process. Reading this throws if the node is not running. */
   get child(): Child {
     if (this.#server === undefined) throw new Error(`node ${this.id} is not running`);
     return this.#server.child;
   }
 
-  /** Resolves with the exit code once it has exited. That is null if a signal ended it, or if it never ran. */
+  /** Resolves with the exit code once the node has exited. The code is null if a signal ended the node, or if it never ran. */
   exitCode(): Promise<number | null> {
     return this.#server?.child.exited ?? Promise.resolve(null);
   }
@@ -129,12 +129,12 @@ export class ClusterNode {
     };
   }
 
-  /** Starts it, for the first time or again, and waits for its ready line. */
+  /** Starts or restarts the node, and waits for its ready line. */
   async start(readyTimeoutMs = START_TIMEOUT_MS): Promise<void> {
     this.#server = await startServer({ ...this.#options(), readyTimeoutMs });
   }
 
-  /** Starts it without waiting for the ready line, for a node that is expected to exit or to keep waiting. */
+  /** Starts the node without waiting for its ready line. Use this if the node is expected to exit or to keep waiting. */
   spawn(): Promise<Child> {
     return spawnServer(this.#options());
   }
@@ -144,7 +144,7 @@ export class ClusterNode {
     await this.#server?.child.stop("SIGKILL");
   }
 
-  /** SIGTERM; resolves with the exit code. */
+  /** Stops the node with SIGTERM, and resolves with its exit code. */
   async stop(): Promise<number | null> {
     return this.child.stop("SIGTERM");
   }

@@ -12,7 +12,7 @@ export interface ClusterOptions {
   readonly edges?: number;
   /** Additional flags for every node. */
   readonly flags?: readonly string[];
-  /** Options of Node itself. */
+  /** The options for Node.js itself. */
   readonly nodeArgs?: readonly string[];
 }
 
@@ -72,25 +72,25 @@ export class Cluster {
     return this.#edges;
   }
 
-  /** Where clients connect: the edges, or the nodes of a cluster that has no edge. Running or not. */
+  /** The processes that clients connect to, running or not: the edges, or the members if the cluster has no edges. */
   get servers(): readonly ClusterNode[] {
     return this.#edges.length > 0 ? this.#edges : this.nodes;
   }
 
-  /** A random one of `servers` that runs and is not paused. */
+  /** Returns a random entry of `servers` that is running and not paused. */
   anyNode(random: () => number): ClusterNode | undefined {
     const nodes = this.servers.filter(({ running, paused }) => running && !paused);
     return nodes[Math.floor(random() * nodes.length)];
   }
 
-  /** Throws if no member has this id. */
+  /** Returns the member with this id. Throws if there is none. */
   node(id: number): ClusterNode {
     const node = this.#nodes.get(id);
     if (node === undefined) throw new Error(`there is no node ${id}`);
     return node;
   }
 
-  /** Waits for a leader that reports itself, and that a majority of the running nodes reports too. */
+  /** Waits until a node reports itself as the leader, and a majority of the running nodes agrees. */
   async leader(): Promise<ClusterNode> {
     let found: ClusterNode | undefined;
     const reached = await waitUntil(
@@ -216,7 +216,7 @@ export class Cluster {
     throw new Error(`${what}: ${last}`);
   }
 
-  /** Waits until every node runs and has applied all that any has committed; after a timeout, resolves with each node's position. */
+  /** Waits until every node is running and has applied all committed entries. After a timeout, it resolves with each node's position. */
   async waitUntilEqual(timeoutMs: number): Promise<string | null> {
     let seen: readonly ClusterStatus[] = [];
     const equal = await waitUntil(

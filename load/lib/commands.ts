@@ -18,7 +18,7 @@ export function missingPrograms(...names: readonly string[]): readonly string[] 
   return names.filter((name) => findProgram(name) === null);
 }
 
-/** Whether we may make namespaces and mounts. */
+/** Returns whether this process runs as root, which it needs to create namespaces and mounts. */
 export function isRoot(): boolean {
   return process.getuid?.() === 0;
 }

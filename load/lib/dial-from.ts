@@ -1,4 +1,4 @@
-/** Loaded into a node before the product (`--import dial-from.js?host=ADDRESS`). Its connections to peers then come from that address. */
+/** Loaded into a node with `--import dial-from.js?host=ADDRESS`. It makes the node connect to its peers from that address. */
 import { syncBuiltinESMExports } from "node:module";
 import net from "node:net";
 

@@ -1,20 +1,20 @@
-/** Judges whether a figure still grows at the end of a long run, by its slope over the second half. Pure. */
+/** Decides whether a figure still grows at the end of a long run, from its slope over the second half. It does no I/O. */
 import { type Point, slopeWithin } from "./slope.js";
 import { median } from "./statistics.js";
 import { groupBy } from "./support.js";
 import { formatNumber, type Table } from "./table.js";
 
-/** In a shorter run a node still fills its caches and files in the second half. */
+/** The shortest run that can be checked for growth. In a shorter run, a node is still filling its caches and files in the second half. */
 export const GROWTH_MINUTES_MIN = 15;
 const PARTS = 6;
 
 export interface Limit {
   readonly name: string;
-  /** The gain allowed over the second half, whatever its length: a leak exceeds any fixed bound in the end. */
+  /** The growth allowed over the second half of a run. It does not depend on the run's length, because a leak eventually exceeds any bound. */
   readonly gainMax: number;
-  /** The gain allowed as a fraction of the median, if that is more than `gainMax`. */
+  /** The growth allowed, as a fraction of the median. It applies only if it is larger than `gainMax`. */
   readonly share?: number;
-  /** For a figure that oscillates with garbage collection. Only the lowest value in each of `PARTS` intervals counts. */
+  /** Whether only the lowest value in each of `PARTS` intervals counts. This suits a figure that oscillates with garbage collection. */
   readonly byLows?: boolean;
 }
 
@@ -26,7 +26,7 @@ export interface Trend {
   readonly isFlat: boolean;
 }
 
-/** A point's `x` is its second of the run. With fewer than `pointsMin` in the second half, a figure does not count as flat. */
+/** Computes a figure's trend. A point's `x` is in seconds. The check fails if the second half has fewer than `pointsMin` points. */
 export function judgeGrowth(all: readonly Point[], seconds: number, limit: Limit, pointsMin: number): Trend {
   const { name, share = 0, byLows } = limit;
   const half = seconds / 2;
@@ -39,7 +39,7 @@ export function judgeGrowth(all: readonly Point[], seconds: number, limit: Limit
   return { name, median: middle, gain, gainMax, isFlat: late.length >= pointsMin && gain <= gainMax };
 }
 
-/** Why a trend is not flat. */
+/** Describes why a figure failed the growth check. */
 export function describeGrowth({ name, gain, gainMax }: Trend): string {
   return gain > gainMax
     ? `${name}: gained ${formatNumber(gain)}, where ${formatNumber(gainMax)} are allowed`

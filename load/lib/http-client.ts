@@ -1,4 +1,4 @@
-/** HTTP for the load programs: requests one after another on one kept-alive socket, and the whole history of a topic. */
+/** The HTTP client of the load programs. It sends requests one at a time over a kept-alive socket, and can read a topic's whole history. */
 import { Agent, type IncomingMessage, request } from "node:http";
 import { loginHeader } from "./accounts.js";
 import type { Address } from "./server.js";
@@ -95,7 +95,7 @@ export interface Page {
 const PAGE_LIMIT = 1000;
 
 export interface HistoryStart {
-  /** The id after which to begin; null for the oldest message. */
+  /** The event id after which to begin, or null to begin with the oldest message. */
   readonly after: string | null;
   /** The number of records in a page. Lower it for large payloads. */
   readonly pageLimit?: number | undefined;

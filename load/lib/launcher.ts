@@ -3,10 +3,10 @@ import { pathToFileURL } from "node:url";
 import { builtFile } from "./paths.js";
 
 export interface Program {
-  /** Below dist/. */
+  /** The path of the program, relative to dist/. */
   readonly file: string;
   readonly summary: string;
-  /** Come before the user's options. */
+  /** The arguments that are passed before the user's options. */
   readonly args?: readonly string[];
 }
 

@@ -31,7 +31,7 @@ export class Loader {
     return new Loader(await Child.start(process.execPath, [builtFile(file)], { cpu }));
   }
 
-  /** Runs a command there; `Result` is the type that the loader documents for it. Rejects with the loader's own error. */
+  /** Runs a command in the load generator, and resolves with its result. If the command fails, this rejects with its error. */
   async ask<Result>(command: string, args: object = {}, timeoutMs = 30_000): Promise<Result> {
     this.#lastId += 1;
     const id = this.#lastId;

@@ -1,4 +1,4 @@
-/** The context of a result: the machine, the commit, the versions; and a process's resource use, from /proc. */
+/** Describes the machine, commit and versions behind a result, and reads a process's resource usage from /proc. */
 import { spawnSync } from "node:child_process";
 import { createHash } from "node:crypto";
 import { readdirSync, readFileSync } from "node:fs";
@@ -14,12 +14,12 @@ function statusField(pid: number, field: string): number {
   return found === null ? Number.NaN : (Number(found[1]) * 1024) / MIB;
 }
 
-/** Resident memory of a process now, MiB. Throws when it is gone. */
+/** Returns the current resident memory of a process in MiB. Throws if the process has exited. */
 export function residentMib(pid: number): number {
   return statusField(pid, "VmRSS");
 }
 
-/** The largest resident memory that a process ever had, MiB. */
+/** Returns the peak resident memory of a process in MiB. */
 export function peakResidentMib(pid: number): number {
   return statusField(pid, "VmHWM");
 }
@@ -42,7 +42,7 @@ export const cpuSeconds = (pid: number): number => statSeconds(pid, 14);
 /** The CPU seconds of this process's children that have exited (cutime and cstime). */
 export const exitedChildrenCpuSeconds = (): number => statSeconds(process.pid, 16);
 
-/** Nanoseconds on a processor, by thread. */
+/** Returns the CPU time of each of a process's threads, in nanoseconds. */
 function readThreads(pid: number): Map<string, number> {
   const threads = new Map<string, number>();
   for (const id of readdirSync(`/proc/${pid}/task`)) {
@@ -86,7 +86,7 @@ export function describeCommit(): string {
     : `${commit}+${createHash("sha256").update(changes).digest("hex").slice(0, 6)}`;
 }
 
-/** One line: processor, cores, memory, kernel, Node. */
+/** Describes the processor, cores, memory, kernel and Node.js version in one line. */
 export function describeMachine(): string {
   const model = cpus()[0]?.model.trim() ?? "unknown processor";
   const memory = `${Math.round(totalmem() / MIB / 1024)} GiB`;

@@ -1,6 +1,7 @@
 /**
- * The few MQTT packets that a load client sends and reads, by hand: a client library would be the bottleneck.
- * Section numbers are those of the standard. A packet with `properties` is one of MQTT 5.0, and any other one of 3.1.1.
+ * Encodes and parses the few MQTT packets that a load client needs, because a client library would be the bottleneck.
+ * Section numbers refer to the standard. A packet with `properties` is encoded for MQTT 5.0, and any other packet for
+ * 3.1.1.
  */
 import type { Account } from "./accounts.js";
 
@@ -75,7 +76,7 @@ export function publishPacket(
   );
 }
 
-/** PUBACK (3.4). */
+/** Encodes a PUBACK (3.4). */
 export function pubackPacket(packetId: number): Buffer {
   return Buffer.from([0x40, 2, packetId >> 8, packetId & 255]);
 }
@@ -84,7 +85,7 @@ export interface PublishView {
   readonly qos: number;
   readonly dup: boolean;
   readonly topic: string;
-  /** 0 at QoS 0. */
+  /** The packet identifier, which is 0 at QoS 0. */
   readonly packetId: number;
   /** Where the payload begins in the packet's body. */
   readonly payloadAt: number;
@@ -106,7 +107,7 @@ export function readPublish(firstByte: number, body: Buffer): PublishView {
 
 const NOTHING = Buffer.alloc(0);
 
-/** Cuts a byte stream into packets. A body is a view that is valid only during the call. */
+/** Splits a byte stream into packets. A packet's body is a view that is valid only during the callback. */
 export class PacketReader {
   readonly #onPacket: (firstByte: number, body: Buffer) => void;
   #rest: Buffer = NOTHING;

@@ -22,9 +22,12 @@ export interface MqttOptions extends Address {
   readonly clientId: string;
   readonly isClean?: boolean;
   readonly account?: Account | undefined;
-  /** The properties of its CONNECT. With them it speaks MQTT 5.0, and otherwise 3.1.1. */
+  /** The properties of the CONNECT. If they are given, the client uses MQTT 5.0, and otherwise 3.1.1. */
   readonly properties?: Buffer;
-  /** `body` is valid only during the call. Packets pushed to `answers` go out in one write. Without it, nothing is parsed. */
+  /**
+   * Called for each packet; `body` is valid only during the call. Packets added to `answers` are sent in one write.
+   * Without this callback, nothing is parsed.
+   */
   readonly onPacket?: ((firstByte: number, body: Buffer, answers: Buffer[]) => void) | undefined;
   /** Called after each read, except while a CONNACK or SUBACK is awaited. */
   readonly onBytes?: ((length: number) => void) | undefined;
@@ -33,11 +36,11 @@ export interface MqttOptions extends Address {
 
 export interface MqttSocket {
   readonly socket: Socket;
-  /** Rejects unless this QoS is granted. */
+  /** Subscribes to a filter. Rejects unless the broker grants this QoS. */
   subscribe(filter: string, qos: 0 | 1 | 2): Promise<void>;
 }
 
-/** Rejects when the broker refuses or closes the connection. */
+/** Connects to a broker. Rejects if the broker refuses or closes the connection. */
 export async function connectMqtt(options: MqttOptions): Promise<MqttSocket> {
   const { clientId, isClean, account, properties, onPacket, onBytes, onClose } = options;
   const answers: Buffer[] = [];
@@ -79,13 +82,13 @@ export async function connectMqtt(options: MqttOptions): Promise<MqttSocket> {
 export interface MqttDrainOptions extends Omit<MqttOptions, "onPacket"> {
   readonly filter: string;
   readonly qos: 0 | 1;
-  /** The payload is valid during the call. A subscriber of QoS 1 needs it, to acknowledge. */
+  /** Called with each payload, which is valid only during the call. A QoS 1 subscriber must set this, or it sends no acknowledgements. */
   readonly onPayload?: ((payload: Buffer) => void) | undefined;
 }
 
 /**
- * An MQTT subscriber that only drains. Without `onPayload` it only counts bytes, which is enough for packets of one length. Resolves
- * when the subscription is granted.
+ * Opens an MQTT subscriber that discards its messages. Without `onPayload` it only counts bytes, which is enough if all
+ * packets have the same length. Resolves when the subscription is granted.
  */
 export async function openMqttDrain({
   filter,
@@ -110,12 +113,12 @@ const SILENCE_MS_MAX = 180_000;
 export interface BatchPublisher {
   /** Adds a publish at QoS 1 to the batch, and returns the batch's length. */
   add(topic: string, payload: Buffer, properties?: Buffer): number;
-  /** Sends the batch, and waits until at most so many publishes are unacknowledged. Rejects if the broker closes or falls silent. */
+  /** Sends the batch, and waits until at most `unacknowledgedMax` publishes are in flight. Rejects if the broker closes or falls silent. */
   flush(unacknowledgedMax?: number): Promise<void>;
   close(): void;
 }
 
-/** With `properties` for its CONNECT, the publisher speaks MQTT 5.0, and each publish needs properties too. */
+/** Connects a batch publisher. If `properties` are given for its CONNECT, it uses MQTT 5.0, and each publish needs properties too. */
 export async function openBatchPublisher(
   address: Address & Pick<MqttOptions, "properties">,
   clientId: string,

@@ -1,4 +1,4 @@
-/** Payloads that keep their size on disk. A node compresses repeated letters to almost nothing, so those would fill no limit. */
+/** Generates payloads that keep their size on disk. Repeated letters would compress to almost nothing, and never reach a size limit. */
 import { randomBytes } from "node:crypto";
 
 /** Returns `bytes` bytes of random UTF-8 that JSON does not escape. It compresses so poorly that a node stores it as it is. */

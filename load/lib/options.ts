@@ -11,7 +11,7 @@ function refuse(message: string): never {
   process.exit(2);
 }
 
-/** The options given, by name; `switches` take no value. Anything else is refused. */
+/** The parsed command-line options. The `switches` take no value, and an unknown option is refused. */
 export class Options {
   readonly #values: Readonly<Record<string, OptionValue | undefined>>;
 
@@ -33,7 +33,7 @@ export class Options {
     return this.#values[name] !== undefined;
   }
 
-  /** A number of at least `min`. */
+  /** Returns an option's value as a number, which must be at least `min`. */
   number(name: string, fallback: number, min = 1): number {
     const given = this.#values[name];
     if (given === undefined) return fallback;
@@ -43,12 +43,12 @@ export class Options {
     return value;
   }
 
-  /** `--seed`, or else the variable TEST_SEED, or else a random seed. */
+  /** Returns the seed: the value of `--seed`, or else of the variable TEST_SEED, or else a random number. */
   seed(): number {
     return this.number("seed", Number(process.env["TEST_SEED"] || Math.floor(Math.random() * 2 ** 32)), 0);
   }
 
-  /** A text that is not empty. */
+  /** Returns an option's value as text, which must not be empty. */
   text(name: string, fallback: string): string {
     const given = this.#values[name];
     if (given === undefined) return fallback;
@@ -56,7 +56,7 @@ export class Options {
     return String(given);
   }
 
-  /** `--old`: the program of another build, given as its file or as its built checkout. */
+  /** Returns the program of the build that `--old` names. The option may be the program's file or a built checkout. */
   oldProgram(): string | undefined {
     if (!this.has("old")) return undefined;
     const given = resolve(this.text("old", ""));
@@ -65,7 +65,7 @@ export class Options {
     return program ?? refuse(`--old: ${given} is neither a dist/jangada.js nor a built checkout`);
   }
 
-  /** Numbers separated by commas. */
+  /** Returns an option's value as a list of comma-separated numbers. */
   numbers(name: string, fallback: readonly number[]): readonly number[] {
     const given = this.#values[name];
     if (given === undefined) return fallback;
@@ -76,7 +76,7 @@ export class Options {
     return values;
   }
 
-  /** A comma-separated selection of `known`. The default is all of them. */
+  /** Returns an option's comma-separated words, which must be in `known`. The default is all known words. */
   words<Word extends string>(name: string, known: readonly Word[]): readonly Word[] {
     const given = this.#values[name];
     if (given === undefined) return known;

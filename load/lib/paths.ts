@@ -1,4 +1,4 @@
-/** Where things are: the repository, the built server, the programs of this machine. */
+/** Finds the repository, the built server and the programs that are installed on this machine. */
 import { accessSync, constants, existsSync } from "node:fs";
 import { delimiter, dirname, join } from "node:path";
 
@@ -29,7 +29,7 @@ export function findProgram(name: string): string | null {
       accessSync(file, constants.X_OK);
       return file;
     } catch {
-      // Not here: look in the next directory.
+      // The program is not in this directory, so try the next.
     }
   }
   return null;

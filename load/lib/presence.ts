@@ -1,4 +1,4 @@
-/** Presences for the load programs: a tab that holds one, and the events that its topic has stored. */
+/** Presence helpers for the load programs. They open a stream that marks a user as online, and read the stored presence events. */
 import { HttpConnection, readHistory } from "./http-client.js";
 import type { Address } from "./server.js";
 import { openSse, type SseStream } from "./sse-stream.js";
@@ -7,7 +7,7 @@ function presencePath(topic: string, graceSeconds: number): string {
   return `/stream?topic=news&presence=${encodeURIComponent(topic)}&grace=${graceSeconds}`;
 }
 
-/** Opens a stream that holds a presence, as a browser tab does. It does not reconnect. */
+/** Opens a stream that keeps a presence topic online, as a browser tab does. It does not reconnect. */
 export function openTab(http: Address, topic: string, graceSeconds: number): Promise<SseStream> {
   return openSse(http, presencePath(topic, graceSeconds), null, {
     onEvent: () => undefined,

@@ -1,6 +1,6 @@
 /**
- * Loopback with a proxy on every link between two processes, so that links can be cut without root. The bytes of a cut link arrive when
- * it heals, as TCP's retransmissions do.
+ * A loopback network with a proxy on every link, so that links can be cut without root. As with TCP's retransmissions,
+ * the bytes sent during a cut arrive when the link heals.
  */
 import type { Address } from "./server.js";
 import { TcpProxy } from "./tcp-proxy.js";
@@ -14,7 +14,7 @@ import type { Cut, Place, Testbed } from "./testbed.js";
 type Identification = "address" | "hello";
 
 const ID_IN_HELLO = /"id":"(\d+)"/;
-/** No member has this id, so it is never cut off. */
+/** The id for a client that is not a member. No member has this id, so such a client is never cut off. */
 const UNKNOWN = -1;
 
 export class ProxyNetwork implements Testbed {
@@ -30,7 +30,7 @@ export class ProxyNetwork implements Testbed {
     this.#identifyBy = identifyBy;
   }
 
-  /** The bytes that cuts have held back. */
+  /** The number of bytes that have been delayed by cuts. */
   get heldBytes(): number {
     return this.#proxies.reduce((sum, { pausedBytes }) => sum + pausedBytes, 0);
   }
@@ -52,7 +52,7 @@ export class ProxyNetwork implements Testbed {
   ): Promise<Address> {
     const proxy = await TcpProxy.start((client, first) => {
       const from = dialler ?? this.#identify(client.remoteAddress, first);
-      // A link from an unknown address would escape the cuts.
+      // Refuse a connection from an unknown address, because a cut would not affect it.
       if (from === undefined) return void client.destroy();
       const { id, address } = target();
       return {

@@ -1,4 +1,4 @@
-/** The released versions, and how a campaign gets a build of one. */
+/** Lists the released versions, and builds them for the campaigns. */
 
 import { existsSync, symlinkSync } from "node:fs";
 import { join, resolve } from "node:path";

@@ -48,7 +48,7 @@ export function reading(topic: string, query = ""): Request {
   return ["GET", `/topic/retained?topic=${topic}${query}`];
 }
 
-/** An empty payload clears the value. */
+/** Returns a request that writes a retained value. An empty payload clears the value. */
 export function writing(topic: string, payload: string, expected?: Expectation, query = ""): Request {
   const headers = { "content-type": "text/plain", ...headersOf(expected) };
   return ["POST", `/topic/messages?topic=${topic}&retain=true${query}`, payload, headers];
@@ -66,7 +66,7 @@ export function committing(transaction: Transaction): Request {
 /** A transaction that changes nothing. */
 export const IDLE_TRANSACTION = committing({ if: [{ topic: "none", absent: true }] });
 
-/** The request with an Idempotency-Key of its own. */
+/** Returns the request with a new, unique Idempotency-Key. */
 export function repeatable([method, path, body, headers]: Request): Request {
   return [method, path, body, { ...headers, "idempotency-key": crypto.randomUUID() }];
 }
@@ -84,14 +84,14 @@ export function expectConflict(answer: Answer, expected: Partial<Conflict>): voi
   deepStrictEqual(conflict, { ...conflict, ...expected });
 }
 
-/** Rejects if the topic has no retained message. */
+/** Reads a topic's retained value. Rejects if the topic has none. */
 export async function readValue(ask: Ask, topic: string): Promise<{ version: string; payload: string }> {
   const { id, payload = "" } = bodyOf(await ask(reading(topic)), 200);
   return { version: id, payload };
 }
 
 export interface MqttAnswer {
-  /** Below 0x80 for a stored message. */
+  /** The MQTT reason code, which is below 0x80 if the message was stored. */
   readonly reasonCode: number;
   readonly reason: string;
   readonly version: string | null;
@@ -117,7 +117,7 @@ export function writeOverMqtt(
       if (packet.cmd === "puback" || packet.cmd === "pubrec") end(answerIn(packet));
     };
     client.on("packetreceive", onPacket).on("close", onClose);
-    // The library's callback has neither the PUBREC nor the properties of a refusal.
+    // Ignore the library's callback, because it gets neither the PUBREC nor the properties of a refusal.
     client.publish(topic, payload, { qos, retain: true, properties: { userProperties } }, () => undefined);
   });
 }

@@ -18,21 +18,21 @@ export interface Server {
   readonly child: Child;
   readonly http: Address;
   readonly mqtt: Address;
-  /** Null without a certificate. */
+  /** The HTTPS address, or null if the node has no certificate. */
   readonly https: Address | null;
   readonly mqtts: Address | null;
-  /** From spawn to the ready line, milliseconds. */
+  /** The milliseconds from the start of the process to its ready line. */
   readonly readyMs: number;
 }
 
 export interface ServerOptions {
-  /** Null for an edge, which has none. */
+  /** The data directory, or null for an edge, which has none. */
   readonly dataDir: string | null;
-  /** 0, the default, picks a free one. */
+  /** The HTTP port. The default is 0, which picks a free port. */
   readonly httpPort?: number;
   readonly mqttPort?: number;
   readonly cpu?: number | undefined;
-  /** Options of Node itself, `--cpu-prof` for example. */
+  /** The options for Node.js itself, such as `--cpu-prof`. */
   readonly nodeArgs?: readonly string[];
   /** Additional flags for `jangada serve`. */
   readonly flags?: readonly string[];
@@ -41,7 +41,7 @@ export interface ServerOptions {
   readonly program?: string | undefined;
   /** A command that wraps the node's process, such as `ip netns exec NAME`. */
   readonly launcher?: readonly string[];
-  /** Called with every line that it prints. */
+  /** Called with every line that the node prints. */
   readonly onLine?: (line: string) => void;
 }
 
@@ -63,7 +63,7 @@ function readyFields(line: string): Record<string, unknown> | undefined {
   }
 }
 
-/** Starts `jangada serve` and waits for its ready line. If that does not come, it kills the process and rejects. */
+/** Starts `jangada serve` and waits for its ready line. If the line does not come, this kills the process and rejects. */
 export async function startServer(options: ServerOptions): Promise<Server> {
   const startedAt = performance.now();
   const child = await spawnServer(options);

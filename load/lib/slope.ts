@@ -1,4 +1,4 @@
-/** How fast a noisy figure grows. */
+/** Estimates how fast a noisy figure grows. */
 
 export interface Point {
   readonly group: string;

@@ -6,7 +6,7 @@ import type { Address } from "./server.js";
 
 export interface SseHandlers {
   readonly onEvent: (event: EventSourceMessage) => void;
-  /** The stream has ended. No other callback follows. */
+  /** Called when the stream has ended. No other callback follows. */
   readonly onClose: () => void;
 }
 
@@ -15,7 +15,7 @@ export interface SseStream {
   pause(): void;
   resume(): void;
   close(): void;
-  /** The port of our end. */
+  /** The local port of the connection. */
   readonly localPort: number;
 }
 

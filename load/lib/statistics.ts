@@ -4,7 +4,7 @@ export function sum(values: readonly number[]): number {
   return values.reduce((total, value) => total + value, 0);
 }
 
-/** Middle value; NaN for none. */
+/** Returns the median, or NaN for an empty list. */
 export function median(values: readonly number[]): number {
   return percentile(values, 0.5);
 }
@@ -26,7 +26,7 @@ const OCTAVES = 32;
 export class LatencyHistogram {
   readonly #counts = new Uint32Array(STEPS_PER_OCTAVE * OCTAVES);
   #total = 0;
-  /** Exact, unlike the percentiles. */
+  /** The longest latency. It is exact, whereas the percentiles are approximate. */
   longestMs = 0;
 
   get count(): number {

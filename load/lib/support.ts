@@ -1,4 +1,4 @@
-/** Small things that every load program needs: temporary directories, waiting, a free port, a deadline, a seeded random. */
+/** Helpers that every load program needs: temporary directories, polling, free ports, a deadline and seeded random numbers. */
 import { randomInt } from "node:crypto";
 import { mkdtempSync, rmSync, statfsSync } from "node:fs";
 import { connect, createServer, type Server } from "node:net";
@@ -34,7 +34,7 @@ export function removeDirectory(directory: string): void {
   rmSync(directory, { recursive: true, force: true });
 }
 
-/** Leaves a temporary directory behind, as evidence. */
+/** Keeps a temporary directory after the process ends, so that a failure can be investigated. */
 export function keepDirectory(directory: string): void {
   directories.delete(directory);
 }
@@ -62,12 +62,12 @@ export async function waitUntil(
   return true;
 }
 
-/** Below the ports that systems give to outgoing connections (32768 and up on Linux, 49152 elsewhere). */
+/** The range of ports to use. It lies below the ports that systems give to outgoing connections (from 32768 on Linux, 49152 elsewhere). */
 const PORTS = { first: 12_000, blocks: 200, perBlock: 100, tries: 1_000 } as const;
 /** The unused ports of this process's block. A listener on a block's first port reserves it against other processes. */
 let ownPorts: number[] = [];
 
-/** `null` when the port is taken. */
+/** Listens on a port. Resolves with `null` if the port is taken. */
 function listenOn(port: number): Promise<Server | null> {
   return new Promise((resolve) => {
     const server = createServer().once("error", () => resolve(null));
@@ -90,8 +90,8 @@ async function claimBlock(): Promise<void> {
 }
 
 /**
- * The first of `count` successive free ports of 127.0.0.1. They stay free while their program starts or is down: neither an outgoing
- * connection nor another caller, in any process, gets them.
+ * Reserves `count` successive free ports of 127.0.0.1, and resolves with the first. No outgoing connection and no other
+ * caller, in any process, gets these ports, so they stay free while their program is down.
  */
 export async function freePort(count = 1): Promise<number> {
   for (let tries = 0; tries < PORTS.tries; tries += 1) {
@@ -102,7 +102,7 @@ export async function freePort(count = 1): Promise<number> {
   throw new Error("found no free port");
 }
 
-/** Whether something accepts connections there. */
+/** Returns whether a server accepts connections on this port. */
 export function accepts(port: number, host = "127.0.0.1"): Promise<boolean> {
   return new Promise((resolve) => {
     const socket = connect({ port, host });

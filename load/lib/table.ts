@@ -39,7 +39,7 @@ export function markdownTable(
   return [columns, rule, ...rows].map(line).join("\n");
 }
 
-/** 1234567 as "1,234,567"; below 100 with one decimal; "-" for a missing value. */
+/** Formats a number like "1,234,567", with one decimal below 100. A missing value becomes "-". */
 export function formatNumber(value: number | null | undefined): string {
   if (value === null || value === undefined || Number.isNaN(value)) return "-";
   if (Math.abs(value) < 100 && !Number.isInteger(value)) return value.toFixed(1);

@@ -22,7 +22,7 @@ export interface Route {
   isPaused?(towards: End): boolean;
 }
 
-/** Chooses a connection's server when its first bytes have come. A router that returns no route has to close the client. */
+/** Chooses a connection's server once its first bytes have arrived. If it returns no route, it must close the client's socket. */
 export type Router = (client: Socket, first: Buffer) => Route | undefined;
 
 /** One direction of a connection. */
@@ -31,7 +31,7 @@ interface Flow {
   readonly towards: End;
   readonly source: Socket;
   readonly sink: Socket;
-  /** `null` is the end of the connection. */
+  /** The chunks that wait to be forwarded. A `null` marks the end of the connection. */
   readonly queue: (Buffer | null)[];
   isSilent: boolean;
 }
@@ -40,7 +40,7 @@ export class TcpProxy {
   readonly address: Address;
   /** The bytes that have been passed on, or queued, for each end. */
   readonly bytes = { client: 0, server: 0 };
-  /** All bytes that have had to wait in a paused direction. */
+  /** The total number of bytes that have been queued during pauses. */
   pausedBytes = 0;
   readonly #target: Address | Router;
   readonly #oneWayMs: number;
@@ -69,12 +69,12 @@ export class TcpProxy {
     return TcpProxy.start({ host: hostname, port: Number(port) });
   }
 
-  /** Its own `host:port`. */
+  /** The proxy's own `host:port`. */
   get authority(): string {
     return `${HOST}:${this.address.port}`;
   }
 
-  /** Whether it carries a connection now. */
+  /** Whether the proxy currently has an open connection. */
   get isInUse(): boolean {
     return [...this.#flows].some(({ towards, isSilent }) => towards === "client" && !isSilent);
   }
@@ -90,7 +90,7 @@ export class TcpProxy {
     if (state === "closed") for (const socket of this.#sockets) socket.destroy();
   }
 
-  /** Queues any number of bytes until `resume`. None is lost, as in an outage that TCP's retransmissions outlast. */
+  /** Queues all bytes until `resume` is called. No byte is lost, as in a short outage that TCP's retransmissions bridge. */
   pause(towards: End | "both" = "both"): void {
     this.#paused = towards;
   }
@@ -127,7 +127,7 @@ export class TcpProxy {
 
   #track(socket: Socket): Socket {
     this.#sockets.add(socket);
-    // "close" follows an error.
+    // Ignore errors, because a "close" event follows each of them.
     return socket.on("error", () => undefined).on("close", () => this.#sockets.delete(socket));
   }
 
@@ -147,7 +147,7 @@ export class TcpProxy {
   #carry(flow: Flow): void {
     const { source, sink } = flow;
     const send = (bytes: Buffer | null): void => {
-      // Timers of one duration fire in the order in which they were set.
+      // The delay keeps the bytes in order, because timers of the same duration fire in the order in which they were set.
       if (this.#oneWayMs > 0) setTimeout(() => this.#arrive(flow, bytes), this.#oneWayMs);
       else this.#arrive(flow, bytes);
     };
@@ -155,7 +155,7 @@ export class TcpProxy {
     source.on("data", send).on("close", () => send(null));
     sink.on("close", () => {
       this.#flows.delete(flow);
-      // No "drain" will come, and a paused socket would never read its own end.
+      // Resume the source, because no "drain" event will come. A paused socket would never notice that its connection has ended.
       source.resume();
     });
   }

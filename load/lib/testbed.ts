@@ -22,12 +22,12 @@ export interface Place {
   readonly launcher: readonly string[];
   /** The built file that Node runs. The default is this checkout's dist/jangada.js. */
   readonly program?: string;
-  /** Flags that this place needs. */
+  /** The extra flags that a node needs in this environment. */
   readonly flags: readonly string[];
 }
 
 export interface Testbed {
-  /** Creates the place of a node. Call it only once for each id. */
+  /** Allocates a node's addresses and directories. Call it only once for each id. */
   place(id: number): Promise<Place>;
   /** Cuts a node off from all its peers; its clients still reach it. */
   cut(id: number, cut: Cut): Promise<void>;
@@ -49,7 +49,7 @@ export class LoopbackTestbed implements Testbed {
     this.#flags = flags;
   }
 
-  /** With a cluster secret, which edges need as soon as the cluster has users. */
+  /** Returns a testbed with a cluster secret, which edges need as soon as the cluster has users. */
   static withSecret(directory: string): LoopbackTestbed {
     const file = join(directory, "cluster-secret");
     writeFileSync(file, randomBytes(32).toString("hex"), { mode: 0o600 });
@@ -76,7 +76,7 @@ export class LoopbackTestbed implements Testbed {
   }
 
   async heal(): Promise<void> {
-    // Nothing was cut.
+    // There is nothing to heal, because this testbed cannot cut links.
   }
 
   async close(): Promise<void> {

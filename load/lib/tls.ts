@@ -15,7 +15,7 @@ export interface Certificate {
   readonly key: string;
 }
 
-/** A certificate for 127.0.0.1, removed when the process ends. */
+/** Creates a certificate for 127.0.0.1, which is deleted when the process ends. */
 export async function makeCertificate(): Promise<Certificate> {
   const directory = temporaryDirectory("certs");
   const init = ["certs", "init", "--names", "127.0.0.1", "--dir", directory];
@@ -57,7 +57,7 @@ export function dial({ host, port, caFile, localAddress }: Address, options: Dia
   return connectTls({ host, port, secureContext, ...options }).setNoDelay();
 }
 
-/** The event after which a dialled socket carries data. */
+/** Returns the name of the event that shows that a new socket is ready for data. */
 export function openEvent({ caFile }: Address): string {
   return caFile === undefined ? "connect" : "secureConnect";
 }

@@ -12,7 +12,7 @@ export class WallClocks {
     this.set(0);
   }
 
-  /** The options of Node that put a node under these clocks. */
+  /** The Node.js options that make a node use these clocks. */
   get nodeArgs(): string[] {
     const module = pathToFileURL(builtFile("load", "lib", "settable-clock.js"));
     return ["--import", `${module}?file=${encodeURIComponent(this.#file)}`];

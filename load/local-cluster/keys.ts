@@ -11,7 +11,7 @@ const CTRL_D = "\u0004";
 export const KEY_HELP =
   "k1 kill -9 node 1 · s1 stop it · p1 pause it or go on · r1 start it again · q or Ctrl-C stop all";
 
-/** Assembles key presses into commands, and ignores keys that belong to none. */
+/** Assembles key presses into commands, and ignores all other keys. */
 export class KeyReader {
   #letter = "";
 

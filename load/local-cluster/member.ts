@@ -53,7 +53,7 @@ export function parseGroup(body: string): GroupView {
   };
 }
 
-/** The sum of a metric over all its labels; 0 when it is not there. */
+/** Returns the sum of a metric over all its labels, or 0 if the metric is missing. */
 function sumOf(exposition: string, name: string): number {
   let sum = 0;
   for (const line of exposition.split("\n")) {

@@ -24,7 +24,7 @@ export interface PlannedNode {
   readonly flags: readonly string[];
 }
 
-/** The nodes 1 to n, on successive ports. */
+/** Plans the nodes 1 to n, on successive ports. */
 export function planNodes(options: ClusterOptions): readonly PlannedNode[] {
   const numbers = Array.from({ length: options.nodes }, (_, at) => at);
   const founders = numbers.map((at) => `${at + 1}=${HOST}:${options.peerPort + at}`).join(",");

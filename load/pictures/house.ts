@@ -99,7 +99,7 @@ export class House {
 
   /** Adds the users, devices, consumers and alarm rules. The devices keep publishing until `close`. */
   async fill(snapshot: Buffer): Promise<void> {
-    // The clock's jumps have started retention's grace period, so end it now.
+    // Apply retention now. The clock's jumps would otherwise make the node postpone it for a grace period.
     await this.#ask("POST", "/retention/apply", {});
     const devices = await this.#addUser("devices");
     await this.#addWork(HOUSE);

@@ -8,7 +8,7 @@ import { DEAD, type Reading, readingsAt, STATES, zigbee } from "./devices.js";
 
 const DAY_MS = 86_400_000;
 const ROUNDS = 1_000;
-/** A sensor whose battery was empty between these rounds. */
+/** A sensor that sends nothing between these two rounds, as if its battery were empty. */
 const SILENCE = { topic: zigbee("Garden climate"), from: 560, to: 660 } as const;
 const THAW = 825;
 const DEATH = 850;

@@ -27,10 +27,10 @@ export interface ConnectionEvents {
   onFailure(reason: string): void;
 }
 
-/** Sends one publish for each slot, numbered from `firstSequence`. A slot is an unused index below `PACKET_IDS`. */
+/** Sends one publish for each slot, numbered from `firstSequence`. A slot is a number below `PACKET_IDS` that identifies a publish in flight. */
 export type Send = (slots: readonly number[], firstSequence: number) => void;
 
-/** Returns a sender that copies `frame`. `writeSlot` writes the slot into a copy, given its payload's offset. */
+/** Returns a sender that copies `frame` for each publish. `writeSlot` writes the publish's identifier into the copy. */
 function sender(
   socket: Socket,
   frame: Buffer,
@@ -86,7 +86,7 @@ function natsReader(
       else if (line.startsWith('{"stream"')) events.onAck(slot);
       else if (line === "PING") onPing();
       else if (line === "PONG") onPong();
-      // Only the "no responders" status has headers.
+      // Treat a message with headers as a failure, because NATS sends headers here only with the status "no responders".
       else if (line.startsWith("HMSG ")) events.onFailure("no stream takes the subject");
       else if (!line.startsWith("INFO ")) events.onFailure(line);
     }

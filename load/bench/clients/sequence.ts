@@ -52,7 +52,7 @@ export interface SequenceReport {
   readonly largest: number;
 }
 
-/** Whether two readers got equally many messages, but not in the same order. A slower reader cannot be compared. */
+/** Returns whether two readers got the same messages in different orders. Only readers with equal counts are compared. */
 export function ordersDiffer(reports: readonly SequenceReport[]): boolean {
   return reports.some((one) =>
     reports.some((other) => one.received === other.received && one.fingerprint !== other.fingerprint),

@@ -2,7 +2,7 @@
 import { sum } from "../../lib/statistics.js";
 import { formatNumber, type Table } from "../../lib/table.js";
 
-/** CPU microseconds per message in each process, from a run in which exactly one edge has no clients. */
+/** The CPU microseconds per message in each process. They come from a run in which exactly one edge has no clients. */
 export interface Spread {
   readonly member: number;
   /** The values of the edges that have clients. */

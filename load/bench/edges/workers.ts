@@ -73,7 +73,7 @@ function pairsAtNode(count: number): Promise<Run> {
   });
 }
 
-/** Uses edges, because a worker cannot be kept free of clients. The last edge has none, and only applies entries. */
+/** Measures with edges instead of workers, because a worker always gets clients. The last edge has no clients, and only applies entries. */
 function pairsAtEdges(busy: number): Promise<Run> {
   return inGroup(async (group) => {
     const { http } = await group.serve({});

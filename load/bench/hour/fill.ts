@@ -60,7 +60,7 @@ export async function fill(node: Node, plan: Plan): Promise<number> {
     } else if (performance.now() - movedMs < PATIENCE_MS) await delay(200);
     else throw new Error(`the fill had to ${step} for more than ${PATIENCE_MS / 1000} s`);
     gauges = await gaugesOf(node);
-    // The size may fall a moment before the count of removed messages rises.
+    // Remember that the store was over its limit, because its size may drop just before the count of removed messages rises.
     wasOver ||= step === "await removal";
     if (!wasOver) removedBefore = gauges.removed;
     isFull = gauges.removed !== removedBefore;

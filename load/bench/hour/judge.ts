@@ -44,7 +44,7 @@ export interface StoreFigures {
   readonly leastMib: number;
   readonly mostMib: number;
   readonly removed: number;
-  /** The number of samples in which retention had removed messages. `quietMinutes` is the longest time without. */
+  /** The number of samples that showed a removal by retention. `quietMinutes` is the longest time without a removal. */
   readonly removals: number;
   readonly quietMinutes: number;
 }

@@ -163,7 +163,7 @@ runMain(async () => {
     ["report"],
   );
   const plan = planOf(given);
-  // A trial must not replace the samples of a real run.
+  // A short trial run must not overwrite the samples of a full run.
   const kept = plan.seconds >= 60 * GROWTH_MINUTES_MIN ? KEPT_DIRECTORY : `${KEPT_DIRECTORY}-trial`;
   const out = resolve(given.text("out", join(repositoryRoot(), kept)));
   if (!given.has("report")) await runHour(plan, given.oldProgram(), out);

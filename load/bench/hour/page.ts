@@ -145,7 +145,7 @@ function stallsOf(run: Run): string {
 
 const untitled = (table: Table): string => renderMarkdown(table).replace(/^## .*\n\n/, "");
 
-/** Summarises a run. It shows the latency trends of the pairs and the streams, and any other that grows. */
+/** Summarises a run. It shows the latency trends of the MQTT pairs and the event streams, and any other latency that grows. */
 export function hourSectionOf(run: Run): string {
   const trends = trendsOf(run).filter(({ name, isFlat }) => !isFlat || !/ of (?!pairs|streams)/.test(name));
   return [

@@ -46,13 +46,13 @@ export interface Span {
   readonly ms: number;
 }
 
-/** A group of late deliveries that overlap in time. Its span is that of the slowest one. */
+/** A latency peak: several late deliveries that overlap in time. Its start and end are those of the slowest delivery. */
 export interface Peak extends Span {
   readonly kinds: readonly Kind[];
   readonly deliveries: number;
 }
 
-/** A late timer or a full collection in the load generator. A low `runningMs` means that it waited for a CPU. */
+/** A pause of the load generator: a late timer or a full garbage collection. A low `runningMs` means that it waited for a CPU. */
 export interface Pause extends Span {
   readonly runningMs: number;
   readonly isCollection?: boolean;

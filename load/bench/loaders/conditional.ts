@@ -98,7 +98,7 @@ const mqtt: WireOf = (bucket, key, { onOutcome }) => {
 };
 
 const NATS_CONFLICT = '"err_code":10071';
-/** NATS may acknowledge a write while it still counts the key as being written. The next write then has to be sent again. */
+/** NATS may return this error for a key just after it has acknowledged the previous write. The write then has to be sent again. */
 const NATS_KEY_BUSY = '"err_code":10164';
 
 /** Sends the same frames as `update(key, value, revision)` of the NATS key-value clients. */

@@ -26,7 +26,7 @@ export interface DevicesArgs {
 
 export interface AwaitArgs {
   readonly message: number;
-  /** The clients to wait for: all, those of the killed edge, or those of them that reconnect at once. */
+  /** The clients to wait for: all clients, the killed edge's clients, or only the killed edge's clients that reconnect at once. */
   readonly among: "all" | "doomed" | "prompt";
   readonly patienceMs: number;
 }

@@ -59,7 +59,7 @@ class Tally {
     return this.#received === this.#seen.length ? "ok" : `${this.#received - this.#seen.length} DOUBLED`;
   }
 
-  /** Returns how many jobs to pull. No worker asks for more than are left, so none blocks at the end. */
+  /** Returns how many jobs to pull. A worker never asks for more jobs than are left, so that its last pull does not block. */
   claim(): number {
     const count = Math.min(BATCH, this.#seen.length - this.#claimed);
     this.#claimed += count;

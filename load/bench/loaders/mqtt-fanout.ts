@@ -36,16 +36,16 @@ export interface FanoutReport {
   /** The measurements, which count the deliveries to all subscribers. */
   readonly figures: Metered;
   readonly published: number;
-  /** Deliveries of the whole run, as counted by bytes; `published` x subscribers when nothing was dropped. */
+  /** The number of deliveries in the whole run, derived from the bytes received. Without drops it is `published` times the subscribers. */
   readonly delivered: number;
   readonly samples: readonly SequenceReport[];
   readonly closed: number;
 }
 
 const PACKETS_PER_WRITE = 128;
-/** Dropped messages would block the window for ever, so they are written off after this long without progress. */
+/** After this long without progress, the messages in flight count as dropped. Otherwise they would block the publisher for ever. */
 const WRITE_OFF_MS = 5_000;
-/** Long enough for a slow broker to deliver a whole window, so that it does not count as overloaded. */
+/** The time allowed for the last deliveries. It is long enough that a slow broker does not count as overloaded. */
 const DRAIN_MS = 60_000;
 
 class Fanout {

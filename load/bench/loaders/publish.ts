@@ -21,7 +21,7 @@ export interface PublishArgs extends Target, Timing {
 
 export interface PublishReport {
   readonly figures: Metered;
-  /** The total of the whole run. It equals `acknowledged` if every publish was eventually acknowledged. */
+  /** The number of publishes in the whole run. It equals `acknowledged` if every publish was eventually acknowledged. */
   readonly published: number;
   readonly acknowledged: number;
   /** The reason why the run ended early, or null. */

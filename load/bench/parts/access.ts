@@ -21,7 +21,7 @@ import {
 } from "../rounds.js";
 import { fanningOut, manyPublishers } from "./mqtt.js";
 
-/** The two nodes and their optimising compilers share one core. */
+/** The warm-up is long, because the two nodes and their optimising compilers share one core. */
 const WARM_UP_SECONDS = 7;
 const TOPIC = "load/shop/0";
 /** Credentials for the node without users, which ignores them. */
@@ -34,7 +34,7 @@ const FILTERS = [
 
 type Entrance = Node & { readonly account?: Account | undefined; readonly accounts: readonly Account[] };
 
-/** Returns a node with the users that `admit` adds, and one without users, which runs the old build if given. */
+/** Returns two nodes to compare. The first has the users that `admit` adds. The second has no users, and runs the old build if one is given. */
 function closedAndOpen(
   { old }: Settings,
   admit: (administrator: Administrator) => Promise<Account[]>,
@@ -46,7 +46,7 @@ function closedAndOpen(
   };
   const open = async (group: Group): Promise<Entrance> => {
     const node = await group.serve({ cpu: SERVER_CPU, program: old });
-    // V8 specialises an HTTP server that has seen only one route, so send this node management requests too.
+    // Send this node management requests too. V8 would otherwise optimise it for a single route, which would skew the comparison.
     for (const at of FILTERS.keys()) await post(node.http, "/topics", { name: `other/${at}` });
     return { ...node, accounts: [] };
   };
@@ -87,7 +87,7 @@ export const grants: Part = {
     for (const [work, load] of Object.entries(LOADS)) {
       const measure: Measure<Entrance> = async (node, group) => {
         const sample = await load(settings)(node, group);
-        // MQTT 3.1.1 also acknowledges a publish that it refuses, which would be cheap.
+        // Check that the messages were stored, because MQTT 3.1.1 also acknowledges a refused publish.
         const login = { authorization: basic(node.account ?? IGNORED) };
         const { status } = await askOnce(node.http, "GET", topicPath(TOPIC), undefined, login);
         return status === 200 ? sample : { ...sample, proof: "NOT STORED" };

@@ -1,4 +1,4 @@
-/** The parts of the benchmark by name, in the order of the results page. */
+/** The benchmarks ("parts") by name, in the order of the results page. */
 import { canPin } from "../../lib/children.js";
 import { setDeadline, temporaryIsMemory } from "../../lib/support.js";
 import { renderText } from "../../lib/table.js";
@@ -51,11 +51,11 @@ export const PARTS = {
 export type PartName = keyof typeof PARTS;
 export const PART_NAMES = Object.keys(PARTS) as PartName[];
 
-/** Bounds for a part's timeout: the measurements in one round, and the setup time of each. */
+/** These limits determine a benchmark's timeout: the number of measurements in a round, and the setup time of each. */
 const MEASUREMENTS_MAX = 50;
 const OVERHEAD_SECONDS_MAX = 120;
 
-/** Measures a part and prints its tables. */
+/** Runs one benchmark and prints its tables. */
 export async function runPart(name: PartName, settings: Settings): Promise<Row[]> {
   if (temporaryIsMemory())
     throw new Error(

@@ -37,12 +37,12 @@ function publishing(settings: Settings, payloadBytes: number, window: number): M
   };
 }
 
-/** Warms up mostly with a window of 1, because V8 optimises the commit path only after thousands of commits. */
+/** Warms up mostly with one message in flight, because V8 optimises the commit path only after thousands of commits. */
 const warmingUp =
   (settings: Settings): Measure<Store> =>
   async (store, group) => {
     await publishing({ ...settings, seconds: 0.5 }, PAYLOAD_BYTES, 1000)(store, group);
-    // `publishing` adds one second of its own.
+    // Subtract a second, because `publishing` adds its own second of warm-up.
     const seconds = warmUpFor(group, warmUpMsOf(settings.seconds)) / 1000 - 1;
     return publishing({ ...settings, seconds }, PAYLOAD_BYTES, 1)(store, group);
   };

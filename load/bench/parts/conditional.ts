@@ -32,7 +32,7 @@ export const conditional: Part = {
   columns: { rate: "writes/s", ...LATENCY, cpuEach: "CPU time each", ...CPU },
   note: "Each writer has its own key and connection to the leader, and sends the version from its last response. All servers have three replicas and sync before they acknowledge. No writer uses a client library. Proof: a stale version is refused for every key, and exactly the acknowledged writes are stored.",
   run(settings) {
-    // An older build may ignore the conditions.
+    // Measure only this build, because an older build may ignore the conditions.
     const ours = { ...settings, old: undefined };
     return contest(settings, {
       contestants: [
@@ -41,7 +41,7 @@ export const conditional: Part = {
         natsBuckets(false),
         natsBuckets(true),
       ],
-      // V8 optimises the commit path only after thousands of commits.
+      // Warm up first, because V8 optimises the commit path only after thousands of commits.
       warmUp: writing({ ...settings, seconds: warmUpMsOf(settings.seconds) / 1000 }, 4),
       works: settings.given
         .numbers("writers", [1, 64])

@@ -19,7 +19,7 @@ import type { Queue } from "../stores/store.js";
 
 /** The rate that sizes the first backlog, in jobs a second. */
 const ASSUMED_RATE = 4_000;
-/** A backlog is this much larger than the last rate requires, so that one is usually enough. */
+/** Each backlog is larger by this factor than the last rate requires, so that a single backlog usually lasts the whole run. */
 const HEADROOM = 1.1;
 /** The timeout for each job of a backlog. */
 const JOB_MS_MAX = 5;
@@ -98,7 +98,7 @@ official Node.js client for NATS JetStream.`,
   run(settings) {
     const readingAhead = ["1 worker, reading ahead", working(settings, 1, true)] as const;
     return contest(settings, {
-      // An older build may have no consumers.
+      // Measure only this build, because an older build may not support consumers.
       contestants: [...jangadaQueue({ ...settings, old: undefined }), natsQueue()],
       works: settings.isPage
         ? [readingAhead]

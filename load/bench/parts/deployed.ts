@@ -32,12 +32,12 @@ const QOS_2 = "QoS 2";
 const PRECISION = 0.98;
 let runs = 0;
 
-/** A commit needs at least a round trip and a follower's sync. A faster server must have skipped one of them. */
+/** Checks that the latency is at least a round trip plus a sync. A server that is faster must have skipped one of the two. */
 export function judgeLatency(p50: number, { roundTripMs, syncMs }: Delays): string {
   return p50 < PRECISION * (roundTripMs + syncMs) ? "FASTER THAN THE DELAYS" : "ok";
 }
 
-/** Summarises the probe's measurements. Only a delay that is too short fails, because load can lengthen one. */
+/** Summarises the measured network or disk delay. The check fails only if it is too short, because load can make it longer. */
 export function sampleOfDelay(probedMs: readonly number[], askedMs: number): Sample {
   const [p50, p99, p999] = [
     percentile(probedMs, 0.5),
@@ -72,7 +72,7 @@ function alone(settings: Settings): Measure<Deployment> {
 }
 
 const publishersOf = ({ given }: Settings): number => given.number("publishers", 1_000);
-/** Two rates are the default, because latencies are comparable only at a rate that both servers sustain. */
+/** Returns the rates to measure. There are two by default, because latencies are comparable only at a rate that both servers sustain. */
 const ratesOf = ({ given }: Settings): readonly number[] => given.numbers("rates", [300, 2_000]);
 
 function scheduled(settings: Settings, rate: number, nodeCount: number): Measure<Deployment> {
@@ -155,7 +155,7 @@ export const deployed: Part = {
     const rows = await contest(settings, {
       contestants: contestantsOf(settings, delays, delayer),
       async warmUp(ends, group) {
-        // V8 optimises the commit path only after thousands of commits.
+        // Warm up for long enough, because V8 optimises the commit path only after thousands of commits.
         const seconds = Math.min(3 * settings.seconds, 15);
         await scheduled({ ...settings, seconds }, Math.max(...ratesOf(settings)), NODES)(ends, group);
         for (const list of Object.values(ends.probed)) list.length = 0;

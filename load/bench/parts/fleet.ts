@@ -33,15 +33,15 @@ const WARM_UP_SECONDS = 10;
 const WARM_UP_RATE_MIN = 1_000;
 const SECONDS = 10;
 const MINUTE = 60;
-/** Long enough for the large fleet to fill a message file, whose compression affects the p99. */
+/** The duration of a run. It lets the large fleet fill a message file, because compressing that file affects the p99 latency. */
 const FLEET_SECONDS = 70;
 const SHARE_MEMBERS = 10;
 const BROADCASTERS = 5;
 
 interface Work {
-  /** The number of clients, which `--clients` selects by. */
+  /** The number of clients. The option `--clients` selects sizes by this value. */
   readonly clients: number;
-  /** Publishes per second, which `--rates` selects by. */
+  /** The number of publishes per second. The option `--rates` selects sizes by this value. */
   readonly rate: number;
   /** The length of the measurement, unless `--duration` overrides it. */
   readonly seconds?: number;

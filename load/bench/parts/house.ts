@@ -23,7 +23,7 @@ const TEXT = `${DEVICES} devices each send 64 bytes a second to a subscriber, fo
 const workOf = (qos: 0 | 1): string => `${DEVICES} messages/s at QoS ${qos}`;
 
 function contestantsAt(settings: Settings, qos: 0 | 1): Contestant<Broker>[] {
-  // At QoS 1, `--durability acked` does the same as the default.
+  // Measure `--durability acked` only at QoS 0, because at QoS 1 it behaves like the default.
   const acked = qos === 0 ? preallocatedNodes(settings, ", durability acked", true) : [];
   return [
     ...preallocatedNodes(settings, ""),

@@ -76,8 +76,9 @@ async function settle(drain: Loader): Promise<SseDrainReport> {
 }
 
 /**
- * Checks the parsed streams. A stream with gaps has lost messages, while one that ends early has fallen behind.
- * Up to `inFlight` concurrent publishes can overtake each other, so that many gaps at an early end are no loss.
+ * Checks the parsed streams. A stream with gaps has lost messages, while one that ends early has fallen behind. A
+ * stream that ends early may have up to `inFlight` gaps without any loss, because concurrent publishes can overtake
+ * each other.
  */
 export function judgeSamples(report: SseDrainReport, answered: number, inFlight = CONNECTIONS): string {
   const { samples, closed } = report;
@@ -116,7 +117,7 @@ export async function proveStreams(
 ): Promise<SseDrainReport & { proof: string }> {
   const { answered } = answers;
   let report = await settle(drain);
-  // A busy server can pause for longer than `settle` waits, with only some of its streams written.
+  // Keep waiting, because a busy server can pause for longer than `settle` waits before it has written to all streams.
   const deadline = performance.now() + GRACE_MS;
   while (judgeSamples(report, answered, inFlight) !== "ok" && performance.now() < deadline)
     report = await settle(drain);

@@ -31,7 +31,7 @@ import {
 import { proveStreams, type Site, streaming } from "./http.js";
 
 const TOPIC = "bench-http2";
-/** The streams of one connection of a browser with many tabs. */
+/** The number of streams on one connection, as in a browser with many tabs. */
 const TABS = 20;
 const TIMED_STREAMS = 25;
 /** The time for both loaders to receive the schedule before it starts. */

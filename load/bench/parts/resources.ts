@@ -1,4 +1,4 @@
-/** Measures what machine noise hardly affects: bytes written to disk, held in memory and allocated. */
+/** Measures the bytes that a node writes to disk, keeps in memory and allocates. Other load on the machine hardly affects these figures. */
 import { statSync } from "node:fs";
 import { join } from "node:path";
 import { output, peakResidentMib } from "../../lib/machine.js";
@@ -84,7 +84,7 @@ function hasAcked({ program }: Build): boolean {
   return /--durability \S*acked/.test(help);
 }
 
-/** Returns nodes whose start includes filling the files that grow only once: the log and the reserve. */
+/** Returns nodes whose log and reserve file are already at full size, so that those one-time writes are not measured. */
 export function preallocatedNodes(
   settings: Settings,
   variant: string,
@@ -102,7 +102,7 @@ export function preallocatedNodes(
   });
 }
 
-/** Gives a contestant its own disk, whose writes are counted. */
+/** Gives a server its own disk, on which the writes are counted. */
 export function onCountedDisk(contestant: Contestant<Broker>): Contestant<CountedBroker> {
   const missing = loopDeviceUnavailable();
   return {

@@ -21,14 +21,14 @@ const DAYS = 1_827;
 const DAY_SECONDS = 86_400;
 const WEEK_SECONDS = 7 * DAY_SECONDS;
 const INTERVAL_SECONDS = 60;
-/** About half of the readings have a stronger signal, at random, so no summary can decide this condition. */
+/** The threshold of a query's condition. A random half of the readings pass it, so the query cannot be answered from summaries. */
 const RSSI_MIN = -68;
 const LINES_PER_WRITE = 5_000;
 const PUBLISHES_PER_WRITE = 1_000;
 const AUTOMATIC_STEPS_MAX = 500;
-/** The spacing of a second copy of the readings, which stands in for storage times that InfluxDB lacks. */
+/** InfluxDB records no storage times, so it gets a second copy of the readings whose timestamps are this far apart. */
 const STORED_INTERVAL_MICROSECONDS = 16;
-/** Summaries that have not grown for this long, which is over two maintenance rounds, are complete. */
+/** Summaries count as complete once they have not grown for this long, which is more than two maintenance rounds. */
 const SUMMARY_PAUSE_MS = 25_000;
 const QUERY_TIMEOUT_MS = 120_000;
 /** How long InfluxDB may take to move the readings from its write-ahead log to its data files. */
@@ -117,7 +117,7 @@ async function publishReadings(address: Address, range: Range): Promise<void> {
 async function startJangada(group: Group, build: Build, range: Range): Promise<Database> {
   let node = await group.serve({ ...build, flags: KEEP_ALL });
   await publishReadings(node.mqtt, range);
-  // Chart one reading, because a short topic that nobody has charted waits minutes for its summaries.
+  // Query the topic once, because a node may wait for minutes before it summarises a short topic that nobody has queried.
   bodyOf(await askOnce(node.http, "GET", "/topics/room/series?field=temperature&last=1"), 200);
   let summaryBytes = -1;
   for (let before: number | undefined; before !== summaryBytes; ) {
@@ -229,7 +229,7 @@ function expectedPoints(range: Range, { stepSeconds, zone, hasCondition }: Quest
   return Array.from(steps.values(), pointOf);
 }
 
-/** Returns the correct points for steps that a server chose, which are known only by their counts. */
+/** Returns the correct points for a chart whose step the server chose. The steps are derived from each point's count of readings. */
 function expectedForCounts(range: Range, points: readonly Point[]): Point[] {
   const values = Array.from(readingsIn(range), ({ temperature }) => temperature);
   const steps = points.slice(0, AUTOMATIC_STEPS_MAX).map(({ count }) => values.splice(0, count));

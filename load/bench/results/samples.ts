@@ -46,7 +46,7 @@ export function saveMeasurement(root: string, name: string, measurement: Measure
   renameSync(`${file}.new`, file);
 }
 
-/** Whether a measurement was made under these conditions, and no server was missing or ended with an error. */
+/** Returns whether a measurement was made under these conditions, and every server in it ran without an error. */
 export function isCurrent(measurement: Measurement, conditions: Conditions): boolean {
   const keys = Object.keys(conditions) as (keyof Conditions)[];
   return (

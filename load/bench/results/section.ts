@@ -18,12 +18,12 @@ import {
 } from "../report.js";
 import type { Section } from "../rounds.js";
 
-/** From this share of a core, the single-threaded load generator may limit a result. */
+/** If the single-threaded load generator uses this fraction of a core or more, it may be what limits the result. */
 const BUSY_LOAD_CPU = 0.8;
 
 const displayName = (name: string): string => name.replace(OURS, "Jangada");
 
-/** Groups the rows by work. Jangada comes first in each group, followed by the servers that sync. */
+/** Groups the rows by workload. Jangada comes first in each group, followed by the servers that sync to disk. */
 function byWork(rows: readonly Row[]): Row[][] {
   const rank = (row: Row): number => (isOurs(row) ? 0 : row.syncs ? 1 : 2);
   return [...groupBy(rows, ({ work }) => work).values()].map((group) =>
@@ -83,7 +83,7 @@ export function remarksOf(rows: readonly Row[]): string[] {
   });
 }
 
-/** Returns the best peer that syncs, followed by the best of all if that is another. */
+/** Returns the best other server that syncs to disk. If a different server is best overall, that server follows. */
 function bestPeers(rows: readonly Row[], figure: Figure): (Row | undefined)[] {
   const peers = rows.filter((row) => !isOurs(row));
   const best = bestOf(peers, figure) ?? peers[0];

@@ -68,7 +68,7 @@ async function openCrowd({ http, mqtt }: Server): Promise<() => Promise<Check[]>
     const ofSse = await streams.ask<SseDrainReport>("report");
     const ofMqtt = await clients.ask<MqttDrainReport>("report");
     await Promise.all([streams.stop(), clients.stop()]);
-    // This counts only payloads, so the received bytes, which include headers, must be at least as many.
+    // This figure counts only payloads. The received bytes also include headers, so they must be at least this large.
     const due = sentAtMs.length * payloadBytes * (countOf("sse") + countOf("mqtt"));
     const [share, closed] = [(ofSse.drainedBytes + ofMqtt.bytes) / due, ofSse.closed + ofMqtt.closed];
     return [

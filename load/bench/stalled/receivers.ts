@@ -26,7 +26,7 @@ export class Receiver extends Numbering {
   readonly #faults: string[];
   readonly #sentAtMs: readonly number[];
 
-  /** `sentAtMs[n]` is the time at which number n was sent. The receiver expects the next number to be sent. */
+  /** `sentAtMs[n]` is the time at which message n was sent. The first message that the receiver expects is the next to be sent. */
   constructor(name: string, sentAtMs: readonly number[]) {
     const faults: string[] = [];
     super(name, (_, detail) => faults.push(detail), sentAtMs.length);

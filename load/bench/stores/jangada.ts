@@ -1,4 +1,4 @@
-/** A Jangada cluster with its defaults: a majority syncs every write before it is acknowledged. */
+/** Starts a Jangada cluster with default settings, so a majority syncs every write before it is acknowledged. */
 import { type ConsumerView, JSON_BODY } from "../../lib/consumer-api.js";
 import { askOnce, HttpConnection, readHistory, topicPath } from "../../lib/http-client.js";
 import { IDLE_TRANSACTION } from "../../lib/retained-api.js";
@@ -120,12 +120,12 @@ export async function startThree(
       flags.push("--peer-port", String(port), "--peer-advertise", `${HOST}:${dialled[index]}`);
     return group.serve({ ...build, launcher, flags }, index);
   });
-  // Wait for all nodes, so that none is left running when another does not come up.
+  // Wait for every start to finish, so that a failed start does not leave the other nodes running.
   await Promise.allSettled(starting);
   return Promise.all(starting);
 }
 
-/** Three nodes, with the publisher on the leader. */
+/** Returns a cluster of three nodes, with the publisher connected to the leader. */
 export function jangadaStore(settings: Settings): Contestant<Store>[] {
   return builds(settings, "", async (group, build) => {
     const servers = await startThree(group, build);
@@ -138,7 +138,7 @@ export function jangadaStore(settings: Settings): Contestant<Store>[] {
       },
       async prove(channel, acknowledged) {
         const proof = await prove(servers, channel, acknowledged);
-        // After a change of leader, the publisher was measured on a follower.
+        // Reject the run if the leader has changed, because the publisher was then measured on a follower.
         return proof === "ok" && (await leaderOf(servers)) !== leader ? "THE LEADER CHANGED" : proof;
       },
     };
@@ -164,7 +164,7 @@ export function jangadaMembers(settings: Settings, siteOf: (group: Group) => Sit
   });
 }
 
-/** Three nodes, with the writers on the leader. A key is a topic below the bucket's name. */
+/** Returns a cluster of three nodes, with the writers connected to the leader. Each key is a topic below the bucket's name. */
 export function jangadaBuckets(settings: Settings, protocol: "mqtt" | "http"): Contestant<Buckets>[] {
   return builds(settings, `, ${protocol.toUpperCase()}`, async (group, build) => {
     const servers = await startThree(group, build);
@@ -183,7 +183,7 @@ export function jangadaBuckets(settings: Settings, protocol: "mqtt" | "http"): C
   });
 }
 
-/** Three nodes, with the workers on the leader. */
+/** Returns a cluster of three nodes, with the job workers connected to the leader. */
 export function jangadaQueue(settings: Settings): Contestant<Queue>[] {
   return builds(settings, "", async (group, build) => {
     const servers = await startThree(group, build);
@@ -210,7 +210,7 @@ export function jangadaQueue(settings: Settings): Contestant<Queue>[] {
   });
 }
 
-/** Three nodes, with an HTTP publisher on a follower. */
+/** Returns a cluster of three nodes, with an HTTP publisher connected to a follower. */
 export function jangadaReplicas(settings: Settings): Contestant<Replicas>[] {
   return builds<Replicas>(settings, "", async (group, build) => {
     const servers = await startThree(group, build);

@@ -49,7 +49,7 @@ interface NodeOptions {
   readonly name: string;
   readonly port: number;
   readonly routePort: number;
-  /** The port of `routes` that leads to `routePort`. */
+  /** The port that the other nodes dial to reach this node's `routePort`. */
   readonly advertised: number;
   readonly routes: readonly number[];
   readonly directory: string;
@@ -141,7 +141,7 @@ function natsContestant<Ends>(start: Contestant<Ends>["start"]): Contestant<Ends
   return { key: "nats", name: "NATS, sync always", syncs: true, ...program, ...tooOld, start };
 }
 
-/** Returns a contestant of three nodes. */
+/** Returns a NATS cluster of three nodes to measure. */
 function contestantOf<Ends>(
   endsOf: (nodes: readonly Address[]) => Ends,
   siteOf: (group: Group) => Site = () => DIRECT,
@@ -185,7 +185,7 @@ export function nats(): Contestant<Store> {
   }));
 }
 
-/** Three nodes, whose channels are the subjects of one stream. */
+/** Returns a cluster of three nodes, in which every topic of the benchmark is a subject of the same stream. */
 export function natsMembers(siteOf: (group: Group) => Site): Contestant<Members> {
   return contestantOf<Members>((nodes) => {
     let leader = "";
@@ -207,8 +207,8 @@ export function natsMembers(siteOf: (group: Group) => Site): Contestant<Members>
 }
 
 /**
- * Three nodes with a key-value bucket. By default a bucket removes a key's old value at each write, which
- * Jangada does not have to do, so `keepsAll` measures it without that work.
+ * Returns a cluster of three nodes with a key-value bucket. By default a bucket removes a key's old value at each
+ * write, which Jangada does not have to do, so `keepsAll` measures it without that work.
  */
 export function natsBuckets(keepsAll: boolean): Contestant<Buckets> {
   const configOfBucket = (bucket: string): Partial<StreamConfig> => ({
@@ -228,7 +228,7 @@ export function natsBuckets(keepsAll: boolean): Contestant<Buckets> {
   return { ...contestant, name: `${contestant.name}, ${keepsAll ? "all values kept" : "key-value"}` };
 }
 
-/** Three nodes with a consumer. Its defaults match Jangada's: 1,000 messages in flight, for 30 s each. */
+/** Returns a cluster of three nodes with a consumer. Its defaults match Jangada's: 1,000 messages in flight, for 30 s each. */
 export function natsQueue(): Contestant<Queue> {
   return contestantOf((nodes) => ({
     protocol: "nats",
@@ -247,7 +247,7 @@ export function natsQueue(): Contestant<Queue> {
   }));
 }
 
-/** Three nodes, with a JetStream publisher on a follower of its stream. */
+/** Returns a cluster of three nodes, with a JetStream publisher connected to a follower of its stream. */
 export function natsReplicas(): Contestant<Replicas> {
   return natsContestant<Replicas>(async (group) => {
     const nodes = await startThree(group, DIRECT);
@@ -269,7 +269,7 @@ export function natsReplicas(): Contestant<Replicas> {
             await publisher.publish(stream, payload, { msgID, timeout });
           },
           async readAll() {
-            // The killed node may also have led the metadata group, whose election the API waits for.
+            // Retry, because the API is unavailable during an election if the killed node also led JetStream's metadata group.
             await group.until(() => streams.getMessage(stream, { seq: 1 }).then(() => true));
             const { state } = await streams.info(stream);
             const payloads: string[] = [];

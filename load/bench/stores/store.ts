@@ -17,11 +17,11 @@ export interface Store {
   prove(channel: string, acknowledged: number): Promise<string>;
 }
 
-/** Servers that keep a consumer for each channel. */
+/** A cluster that has a job consumer for each channel (an MQTT topic or a NATS subject). */
 export interface Queue {
   readonly protocol: "http" | "nats";
   route: Store["route"];
-  /** Creates a consumer that is named after the channel and reads all of it. Returns its leader. */
+  /** Creates a consumer for all messages of the topic or subject `channel`, under the same name. Returns the consumer's leader. */
   addConsumer(channel: string): Promise<Address>;
   /** Returns "ok" if exactly `jobs` jobs are acknowledged and none is left, and otherwise the failure. */
   prove(channel: string, jobs: number): Promise<string>;
@@ -39,12 +39,12 @@ export interface Buckets {
 /** Servers whose clients connect to any node. */
 export interface Members {
   readonly protocol: Protocol;
-  /** Creates `count` channels with the prefix `name`. Their leader is the first of `nodes`. */
+  /** Creates `count` topics or subjects with the prefix `name`. The first of `nodes` is their leader. */
   route(
     name: string,
     count: number,
   ): Promise<{ readonly channels: readonly string[]; readonly nodes: readonly Address[] }>;
-  /** Returns "ok" if the channels store `acknowledged` messages in total, and otherwise the failure. */
+  /** Returns "ok" if the topics or subjects store `acknowledged` messages in total, and otherwise the failure. */
   prove(name: string, count: number, acknowledged: number): Promise<string>;
 }
 

@@ -1,4 +1,4 @@
-/** Alarms after a restore: a raised one is not raised again, and the time without a cluster does not count as a silence. */
+/** Checks alarms after a restore. A raised alarm must not be raised again, and the downtime must not count as a sensor's silence. */
 import { strict as assert } from "node:assert";
 import { askJson, publishBatch, recordsOf, withJson } from "../../lib/ask-cluster.js";
 import type { Cluster } from "../../lib/cluster.js";
@@ -8,10 +8,10 @@ import { PREFIX } from "./transactions.js";
 const [FRIDGE, SENSOR] = [`${PREFIX}fridge`, `${PREFIX}sensor`];
 const SILENT_MS = 5_000;
 
-/** Takes the restored cluster, and the dates between which there was none. */
+/** Checks the restored cluster. The two dates are the start and the end of the time in which no cluster ran. */
 type Check = (restored: Cluster, downFromMs: number, downToMs: number) => Promise<void>;
 
-/** Called just before the backup. */
+/** Sets up the alarms, and returns their check. Call this just before the backup. */
 export async function beginAlarms(cluster: Cluster): Promise<Check> {
   await askJson(cluster, "/alarms/warm", withJson("PUT", { filter: FRIDGE, when: "> 8" }));
   const sentMs = Date.now();
@@ -25,7 +25,7 @@ export async function beginAlarms(cluster: Cluster): Promise<Check> {
     await untilEqual(warm, () => states(warm), ["raised", "cleared"]);
     await untilEqual(quiet, () => states(quiet), ["raised"]);
     const raisedMs = Number((await recordsOf(restored, quiet))[0]?.timestamp);
-    // A backup that was slow to begin has the alarm already.
+    // Subtract the downtime only if the alarm came after it. If the backup started slowly, the alarm was raised before.
     const heardMs = raisedMs - sentMs - (raisedMs > downFromMs ? downToMs - downFromMs : 0);
     assert(heardMs >= SILENT_MS, `${quiet} was raised after ${heardMs} ms in which a cluster ran`);
   };

@@ -1,4 +1,4 @@
-/** `npm run campaign backup`: three nodes under load are restored as one and as five, and recovered after two disks are lost. */
+/** `npm run campaign backup` backs up three nodes under load, and restores them as one node and as five. It also recovers from two lost disks. */
 
 import { strict as assert } from "node:assert";
 import { open, rm } from "node:fs/promises";
@@ -27,7 +27,7 @@ const PATIENCE_MS = 60_000;
 const MESSAGES = 500;
 const FLIPS = 3;
 
-/** Gives a new cluster the addresses of the old one, where its clients look for it. */
+/** Gives a new cluster the addresses of the old cluster, so that the clients find it. */
 class SamePlaces extends LoopbackTestbed {
   readonly #places = new Map<number, Place>();
 
@@ -43,8 +43,8 @@ function urlOf({ http }: ClusterNode): string {
 }
 
 /**
- * An EventSource, and a persistent MQTT.js session that subscribes only once. Unlike the harness's followers they are unchanged libraries,
- * and they have seen messages that the restored cluster lacks.
+ * Two readers that use unmodified client libraries: an EventSource, and a persistent MQTT.js session that subscribes
+ * only once. Both have seen messages that the restored cluster lacks.
  */
 class Readers {
   readonly #source: EventSource;
@@ -68,7 +68,10 @@ class Readers {
     await this.#client.subscribeAsync(TOPIC, { qos: 1 });
   }
 
-  /** Both must have all of the new cluster's history; the stream once and in order, with a gap exactly if it saw more. */
+  /**
+   * Checks that both readers have the new cluster's whole history. The event stream must have each message once and in
+   * order. It must report a gap exactly if it saw messages that the restore lost.
+   */
   async check(stored: readonly Stored[]): Promise<string> {
     const history = stored.map(({ id, key }) => `${id} ${key}`);
     await until("the EventSource has caught up", () => this.#events.at(-1) === history.at(-1));
@@ -97,7 +100,7 @@ class Readers {
 interface Scene {
   readonly directory: string;
   readonly history: History;
-  /** Resolves when the publishers have ended. */
+  /** Stops the publishers, and resolves when they have ended. */
   readonly stopLoad: () => Promise<unknown>;
   readonly readers: Readers;
   readonly transactions: Transactions;
@@ -116,7 +119,7 @@ function moreMessages({ history }: Scene): Promise<void> {
   return waitForMore(MESSAGES, [["acknowledged", () => history.acknowledgedCount]], PATIENCE_MS);
 }
 
-/** The sessions, and the topics that the load, the transactions and the alarms leave alone. */
+/** Lists a node's sessions, and the topics that stay unchanged during the campaign. */
 async function inventoryAt({ http }: ClusterNode): Promise<string[]> {
   const list = async (what: string): Promise<Record<string, unknown>[]> =>
     JSON.parse((await askOnce(http, "GET", `/${what}`)).body)[what];
@@ -129,7 +132,7 @@ async function inventoryAt({ http }: ClusterNode): Promise<string[]> {
   ];
 }
 
-/** Every node must have the inventory and one history, with all acknowledged messages under their old ids and offsets. */
+/** Checks that every node has the same sessions, topics and history, and that acknowledged messages kept their ids and offsets. */
 async function check(
   { cluster, history, readers, transactions }: Scene,
   inventory: readonly string[],
@@ -198,7 +201,7 @@ async function recover(scene: Scene): Promise<void> {
   const { cluster, history } = scene;
   const survivor = cluster.node(1);
   const inventory = await inventoryAt(survivor);
-  // Without node 3 every commit needs the survivor, so no acknowledged message may be missing.
+  // Stop node 3, so that every commit needs the node that will survive. That node must then have every acknowledged message.
   await cluster.node(3).stop();
   await moreMessages(scene);
   await cluster.close();

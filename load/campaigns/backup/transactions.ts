@@ -1,4 +1,7 @@
-/** Versions, transactions, schedules and requests after a restore: what the backup has goes on, and nothing of the time after it matches. */
+/**
+ * Checks versions, transactions, schedules and requests after a restore. Whatever is in the backup must keep working.
+ * Versions, idempotency keys and job receipts from after the backup must not be accepted.
+ */
 import { strict as assert } from "node:assert";
 import { recordsOf } from "../../lib/ask-cluster.js";
 import type { Cluster } from "../../lib/cluster.js";
@@ -35,7 +38,7 @@ const KEPT = repeatable(
     publish: [{ topic: VALUE, payload: '{"a":1}', retain: true }],
   }),
 );
-/** So many versions that the restored cluster can write the value at the position of one of them. */
+/** A transaction that the restore loses. It makes so many versions that a write after the restore reuses the position of one. */
 const LOST = repeatable(
   committing({ publish: Array(1_000).fill({ topic: VALUE, payload: "{}", retain: true }) }),
 );
@@ -45,7 +48,7 @@ const positionOf = (version = ""): number => Number.parseInt(version, 10);
 
 export class Transactions {
   readonly #kept: Committed;
-  /** All that were given out before the restore. */
+  /** All job receipts that were issued before the restore. */
   readonly #receipts: Held[];
   #lostVersions: readonly string[] = [];
 
@@ -54,7 +57,7 @@ export class Transactions {
     this.#receipts = [held];
   }
 
-  /** Before the backup. */
+  /** Creates the state that the backup will contain. Call this before the backup. */
   static async begin(cluster: Cluster): Promise<Transactions> {
     await waitForTransactions(cluster);
     const ask = askAt(await cluster.leader());
@@ -63,14 +66,14 @@ export class Transactions {
     return new Transactions(bodyOf(await ask(KEPT), 201), await takeJob(ask, CONSUMER));
   }
 
-  /** Makes versions, an idempotency key and a receipt that the restore will lose. */
+  /** Creates versions, an idempotency key and a job receipt that the restore will lose. */
   async goBeyondBackup(cluster: Cluster): Promise<void> {
     const ask = askAt(await cluster.leader());
     this.#lostVersions = versionsIn(bodyOf(await ask(LOST), 201));
     this.#receipts.push(await takeJob(ask, CONSUMER));
   }
 
-  /** At the restored or recovered cluster. Resolves with a line for the log. */
+  /** Checks the restored or recovered cluster, and resolves with a line for the log. */
   async check(cluster: Cluster): Promise<string> {
     const sinceMs = Date.now();
     const [version = ""] = versionsIn(this.#kept);
@@ -98,13 +101,13 @@ export class Transactions {
     expectConflict(await ask(writing(VALUE, "{}", { version: twin })), { version });
     expectConflict(await ask(patching(VALUE, "{}", { version: twin })), { version });
     expectConflict(await ask(committing({ if: [{ topic: VALUE, version: twin }] })), { version });
-    // Its key is lost too, so the transaction applies anew.
+    // The transaction's idempotency key was lost too, so the transaction is applied again.
     const again = versionsIn(bodyOf(await ask(LOST), 201));
     assert(!again.some((one) => this.#lostVersions.includes(one)), "a lost version came again");
     return `; the lost ${twin} does not match ${version}`;
   }
 
-  /** The job that was pulled after the backup is leased again first, so its lost receipt names a lease that is held. */
+  /** Checks the old receipts. It first leases the job again that was pulled after the backup, so that an old receipt could match the new lease. */
   async #checkReceipts(ask: Ask, cluster: Cluster): Promise<void> {
     const fresh = await takeJob(ask, CONSUMER);
     for (const held of this.#receipts) {

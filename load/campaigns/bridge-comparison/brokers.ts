@@ -1,4 +1,4 @@
-/** The processes of a run: a mosquitto, or a node that gets the same bridge lines through `jangada import mosquitto`. */
+/** Starts the brokers of a run. Each is a mosquitto, or a node that imports the same bridge configuration with `jangada import mosquitto`. */
 import { mkdirSync, rmSync, writeFileSync } from "node:fs";
 import { userInfo } from "node:os";
 import { join } from "node:path";
@@ -11,7 +11,7 @@ export const PATIENCE_MS = 60_000;
 
 export interface Broker {
   readonly port: number;
-  /** With `isEmpty` it has forgotten all that it stored. */
+  /** Starts the broker. With `isEmpty`, its stored data is deleted first. */
   start(isEmpty: boolean): Promise<void>;
   stop(): Promise<void>;
 }
@@ -22,7 +22,7 @@ interface Home {
   readonly data: string;
 }
 
-/** `launch` starts the process. It calls `started` at once, so that the process is stopped even if the rest fails. */
+/** `launch` starts the process. It must call `started` at once, so that the process is stopped even if a later step fails. */
 async function brokerIn(
   directory: string,
   bridge: readonly string[],
@@ -32,7 +32,7 @@ async function brokerIn(
   const lines = [
     `listener ${port} 127.0.0.1`,
     "allow_anonymous true",
-    // Started by root, mosquitto would become a user who cannot write the directory.
+    // Set the user, because mosquitto would otherwise switch from root to a user who cannot write to the directory.
     `user ${userInfo().username}`,
     "persistence true",
     `persistence_location ${data}/`,

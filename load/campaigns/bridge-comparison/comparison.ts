@@ -1,4 +1,4 @@
-/** One run: the same lines and the same script for mosquitto's bridge and for ours. */
+/** Runs one comparison, in which mosquitto's bridge and Jangada's get the same configuration and the same events. */
 import { join } from "node:path";
 import { TcpProxy } from "../../lib/tcp-proxy.js";
 import { Campaign, type Log } from "../harness/campaign.js";
@@ -14,7 +14,7 @@ export interface Plan {
   readonly seed: number;
   readonly rounds: number;
   readonly faults: readonly Fault[];
-  /** The built file of the node and of the import. */
+  /** The built program that runs the node and the import. */
   readonly program: string;
 }
 
@@ -32,7 +32,7 @@ async function pairOf(
   return new Pair({ near, far }, link, LINE_SETS[set]);
 }
 
-/** Waits for both, so that neither starts a process after the run has been closed. */
+/** Runs a task for both bridges. It waits for both even if one fails, so that no process starts after the run has been closed. */
 async function inBoth<Result>(pairs: readonly [Pair, Pair], act: (pair: Pair) => Promise<Result>) {
   const named = (name: string, pair: Pair): Promise<Result> =>
     act(pair).catch((error: Error) => Promise.reject(new Error(`with ${name}: ${error.message}`)));
@@ -42,7 +42,7 @@ async function inBoth<Result>(pairs: readonly [Pair, Pair], act: (pair: Pair) =>
   return { mosquitto, jangada };
 }
 
-/** It ends with the first step that has a violation, because the two bridges then go on from different states. */
+/** Runs the comparison. It stops at the first step with a violation, because the two bridges are in different states from then on. */
 export async function compare(plan: Plan, directory: string, log: Log): Promise<Campaign> {
   const campaign = new Campaign(log);
   const pairs = [

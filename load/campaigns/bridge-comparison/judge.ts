@@ -1,4 +1,4 @@
-/** Compares what the ends of the two bridges saw in each step. Pure. */
+/** Compares what the local and remote brokers of the two bridges saw in each step. It does no I/O. */
 import { isDeepStrictEqual } from "node:util";
 import { ENDS, type End, type LineSet, NOTICES, type Protocol } from "./lines.js";
 import type { Publish, Step } from "./script.js";
@@ -52,11 +52,11 @@ export class Judge {
   readonly #set: LineSet;
   readonly #protocol: Protocol;
   readonly #published = new Map<string, Publish>();
-  /** The serial of each topic's last deletion. */
+  /** The sequence number of the publish that last cleared each topic's retained message. */
   readonly #deleted = new Map<string, number>();
-  /** What waited at mosquitto's near end when it restarted without storing its queue. */
+  /** The publishes that were queued in the local mosquitto when it restarted without saving its queue. */
   readonly #forgotten = new Set<Publish>();
-  /** The payloads that each end has had since it was last wiped. */
+  /** The payloads that each broker has received since its data was last deleted. */
   readonly #known = both(() => ({ near: new Set<string>(), far: new Set<string>() }));
 
   constructor(set: LineSet, protocol: Protocol) {
@@ -83,7 +83,7 @@ export class Judge {
     });
   }
 
-  /** While the link is up, all must be alike, also the order among topics. */
+  /** Compares a step in which the link was up. Both bridges must then deliver the same messages in the same order, even across topics. */
   #ofLive(end: End, seen: Both<Seen>): Difference[] {
     const { mosquitto, jangada } = both((bridge) => seen[bridge].heard);
     if (isDeepStrictEqual(mosquitto, jangada)) return [];
@@ -95,7 +95,7 @@ export class Judge {
     return [{ better, detail: `mosquitto gave [${words(mosquitto)}] and Jangada [${words(jangada)}]` }];
   }
 
-  /** Retained messages come again in no order among their topics, so each topic is compared by itself. */
+  /** Compares a step with an outage. Each topic is compared separately, because retained messages are resent in no particular order. */
   #ofOutage(step: Step, end: End, seen: Both<Seen>): Difference[] {
     const topics = new Set([...seen.mosquitto.heard, ...seen.jangada.heard].map(({ topic }) => topic));
     return [...topics].flatMap((topic) => {
@@ -111,7 +111,7 @@ export class Judge {
     });
   }
 
-  /** Only the changes count. An end that restarts has no subscriber for a while, so its retained value has to do. */
+  /** Compares the changes of the bridges' status messages. A broker that restarted is skipped, because its subscriber missed some. */
   #ofNotices({ fault }: Step, end: End, heard: Both<readonly Heard[]>): Reason[] {
     const { mosquitto, jangada } = both((bridge) =>
       heard[bridge].map(({ payload }) => payload).filter((payload, at, all) => payload !== all[at - 1]),
@@ -119,7 +119,7 @@ export class Judge {
     return fault?.endsWith(end) || isDeepStrictEqual(mosquitto, jangada) ? [] : [null];
   }
 
-  /** `age` is that of Jangada's retained value at this end, and `isNewer` whether mosquitto's is older. */
+  /** Compares a topic's messages. `age` is the sequence number of Jangada's retained value, and `isNewer` is true if mosquitto's is older. */
   #ofMessages(end: End, heard: Both<readonly Heard[]>, age: number, isNewer: boolean): Reason[] {
     const all = both((bridge) => heard[bridge].filter(({ payload }) => payload !== ""));
     const firsts = both((bridge) =>
@@ -136,7 +136,7 @@ export class Judge {
     for (const { payload, retain } of firsts.mosquitto) {
       const ours = firsts.jangada.find((one) => one.payload === payload);
       const publish = this.#published.get(payload);
-      // Jangada delivered it in an earlier step, and mosquitto's bridge only now.
+      // Jangada's bridge delivered this message in an earlier step, and mosquitto's bridge delivers it only now.
       if (ours === undefined && this.#known.jangada[end].has(payload)) reasons.push("outdated");
       else if (ours === undefined)
         reasons.push(
@@ -157,7 +157,7 @@ export class Judge {
     return reasons;
   }
 
-  /** Deletions are alike, so they are counted. The retained values show whether they came in their turn. */
+  /** Compares the number of deletions, which all have the same empty payload. The check of the retained values covers their order. */
   #ofDeletions(step: Step, end: End, topic: string, heard: Both<readonly Heard[]>): Reason[] {
     const counts = both((bridge) => heard[bridge].filter(({ payload }) => payload === "").length);
     const extra = counts.jangada - counts.mosquitto;
@@ -183,7 +183,7 @@ export class Judge {
     return this.#ageOf(topic, seen.jangada) > this.#ageOf(topic, seen.mosquitto);
   }
 
-  /** The serial of the publish that explains what an end retains. */
+  /** Returns the sequence number of the publish that last set or cleared the topic's retained value at this broker. */
   #ageOf(topic: string, { retained }: Seen): number {
     const value = retained[topic];
     if (value === undefined) return this.#deleted.get(topic) ?? 0;
@@ -199,12 +199,12 @@ export class Judge {
     return topic.startsWith("both/") || topic.startsWith(end === "near" ? "out/" : "in/");
   }
 
-  /** Whether mosquitto queues it during an outage. */
+  /** Returns whether mosquitto queues this publish during an outage. */
   #waited(publish: Publish): boolean {
     return this.#keeps(publish) && this.#lossOf(publish) === null;
   }
 
-  /** Why mosquitto loses a message of an outage although the lines ask to keep it. */
+  /** Returns the reason why mosquitto loses this publish during an outage, although its configuration says to keep it. */
   #lossOf(publish: Publish): Reason {
     if (!this.#keeps(publish)) return null;
     if (publish.qos === 0) return "qos-0";

@@ -1,4 +1,4 @@
-/** The sets of bridge lines that both bridges get. Each has the areas `out/`, `in/` and `both/`; `none/` is not bridged. */
+/** The bridge configurations under test. Each bridges the topics under `out/`, `in/` and `both/`, but not those under `none/`. */
 
 export type End = "near" | "far";
 export const ENDS = ["near", "far"] as const;
@@ -8,9 +8,9 @@ export type Protocol = keyof typeof PROTOCOLS;
 
 export interface LineSet {
   readonly lines: readonly string[];
-  /** What stands before the topics at each end. */
+  /** The topic prefix at each end of the bridge. */
   readonly prefixes?: Readonly<Record<End, string>>;
-  /** The ends whose messages the lines drop during an outage. */
+  /** The ends of the bridge whose messages this configuration drops during an outage. */
   readonly drops?: readonly End[];
   /** mosquitto does not store the outgoing queue of a bridge with `cleansession true`. */
   readonly restartLosesQueue?: true;
@@ -43,7 +43,7 @@ export const LINE_SETS = {
 
 export type SetName = keyof typeof LINE_SETS;
 
-/** The topic on which an end sends its fences to the other one. */
+/** Returns the topic for an end's marker messages ("fences"). A marker's arrival shows that the earlier messages have crossed the bridge. */
 export const fenceOf = (end: End): string => `fence/${end}`;
 
 export function bridgeLines({ lines }: LineSet, protocol: Protocol, port: number): string[] {

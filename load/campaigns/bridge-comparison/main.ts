@@ -1,7 +1,8 @@
 /**
- * `npm run campaign bridge-comparison -- [--only kept,clean,...] [--protocols 3.1.1,5.0] [--faults cut,...] [--rounds 2] [--seed N]
- * [--old DIR]`: mosquitto's bridge and ours get the same lines and the same events, each with a far mosquitto of its own. What the
- * subscribers get and what is retained must be the same at both ends, except where `judge.ts` lists ours as better.
+ * `npm run campaign bridge-comparison -- [--only kept,clean,...] [--protocols 3.1.1,5.0] [--faults cut,...] [--rounds
+ * 2] [--seed N] [--old DIR]`: compares mosquitto's bridge with Jangada's. Both get the same configuration and events,
+ * and each has its own remote mosquitto. The delivered and retained messages must be the same, except where `judge.ts`
+ * lists Jangada's behaviour as better.
  */
 import { Options } from "../../lib/options.js";
 import { builtFile } from "../../lib/paths.js";

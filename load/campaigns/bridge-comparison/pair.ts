@@ -1,4 +1,4 @@
-/** A broker with a bridge and its own far mosquitto. It goes through the steps of a script, and notes what each end sees. */
+/** A broker with a bridge, and its own remote mosquitto. It performs the steps of a script, and records what each broker receives. */
 import mqtt, { type MqttClient } from "mqtt";
 import { delay, waitUntil } from "../../lib/support.js";
 import type { TcpProxy } from "../../lib/tcp-proxy.js";
@@ -10,7 +10,7 @@ import type { Publish, Step } from "./script.js";
 const FILTERS = ["#", "$SYS/broker/connection/#"];
 const FENCE_MS = 250;
 const LOOK_MS = 2;
-/** Our bridge restores retained messages half a second after it has connected, and nothing shows that it has none to restore. */
+/** How long to wait for retained messages. Jangada's bridge resends them half a second after it connects, and gives no sign if it has none. */
 const RESTORE_MS = 1_000;
 const OTHER = { near: "far", far: "near" } as const;
 
@@ -27,10 +27,10 @@ export class Pair {
   readonly #brokers: Readonly<Record<End, Broker>>;
   readonly #link: TcpProxy;
   readonly #prefixes: Readonly<Record<End, string>>;
-  /** Each publishes at its end, and hears all that arrives there. */
+  /** One client at each end of the bridge. It publishes there, and receives every message that arrives there. */
   readonly #clients = new Map<End, MqttClient>();
   #heard: Record<End, Heard[]> = { near: [], far: [] };
-  /** The highest fence of each end that has arrived at the other one. */
+  /** For each end of the bridge, the number of its last marker message that has arrived at the other end. */
   readonly #crossed = { near: 0, far: 0 };
   #fence = 0;
 
@@ -72,7 +72,7 @@ export class Pair {
     return { near: await seen("near"), far: await seen("far") };
   }
 
-  /** A message to itself takes each broker through its event loop, where it finds the connection closed. */
+  /** Cuts the link. Each client then sends itself a message, so that its broker has noticed the closed connection by the time it returns. */
   async #cut(): Promise<void> {
     this.#link.set("closed");
     for (const client of this.#clients.values())
@@ -100,13 +100,13 @@ export class Pair {
     await client.subscribeAsync(FILTERS, { qos: 1, rap: true, rh: 2 });
   }
 
-  /** A topic that lacks its prefix gets a name that no publish has. */
+  /** Removes the end's prefix from a topic. If the prefix is missing, the result is a name that matches no publish. */
   #plain(end: End, topic: string): string {
     const prefix = this.#prefixes[end];
     return topic.startsWith(prefix) ? topic.slice(prefix.length) : `unprefixed ${topic}`;
   }
 
-  /** QoS 0 has no acknowledgement, so it waits until the message comes back from its own broker. */
+  /** Publishes a message. QoS 0 has no acknowledgement, so this waits until the broker sends the message back. */
   async #publish({ end, topic, serial, qos, kind }: Publish): Promise<void> {
     const payload = kind === "deletion" ? "" : String(serial);
     const from = this.#heard[end].length;
@@ -118,8 +118,9 @@ export class Pair {
   }
 
   /**
-   * The first fences there and back show that the bridge is connected and subscribed. The next ones come behind the backlog and the
-   * retained messages, and the last ones behind the acknowledgements of those.
+   * Waits until the bridge is idle, by sending marker messages in both directions. The first markers show that the
+   * bridge is connected and subscribed. The next markers follow the backlog and the retained messages, and the last
+   * markers follow their acknowledgements.
    */
   async #settle(): Promise<void> {
     for (const end of [...ENDS, ...ENDS, ...ENDS]) {
@@ -134,7 +135,7 @@ export class Pair {
     }
   }
 
-  /** What a new subscriber gets before its own message. */
+  /** Returns a broker's retained messages, which are those that a new subscriber gets before its own message. */
   async #retained(end: End): Promise<Record<string, string>> {
     const client = await connect(this.#brokers[end]);
     const values: Record<string, string> = {};

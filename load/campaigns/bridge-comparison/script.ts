@@ -1,23 +1,23 @@
-/** The events of a run, which its seed decides. */
+/** Generates the events of a run from its seed. */
 import { seededRandom } from "../../lib/support.js";
 import { pick } from "../harness/campaign.js";
 import { ENDS, type End } from "./lines.js";
 
 export interface Publish {
-  /** It rises through the run, and is the payload of all but deletions. */
+  /** The sequence number of the publish. It is also the payload, except in a deletion. */
   readonly serial: number;
   readonly end: End;
-  /** Without a prefix. */
+  /** The topic, without the bridge's prefix. */
   readonly topic: string;
   readonly qos: 0 | 1 | 2;
   readonly kind: "plain" | "retained" | "deletion";
 }
 
-/** A wipe is a restart without persistence. */
+/** The faults that a step can have. A "wipe" is a restart that loses all stored data. */
 export const FAULTS = ["cut", "restart-near", "restart-far", "wipe-near", "wipe-far"] as const;
 export type Fault = (typeof FAULTS)[number];
 
-/** Without a fault, one end publishes while the link is up. With one, both publish before and after it while the link is down. */
+/** One step of a run. Without a fault, one end publishes. With a fault, the link is down, and both ends publish before and after the fault. */
 export interface Step {
   readonly fault: Fault | null;
   readonly before: readonly Publish[];
@@ -28,7 +28,7 @@ const BURST = 10;
 const OWN_AREA = { near: "out", far: "in" } as const;
 const OTHER_AREA = { near: "in", far: "out" } as const;
 
-/** Each round has every fault once, in an order of its own. */
+/** Returns the steps of a run. Each round has every fault once, in random order. */
 export function scriptOf(seed: number, rounds: number, faults: readonly Fault[]): Step[] {
   const random = seededRandom(seed);
   let serial = 0;
@@ -48,7 +48,7 @@ export function scriptOf(seed: number, rounds: number, faults: readonly Fault[])
     publishes: Array.from({ length: BURST }, () => publish(end, ["a", "b"])),
   });
   const outage = (fault: Fault): Step => {
-    // If both ends wrote one topic, a race would decide what each of them keeps.
+    // Only one end writes to each topic. Otherwise a race would decide which value each broker retains.
     const writer = pick(ENDS, random);
     const some = (length: number): Publish[] =>
       Array.from({ length }, () => {

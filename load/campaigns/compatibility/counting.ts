@@ -1,4 +1,4 @@
-/** The ways in which programs count their outcomes. */
+/** Helpers with which the compatibility programs count their results. */
 
 import type { Jangada } from "../../../clients/js/src/index.js";
 import { waitUntil } from "../../lib/support.js";

@@ -23,7 +23,7 @@ const PROGRAM_MS_MAX = 600_000;
 
 interface Row extends Verdict {
   readonly label: string;
-  /** The count of each release, and then the candidate's. */
+  /** The value that each release counted, followed by the value of the build under test. */
   readonly values: readonly number[];
 }
 

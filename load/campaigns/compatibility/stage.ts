@@ -14,7 +14,7 @@ import type { Count } from "./verdict.js";
 /** A short user program. It runs unchanged on every build, and returns the same counts in the same order. */
 export type Program = (stage: Stage) => Promise<readonly Count[]>;
 
-/** How long a program waits for something that takes milliseconds, before it counts it as missing. */
+/** How long a program waits for an event that normally takes milliseconds. After that, the event counts as missing. */
 export const TIMEOUT_MS = 8_000;
 
 export interface Build {

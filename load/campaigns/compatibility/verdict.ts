@@ -1,4 +1,4 @@
-/** Compares what a program has counted on the candidate with what it has counted on each release. */
+/** Compares a program's counts on the build under test (the candidate) with its counts on each release. */
 
 export interface Count {
   readonly name: string;
@@ -6,7 +6,7 @@ export interface Count {
   readonly better: "more" | "fewer";
   /** The fraction of a release's value by which the candidate may be worse, for a count that varies. */
   readonly tolerance?: number;
-  /** Allows the candidate to be worse than one release. All other releases still apply. */
+  /** Allows the build under test to be worse than the named release. It must still match all other releases. */
   readonly deliberate?: { readonly release: string; readonly reason: string };
 }
 
@@ -29,11 +29,11 @@ export interface Verdict {
   readonly reason?: string;
 }
 
-/** Judges one of the candidate's counts. `releases` has each release's value of the same count. */
+/** Judges one count of the build under test. `releases` has each release's value of the same count. */
 export function judge(candidate: Count, releases: ReadonlyMap<string, number>): Verdict {
   const { value, better, tolerance = 0, deliberate } = candidate;
   const values = [value, ...releases.values()];
-  // A program that achieves nothing on any build is broken, and would otherwise pass for ever.
+  // Fail if the count is missing, or is zero on every build. The program is then broken, and would otherwise always pass.
   if (values.some(Number.isNaN) || (better === "more" && values.every((each) => each === 0)))
     return { passes: false, text: "NOT MEASURED" };
   const isWorse = (old: number): boolean =>

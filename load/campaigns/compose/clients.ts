@@ -1,4 +1,4 @@
-/** Clients as applications write them, all through the load balancer: a loss or a duplicate is the broker's doing. */
+/** Ordinary application clients, which all connect through the load balancer. Any loss or duplicate is therefore the broker's fault. */
 
 import { EventSource } from "eventsource";
 import mqtt, { type MqttClient } from "mqtt";
@@ -13,24 +13,24 @@ const RECONNECT_MS = 200;
 const MQTT_TIMEOUT_MS = 5_000;
 
 const DRAIN_TIMEOUT_MS = 20_000;
-/** A duplicate arrives within this time. */
+/** How long to wait for possible duplicates. */
 const QUIET_MS = 1_000;
 export const TOPICS = { http: "compose/http", mqtt: "compose/mqtt" };
 
-/** Connects as MQTT.js does by default, with a clean session, but comes back sooner. */
+/** Connects with the defaults of MQTT.js, including a clean session, but with a shorter reconnect delay. */
 async function connectMqtt(url: string, clientId: string): Promise<MqttClient> {
   const timing = { reconnectPeriod: RECONNECT_MS, connectTimeout: MQTT_TIMEOUT_MS, keepalive: 5 };
   return (await mqtt.connectAsync(url, { clientId, ...timing })).on("error", () => undefined);
 }
 
-/** An EventSource, which comes back by itself with the id of the last event; nothing is added to it. */
+/** A plain EventSource, which reconnects by itself and sends its last event id. This class adds no retry logic. */
 class EventReader {
   readonly received: Received[] = [];
   readonly receivedAtMs: number[] = [];
-  /** How often the stream was opened: once, and once for every reconnect. */
+  /** How often the stream was opened, including every reconnect. */
   opens = 0;
   readonly gaps: string[] = [];
-  /** Why the EventSource gave up, which it does for an answer that is not a stream. */
+  /** Why the EventSource gave up, or `null`. It gives up when a response is not an event stream. */
   gaveUp: string | null = null;
   readonly #source: EventSource;
 
@@ -49,7 +49,7 @@ class EventReader {
     });
   }
 
-  /** Opens a stream over topics from their first message on; resolves once it is open. */
+  /** Opens a stream that starts at the first message of the topics, and resolves once it is open. */
   static open(base: string, topics: readonly string[]): Promise<EventReader> {
     const query = topics.map((topic) => `topic=${encodeURIComponent(topic)}`).join("&");
     const source = new EventSource(`${base}/stream?${query}&from=earliest`);
@@ -69,9 +69,9 @@ class EventReader {
   }
 }
 
-/** A publisher over HTTP and one over MQTT, an MQTT subscriber, and event streams. */
+/** All clients of the campaign: an HTTP publisher, an MQTT publisher, an MQTT subscriber, and event streams. */
 export class Clients {
-  /** The time of each acknowledgement, by payload and in their order. */
+  /** The time of each acknowledgement, by payload, in the order of arrival. */
   readonly acknowledged = { http: new Map<string, number>(), mqtt: new Map<string, number>() };
   readonly streams: EventReader[] = [];
   readonly #base: string;
@@ -113,7 +113,7 @@ export class Clients {
     ];
   }
 
-  /** Stops the publishers, waits for the readers, and resolves with the complaints of each check. */
+  /** Stops the publishers, waits for the readers, and resolves with the failures that each check found. */
   async judge(): Promise<Record<string, readonly string[]>> {
     this.#goesOn = false;
     await Promise.all(this.#load);
@@ -150,7 +150,7 @@ export class Clients {
     };
   }
 
-  /** Repeats the request under its key until it is answered with 201. */
+  /** Publishes over HTTP, and retries with the same idempotency key until the response is 201. */
   async #post(body: string): Promise<void> {
     const url = `${this.#base}${topicPath(TOPICS.http)}/messages`;
     const request = { method: "POST", body, headers: { "idempotency-key": `compose-${body}` } };
@@ -163,7 +163,7 @@ export class Clients {
     this.acknowledged.http.set(body, performance.now());
   }
 
-  /** MQTT.js resends it after a reconnect, or gives it up when an attempt to connect fails. */
+  /** Publishes over MQTT. MQTT.js resends the message after a reconnect, but discards it if an attempt to connect fails. */
   #publish(writer: MqttClient, payload: string): void {
     this.#unanswered += 1;
     writer.publish(TOPICS.mqtt, payload, { qos: 1 }, (error) => {

@@ -1,4 +1,4 @@
-/** The container engine as a user drives it: `docker` and `docker compose` (or the older docker-compose), each call bounded in time. */
+/** Runs `docker` and `docker compose` (or the older docker-compose) as a user would. Each call has a timeout. */
 import { execFile } from "node:child_process";
 import { findProgram, repositoryRoot } from "../../lib/paths.js";
 
@@ -6,7 +6,7 @@ const COMPOSE_FILE = "docker-compose.cluster.yml";
 const OUTPUT_BYTES_MAX = 16 * 1024 * 1024;
 const COMMAND_TIMEOUT_MS = 60_000;
 
-/** Runs a program in the repository's root; gives its output. Rejects with its last words when it fails or takes too long. */
+/** Runs a program in the repository's root, and resolves with its output. On failure or timeout, it rejects with the end of the output. */
 export function run(
   program: string,
   args: readonly string[],
@@ -28,7 +28,7 @@ export function run(
   });
 }
 
-/** JavaScript for `node --eval` inside a container: asks over HTTP and prints an expression of its `answer`, which may wait. */
+/** Returns a script for `node --eval` in a container. It fetches `url`, and prints the expression `print`, which may use `answer` and `await`. */
 export function askScript(url: string, print: string, options: RequestInit = {}): string {
   const asked = `fetch(${JSON.stringify(url)}, ${JSON.stringify(options)})`;
   return `${asked}.then(async (answer) => console.log(${print}))`;
@@ -44,7 +44,7 @@ export class Engine {
     this.#env = env;
   }
 
-  /** Finds an engine that answers. Throws if there is none. */
+  /** Finds a working container engine. Throws if there is none. */
   static async find(project: string, env: Readonly<Record<string, string>>): Promise<Engine> {
     if (findProgram("docker") === null) throw new Error("there is no docker on this machine");
     await run("docker", ["version"], {}, COMMAND_TIMEOUT_MS);
@@ -58,7 +58,7 @@ export class Engine {
     return new Engine(["docker-compose", ...rest], env);
   }
 
-  /** The engine's names and versions. */
+  /** Returns the names and versions of the container tools. */
   async describe(): Promise<string> {
     const version = await this.docker("version", "--format", "{{.Server.Version}}");
     const [program = "", ...args] = this.#compose.slice(0, -4);
@@ -75,7 +75,7 @@ export class Engine {
     return run(program, [...rest, ...args], this.#env, timeoutMs);
   }
 
-  /** The container of a service, the stopped one too; it stays the same until everything is taken down. */
+  /** Returns the id of a service's container, even if it is stopped. The id stays the same until the project is taken down. */
   async containerOf(service: string): Promise<string> {
     const known = this.#containers.get(service);
     if (known !== undefined) return known;
@@ -89,8 +89,9 @@ export class Engine {
   }
 
   /**
-   * starting, healthy or unhealthy; the state of a container that does not run. An engine that leaves the image's check to a timer of the
-   * system (Podman) says "starting" for ever where there is none: the check is run here then.
+   * Returns a container's health (starting, healthy or unhealthy), or its state if it is not running. Podman runs
+   * health checks from a system timer, and reports "starting" for ever without one. In that case this method runs the
+   * check itself.
    */
   async health(container: string): Promise<string> {
     const format = "{{if .State.Running}}{{.State.Health.Status}}{{else}}{{.State.Status}}{{end}}";
@@ -106,7 +107,7 @@ export class Engine {
     );
   }
 
-  /** Runs JavaScript inside a container of the node's image; gives its output. */
+  /** Runs JavaScript inside a node's container, and resolves with its output. */
   evaluate(container: string, script: string): Promise<string> {
     return this.docker("exec", container, "node", "--eval", script);
   }

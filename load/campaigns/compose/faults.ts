@@ -1,10 +1,10 @@
-/** Faults of containers, and their repair. */
+/** Injects faults into containers, and heals them. */
 import { askScript, type Engine } from "./engine.js";
 
 const SERVICES = ["node1", "node2", "node3"] as const;
 const CUT_MS = 5_000;
 
-/** The node that something is done to. */
+/** The node that a fault targets. */
 export interface Victim {
   readonly service: string;
   readonly container: string;
@@ -24,7 +24,7 @@ function delayUntil(atMs: number): Promise<void> {
   return new Promise((resolve) => setTimeout(resolve, Math.max(0, atMs - performance.now())));
 }
 
-/** Asks a node from within its container, and prints an expression of the `said` JSON. */
+/** Returns a script that queries a node from inside its container. It prints the expression `print`, in which `said` is the JSON response. */
 function askNode(path: string, print: string): string {
   return askScript(`http://127.0.0.1:8080${path}`, `((said) => ${print})(await answer.json())`);
 }
@@ -32,7 +32,7 @@ function askNode(path: string, print: string): string {
 export class Faults {
   readonly #engine: Engine;
   readonly #project: string;
-  /** When containers got their network back, by their id. */
+  /** The time at which each container was reconnected to the network, by container id. */
   readonly #backAtMs = new Map<string, number>();
 
   constructor(engine: Engine, project: string) {
@@ -45,7 +45,7 @@ export class Faults {
     return states.every((state) => state === "healthy");
   }
 
-  /** Each with its name. */
+  /** All faults, each with its name. */
   get all(): readonly (readonly [string, Fault])[] {
     return [
       ["docker kill", (victim) => this.#kill(victim)],
@@ -55,7 +55,7 @@ export class Faults {
     ];
   }
 
-  /** A node that has this role now. */
+  /** Returns a node that currently has this role. */
   async choose(role: Role): Promise<Victim> {
     for (const service of SERVICES) {
       const container = await this.#engine.containerOf(service);
@@ -66,16 +66,16 @@ export class Faults {
     throw new Error(`there is no ${role}`);
   }
 
-  /** How many event streams end at this node. Those of before its network was taken away look open there for a long time, and are not. */
+  /** Counts the event streams at this node. It skips streams from before a network cut, which are dead but still look open to the node. */
   async streamsOn({ container }: Victim): Promise<number> {
     const sinceMs = this.#backAtMs.get(container) ?? 0;
     const count = `said.clients.filter(({ edge, connectedAt }) => edge === "sse" && connectedAt > ${sinceMs}).length`;
     return Number(await this.#engine.evaluate(container, askNode("/clients", count)));
   }
 
-  /** Pauses two of three: nothing can be committed until they go on. */
+  /** Pauses two of the three nodes, so that nothing can be committed until they resume. */
   async pauseMajority(): Promise<() => Promise<void>> {
-    // Chosen first: a paused container tells nothing, and the leader changes when one is paused.
+    // Choose both nodes before pausing either, because a paused node cannot be queried and a pause may change the leader.
     const victims = [await this.choose("leader"), await this.choose("follower")];
     const undo = await Promise.all(victims.map((victim) => this.#pause(victim)));
     return async () => {
@@ -88,7 +88,7 @@ export class Faults {
     return async () => undefined;
   }
 
-  /** How many messages of a topic each node itself has. */
+  /** Returns the number of a topic's messages that each node has stored locally. */
   async messageCounts(topic: string): Promise<readonly (readonly [string, string])[]> {
     const script = askNode(`/topics/${encodeURIComponent(topic)}?consistency=local`, "said.messages");
     return await Promise.all(
@@ -114,7 +114,7 @@ export class Faults {
     };
   }
 
-  /** SIGTERM: a node that had to be killed after all says so by its exit code. */
+  /** Stops a container with SIGTERM. The exit code shows whether the node had to be killed instead. */
   async #stop({ container }: Victim): Promise<() => Promise<void>> {
     await this.#engine.docker("stop", "--time", "15", container);
     const code = await this.#engine.docker("inspect", "--format", "{{.State.ExitCode}}", container);

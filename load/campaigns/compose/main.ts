@@ -19,10 +19,10 @@ const HEALTHY_TIMEOUT_MS = 90_000;
 const STEADY_MS = 3_000;
 const MOVED_MS = 1_000;
 const STREAM_TRIES = 6;
-/** Election (1 s at most), the balancer's notice (2 s) and a client's own reconnect. */
+/** The longest allowed stall. It covers an election (1 s), the load balancer's health check (2 s) and the client's reconnect. */
 const STALL_LIMIT_MS = 8_000;
 
-/** PASS and FAIL lines. */
+/** Prints a PASS or FAIL line for each check, and counts the failures. */
 class Report {
   failures = 0;
 
@@ -40,7 +40,7 @@ interface Stage {
   readonly report: Report;
 }
 
-/** The balancer gives a new stream to the node with the fewest: a few new ones, and the victim has one. */
+/** Opens streams until the targeted node has one. That takes few tries, because the balancer picks the node with the fewest connections. */
 async function giveStream(victim: Victim, faults: Faults, clients: Clients): Promise<void> {
   for (let tries = 0; (await faults.streamsOn(victim)) === 0; tries++) {
     if (tries === STREAM_TRIES) throw new Error(`the balancer gives ${victim.service} no stream`);
@@ -61,8 +61,9 @@ async function bringUp(engine: Engine, faults: Faults, base: string, report: Rep
 }
 
 /**
- * One fault under load: how long writers and streams stood still, and that the group is whole again. While a minority suffers, the
- * others go on; when it is the majority, the clients go on after it is healed.
+ * Injects one fault under load. It measures how long the writers and streams stall, and checks that the cluster
+ * recovers. If a minority fails, the clients must continue during the fault. If a majority fails, they must continue
+ * after it is healed.
  */
 async function suffer(
   what: string,

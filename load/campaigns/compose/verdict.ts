@@ -1,6 +1,6 @@
-/** Compares the writers' acknowledgements with a reader's messages. Pure. */
+/** Compares the writers' acknowledgements with the messages that a reader received. It does no I/O. */
 
-/** One message as the stream gave it. */
+/** One message, as received from the event stream. */
 export interface Received {
   readonly id: string;
   readonly topic: string;
@@ -8,7 +8,7 @@ export interface Received {
   readonly payload: string;
 }
 
-/** Offsets of every topic are 0, 1, 2, ...; no event id comes twice. Complaints, few of them. */
+/** Checks that each topic's offsets count up from 0, and that no event id repeats. Returns the first few violations. */
 export function streamComplaints(received: readonly Received[]): string[] {
   const complaints: string[] = [];
   const due = new Map<string, number>();
@@ -23,7 +23,7 @@ export function streamComplaints(received: readonly Received[]): string[] {
   return summary(complaints);
 }
 
-/** A writer that repeats a request under one key, one after another: each once, in order. */
+/** Checks a writer that retries with an idempotency key. Each of its messages must arrive exactly once and in order. */
 export function exactlyOnceComplaints(payloads: readonly string[], written: readonly string[]): string[] {
   const complaints: string[] = [];
   for (let at = 0; at < Math.max(payloads.length, written.length); at++) {
@@ -36,13 +36,13 @@ export function exactlyOnceComplaints(payloads: readonly string[], written: read
   return summary(complaints);
 }
 
-/** A writer that resends unacknowledged messages when its connection broke: each is there at least once. */
+/** Checks a writer that resends unacknowledged messages after a reconnect. Each of its messages must arrive at least once. */
 export function atLeastOnce(payloads: readonly string[], written: readonly string[]): string[] {
   const got = new Set(payloads);
   return summary(written.flatMap((one) => (got.has(one) ? [] : `${one} was acknowledged and is missing`)));
 }
 
-/** The longest time between two successive moments, from `fromMs` on, milliseconds. */
+/** Returns the longest interval in milliseconds between two successive times, starting at `fromMs`. */
 export function longestPause(momentsMs: readonly number[], fromMs: number): number {
   let longest = 0;
   let before = fromMs;

@@ -1,6 +1,7 @@
 /**
- * The kill -9 campaign: publishers of three kinds and two subscribers, a node that is killed at a random moment of every
- * round and started again on the same directory, and a complete check from outside after each restart.
+ * The kill -9 campaign. Three kinds of publisher and two subscribers use one node. In every round, the node is killed
+ * at a random moment and restarted on the same directory. All its messages are then checked through its public
+ * interfaces.
  */
 
 import { type Server, startServer } from "../../lib/server.js";
@@ -14,9 +15,9 @@ import { publisherMix, publishFor } from "../harness/publishers.js";
 
 export interface CampaignOptions {
   readonly rounds: number;
-  /** Acknowledged publishes of one round, before and after its kill together. */
+  /** The number of acknowledged publishes in each round, counted across the kill. */
   readonly publishes: number;
-  /** Decides the moments of the kills. */
+  /** The seed that decides when the node is killed. */
   readonly seed: number;
   readonly dataDir: string;
   readonly log: (line: string) => void;
@@ -30,14 +31,14 @@ export interface CampaignReport {
   readonly stored: number;
   /** Unacknowledged messages that were stored anyway. They are allowed, and show that the kills interrupted publishes. */
   readonly storedUnanswered: number;
-  /** Acknowledged, by kind of publisher. */
+  /** The number of acknowledged publishes, by kind of publisher. */
   readonly acknowledgedByKind: ReadonlyMap<string, number>;
   readonly restartMs: readonly number[];
 }
 
 const TOPICS = ["crash/a", "crash/b", "crash/c/deep/er", "crash/praça", "other", "crash/a/1"];
 const EXACT_TOPIC = "crash/praça";
-/** The kill comes between these fractions of a round's acknowledgements, plus up to `KILL_JITTER_MS`. */
+/** The node is killed when the round's progress is between these fractions, after a further random delay of up to `KILL_JITTER_MS`. */
 const KILL_SHARES = [0.1, 0.9] as const;
 const KILL_JITTER_MS = 20;
 const PHASE_TIMEOUT_MS = 120_000;

@@ -1,4 +1,4 @@
-/** `npm run campaign crash -- [--rounds 10] [--publishes 50000] [--seed N]`: the kill -9 campaign; exit code 1 for a violation. */
+/** `npm run campaign crash -- [--rounds 10] [--publishes 50000] [--seed N]` runs the kill -9 campaign. It exits with 1 after a violation. */
 
 import { Options } from "../../lib/options.js";
 import { median } from "../../lib/statistics.js";

@@ -27,32 +27,32 @@ import { inParallel, waitUntil } from "../../lib/support.js";
 import { dial, openEvent } from "../../lib/tls.js";
 
 export interface FleetReport {
-  /** Devices that are connected and subscribed at the aimed node. */
+  /** The number of devices that are connected and subscribed at the target node. */
   readonly entered: number;
   readonly lastInMs: number;
-  /** Devices whose session was present. */
+  /** The number of devices that resumed an existing session. */
   readonly resumed: number;
-  /** Devices that got back a message which they had sent over their present connection. */
+  /** The number of devices that have received one of their own messages, sent over their current connection. */
   readonly served: number;
-  /** Connections to the aimed node that failed or ended, by cause. */
+  /** The number of connections to the target node that failed or ended, by cause. */
   readonly broken: Readonly<Record<string, number>>;
 }
 
 export interface SilentArgs extends Address {
   readonly count: number;
-  /** Counted for each connection from the moment it is open. */
+  /** How long each connection waits to be closed, counted from the moment that it opens. */
   readonly waitMs: number;
 }
 
 export interface SilentReport {
-  /** Connections that opened, and that the node closed within `waitMs`. */
+  /** The number of connections that opened, and that the node closed within `waitMs`. */
   readonly closed: number;
 }
 
-/** The default of MQTT.js, and the first pause of Paho. */
+/** The pause before a device reconnects. MQTT.js and Paho use the same pause by default. */
 const RETRY_MS = 1_000;
 const GIVE_UP_MS = 120_000;
-/** In a turn of thousands this process would miss the deadline of its own handshakes, unlike devices with a processor each. */
+/** The limit on new connections in one event loop turn. With thousands at once, this process would miss its own handshake deadlines. */
 const DIALS_PER_TURN = 50;
 const PUBLISH_PERIOD_MS = 10;
 
@@ -74,7 +74,7 @@ class Device {
   readonly #nth: number;
   readonly #name: string;
   #socket: Socket | null = null;
-  /** The payload of the present connection's messages, which tells them from a backlog. */
+  /** The number of the current connection. It is the payload of each message, which distinguishes new messages from a backlog. */
   #connections = 0;
   #packetId = 0;
 
@@ -134,7 +134,7 @@ class Device {
   }
 }
 
-/** Linux searches long for a free port once one address has 14,000 connections to a node, so the devices share several loopback addresses. */
+/** Connects from one of several loopback addresses, because Linux is slow to find a free port once an address has 14,000 connections. */
 function dialPlain({ host, port }: Address, nth: number): Socket {
   const source = process.platform === "linux" ? { localAddress: `127.0.0.${2 + (nth % 16)}` } : {};
   return connect({ host, port, noDelay: true, ...source });
@@ -150,7 +150,7 @@ function dialSome(): void {
   if (toDial.length > 0) setImmediate(dialSome);
 }
 
-/** The devices publish in turn, on a schedule that does not wait for answers. One that is not connected misses its turn. */
+/** Makes the devices publish in turn, on a fixed schedule that does not wait for responses. A disconnected device misses its turn. */
 function start({ count, perSecond }: { count: number; perSecond: number }): void {
   devices = Array.from({ length: count }, (_, nth) => new Device(nth));
   for (const device of devices) dialSoon(device);
@@ -178,7 +178,7 @@ function isClosedInTime(args: SilentArgs, onOpen: () => void): Promise<boolean> 
     socket.once(openEvent(args), () => {
       isOpen = true;
       onOpen();
-      // Timers run before I/O: a close that waited while this process had no core is read first.
+      // Timers run before I/O, so wait one more turn. A close that arrived while this process was busy is then seen before the timeout.
       setTimeout(() => setImmediate(resolve, false), args.waitMs);
     });
     for (const event of ["end", "error", "close"])

@@ -1,7 +1,8 @@
 /**
- * `npm run campaign crowd -- [--only plain,tls,silent,streams,kills] [--nodes 3] [--plain 18000] [--tls 5000] [--rate 2000] [--silent 1000]
- * [--streams 15000] [--kills 12]`: crowds that come, move and go on nodes with default settings. `--rate` is the devices' messages a second,
- * all together. Exits with 1 after a wrong outcome or a needless election; times are only reported, apart from the 2 s of a failover.
+ * `npm run campaign crowd -- [--only plain,tls,silent,streams,kills] [--nodes 3] [--plain 18000] [--tls 5000] [--rate
+ * 2000] [--silent 1000] [--streams 15000] [--kills 12]` connects, moves and disconnects thousands of clients on nodes
+ * with default settings. `--rate` is the total number of messages a second. It exits with 1 after a wrong outcome, a
+ * needless election or a failover of more than 2 s. Other times are only reported.
  */
 
 import { Cluster } from "../../lib/cluster.js";
@@ -25,7 +26,7 @@ interface Waits {
   readonly p50Ms: number;
   readonly p99Ms: number;
   readonly longestMs: number;
-  /** The connection held, and every publish was acknowledged. */
+  /** Whether the connection stayed open, and every publish was acknowledged. */
   readonly isWhole: boolean;
 }
 
@@ -37,32 +38,32 @@ interface Outcome {
 interface Step extends Outcome {
   readonly title: string;
   readonly waits: Waits;
-  /** Of any node's event loop. */
+  /** The longest event loop delay of any node. */
   readonly longestTurnMs: number;
-  /** Terms that began, apart from those of the election for a dead leader. */
+  /** The number of new Raft terms, apart from those needed to replace a killed leader. */
   readonly elections: number;
 }
 
 interface Stage {
   readonly cluster: Cluster;
   readonly devices: Loader;
-  /** The port that the crowd dials, plain or with TLS. */
+  /** Returns the node's port that the devices connect to, which is either plain or TLS. */
   readonly portOf: (node: ClusterNode) => Address;
   readonly count: number;
   readonly report: (step: Step) => void;
 }
 
 const STEP_MS_MAX = 150_000;
-/** The node's 5 s for a handshake, and a second to accept and close. */
+/** How soon a silent connection must be closed: the node's handshake timeout of 5 s, plus a second of slack. */
 const SILENT_MS = 6_000;
-/** Long enough for the node to end a crowd's subscriptions, and for an election that this would cause. */
+/** How long to keep watching after a step. The node has to remove many subscriptions, which could trigger an election. */
 const AFTERMATH_MS = 5_000;
 const RESUME_MS_MAX = 2_000;
 const WITNESS_PER_SECOND = 50;
 const NO_OUTCOME: Outcome = { text: "", isRight: true };
 
 const STREAMS = 'jangada_connections{edge="sse"}';
-/** Since the last reading. */
+/** The metric for the longest event loop delay since the previous scrape. */
 const LONGEST_TURN = "nodejs_eventloop_lag_max_seconds";
 
 async function longestTurnMsOf({ running }: Cluster): Promise<number> {
@@ -113,7 +114,7 @@ async function restart(cluster: Cluster, node: ClusterNode): Promise<void> {
   await cluster.leader();
 }
 
-/** The devices arrive at a follower. It is killed and they move to the leader, which is killed in turn. */
+/** Connects the devices to a follower, and kills it. The devices move to the leader, which is then killed too. */
 async function fleet(stage: Stage, perSecond: number): Promise<void> {
   const { cluster, devices, portOf, count, report } = stage;
   const entering = (toResume: number) => async (): Promise<Outcome> => {
@@ -148,7 +149,7 @@ async function fleet(stage: Stage, perSecond: number): Promise<void> {
   await move("their leader is killed", leader, await cluster.follower());
 }
 
-/** Connections that never speak must be closed, before the TLS handshake and after it. */
+/** Checks that the node closes connections that send nothing, both before and after the TLS handshake. */
 async function silent(stage: Stage): Promise<void> {
   const { cluster, devices, portOf, count, report } = stage;
   const witness = await cluster.leader();

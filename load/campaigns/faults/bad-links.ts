@@ -9,7 +9,7 @@ import { type Conditions, type Course, runCourse, type ScenarioReport } from "..
 import type { NamespaceTestbed } from "./namespaces.js";
 
 const FLAPS = 12;
-/** The range includes cuts that are shorter and longer than an election. */
+/** The range of durations of a link cut. Some cuts are shorter than an election, and some are longer. */
 const FLAP_MS = { min: 100, max: 1_500 } as const;
 const CUTS: readonly Cut[] = ["both", "hearing", "speaking"];
 const LOST = 0.15;
@@ -56,7 +56,7 @@ export function runLossy(
   });
 }
 
-/** A member that was replaced during a partition has to learn of it when the partition heals, and exit. */
+/** Replaces a member during a partition. When the partition heals, the old member must learn that it was replaced, and exit. */
 export function runReplacedInPartition(conditions: Conditions): Promise<ScenarioReport> {
   return runCourse(conditions, async (course, round) => {
     const { trial, cluster } = course;

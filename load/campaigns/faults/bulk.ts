@@ -56,7 +56,7 @@ export class BulkFlow {
     return this.#batches * BATCH_BYTES;
   }
 
-  /** Rejects when the node refused some of it. */
+  /** Stops publishing. Rejects if the node refused any batch. */
   stop(): Promise<void> {
     this.#isStopped = true;
     return this.#done;

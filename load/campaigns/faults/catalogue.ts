@@ -51,16 +51,16 @@ import {
 import { runSlow } from "./slow.js";
 import { runSnapshot } from "./snapshot.js";
 
-/** Conditions without a testbed: the catalogue knows which one a scenario needs. */
+/** The conditions of a scenario, without the test environment (`Testbed`), which the catalogue chooses for each scenario. */
 export interface CampaignConditions extends Omit<Conditions, "testbed"> {
   /** Bytes published while a node is down, in the snapshot scenario. */
   readonly bulkBytes: number;
 }
 
 interface Entry {
-  /** Why it cannot run here; null when it can. */
+  /** Returns the reason why the scenario cannot run on this machine, or null if it can. */
   readonly unavailable: () => string | null;
-  /** Checks that the fault's tool has its effect; resolves with the failed checks. */
+  /** Checks that the fault injection tool works, and resolves with the checks that failed. */
   readonly prove: () => Promise<readonly string[]>;
   readonly run: (conditions: CampaignConditions) => Promise<ScenarioReport>;
 }

@@ -32,7 +32,7 @@ export function clocksUnavailable(): string | null {
   return library() === null ? "not installed: libfaketime (package faketime)" : null;
 }
 
-/** The wall clock follows the file; the monotonic clock is left alone. */
+/** Returns the environment variables that make a node read its wall clock's offset from the file. The monotonic clock is unaffected. */
 function variables(file: string): Readonly<Record<string, string>> {
   return {
     LD_PRELOAD: library() ?? "",

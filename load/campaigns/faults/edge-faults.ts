@@ -25,7 +25,7 @@ import type { Fault } from "./single-faults.js";
 
 type Heal = () => unknown;
 
-/** Resolves when the fault has lasted long enough, with what happened and with the function that heals it. */
+/** Injects a fault, and resolves when it has lasted long enough. The result has a description, and the function that heals the fault. */
 type Inject = (
   course: Course,
   edge: ClusterNode,
@@ -66,7 +66,7 @@ function runAtEdges(
   return runCourse(conditions, round, { ...options, edges: EDGES });
 }
 
-/** In odd rounds the edge is silent until the cluster drops it, and in even ones it is back in time. */
+/** Returns how long the edge stays silent. In odd rounds this is long enough for the cluster to drop it, and in even rounds it is not. */
 const silenceMsIn = (round: number): number => (round % 2 === 1 ? GIVEN_UP_MS : FORGIVEN_MS);
 
 export function runEdgeKilled(conditions: Conditions): Promise<ScenarioReport> {
@@ -116,7 +116,7 @@ export function runEdgeCutOff(conditions: Conditions): Promise<ScenarioReport> {
   });
 }
 
-/** The member is the leader in odd rounds. The edge must take another one, and its streams must stay open meanwhile. */
+/** Injects a fault into the edge's member, which is the leader in odd rounds. The edge must switch members and keep its streams open. */
 export function runMemberFault(conditions: Conditions, harm: Fault["inject"]): Promise<ScenarioReport> {
   return runAtEdges(conditions, async (course, edge, round) => {
     const { cluster, trial } = course;
@@ -130,7 +130,7 @@ export function runMemberFault(conditions: Conditions, harm: Fault["inject"]): P
   });
 }
 
-/** The edge still reaches its member, and has to find out that the member has lost the others. */
+/** Cuts the edge's member off from the other members. The edge still reaches that member, and must notice that it is isolated. */
 export function runMemberCutOff(conditions: Conditions, testbed: NamespaceTestbed): Promise<ScenarioReport> {
   return runMemberFault(conditions, async (cluster, member) => {
     for (const other of cluster.nodes) if (other !== member) await testbed.separate(member.id, other.id);

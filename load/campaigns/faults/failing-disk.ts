@@ -71,7 +71,7 @@ async function compileShim(directory: string): Promise<string> {
   return library;
 }
 
-/** Turns io_uring off too, because libuv would bypass the intercepted calls with it. */
+/** Returns a launcher that preloads the library. It also turns io_uring off, because io_uring would bypass the intercepted calls. */
 function withShim(library: string, flag: string): readonly string[] {
   return withVariables({ LD_PRELOAD: library, DISK_FLAG: flag, UV_USE_IO_URING: "0" });
 }
@@ -196,7 +196,7 @@ export class SmallDiskTestbed extends ToolTestbed {
     rmSync(this.#filler(id), { force: true });
   }
 
-  /** Resolves with the failed checks. */
+  /** Checks that filling the node's disk makes writes fail, and resolves with the checks that failed. */
   async proveOn(id: number): Promise<readonly string[]> {
     await this.place(id);
     await this.fill(id);

@@ -21,7 +21,7 @@ const MIB = 1024 * 1024;
 
 interface Result {
   readonly name: ScenarioName;
-  /** Why it did not run; null when it did. */
+  /** The reason why the scenario did not run, or null if it ran. */
   readonly notRun: string | null;
   readonly report: ScenarioReport | null;
 }

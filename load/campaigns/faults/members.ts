@@ -6,7 +6,7 @@ import { type Conditions, type Course, runCourse, type ScenarioReport } from "..
 const REPLACED = 3;
 const GROWN_SIZE = 5;
 const LEARNERS = 2;
-/** Acknowledged publishes between two changes, so that each happens under load. */
+/** The number of acknowledged publishes between two changes, which ensures that each change happens under load. */
 const BETWEEN_ACKNOWLEDGED = 100;
 
 export function runMembers(conditions: Conditions): Promise<ScenarioReport> {

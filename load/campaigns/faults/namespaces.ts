@@ -13,7 +13,7 @@ const OUR_HOST = 254;
 const NODES_PREFIX_BITS = 25;
 const ID_MAX = 127;
 
-/** The missing requirement; null when namespaces can be made. */
+/** Returns what this machine lacks for creating network namespaces, or null if it lacks nothing. */
 export function namespacesUnavailable(): string | null {
   if (!isRoot()) return "network namespaces need root";
   const missing = missingPrograms("ip", "iptables");
@@ -155,7 +155,7 @@ export class NamespaceTestbed implements Testbed {
   }
 }
 
-/** The first three numbers of a /24 that this machine has no route to. */
+/** Returns the first three numbers of an unused /24 network, which is one that this machine has no route to. */
 async function freeNet(): Promise<string> {
   const routes = await runCommand("ip", "route", "show", "table", "all");
   for (let tries = 0; tries < 250; tries++) {

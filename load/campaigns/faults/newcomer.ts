@@ -12,11 +12,11 @@ const FLAGS = ["--retention-bytes", "4GiB", "--snapshot-log-bytes", String(SNAPS
 /** Enough data for the snapshot transfer to take several seconds. */
 const BULK_BYTES = 400 * MIB;
 const FLOW_BYTES_PER_SECOND = 10 * MIB;
-/** For a lagging member the log keeps this multiple of the bytes between two snapshots. */
+/** For a lagging member, the log may grow to this multiple of its usual size between two snapshots. */
 const KEPT_FACTOR = 8;
 
 export function runNewcomer(conditions: Conditions): Promise<ScenarioReport> {
-  // Sessions have scenarios of their own.
+  // Leave out the persistent sessions, because other scenarios test them.
   return runCourse(conditions, runRound, { flags: FLAGS, withSessions: false });
 }
 

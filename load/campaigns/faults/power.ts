@@ -17,7 +17,10 @@ const UNMOUNT_TRIES = 20;
 const RELEASE_TIMEOUT_MS = 30_000;
 const UNMOUNT_RETRY_MS = 100;
 
-/** Opens the mounted directories, and at a line of input shuts them down: EXT4_IOC_SHUTDOWN with EXT4_GOING_FLAGS_NOLOGFLUSH. */
+/**
+ * A script that opens the mounted directories, waits for a line of input, and then shuts their file systems down
+ * without flushing. It uses EXT4_IOC_SHUTDOWN with EXT4_GOING_FLAGS_NOLOGFLUSH.
+ */
 const SHUT_DOWN = `
 import fcntl, os, struct, sys
 directories = [os.open(path, os.O_RDONLY) for path in sys.argv[1:]]
@@ -28,7 +31,7 @@ for directory in directories:
 print("off", flush=True)
 `;
 
-/** The missing requirement; null when disks can be made and cut off. */
+/** Returns what this machine lacks for simulating power loss, or null if it lacks nothing. */
 export function powerUnavailable(): string | null {
   if (!isRoot()) return "loop-mounted file systems need root";
   const missing = missingPrograms("mkfs.ext4", "losetup", "mount", "umount", "python3");
@@ -45,7 +48,7 @@ export class PowerTestbed extends LoopbackTestbed {
   readonly #disks = new Map<number, Disk>();
   readonly #undo = new UndoList();
 
-  /** Images and mount points are in a directory of its own, which is removed by `close`. */
+  /** The disk images and mount points go into a separate directory, which `close` removes. */
   constructor(logDirectory: string) {
     const directory = mkdtempSync(join(tmpdir(), "jangada-power-"));
     super(logDirectory);
@@ -118,7 +121,7 @@ async function waitUntilReleased(image: string): Promise<void> {
   if (!released) throw new Error(`${image} is still in use ${RELEASE_TIMEOUT_MS} ms after it was unmounted`);
 }
 
-/** A process that was killed a moment ago may still hold its files. */
+/** Unmounts a disk, with retries, because a process that was just killed may still have files open. */
 async function unmount(mountedAt: string): Promise<void> {
   for (let tries = 1; ; tries++) {
     try {
@@ -143,8 +146,8 @@ export function runPowerLoss(conditions: Conditions, testbed: PowerTestbed): Pro
 }
 
 /**
- * A follower loses power while the leader is paused, which leaves the third node alone. The follower returns with only its
- * synced data, and the leader resumes in a cluster that may have elected another.
+ * A follower loses power while the leader is paused, which leaves the third node alone. The follower returns with only
+ * its synced data, and the leader resumes in a cluster that may have elected a new leader.
  */
 export function runPowerLossOfOne(conditions: Conditions, testbed: PowerTestbed): Promise<ScenarioReport> {
   return runCourse(conditions, async ({ trial, cluster }) => {
@@ -165,11 +168,11 @@ export function runPowerLossOfOne(conditions: Conditions, testbed: PowerTestbed)
   });
 }
 
-/** Without `power` only the processes die, and unsynced writes survive. */
+/** Kills all nodes. Without `power`, only the processes die, so unsynced writes survive. */
 export async function killAll({ trial, cluster, conditions }: Course, power?: PowerTestbed): Promise<string> {
   await delay(conditions.random() * JITTER_MS);
   await power?.cutPower();
-  // The disks take no more writes, so a publish that is acknowledged from here on is lost.
+  // The disks accept no more writes, so a publish that the nodes acknowledged now would be lost, and the checks would report it.
   await Promise.all(cluster.nodes.map((node) => node.kill()));
   await power?.restorePower();
   const before = performance.now();

@@ -1,6 +1,6 @@
 /**
- * Tests of the fault tools without a cluster: a cut blocks only its direction, and a power loss drops only unsynced data. A fault
- * without effect would pass every check.
+ * Tests the fault injection tools without a cluster, because a fault that has no effect would pass every check. A cut
+ * must block only its own direction, and a power loss must drop only unsynced data.
  */
 
 import { closeSync, existsSync, fsyncSync, mkdirSync, openSync, readFileSync, writeSync } from "node:fs";
@@ -90,7 +90,7 @@ async function withTwoHosts(
   return complaints;
 }
 
-/** Resolves with the failed checks. */
+/** Checks that each kind of cut blocks the right directions, and resolves with the checks that failed. */
 export async function proveNamespaces(): Promise<readonly string[]> {
   return withTwoHosts(async (testbed, one, two, complaints) => {
     for (const cut of ["none", "both", "hearing", "speaking", "none"] as const) {
@@ -111,7 +111,7 @@ export async function proveNamespaces(): Promise<readonly string[]> {
 
 const DATAGRAMS = 500;
 
-/** Resolves with the failed checks: loss drops some datagrams but not all, and duplication adds some. */
+/** Checks that packet loss drops some datagrams but not all, and that duplication adds some. Resolves with the checks that failed. */
 export async function proveLossy(doubles: boolean): Promise<readonly string[]> {
   return withTwoHosts(async (testbed, one, two, complaints) => {
     const share = async (lost: number, doubled: number): Promise<number> => {
@@ -141,7 +141,7 @@ function readOrEmpty(file: string): string {
   return existsSync(file) ? readFileSync(file, "utf8") : "";
 }
 
-/** Resolves with the failed checks. */
+/** Checks that a power loss drops only unsynced data, and resolves with the checks that failed. */
 export async function provePowerLoss(): Promise<readonly string[]> {
   const testbed = new PowerTestbed(temporaryDirectory("proof"));
   const complaints: string[] = [];

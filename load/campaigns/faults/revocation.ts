@@ -26,17 +26,17 @@ const TROUBLES = [
 ] as const;
 type Trouble = (typeof TROUBLES)[number];
 
-/** Messages in each phase. */
+/** The number of messages in each phase. */
 const MESSAGES = 10;
 const TIMEOUT_MS = 60_000;
 const RETRY_MS = 100;
-/** A message that must not come would arrive within this time. */
+/** How long to wait for a message that must not be delivered. */
 const QUIET_MS = 500;
 const BULK_MESSAGE_BYTES = 200 * 1024;
 
 /** One user's connections to one topic: MQTT 3.1.1 and 5.0 with persistent sessions, and an SSE stream. */
 class Reader {
-  /** The payloads that have arrived on each of the three. */
+  /** The payloads that have arrived on each of the three connections. */
   readonly got = { 4: new Set<string>(), 5: new Set<string>(), stream: new Set<string>() };
   readonly #account: Account;
   readonly #topic: string;
@@ -59,7 +59,7 @@ class Reader {
     for (const [level, client] of this.#clients) await client.subscribe([this.#topic], level === 4 ? 1 : 2);
   }
 
-  /** Opens those of its connections that are closed. Rejects if one is refused; the stream is tried last. */
+  /** Reopens the connections that are closed, the event stream last. Rejects if any is refused. */
   async connect({ mqtt, http }: ClusterNode): Promise<void> {
     const login = this.#account;
     for (const level of [4, 5] as const) {
@@ -83,7 +83,7 @@ class Reader {
     this.#stream ??= await openSse(http, path, this.#lastId, handlers, { authorization: basic(login) });
   }
 
-  /** For each connection, how many of its payloads have this word. */
+  /** Returns, for each connection, the number of received payloads that contain this word. */
   counts(word: string): (readonly [name: string, read: () => number])[] {
     return Object.entries(this.got).map(([kind, payloads]) => [
       `${this.#account.name} (${kind === "stream" ? kind : `MQTT level ${kind}`})`,
@@ -110,7 +110,7 @@ class RevocationCourse extends Campaign {
     this.#random = random;
   }
 
-  /** Repeats a request at the members that run until it succeeds, through an election too. */
+  /** Retries a request at the running members until it succeeds, even during an election. */
   async #insist(what: string, ask: (member: ClusterNode) => Promise<unknown>): Promise<void> {
     let last: unknown;
     const succeeds = async (): Promise<boolean> => {
@@ -144,7 +144,7 @@ class RevocationCourse extends Campaign {
     });
   }
 
-  /** Resolves with the function that ends the trouble. */
+  /** Injects a fault at the edge, and resolves with the function that heals it. */
   async #begin(trouble: Trouble, edge: ClusterNode): Promise<() => Promise<void>> {
     const { nodes } = this.#cluster;
     const member = this.#cluster.node(edge.memberId);
@@ -169,7 +169,7 @@ class RevocationCourse extends Campaign {
     };
   }
 
-  /** Waits until the reader has all messages of a phase. It connects again where the edge has closed a connection. */
+  /** Waits until the reader has all messages of a phase. The reader reopens any connection that the edge has closed. */
   async #hasAll(reader: Reader, phase: string, edge: ClusterNode): Promise<void> {
     const behind = (): string[] =>
       reader.counts(phase).flatMap(([name, read]) => (read() < MESSAGES ? [`${name} has ${read()}`] : []));
@@ -187,9 +187,9 @@ class RevocationCourse extends Campaign {
     const edge = pick(edges, this.#random);
     const topic = `secrets/${name}`;
     const grant = { to: name, rights: ["read"], filter: topic };
-    // Through the edge, which has then applied the grant.
+    // Send the grant through the edge, so that the edge has applied it when the response arrives.
     await this.#insist("the grant", () => post(edge.http, "/access/grants", grant, this.#root.account));
-    // The witness keeps its permission, and shows that the later messages did reach this edge.
+    // A second reader (the witness) keeps its permission. It shows that the later messages did reach this edge.
     const [revoked, witness] = [new Reader(account, topic), new Reader(this.#root.account, topic)];
     for (const reader of [revoked, witness]) await this.#insist("subscribing", () => reader.subscribe(edge));
     await this.#publish(topic, "before");
@@ -220,7 +220,7 @@ class RevocationCourse extends Campaign {
   }
 }
 
-/** Each round tries every trouble. */
+/** Runs the revocation scenario. Each round tries every kind of fault. */
 export async function runRevocation(conditions: Conditions): Promise<ScenarioReport> {
   const cluster = await Cluster.start({
     size: 3,

@@ -7,7 +7,7 @@ import { isSuccess, settleSingle, tryPublish } from "../harness/publishers.js";
 import { type Conditions, runCourse, type ScenarioReport } from "../harness/scenario.js";
 import { LOAD_TOPICS, type Trial } from "../harness/trial.js";
 
-/** Acknowledged publishes between two restarts. */
+/** The number of acknowledged publishes between two restarts. */
 const BETWEEN_ACKNOWLEDGED = 200;
 const RETRIERS = 3;
 const RETRIER_PAUSE_MS = 10;
@@ -37,7 +37,7 @@ export function runRolling(conditions: Conditions): Promise<ScenarioReport> {
   });
 }
 
-/** Resolves with the number of retries. */
+/** Publishes a message, and retries once at another node if that fails. Resolves with the number of retries. */
 async function publishWithOneRetry(
   { cluster, history, report }: Trial,
   name: string,

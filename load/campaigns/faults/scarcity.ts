@@ -42,7 +42,7 @@ export async function proveFewFiles(): Promise<readonly string[]> {
   return child.tail === "EMFILE" ? [] : [`opening ${FILES_MAX} files gives ${child.tail}, not EMFILE`];
 }
 
-/** Clients use up a node's connections. It has to keep serving the open ones, and accept new ones afterwards. */
+/** Clients use up a node's file descriptors. The node must keep serving the open connections, and accept new connections afterwards. */
 export function runFewFiles(conditions: Conditions): Promise<ScenarioReport> {
   return runCourse(conditions, async (course) => {
     const { trial, cluster } = course;

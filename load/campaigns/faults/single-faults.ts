@@ -45,7 +45,7 @@ export const PARTITION_ONE_WAY: Fault = {
   inject: cutOff((round) => (round % 2 === 1 ? "speaking" : "hearing")),
 };
 
-/** `round` counts from 1. Resolves with the line for the log. */
+/** Runs one round with the fault, and resolves with a line for the log. `round` counts from 1. */
 export async function faultRound(fault: Fault, course: Course, round: number): Promise<string> {
   const { trial, cluster, conditions } = course;
   const victim = await fault.victim(cluster);

@@ -1,6 +1,7 @@
 /**
- * Subscribers stop reading while snapshots and retention continue. If one has a persistent session, all get every message in the
- * end. Otherwise each gets the remaining messages in order, and a gap event for the removed ones.
+ * Subscribers stop reading while snapshots and retention continue. If any subscriber has a persistent session, all of
+ * them must eventually get every message. Otherwise each must get the remaining messages in order, and a gap event for
+ * the removed messages.
  */
 
 import { askJson, withJson } from "../../lib/ask-cluster.js";

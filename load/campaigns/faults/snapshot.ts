@@ -19,13 +19,13 @@ const MEASURE_MS = 15_000;
 const PUBLISHES_PER_SECOND = 200;
 const CATCH_UP_TIMEOUT_MS = 300_000;
 const FLAGS = ["--retention-bytes", "4GiB", "--snapshot-log-bytes", "128MiB"];
-/** The target for the leader's p99 latency during the catch-up, as a multiple of that before. */
+/** The leader's p99 latency during the catch-up should be at most this multiple of its latency before. */
 const P99_RATIO_MAX = 2;
 
 export function runSnapshot(conditions: Conditions, bulkBytes: number): Promise<ScenarioReport> {
   return runCourse(conditions, (course) => runRound(course, bulkBytes), {
     flags: FLAGS,
-    // Latencies are measured here, and nothing else.
+    // Leave out the persistent sessions, because this scenario measures latency.
     withSessions: false,
   });
 }
@@ -63,7 +63,7 @@ async function runRound(course: Course, bulkBytes: number): Promise<string> {
   return `node ${victim.id} caught up in ${(caughtUpMs / 1000).toFixed(1)} s, p99 ${ratio.toFixed(2)} times`;
 }
 
-/** Starts the node; resolves when it has applied all that was committed at one moment after its start. */
+/** Starts the node, and resolves when it has caught up with a commit index from after its start. */
 async function catchUp(
   { trial, cluster, conditions }: Course,
   victim: ClusterNode,
@@ -84,7 +84,7 @@ async function catchUp(
   }
 }
 
-/** Latencies of a paced publisher at this node until `end` resolves. */
+/** Publishes to this node at a steady rate until `end` resolves, and returns the latencies. */
 async function measure(
   node: ClusterNode,
   history: History,
@@ -108,7 +108,7 @@ function snapshotIndex({ place: { dataDir } }: ClusterNode): number {
   return Math.max(0, ...indexes);
 }
 
-/** Whether the node said that it took this snapshot itself. */
+/** Returns whether the node's log shows that it took this snapshot itself, rather than receiving it from the leader. */
 function tookItself({ place: { logFile } }: ClusterNode, index: number): boolean {
   const taken = readFileSync(logFile, "utf8").split("\n");
   return taken.some((line) => line.includes(`"index":${index},`) && line.includes("snapshot taken"));

@@ -1,9 +1,9 @@
-/** A loopback testbed that wraps each node in a launcher, to change its clock, its disk or its limits. */
+/** A test environment on loopback that starts each node through a wrapper command, to change its clock, its disk or its limits. */
 import { Child } from "../../lib/children.js";
 import { findProgram } from "../../lib/paths.js";
 import { LoopbackTestbed, type Place } from "../../lib/testbed.js";
 
-/** Returns the changes to a node's place. */
+/** Returns the changes to a node's `Place`, which has its addresses, files and launch command. */
 export type Equipment = (id: number, place: Place) => Promise<Partial<Place>>;
 
 export class ToolTestbed extends LoopbackTestbed {

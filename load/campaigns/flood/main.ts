@@ -50,7 +50,7 @@ async function flood(node: Server, topics: number, readings: number): Promise<st
   return `${readings} readings acknowledged`;
 }
 
-/** The newest file stays uncompressed. It is under a quarter of a large store, but may be most of a small one. */
+/** Waits until the store is compressed. The newest file never is; it is under a quarter of a large store, but may be most of a small store. */
 async function awaitPacking({ http }: Server, dataDir: string): Promise<string> {
   const folder = join(dataDir, "groups/0/messages");
   const newest = readdirSync(folder)
@@ -68,7 +68,7 @@ async function awaitPacking({ http }: Server, dataDir: string): Promise<string> 
   return `${Math.round(packed)} of ${Math.round(stored)} MiB packed`;
 }
 
-/** Each series has to count every reading of its topic. */
+/** Queries time series, and checks that each counts every reading of its topic. */
 async function askSeries({ http }: Server, topics: number, readings: number): Promise<string> {
   await inParallel(SERIES, 8, async (nth) => {
     const device = Math.floor((nth * topics) / SERIES);

@@ -14,7 +14,7 @@ import { Campaign, PATIENCE_MS, runCases, until } from "../harness/campaign.js";
 import { MemoryGroups } from "../harness/memory-groups.js";
 import { MixedLoad } from "./mixed-load.js";
 
-/** The round that reaches `--streams` streams and `BATCHES` concurrent batches at one member. It always runs. */
+/** The round in which one member gets `--streams` streams and `BATCHES` concurrent batches. The campaign always reaches this round. */
 const FULL_ROUND = 2;
 const ROUNDS_MAX = 6;
 const BATCHES = 40;
@@ -38,7 +38,7 @@ class LimitedTestbed extends LoopbackTestbed {
   }
 }
 
-/** The member with the streams and batches, one with only pictures and imports, and the one that catches up. */
+/** The members' roles: `busy` gets the streams and batches, `other` gets only pictures and imports, and the third catches up. */
 type Roles = Readonly<Record<"busy" | "other" | "lagging", ClusterNode>>;
 
 async function runRound(

@@ -1,4 +1,4 @@
-/** Twenty topics of large messages that share their files, with a record of each acknowledged message. */
+/** Publishes large messages to twenty topics that share segment files, and records each acknowledged message. */
 
 import type { ClusterNode } from "../../lib/cluster-node.js";
 import { JSON_BODY } from "../../lib/consumer-api.js";
@@ -19,15 +19,15 @@ function payloadOf(serial: number): string {
 }
 
 export class Bulk {
-  /** The serials of the acknowledged messages, by topic. */
+  /** The sequence numbers of the acknowledged messages, by topic. */
   readonly #kept = new Map<string, number[]>(TOPICS.map((topic) => [topic, []]));
-  /** Serials whose outcome a busy cluster did not know. */
+  /** The sequence numbers of the publishes whose outcome is unknown because the cluster was busy. */
   readonly #unknown = new Set<number>();
   #serial = 0;
   acknowledgedBytes = 0;
   refusals = 0;
 
-  /** False for `disk_full` and for a cluster that is busy; any other failure rejects. */
+  /** Publishes one message. Resolves with false if the disk is full or the cluster is busy, and rejects for any other failure. */
   async publish(node: ClusterNode, topic: string): Promise<boolean> {
     this.#serial += 1;
     const serial = this.#serial;

@@ -1,4 +1,4 @@
-/** `npm run campaign full-disk -- [--only CASES] [--mib 300]`: nodes with default settings on small disks. Needs root. */
+/** `npm run campaign full-disk -- [--only CASES] [--mib 300]` runs nodes with default settings on small disks. It needs root. */
 
 import { statfsSync } from "node:fs";
 import type { ClusterNode } from "../../lib/cluster-node.js";
@@ -23,12 +23,12 @@ interface Case {
   readonly leader: number;
   /** Another program takes the last byte of node 1's disk, while the node runs or while it is down. */
   readonly filler?: "running" | "down";
-  /** Instead of 19 deletions after restarts, the retention of 12 topics is lowered while the node runs. */
+  /** Whether space is freed by lowering the retention of 12 topics on the running node, instead of by deleting 19 topics after restarts. */
   readonly byRetention?: boolean;
 }
 
 const PATIENCE_MS = 180_000;
-/** A busy machine may raise other alerts. */
+/** Matches the alerts about disk space. Other alerts are ignored, because a busy machine may raise them. */
 const ROOM_ALERT = /^Jangada(DiskLow|DiskFull|MemberPaused)$/;
 const POLL_MS = 200;
 const MIB = 1024 * 1024;
@@ -41,7 +41,7 @@ class Round {
   readonly #full: readonly ClusterNode[];
   /** The nodes that clients use. */
   readonly #serving: readonly ClusterNode[];
-  /** The others are a majority, so the full member pauses. */
+  /** Whether the member with the full disk pauses. It does so if the other members form a majority. */
   readonly #pauses: boolean;
 
   constructor(course: Course, given: Case, prometheus: Prometheus | null) {
@@ -65,7 +65,7 @@ class Round {
     if (filler === "down") await cluster.node(1).kill();
     if (filler !== undefined) await testbed.fill(1);
     if (filler === "down") await cluster.node(1).start();
-    // The reserve and the log may give back enough for more publishes.
+    // Fill the disk again, because the node may have freed space by deleting its reserve file and compacting its log.
     if (filler !== undefined) await this.#bulk.fill(this.#serving, diskBytes);
     const { acknowledgedBytes, refusals } = this.#bulk;
     if (this.#pauses && refusals > 0) throw new Error(`members with room refused ${refusals} publishes`);
@@ -77,7 +77,7 @@ class Round {
     await Promise.all(this.#full.map((node) => node.start()));
     await Promise.all(this.#full.map((node) => node.kill()));
     await Promise.all(this.#full.map((node) => node.start()));
-    // A start forgets that the disk was below its lower bound.
+    // Fill the disk again, because a restarted node has forgotten that its disk was full, and may accept a few more publishes.
     if (!this.#pauses) await this.#bulk.fill(this.#serving, Number.POSITIVE_INFINITY);
     await this.#isFull("restarted after SIGTERM and after SIGKILL");
   }
@@ -94,7 +94,7 @@ class Round {
     return `every node has all ${counts[0]} large messages of the remaining topics`;
   }
 
-  /** Of several small disks, one may stay just short of full when the group begins to refuse. */
+  /** Checks that a full disk is reported. With several small disks, the cluster may refuse publishes before all of them are full. */
   async #isFull(what: string): Promise<void> {
     const [status, text] = this.#pauses ? [503, "disk is full"] : [200, '"state":"full"'];
     let found = this.#course.cluster.node(1);
@@ -138,7 +138,7 @@ class Round {
   }
 }
 
-/** The usual publishers and event streams of a course run beside the large messages, and are checked at the end. */
+/** Runs one case. The usual publishers and event streams run beside the large messages, and are checked at the end. */
 async function runCase(
   given: Case,
   diskMib: number,

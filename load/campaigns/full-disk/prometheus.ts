@@ -13,7 +13,7 @@ interface Alerts {
 }
 
 export interface Prometheus {
-  /** The names of the alerts that fire for a node; `null` while Prometheus does not answer. */
+  /** Returns the names of the alerts that fire for a node, or `null` if Prometheus does not respond. */
   firing(node: ClusterNode): Promise<readonly string[] | null>;
   stop(): Promise<unknown>;
 }

@@ -1,6 +1,7 @@
 /**
- * `npm run campaign greedy -- [--only TRIES] [--memory-mib 512] [--disk-mib 300] [--old PATH]`: one user tries each kind of command at its
- * largest effect (tries.ts) on three members. No member may end, another user has to be served, and all have to start after `kill -9`.
+ * `npm run campaign greedy -- [--only TRIES] [--memory-mib 512] [--disk-mib 300] [--old PATH]` lets one user send the
+ * most expensive form of each command (tries.ts) to three members. No member may crash, a second user must still be
+ * served, and all members must restart after `kill -9`.
  */
 
 import { readFileSync } from "node:fs";
@@ -82,9 +83,9 @@ async function runTry(
   const testbed = new ConfinedTestbed(directory, confines);
   const flags = [
     ...["--login-url", loginUrl],
-    // The default is larger than the disk.
+    // Lower the retention limit, because the default is larger than the disk.
     ...["--retention-bytes", "130MiB"],
-    // The load shares the processors with the nodes.
+    // Use long timeouts, because the load generator shares the processors with the nodes.
     ...["--election-timeout", "4s", "--login-timeout", "20s"],
   ];
   await campaign.step(async () => {

@@ -1,11 +1,11 @@
-/** A modest user beside the greedy one. Nothing may refuse it. */
+/** A user with a light load, who runs beside the greedy user. The cluster must never refuse this user's requests. */
 import type { Cluster } from "../../lib/cluster.js";
 import { delay, waitUntil } from "../../lib/support.js";
 import type { Report } from "../harness/campaign.js";
 import { User } from "./user.js";
 
 const PAUSE_MS = 200;
-/** Also on a busy machine. */
+/** The timeout for this user's requests, which is long enough for a busy machine. */
 export const PATIENCE_MS = 90_000;
 const ACKNOWLEDGED_WITHIN_MS = 30_000;
 
@@ -19,14 +19,14 @@ export class Neighbour {
     this.user = new User(cluster, "ana");
   }
 
-  /** Asks until `isOver`, and reports each kind of refusal once. */
+  /** Sends requests until `isOver` returns true, and reports each kind of refusal once. */
   async watch(isOver: () => boolean, report: Report): Promise<void> {
     const seen = new Set<string>();
     while (!isOver()) {
       const { length } = this.#cluster.running;
       const failures = await this.#round();
       await delay(PAUSE_MS);
-      // A try may kill a node. One that ends by itself is found afterwards.
+      // Ignore failures while a node is down, because some scenarios kill a node. A node that crashes by itself is detected later.
       if (this.#cluster.running.length < length) continue;
       for (const failure of failures.filter((it) => !seen.has(it))) {
         seen.add(failure);
@@ -35,7 +35,7 @@ export class Neighbour {
     }
   }
 
-  /** Rejects unless all its requests succeed in time. */
+  /** Waits until all of this user's requests succeed. Rejects after a timeout. */
   async untilServed(when: string): Promise<void> {
     let failures: readonly string[] = [];
     const isServed = async (): Promise<boolean> => {
@@ -59,7 +59,7 @@ export class Neighbour {
     return answers.flatMap(({ code, body }, at) => (code === "ok" ? [] : `${names[at]} got ${code} ${body}`));
   }
 
-  /** Twice, because a saturated node stops reading a connection after a publish. */
+  /** Publishes twice over MQTT. An overloaded node stops reading a connection after a publish, which only a second publish reveals. */
   async #overMqtt(): Promise<{ readonly code: string; readonly body: string }> {
     const reasons: number[] = [];
     const onDone = (_: unknown, reason: number): void => void reasons.push(reason);

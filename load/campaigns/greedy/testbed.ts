@@ -1,4 +1,4 @@
-/** Each node in a memory group, with a small disk in a loop file: a file system in memory would count against the group. */
+/** Runs each node in a memory cgroup, with a small disk on a loop device. A tmpfs disk would count against the node's memory limit. */
 
 import { mkdirSync, mkdtempSync, truncateSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
@@ -13,11 +13,11 @@ const MIB = 1024 * 1024;
 export interface Confines {
   readonly memoryMib: number;
   readonly diskMib: number;
-  /** See `Place.program`. */
+  /** The built file that the nodes run. The default is this checkout's build. */
   readonly program: string | undefined;
 }
 
-/** The missing requirement, or `null`. */
+/** Returns what this machine lacks for limiting a node's memory and disk, or `null` if it lacks nothing. */
 export function confinesUnavailable(): string | null {
   if (!hasMemoryGroups()) return "memory groups (v1) and loop files need root on Linux";
   const missing = missingPrograms("mkfs.ext4", "mount", "umount");
@@ -25,7 +25,7 @@ export function confinesUnavailable(): string | null {
 }
 
 export class ConfinedTestbed extends LoopbackTestbed {
-  /** Apart from the logs, which are kept after a violation. */
+  /** The directory of the disk images. It is separate from the logs, which are kept after a violation. */
   readonly #directory = mkdtempSync(join(tmpdir(), "jangada-disks-"));
   readonly #confines: Confines;
   readonly groups = new MemoryGroups();
@@ -57,7 +57,7 @@ export class ConfinedTestbed extends LoopbackTestbed {
     };
   }
 
-  /** The nodes must have ended. */
+  /** Removes the disks and the cgroups. Call this only after the nodes have exited. */
   override async close(): Promise<void> {
     await this.groups.close();
     for (const complaint of await this.#undo.run()) console.error(complaint);

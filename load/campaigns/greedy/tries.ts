@@ -1,4 +1,4 @@
-/** What one user can do with each kind of command, at its largest effect. */
+/** The scenarios in which one user sends the most expensive form of each kind of command. */
 import { loginHeader } from "../../lib/accounts.js";
 import type { Cluster } from "../../lib/cluster.js";
 import { BATCH_BODY, JSON_BODY, type Pulled } from "../../lib/consumer-api.js";
@@ -12,14 +12,14 @@ import { PRIVILEGED, User } from "./user.js";
 
 export interface Scene {
   readonly cluster: Cluster;
-  /** It may read and write under `greedy/`. */
+  /** The user who floods the cluster. This user may read and write under `greedy/`. */
   readonly greedy: User;
-  /** Asks as the administrator, and rejects for a refusal. */
+  /** Sends a request as the administrator. Rejects if it is refused. */
   manage(method: Request[0], path: string, json?: object): Promise<void>;
 }
 
 export interface Try {
-  /** The kinds of command that it causes. */
+  /** The kinds of command that the scenario causes. */
   readonly kinds: readonly string[];
   run(scene: Scene): Promise<void>;
 }
@@ -41,7 +41,7 @@ export const OUT_OF_REACH: readonly string[] = [
   ...["change-access", "create-topic", "update-topic", "delete-topic", "set-retention", "remove-retention"],
   ...["put-consumer", "delete-consumer", "steer-job", "announce-clients", "displace-session"],
   ...["mute-alarm", "forget-topic", "erase-letters"],
-  // Webhooks and bridges, which an administrator sets up.
+  // These commands belong to webhooks and bridges, which only an administrator can set up.
   ...["claim-push", "report-push", "receive"],
 ];
 
@@ -62,13 +62,13 @@ function transaction(writeOf: (nth: number) => object): Request {
   return ["POST", "/transactions", JSON.stringify({ publish: writes }), JSON_BODY];
 }
 
-/** A member is down while the others take patches that store more than its memory and its disk hold. */
+/** While one member is down, the others accept JSON patches whose results are larger than that member's memory and disk. */
 async function missPatches({ cluster, greedy }: Scene): Promise<void> {
   await greedy.ask(...publish("greedy/document", DOCUMENT, "&retain=true"));
   const follower = await cluster.follower();
   await follower.kill();
   await inParallel(450, 4, async (nth) => {
-    // Retention frees the space again.
+    // A publish must succeed again once retention has freed the space.
     const isTaken = async (): Promise<boolean> =>
       (await greedy.ask(...patch("greedy/document", nth))).code === "ok";
     if (!(await waitUntil(isTaken, PATIENCE_MS, 200))) throw new Error("a patch was refused for too long");
@@ -96,7 +96,7 @@ async function leaveWills({ cluster, greedy }: Scene): Promise<void> {
     const client = await greedy.connect(`will-${nth}`, { will });
     if (nth % 10 === 0) client?.breakOff();
   });
-  // All wills of its clients are due at once.
+  // Connect all clients to one follower, so that all their wills become due at once when it fails.
   const follower = await cluster.follower();
   await follower.kill();
   await delay(10_000);
@@ -117,7 +117,7 @@ async function subscribeMuch({ greedy }: Scene): Promise<void> {
   });
 }
 
-/** Each shared subscription holds every message separately. */
+/** Publishes to a topic with 2,000 shared subscriptions, each of which has to track every message separately. */
 async function feedShares({ greedy }: Scene): Promise<void> {
   const member = await greedy.connect("member");
   const filters = Array.from({ length: 2_000 }, (_, nth) => `$share/s${nth}/greedy/shared`);
@@ -202,7 +202,7 @@ export const TRIES = {
   batches: {
     kinds: ["publish"],
     run({ greedy }) {
-      // Every line is stored with the property.
+      // The property is stored again with every line of the batch, which multiplies its size.
       const headers = { ...BATCH_BODY, "jangada-user-property": `p=${"x".repeat(1_600)}` };
       return greedy.flood(100, () => publish("greedy/batch", "x\n".repeat(10_000), "", headers));
     },

@@ -17,13 +17,13 @@ import {
   type StrictClient,
 } from "../harness/strict-client.js";
 
-/** A user with this name has 250 grants. */
+/** The name of a user for whom the login service returns 250 grants. */
 export const PRIVILEGED = "privileged";
-/** It may read the state of the cluster. */
+/** A user who may read the state of the cluster. */
 export const OPERATOR: Account = { name: "operator", password: "any" };
 const AT_ONCE = 48;
 
-/** It takes any password, and lets each user read and write under its name. Resolves with its address. */
+/** Starts a login service, and resolves with its address. It accepts any password, and grants each user the topics under the user's name. */
 export async function startLoginService(): Promise<string> {
   const server = createServer(async (request, response) => {
     const { user } = (await json(request).catch(() => ({}))) as { user?: string };
@@ -40,7 +40,7 @@ export async function startLoginService(): Promise<string> {
 }
 
 export class User {
-  /** How often each answer came: "ok", an error's code, or the reason for none. */
+  /** How often each result occurred: "ok", an error code, or the reason why no response came. */
   readonly answers: Map<string, number>;
   readonly #cluster: Cluster;
   readonly #login: Account;
@@ -52,7 +52,7 @@ export class User {
     this.answers = answers;
   }
 
-  /** Of the running nodes in turn. */
+  /** Returns the address of a running node, choosing the nodes in turn. */
   address(port: "http" | "mqtt"): Address {
     const { running, nodes } = this.#cluster;
     this.#turn += 1;
@@ -80,7 +80,10 @@ export class User {
     return inParallel(count, atOnce, async (nth) => void (await this.ask(...requestOf(nth))));
   }
 
-  /** Much of a flood is refused for the moment, so as many requests follow at a pace that reaches the lasting limits. */
+  /**
+   * Floods the cluster, and then sends as many requests more slowly. A flood mostly hits temporary limits, and the slow
+   * requests reach the quotas.
+   */
   async fill(count: number, requestOf: (nth: number) => Request): Promise<void> {
     await this.flood(count, requestOf);
     await this.flood(count, (nth) => requestOf(count + nth), 3);

@@ -32,7 +32,7 @@ export interface Violation {
 export type Report = (kind: ViolationKind, detail: string) => void;
 export type Log = (line: string) => void;
 
-/** The default timeout. It exceeds a fault plus the longest back-off after it, even on a busy machine. */
+/** The default timeout. It is longer than a fault plus the longest retry delay after it, even on a busy machine. */
 export const PATIENCE_MS = 120_000;
 const POLL_MS = 100;
 const VIOLATIONS_SHOWN = 20;
@@ -56,7 +56,7 @@ export class Campaign {
     for (const { kind, detail } of found) this.report(kind, `${when}: ${detail}`);
   }
 
-  /** Never rejects: a step that throws is a violation. Steps after a violation are skipped, so the files stay as they are. */
+  /** Runs a step, and records an exception as a violation. Steps after a violation are skipped, so that the files can be inspected. */
   async step(run: () => Promise<void>): Promise<void> {
     if (this.violations.length > 0) return;
     try {
@@ -66,7 +66,7 @@ export class Campaign {
     }
   }
 
-  /** One step for each round, numbered from 1. A round resolves with its line for the log. */
+  /** Runs the rounds, numbered from 1. Each round resolves with a line for the log. */
   async run(rounds: number, round: (number: number) => Promise<string>): Promise<void> {
     for (let number = 1; number <= rounds; number++) {
       await this.step(async () => {

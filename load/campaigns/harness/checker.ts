@@ -1,4 +1,4 @@
-/** Compares a node's stored messages and its event streams with the history. Pure, and linear in the number of messages. */
+/** Compares a node's stored messages and event streams with the recorded publishes. It does no I/O, and takes linear time. */
 
 import type { Violation } from "./campaign.js";
 import { type History, parseKey } from "./history.js";
@@ -7,7 +7,7 @@ import { type History, parseKey } from "./history.js";
 export interface Stored {
   readonly id: string;
   readonly offset: number;
-  /** The key in its payload. */
+  /** The unique key of the publish, taken from the payload. */
   readonly key: string;
 }
 
@@ -18,12 +18,12 @@ export interface Seen {
   readonly key: string;
 }
 
-/** Messages of each topic, in the order in which the node gives them. */
+/** The stored messages of each topic, in the order in which the node returns them. */
 export type StoredTopics = ReadonlyMap<string, readonly Stored[]>;
 
 /**
- * Checks that a publisher's messages keep their order on one connection. Across connections, only acknowledged messages must,
- * because a node may commit an unacknowledged one at any later time.
+ * Checks that a publisher's messages keep their order on one connection. Across connections, only acknowledged messages
+ * must stay in order, because a node may commit an unacknowledged message at any later time.
  */
 export class PublisherOrder {
   readonly #history: History;
@@ -199,7 +199,7 @@ export function checkStream(
   return found;
 }
 
-/** Checks that a live stream, which lasted through the crashes, has the same sequence as a replay of its filter. */
+/** Checks that a stream that was read live, through the crashes, has the same order as a later replay with the same filter. */
 export function checkSameOrder(name: string, live: readonly Seen[], replayed: readonly Seen[]): Violation[] {
   const at = live.findIndex((event, index) => event.id !== replayed[index]?.id);
   if (at < 0 && live.length === replayed.length) return [];

@@ -18,11 +18,11 @@ export interface CrewOptions {
   readonly cluster: Cluster;
   readonly random: () => number;
   readonly report: Report;
-  /** The interval at which a publisher fills its window. */
+  /** The interval at which a publisher sends new messages, up to its limit of unacknowledged publishes. */
   readonly pauseMs: number;
   /** The maximum number of unacknowledged publishes of one MQTT publisher. */
   readonly window: number;
-  /** Multiplies the time that a moving client stays at a node. */
+  /** Returns the factor by which a client stays longer at a node before it moves. */
   readonly stretch?: () => number;
   /** The user of the MQTT clients. */
   readonly login?: Account;
@@ -101,7 +101,7 @@ export class Crew {
     await this.move(first, second, true);
   }
 
-  /** The clients move at once if `now`, and otherwise when their connection breaks. */
+  /** Moves the clients to these nodes: at once if `now` is true, and otherwise when their connections break. */
   async move(subscribersTo: ClusterNode, publishersTo: ClusterNode, now: boolean): Promise<void> {
     this.#httpNode = publishersTo;
     await Promise.all([

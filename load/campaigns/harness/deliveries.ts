@@ -1,4 +1,4 @@
-/** The checks that run as messages arrive, for subscribers that have no event ids or receive too much to keep. Pure. */
+/** Checks messages as they arrive, for subscribers that have no event ids or receive too much to keep. It does no I/O. */
 
 import type { Report } from "./campaign.js";
 import { PublisherOrder } from "./checker.js";
@@ -7,14 +7,14 @@ import type { History } from "./history.js";
 /** Checks one MQTT session against the history: no loss, no duplicate if both ends use QoS 2, and each publisher's order. */
 export class Audit {
   readonly name: string;
-  /** Duplicates that QoS 1 allows. */
+  /** The number of duplicates, which QoS 1 allows. */
   again = 0;
   readonly #history: History;
   readonly #qos: 1 | 2;
   readonly #report: Report;
   readonly #seen = new Set<string>();
   readonly #order: PublisherOrder;
-  /** The number of acknowledged messages already found. */
+  /** The number of acknowledged messages that are already known to have arrived. */
   #settled = 0;
 
   constructor(history: History, name: string, qos: 1 | 2, report: Report) {
@@ -25,7 +25,7 @@ export class Audit {
     this.#report = (kind, detail) => report(kind, `${name}: ${detail}`);
   }
 
-  /** Duplicates are not counted. */
+  /** The number of messages delivered, without duplicates. */
   get delivered(): number {
     return this.#seen.size;
   }
@@ -56,7 +56,7 @@ export class Audit {
   }
 }
 
-/** Checks in constant memory that a subscriber gets one publisher's numbers in sequence, and skips only after a gap event. */
+/** Checks, in constant memory, that a subscriber gets one publisher's numbers in order. Numbers may be missing only after a gap event. */
 export class Numbering {
   readonly name: string;
   last: number;

@@ -13,7 +13,7 @@ export type Role = "leader" | "follower";
 
 /** After this much silence, the cluster has dropped an edge: its member waits 5 s, and the leader at most 6.5 s more. */
 export const GIVEN_UP_MS = 13_000;
-/** An edge that is silent no longer than this keeps its clients. */
+/** An edge keeps its clients if it is silent for at most this long. */
 export const FORGIVEN_MS = 3_000;
 const WORKERS = 2;
 export const WORKER_FLAGS = ["--workers", String(WORKERS)];
@@ -21,7 +21,7 @@ export const WORKER_FLAGS = ["--workers", String(WORKERS)];
 const TIMEOUT_MS = 60_000;
 const POLL_MS = 100;
 
-/** Rounds count from 1. */
+/** Returns the role of the member to target in a round. Rounds count from 1. */
 export const roleIn = (round: number): Role => (round % 2 === 1 ? "leader" : "follower");
 
 export async function waitUntilReady(nodes: readonly ClusterNode[]): Promise<void> {
@@ -29,7 +29,7 @@ export async function waitUntilReady(nodes: readonly ClusterNode[]): Promise<voi
     await until(`node ${id} is ready`, () => isReady(`http://${http.host}:${http.port}`), TIMEOUT_MS);
 }
 
-/** The member that feeds the edge. The leadership is moved until that member has the role. */
+/** Returns the member that feeds the edge, after moving the leadership so that this member has the given role. */
 export async function memberAs(role: Role, cluster: Cluster, edge: ClusterNode): Promise<ClusterNode> {
   const hasRole = async (): Promise<boolean> => {
     await waitUntilReady([edge]);
@@ -43,7 +43,7 @@ export async function memberAs(role: Role, cluster: Cluster, edge: ClusterNode):
   throw new Error(`node ${edge.memberId}, which feeds edge ${edge.id}, did not become a ${role}`);
 }
 
-/** Rejects unless another member than `former` feeds the edge in time. */
+/** Waits until the edge has switched from `former` to another member. Rejects after a timeout. */
 export async function waitForOtherMember(edge: ClusterNode, former: ClusterNode): Promise<void> {
   if (await waitUntil(() => edge.memberId !== former.id, TIMEOUT_MS)) return;
   throw new Error(`edge ${edge.id} did not leave node ${former.id} for ${TIMEOUT_MS} ms`);
@@ -55,7 +55,7 @@ export function countInLogs(nodes: readonly ClusterNode[], text: string): number
   return logs.join("").split(text).length - 1;
 }
 
-/** The nodes of a new cluster may be ready before their workers, and take clients in their own process until then. */
+/** Waits until all workers have started. Until then, a node serves clients in its own process. */
 export async function waitForWorkers(cluster: Cluster): Promise<void> {
   for (const { id, http } of cluster.nodes) {
     const hasAll = async (): Promise<boolean> => {
@@ -75,8 +75,9 @@ export async function workersOf(node: ClusterNode): Promise<number[]> {
 }
 
 /**
- * Kills workers, and returns a function that waits until their successors serve. A round must wait for that, because a node without
- * any worker takes new clients in its own process, where the next kill would miss them.
+ * Kills workers, and returns a function that waits until their replacements serve. A round must wait for that.
+ * Otherwise the node would serve new clients in its own process, and the next kill of its workers would not affect
+ * them.
  */
 export function killWorkers(node: ClusterNode, pids: readonly number[]): () => Promise<void> {
   const started = (): number => countInLogs([node], "a worker has started");

@@ -1,4 +1,4 @@
-/** Event streams that outlive their node: after a break they reopen with their last event id. */
+/** Event streams that survive the loss of their node, by reconnecting with their last event id. */
 
 import type { EventSourceMessage } from "eventsource-parser";
 import { topicPath } from "../../lib/http-client.js";
@@ -16,18 +16,18 @@ export interface ResumeOptions {
   /** The node for the next attempt, given the number of failed attempts so far. */
   readonly addressAt: (failures: number) => Address | undefined;
   readonly onEvent: (event: EventSourceMessage) => void;
-  /** Called with each connection. Closing that makes the stream reconnect. */
+  /** Called with each new connection. Closing the connection makes the stream reconnect. */
   readonly onOpen?: (connection: SseStream) => void;
-  /** Called when a node that is ready refuses to resume. */
+  /** Called when a node that is ready refuses to resume the stream. */
   readonly onRefused?: (detail: string) => void;
 }
 
 export class ResumingStream {
   #connection: SseStream | undefined;
   stopped = false;
-  /** The address that it is connected to, or `undefined` between two connections. */
+  /** The address that the stream is connected to, or `undefined` between two connections. */
   address: Address | undefined;
-  /** The number of connections that it has opened. */
+  /** The number of connections that the stream has opened. */
   opened = 0;
   readonly #options: ResumeOptions;
   #lastId: string | null = null;
@@ -75,7 +75,7 @@ export class ResumingStream {
 /** A subscriber that keeps every event for the checker. A gap event or a refusal to resume is a violation. */
 export class Follower {
   readonly name: string;
-  /** Null for a filter, whose events are envelopes. */
+  /** The stream's topic. It is null for a stream with a wildcard filter, whose events each name their own topic. */
   readonly topic: string | null;
   readonly seen: Seen[] = [];
   readonly stream: ResumingStream;

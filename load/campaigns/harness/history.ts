@@ -4,19 +4,19 @@ export type Outcome = "unknown" | "ok" | "refused";
 
 /** One message that a publisher tried to send. */
 export interface Attempt {
-  /** Unique in the whole campaign; it is in the payload. */
+  /** A key that is unique in the whole campaign. The payload contains it. */
   readonly key: string;
   readonly publisher: string;
-  /** Rises with each attempt of this publisher, over all topics. */
+  /** The number of this attempt among the publisher's attempts on all topics. */
   readonly sequence: number;
-  /** Rises with each connection of the publisher. */
+  /** The number of the publisher's connection on which the message was sent. */
   readonly session: number;
   readonly topic: string;
   /** Identifies the NDJSON request, whose messages are committed together or not at all. */
   readonly batch: string | null;
   readonly qos: 1 | 2;
   outcome: Outcome;
-  /** From an HTTP acknowledgement; a PUBACK has neither id nor offset. */
+  /** The event id from the HTTP acknowledgement. It is null for MQTT, because a PUBACK has no id or offset. */
   ackId: string | null;
   ackOffset: number | null;
 }
@@ -25,7 +25,7 @@ export function keyOf(publisher: string, sequence: number): string {
   return `${publisher}:${sequence}`;
 }
 
-/** The two parts of a key; null for text that is not one. */
+/** Splits a key into its publisher and its sequence number. Returns null if the text is not a key. */
 export function parseKey(key: string): { readonly publisher: string; readonly sequence: number } | null {
   const colon = key.lastIndexOf(":");
   const sequence = Number(key.slice(colon + 1));
@@ -38,7 +38,7 @@ export function payloadOf(key: string, sequence: number): string {
   return JSON.stringify({ key, pad: "x".repeat(20 + (sequence % 97)) });
 }
 
-/** The key in a payload, or the text itself when there is none. */
+/** Returns the key in a payload, or the whole payload if it has no key. */
 export function keyInPayload(payload: string): string {
   try {
     const { key } = JSON.parse(payload) as { key?: unknown };
@@ -57,7 +57,7 @@ export interface AttemptTraits {
 export class History {
   readonly #attempts = new Map<string, Attempt>();
   readonly #onOk: (attempt: Attempt) => void;
-  /** Keys in the order of their acknowledgements. */
+  /** The keys of the acknowledged messages, in the order of their acknowledgements. */
   readonly #acknowledged: string[] = [];
   #refused = 0;
 
@@ -94,13 +94,13 @@ export class History {
     this.#onOk(attempt);
   }
 
-  /** A refused message must not be stored. */
+  /** Records that a publish was refused. Its message must then never be stored. */
   refused(attempt: Attempt): void {
     attempt.outcome = "refused";
     this.#refused += 1;
   }
 
-  /** After a restore: the messages that were acknowledged after the first `count` may or may not be there. */
+  /** Marks the messages that were acknowledged after the first `count` as optional, because a restore may have lost them. */
   forgetAcknowledgedAfter(count: number): void {
     for (const key of this.#acknowledged.splice(count)) {
       const attempt = this.#attempts.get(key);

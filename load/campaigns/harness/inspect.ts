@@ -1,4 +1,4 @@
-/** With the load stopped: reads the nodes, waits for the subscribers to catch up, and hands both to the checker. */
+/** Reads the nodes after the load has stopped, waits for the subscribers to catch up, and passes the results to the checker. */
 
 import { type HistoryRecord, HttpConnection, readHistory } from "../../lib/http-client.js";
 import type { Address } from "../../lib/server.js";
@@ -17,10 +17,10 @@ import type { Audit } from "./deliveries.js";
 import { type History, keyInPayload } from "./history.js";
 
 const CATCH_UP_TIMEOUT_MS = 60_000;
-/** A duplicate arrives soon after the last message. */
+/** How long to wait for duplicates after the last message. */
 const QUIET_MS = 500;
 
-/** Extends `store` from its last record of each topic. */
+/** Reads a node's new records into `store`, continuing after the last known record of each topic. */
 export async function readStore(
   http: Address,
   topics: readonly string[],
@@ -54,7 +54,7 @@ export function checkStores(history: History, stores: ReadonlyMap<number, Stored
 
 interface Reading {
   readonly name: string;
-  /** Null for a filter that matches every topic of the store. */
+  /** The stream's topic, or null if its filter matches every stored topic. */
   readonly topic: string | null;
   readonly seen: readonly Seen[];
   readonly gaveUp?: boolean;

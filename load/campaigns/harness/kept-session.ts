@@ -15,7 +15,7 @@ export interface KeptSessionOptions {
   readonly events: Omit<ClientEvents, "onClose" | "onComplaint">;
   /** Called as an attempt to connect begins. The returned function gets the reason of its failure, or `null`. */
   readonly onAttempt?: (node: ClusterNode) => (refusal: string | null) => void;
-  /** A connection has ended, other than by `settle` or `leave`. */
+  /** Called when a connection ends, unless `settle` or `leave` ended it. */
   readonly onLost?: (node: ClusterNode) => void;
   readonly report: Report;
 }
@@ -44,17 +44,17 @@ export class KeptSession {
     this.#options = options;
   }
 
-  /** The connection, while there is one. */
+  /** The current connection, or `undefined` while the client is disconnected. */
   get client(): StrictClient | undefined {
     return this.#client?.isOpen === true ? this.#client : undefined;
   }
 
-  /** The node that it is connected to. */
+  /** The node that the client is connected to. */
   get home(): ClusterNode | undefined {
     return this.client === undefined ? undefined : this.#home;
   }
 
-  /** Sets the client's node. With `now`, it sends DISCONNECT and moves at once, and otherwise when its connection breaks. */
+  /** Moves the client to a node. With `now`, it sends DISCONNECT and moves at once. Otherwise it moves when its connection breaks. */
   async settle(node: ClusterNode, now: boolean): Promise<void> {
     this.#target = node;
     if (!now || this.home === node) return;
@@ -95,7 +95,7 @@ export class KeptSession {
     }
   }
 
-  /** Resolves when the connection has ended; with null if it was refused. */
+  /** Connects to a node. Resolves with a promise for the end of the connection, or with null if the node refused it. */
   async #connect(node: ClusterNode): Promise<Promise<void> | null> {
     const { name, level, login, events, ackDelayMs, will, report, onAttempt, onLost } = this.#options;
     const onOutcome = onAttempt?.(node);

@@ -16,7 +16,7 @@ export class MemoryGroups {
   readonly #groups: string[] = [];
   readonly #undo = new UndoList();
 
-  /** Makes a group, and returns the launcher that runs a program in it. */
+  /** Creates a cgroup, and returns the launcher command that runs a program in it. */
   add(limitMib: number): readonly string[] {
     const group = join(ROOT, `jangada-${process.pid}-${this.#groups.length}`);
     mkdirSync(group);
@@ -28,12 +28,12 @@ export class MemoryGroups {
     return afterShell(`echo $$ > ${join(group, "cgroup.procs")}`);
   }
 
-  /** The resident memory of the fullest group. It excludes the page cache, which the kernel can reclaim. */
+  /** The resident memory of the fullest cgroup. It excludes the page cache, which the kernel can reclaim. */
   get usedMib(): number {
     return Math.max(0, ...this.eachUsedMib);
   }
 
-  /** The same for each group, in the order in which they were added. */
+  /** The resident memory of each cgroup, in the order in which the cgroups were added. */
   get eachUsedMib(): number[] {
     return this.#read("memory.stat").map((text) => Number(/^rss (\d+)/m.exec(text)?.[1]) / MIB);
   }
@@ -43,7 +43,7 @@ export class MemoryGroups {
   }
 
   async close(): Promise<void> {
-    // A process that was killed a moment ago may still be in its group.
+    // Wait until the cgroup is empty, because a process that was just killed may still be in it.
     await waitUntil(() => this.#read("cgroup.procs").join("") === "", 30_000);
     for (const complaint of await this.#undo.run()) console.error(complaint);
   }

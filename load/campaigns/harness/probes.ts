@@ -17,7 +17,7 @@ export function askAt({ http }: ClusterNode): Ask {
   return (request) => askOnce(http, ...request);
 }
 
-/** A new or upgraded cluster refuses transactions until it has heard that all members know them. */
+/** Waits until the cluster accepts transactions. A new or upgraded cluster refuses them until it knows that all members support them. */
 export async function waitForTransactions({ nodes, edges }: Cluster): Promise<void> {
   for (const node of [...nodes, ...edges]) {
     const isTaken = async (): Promise<boolean> => (await askAt(node)(IDLE_TRANSACTION)).status === 201;
@@ -54,7 +54,7 @@ export function requesting(topic: string, payload: string): Request {
   return ["POST", `/topic/requests?topic=${topic}&timeout=20`, payload];
 }
 
-/** Every node and edge calls an MQTT 5 responder at the leader. */
+/** Checks that a request sent to each node and edge gets a reply from an MQTT 5 responder at the leader. */
 export async function checkRequests(cluster: Cluster, topic: string): Promise<void> {
   await withMqtt(await cluster.leader(), async (responder) => {
     responder.on("message", (_, payload, { properties: { responseTopic = "", correlationData } = {} }) =>
@@ -71,7 +71,7 @@ export async function checkRequests(cluster: Cluster, topic: string): Promise<vo
   });
 }
 
-/** Returns the requests that create an interval and a cron schedule for a topic. Each publishes its own key. */
+/** Returns the requests that create an interval schedule and a cron schedule for a topic. Each schedule publishes its own key as the payload. */
 export function scheduling(topic: string): Request[] {
   const rules = {
     every: `every=${PERIOD_MS}ms`,

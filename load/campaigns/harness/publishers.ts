@@ -1,6 +1,6 @@
 /**
  * The campaigns' publishers, over HTTP and over MQTT at QoS 1. Most send each message once, so a publish that loses its
- * connection stays "unknown" in the history. One with an Idempotency-Key is retried until it gets a response.
+ * connection stays "unknown" in the history. A publish with an Idempotency-Key is retried until it gets a response.
  */
 
 import type { ClusterNode } from "../../lib/cluster-node.js";
@@ -142,7 +142,7 @@ interface MqttLine {
   /** The unacknowledged publishes, by packet identifier. */
   readonly waiting: ReadonlyMap<number, unknown>;
   readonly client: StrictClient;
-  /** `dueMs` is handed to `onAck`. */
+  /** Publishes a message. `dueMs` is passed on to `onAck`. */
   publish(attempt: Attempt, dueMs?: number): void;
 }
 
@@ -206,7 +206,7 @@ export interface PacedPlan {
 }
 
 export interface PacedReport {
-  /** Measured from when a publish was due, so that a stall counts for every publish that it delays. */
+  /** The latencies, measured from when each publish was due. A stall therefore counts for every publish that it delays. */
   readonly latencies: LatencyHistogram;
   /** Whether the connection stayed open to the end. */
   readonly isConnected: boolean;
@@ -245,7 +245,7 @@ export async function publishDuring<Result>(
   }
 }
 
-/** Two batch publishers, and the given numbers of the other kinds. */
+/** Returns two batch publishers, plus the given numbers of HTTP and MQTT publishers. */
 export function publisherMix(http: number, mqtt: number): Publisher[] {
   const of = (count: number, make: (at: number) => Publisher): Publisher[] =>
     Array.from({ length: count }, (_, at) => make(at));
@@ -280,7 +280,7 @@ export interface KeyedPublish {
 /** A node responds to a publish within 10 s. */
 const ANSWER_TIMEOUT_MS = 12_000;
 const RETRY_MS = 50;
-/** 408: the node was paused while the request arrived. */
+/** The statuses after which a publish is retried. A 408 means that the node was paused while the request arrived. */
 const RETRIED_STATUSES: readonly number[] = [408, 429];
 
 /** Tries once, on a new connection. If there is no response, the status is 0 and the body is the reason. */
@@ -297,7 +297,7 @@ export async function tryPublish(node: ClusterNode | undefined, publish: KeyedPu
     .finally(() => connection.close());
 }
 
-/** Repeats the publish until it is acknowledged (true) or refused for good, which is a violation. */
+/** Retries a publish until it is acknowledged, and then returns true. A permanent refusal is reported as a violation. */
 export async function publishUntilAnswered(
   next: () => ClusterNode | undefined,
   publish: KeyedPublish,

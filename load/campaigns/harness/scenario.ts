@@ -14,7 +14,7 @@ export interface Conditions {
   readonly log: (line: string) => void;
   /** How long a fault lasts before it heals. */
   readonly holdMs: number;
-  /** How long stalls are still measured after a fault has healed. A returning node must not stall the others either. */
+  /** How long to keep measuring stalls after a fault has healed, because a returning node must not stall the others. */
   readonly aftermathMs: number;
   /** The pause between a response and the same publisher's next publish. */
   readonly pauseMs: number;
@@ -40,7 +40,7 @@ export interface ScenarioReport {
 /** A running scenario: its cluster, clients and figures. */
 export class Course {
   readonly trial: Trial;
-  /** Null where no sessions take part. */
+  /** The clients with persistent sessions, or null if the scenario has none. */
   readonly crew: Crew | null;
   readonly conditions: Conditions;
   readonly notes: string[] = [];
@@ -84,7 +84,7 @@ export class Course {
 
 export interface CourseOptions {
   readonly size?: number;
-  /** With edges, all clients connect to those. */
+  /** The number of edges. If there are any, all clients connect to the edges. */
   readonly edges?: number;
   readonly flags?: readonly string[];
   /** Whether clients with persistent sessions take part. The default is true. */

@@ -35,13 +35,13 @@ export class StallMeter {
     this.#byNode = new Map(nodes.map((id) => [id, new Gap(nowMs)]));
   }
 
-  /** `node` may be left out where no single node is watched. */
+  /** Records an acknowledgement. `node` may be left out if individual nodes are not being measured. */
   acknowledged(nowMs: number, node?: number): void {
     this.#overall?.mark(nowMs);
     if (node !== undefined) this.#byNode.get(node)?.mark(nowMs);
   }
 
-  /** Stops watching: the time since the last acknowledgement counts too. */
+  /** Stops measuring. The time since the last acknowledgement also counts as a stall. */
   end(nowMs: number): Stall {
     const overall = this.#overall ?? new Gap(nowMs);
     const gaps = [...this.#byNode.values()];

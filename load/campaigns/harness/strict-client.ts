@@ -22,7 +22,7 @@ export interface Outbound {
   readonly payload: string;
   readonly qos: 1 | 2;
   readonly retain: boolean;
-  /** After PUBREC the client resends PUBREL, not PUBLISH. */
+  /** Whether PUBREC has arrived. If so, the client resends PUBREL instead of PUBLISH. */
   isReceived: boolean;
 }
 
@@ -38,7 +38,7 @@ export class ClientStore {
   readonly #outbound = new Map<number, Outbound>();
   #lastId = 0;
 
-  /** In the order in which they were first sent. */
+  /** The unfinished publishes, in the order in which they were first sent. */
   get outbound(): readonly Outbound[] {
     return [...this.#outbound.values()];
   }
@@ -88,7 +88,7 @@ export interface ClientOptions {
   readonly login?: Account | undefined;
   /** The user properties of the CONNECT packet, in MQTT 5.0. */
   readonly userProperties?: Record<string, string>;
-  /** Receive Maximum, in 5.0. */
+  /** The client's Receive Maximum, in MQTT 5.0. */
   readonly receiveMax?: number;
   /** How long the client waits for its CONNACK. */
   readonly connectTimeoutMs?: number;
@@ -99,11 +99,11 @@ export interface ClientOptions {
 export interface ClientEvents {
   /** Called for each message. A QoS 2 message is passed on only once, however often it is resent. */
   readonly onMessage?: (payload: string, packet: IPublishPacket) => void;
-  /** A publish is done: acknowledged, or refused with a reason (5.0). */
+  /** Called when a publish is acknowledged, or is refused with an MQTT 5.0 reason code. */
   readonly onDone?: (publish: Outbound, reason: number) => void;
-  /** The server broke the protocol. */
+  /** Called when the server violates the protocol. */
   readonly onComplaint?: (what: string) => void;
-  /** The connection has closed. No other callback follows. */
+  /** Called when the connection has closed. No other callback follows. */
   readonly onClose?: () => void;
 }
 
@@ -132,7 +132,7 @@ export class StrictClient {
       this.#complain(`sent bytes that are no packet: ${error.message}`);
       socket.destroy();
     });
-    // Send all responses to one read in one write. Otherwise a client with a large window could not keep a node busy.
+    // Combine the responses to all packets of a read into one write. Otherwise this client would be too slow to keep a node busy.
     socket.on("data", (bytes) => {
       socket.cork();
       packets.parse(bytes);
@@ -321,7 +321,7 @@ export class StrictClient {
     const { qos, messageId = 0, payload, dup } = packet;
     if (qos === 2) {
       if (this.#store.inbound.has(messageId)) {
-        // MQTT-2.2.1-4: an identifier is in use until PUBCOMP; a resent PUBLISH has DUP set.
+        // A packet identifier is in use until PUBCOMP (MQTT-2.2.1-4), so it may come again only in a resent PUBLISH, which has DUP set.
         if (!dup) this.#complain(`used identifier ${messageId} again before its exchange was over`);
       } else {
         this.#store.inbound.add(messageId);

@@ -68,7 +68,7 @@ export class Trial extends Campaign {
     });
   }
 
-  /** The edges that run, or the nodes of a cluster without edges. */
+  /** The running edges, or the running members if the cluster has no edges. */
   get #running(): readonly ClusterNode[] {
     return this.cluster.servers.filter(({ running }) => running);
   }
@@ -211,7 +211,7 @@ export class Trial extends Campaign {
     this.#dismiss();
   }
 
-  /** Drops the publishers and subscribers of removed nodes, after their last check. */
+  /** Closes the publishers and subscribers of removed nodes. Call it after those clients have been checked. */
   #dismiss(): void {
     const belongs = ({ home }: { readonly home: number }): boolean =>
       this.cluster.servers.some(({ id }) => id === home);

@@ -13,7 +13,7 @@ export class Receiver {
   readonly faults = { unsigned: 0, "out of order": 0, "with a changed id": 0, "with a spent attempt": 0 };
   /** Returns the status for a correctly signed request. Only a message that gets a 2xx counts as received. */
   statusFor: (record: HistoryRecord) => number = () => 204;
-  /** The offset that came last, by topic. */
+  /** The offset of the latest message received, by topic. */
   readonly #offsets = new Map<string, number>();
   readonly #webhook: Webhook;
   readonly #port: number;
@@ -51,7 +51,7 @@ export class Receiver {
     const { topic, offset, payload = "" } = record;
     const id = String(headers["webhook-id"]);
     const last = this.#offsets.get(topic) ?? -1;
-    // Only a topic's latest message may come again.
+    // Each message must be the next in its topic, or a repeat of the topic's latest message.
     if (offset !== last && offset !== last + 1) this.faults["out of order"] += 1;
     if ((this.ids.get(payload) ?? id) !== id) this.faults["with a changed id"] += 1;
     if (headers["jangada-attempt"] !== "1") this.faults["with a spent attempt"] += 1;

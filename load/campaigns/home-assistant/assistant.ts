@@ -1,4 +1,4 @@
-/** Home Assistant as a process, by way of driver.py: started, asked, stopped and killed. */
+/** Controls a Home Assistant process through driver.py. It can start, query, stop and kill the process. */
 import { spawnSync } from "node:child_process";
 import { join } from "node:path";
 import { Child } from "../../lib/children.js";
@@ -14,12 +14,12 @@ export type States = Readonly<Record<string, string | undefined>>;
 
 export interface Facts {
   readonly integrations: readonly string[];
-  /** Of the config entry. */
+  /** The MQTT protocol version in Home Assistant's configuration entry. */
   readonly protocol: string | null;
   readonly devices: number;
   /** What Home Assistant asks its user to repair in the MQTT integration. */
   readonly repairs: readonly string[];
-  /** The messages of each filter since `listen`. */
+  /** The number of messages received on each filter since `listen` was called. */
   readonly counts: Readonly<Record<string, number>>;
 }
 
@@ -36,7 +36,7 @@ function parse(line: string): Line {
   return line.startsWith('{"') ? (JSON.parse(line) as Line) : { log: line };
 }
 
-/** The version of Home Assistant that this Python has, or why it cannot run the driver. */
+/** Returns the version of Home Assistant that this Python has installed, or the reason why it cannot run the driver. */
 export function installedIn(python: string): { readonly version: string } | { readonly lack: string } {
   const script = "import importlib.metadata as m, sys; print([m.version(name) for name in sys.argv[1:]][0])";
   const { error, status, stdout, stderr } = spawnSync(python, ["-I", "-c", script, ...PACKAGES], {
@@ -47,16 +47,16 @@ export function installedIn(python: string): { readonly version: string } | { re
 }
 
 export class Assistant {
-  /** Its warnings and errors, over all starts. */
+  /** Home Assistant's warnings and errors, collected across restarts. */
   readonly log: string[] = [];
-  /** The sockets and integrations that the driver has refused. */
+  /** The connections and integrations that Home Assistant tried to use, and that the driver blocked. */
   readonly problems: string[] = [];
   readonly #python: string;
   readonly #args: readonly string[];
   #child: Child | undefined;
   #lastId = 0;
 
-  /** It can connect to this port of 127.0.0.1 alone. */
+  /** The driver lets Home Assistant connect only to the given port of 127.0.0.1. */
   constructor(python: string, directory: string, port: number) {
     this.#python = python;
     this.#args = ["-I", DRIVER, directory, String(port)];
@@ -76,7 +76,7 @@ export class Assistant {
     );
   }
 
-  /** An orderly stop, which saves its registries. */
+  /** Stops Home Assistant cleanly, so that it saves its device and entity registries. */
   async stop(): Promise<void> {
     this.#child?.write(JSON.stringify({ name: "stop" }));
     const code = await this.#child?.exited;
@@ -92,7 +92,7 @@ export class Assistant {
     return this.#ask("connect", { fields });
   }
 
-  /** Shows that the driver's guard works. The port is one of 127.0.0.1. */
+  /** Returns whether Home Assistant can connect to this port of 127.0.0.1. This tests that the driver blocks other ports. */
   canDial(port: number): Promise<boolean> {
     return this.#ask("can_dial", { port });
   }

@@ -1,13 +1,13 @@
 /**
- * One address for a cluster, since Home Assistant takes only one. New connections go to the running nodes in turn. Like most
- * balancers, it leaves the connections to a frozen node open.
+ * A load balancer that gives the cluster a single address, because Home Assistant accepts only one. New connections go
+ * to the running nodes in turn. Like most balancers, it keeps the connections to a frozen node open.
  */
 import type { Socket } from "node:net";
 import type { Cluster } from "../../lib/cluster.js";
 import type { ClusterNode } from "../../lib/cluster-node.js";
 import { type Route, TcpProxy } from "../../lib/tcp-proxy.js";
 
-/** The answer of a broker that has only 3.1.1 to a CONNECT of 5.0. */
+/** The response with which a broker that supports only MQTT 3.1.1 refuses a 5.0 CONNECT. */
 const UNACCEPTABLE_VERSION = Buffer.from([0x20, 2, 0, 1]);
 const PROTOCOL_NAME = "MQTT";
 
@@ -19,11 +19,11 @@ export interface Connection {
 }
 
 export class Balancer {
-  /** Home Assistant changes to 5.0 wherever it can, so only a refusal keeps it at 3.1.1. */
+  /** Whether to refuse MQTT 5.0. Home Assistant uses 5.0 whenever it can, so this is the only way to test it with 3.1.1. */
   refusesVersion5 = false;
-  /** While it is set, new connections go to this node if it runs. */
+  /** If this node is set and running, all new connections go to it. */
   preferred: ClusterNode | undefined;
-  /** The latest connection that was passed on. */
+  /** The latest connection that the balancer forwarded to a node. */
   last: Connection | undefined;
   readonly #cluster: Cluster;
   #proxy!: TcpProxy;

@@ -7,9 +7,9 @@ export const STATUS_TOPIC = "homeassistant/status";
 
 export class Device {
   readonly name: string;
-  /** One in ten retains nothing but its availability, and repeats the rest at each birth message. */
+  /** Whether the device retains all its messages. One in ten retains only its availability, and resends the rest when Home Assistant starts. */
   readonly retains: boolean;
-  /** The commands that it has got. */
+  /** The number of commands that the device has received. */
   commands = 0;
   readonly #number: number;
   readonly #password: string;
@@ -18,7 +18,7 @@ export class Device {
   #heat: number;
   #power = "OFF";
 
-  /** `number` chooses its MQTT version (3.1.1 or 5.0), its QoS (0 or 1), and the form of its discovery. */
+  /** `number` determines the device's MQTT version (3.1.1 or 5.0), its QoS (0 or 1), and the format of its discovery messages. */
   constructor(number: number, { name, password }: Account, port: number) {
     this.name = name;
     this.retains = number % 10 !== 9;
@@ -36,7 +36,7 @@ export class Device {
     return this.#client?.connected === true;
   }
 
-  /** What Home Assistant has to show of it. */
+  /** The states that Home Assistant must show for this device. */
   get expected(): States {
     const isOn = this.#client !== undefined;
     return {
@@ -45,7 +45,7 @@ export class Device {
     };
   }
 
-  /** From now on it connects again whenever it loses its connection. */
+  /** Connects the device. From now on, it reconnects whenever it loses its connection. */
   plugIn(): void {
     const client = mqtt.connect({
       host: "127.0.0.1",
@@ -60,7 +60,7 @@ export class Device {
       will: { topic: this.#topic("status"), payload: Buffer.from("offline"), qos: 1, retain: true },
     });
     this.#client = client;
-    // Its connection breaks with its node.
+    // Ignore connection errors, which are expected when the device's node fails.
     client.on("error", () => undefined);
     client.on("connect", () => {
       client.subscribe([this.#topic("power/set"), STATUS_TOPIC], { qos: 1 });
@@ -70,7 +70,7 @@ export class Device {
     client.on("message", (topic, payload) => this.#hear(topic, payload.toString()));
   }
 
-  /** Its connection ends without a DISCONNECT. */
+  /** Drops the device's connection without a DISCONNECT. */
   unplug(): void {
     this.#client?.end(true);
     this.#client = undefined;
@@ -104,7 +104,7 @@ export class Device {
     this.#publish(this.#topic("power"), payload);
   }
 
-  /** Publishes its states. After a discovery, Home Assistant needs a moment to subscribe to those that are not retained. */
+  /** Publishes the device's states. Home Assistant misses non-retained states if they come too soon after the discovery message. */
   report(): void {
     this.#publish(this.#topic("heat"), String(this.#heat));
     this.#publish(this.#topic("power"), this.#power);

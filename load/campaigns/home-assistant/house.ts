@@ -1,4 +1,4 @@
-/** Three nodes, Home Assistant and the devices, and the comparison of what it shows with what is true. */
+/** Runs three nodes, Home Assistant and the devices, and compares the states that Home Assistant shows with the devices' true states. */
 import { mkdirSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { post } from "../../lib/accounts.js";
@@ -18,14 +18,14 @@ const DIFFERENCES_SHOWN = 5;
 
 export class House {
   readonly page = new Page();
-  /** It has the nodes' data and logs, and Home Assistant's configuration. */
+  /** The directory for the nodes' data and logs, and for Home Assistant's configuration. */
   readonly directory: string;
   readonly cluster: Cluster;
-  /** Home Assistant's own, so that its latest connection is known. */
+  /** A load balancer that only Home Assistant uses, so that its latest connection is always Home Assistant's. */
   readonly front: Balancer;
   readonly assistant: Assistant;
   readonly devices: Device[] = [];
-  /** The expected states of the page's entities; undefined for one that must be gone. */
+  /** The expected states of the entities that the manual's examples create. `undefined` means that the entity must be gone. */
   readonly ofPage: Record<string, string | undefined> = {};
   readonly #deviceFront: Balancer;
   /** The number of Home Assistant's birth messages and wills that have been checked. */
@@ -55,12 +55,12 @@ export class House {
     return new House(python, directory, cluster, ...fronts);
   }
 
-  /** Runs a section of the page beside the first node. */
+  /** Runs the commands in a section of the manual against the first node. */
   type(section: string): Promise<void> {
     return this.page.type(section, this.cluster.node(1).place.dataDir);
   }
 
-  /** The campaign reads the leader and Home Assistant's status without a login. The clients under test gain nothing by it. */
+  /** Lets the campaign read the leader and Home Assistant's status without a login. The clients under test get no extra permissions. */
   async openStatus(): Promise<void> {
     for (const filter of ["$SYS/#", STATUS_TOPIC])
       await this.#manage("/access/grants", { to: "@anonymous", rights: ["read"], filter });
@@ -73,7 +73,7 @@ export class House {
     });
   }
 
-  /** Each has a user of its own in the page's group. They are not plugged in yet. */
+  /** Creates the devices, without connecting them. Each gets its own user, in the user group that the manual sets up. */
   async addDevices(count: number): Promise<void> {
     await inParallel(count, USERS_AT_ONCE, async (number) => {
       const user = { name: `plug${number}`, groups: ["@devices"] };
@@ -82,7 +82,7 @@ export class House {
     });
   }
 
-  /** Prints a check that holds, and throws at one that does not, since each step builds on the one before. */
+  /** Prints a check if it passes, and throws if it fails, because each step depends on the previous step. */
   check(what: string, found: unknown, expected: unknown): void {
     const [is, ought] = [JSON.stringify(found), JSON.stringify(expected)];
     if (is !== ought) throw new Error(`  FAIL ${what}: ${is}, not ${ought}`);
@@ -97,13 +97,13 @@ export class House {
   }
 
   /**
-   * Waits until exactly these have come to the status topic since the last call. It reads the topic's history: the messages have
-   * QoS 0, so a subscriber would miss those from while its own node was down.
+   * Waits until the status topic has received exactly these messages since the last call. It reads the topic's history,
+   * because the messages have QoS 0 and a subscriber would miss them while its node is down.
    */
   async hears(...expected: readonly string[]): Promise<void> {
     const read = async (): Promise<readonly string[] | null> => {
       const node = this.cluster.running.find(({ paused }) => !paused) ?? this.cluster.node(1);
-      // A read fails during an election.
+      // Ignore a failed read, which is expected during an election.
       const all = await payloadsOf(node.http, STATUS_TOPIC).catch(() => null);
       return all?.slice(this.#statusesHeard) ?? null;
     };
@@ -111,7 +111,7 @@ export class House {
     this.#statusesHeard += expected.length;
   }
 
-  /** Waits until each entity has its true state. */
+  /** Waits until Home Assistant shows the true state of every entity. */
   async shows(what: string, sinceMs = performance.now()): Promise<void> {
     let wrong: string[] = [];
     const isRight = async (): Promise<boolean> => {
@@ -120,7 +120,7 @@ export class House {
       wrong = Object.entries(expected).flatMap(([id, state]) =>
         shown[id] === state ? [] : [`${id} is ${shown[id] ?? "missing"}, not ${state ?? "gone"}`],
       );
-      // A state that is not retained is lost if it comes before the subscription, so such devices repeat theirs.
+      // A non-retained state is lost if it arrives before Home Assistant subscribes, so the devices that do not retain send theirs again.
       for (const device of this.devices)
         if (!device.retains && Object.keys(device.expected).some((id) => shown[id] === "unknown"))
           device.report();
@@ -133,7 +133,7 @@ export class House {
     console.log(`  ok   ${what}, after ${((performance.now() - sinceMs) / 1_000).toFixed(1)} s`);
   }
 
-  /** Waits until it has noticed the loss of its connection. */
+  /** Waits until Home Assistant has noticed that it lost its connection. */
   showsNothing(): Promise<void> {
     const available = async (): Promise<number> =>
       Object.values(await this.assistant.states()).filter((state) => state !== "unavailable").length;

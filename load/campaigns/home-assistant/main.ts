@@ -13,14 +13,14 @@ import { Page } from "./page.js";
 const PROTOCOLS = ["5", "3.1.1"] as const;
 type Protocol = (typeof PROTOCOLS)[number];
 
-/** From this year's releases on, Home Assistant has only MQTT 5.0. */
+/** Home Assistant's releases from this year onwards support only MQTT 5.0. */
 const ONLY_5_FROM = 2027;
 /** How long after a fault the campaign still watches for a late will or a duplicate message. */
 const WATCH_MS = 3_000;
 const INTEGRATIONS = ["button", "homeassistant", "mqtt", "sensor", "switch"];
-/** Longer than Home Assistant waits between two attempts to connect. */
+/** How long the cluster stays without a majority. This is longer than Home Assistant waits between two attempts to connect. */
 const NO_MAJORITY_MS = 15_000;
-/** Its warning at the death of its node. */
+/** The warning that Home Assistant logs when its node dies. */
 const EXPECTED_LOG = /Error returned from MQTT server: The connection was lost/;
 
 async function connect(house: House, protocol: Protocol): Promise<void> {
@@ -59,7 +59,7 @@ async function discover(house: House, count: number): Promise<void> {
   house.check("devices in its registry", (await house.assistant.facts()).devices, count);
 }
 
-/** Switches each device on and off, and has it measure. */
+/** Switches each device on and off, and makes it publish a new temperature. */
 async function useAll(house: House): Promise<void> {
   const { assistant, devices } = house;
   const switches = devices.map(({ switchId }) => switchId);
@@ -73,7 +73,7 @@ async function useAll(house: House): Promise<void> {
   }
 }
 
-/** Home Assistant tells the messages of overlapping filters apart by their Subscription Identifiers. */
+/** Checks overlapping subscriptions, whose messages Home Assistant distinguishes by their Subscription Identifiers. */
 async function overlap(house: House): Promise<void> {
   const { assistant, devices } = house;
   const filters = ["devices/#", "devices/+/heat"];
@@ -93,7 +93,7 @@ async function wills(house: House): Promise<void> {
   await house.shows("they are back");
 }
 
-/** Only retained messages and the answers to the birth message can tell it what has changed meanwhile. */
+/** Restarts Home Assistant. It must learn what changed meanwhile from retained messages and the devices' responses to its birth message. */
 async function restart(house: House, how: "stop" | "kill"): Promise<void> {
   const { assistant, devices } = house;
   await assistant[how]();
@@ -108,7 +108,7 @@ async function restart(house: House, how: "stop" | "kill"): Promise<void> {
   await house.shows("a device that had left is back");
 }
 
-/** Restarts Home Assistant at this node, unless it is there. */
+/** Restarts Home Assistant so that it connects to this node, unless it is already connected there. */
 async function moveTo(house: House, node: ClusterNode): Promise<void> {
   if (house.front.last?.node === node) return;
   house.front.preferred = node;
@@ -122,7 +122,7 @@ async function loseNode(house: House, victim: ClusterNode, how: "kill" | "stop" 
   await moveTo(house, victim);
   const lostMs = performance.now();
   await victim[how]();
-  // Only the other nodes can publish the wills of those that were at the lost one.
+  // Unplug some devices. If a device was connected to the lost node, the other nodes have to publish its will.
   const unplugged = devices.filter((_, number) => number % 10 < 2);
   for (const device of unplugged) device.unplug();
   for (const device of devices) device.measure();
@@ -144,7 +144,7 @@ async function loseNode(house: House, victim: ClusterNode, how: "kill" | "stop" 
   await house.hears();
 }
 
-/** A node without a majority must not refuse the login: Home Assistant would then stop trying, and ask for a new password. */
+/** Checks an outage of the majority. A node must not report it as a failed login, because Home Assistant would then stop retrying. */
 async function outage(house: House): Promise<void> {
   const { cluster, devices } = house;
   await Promise.all(cluster.nodes.map((node) => node.kill()));

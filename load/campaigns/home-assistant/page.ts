@@ -10,19 +10,19 @@ const COMMAND_TIMEOUT_MS = 60_000;
 
 export class Page {
   readonly text = readFileSync(join(repositoryRoot(), PAGE), "utf8");
-  /** The commands that have run so far. */
+  /** The manual's commands that have been run so far. */
   readonly typed: string[] = [];
   readonly #variables = new Map<string, string>();
 
-  /** The indented lines of a section. One that ends in a backslash goes on in the next. */
+  /** Returns the commands of a section, which are its indented lines. A line that ends in a backslash continues on the next line. */
   commands(section: string): readonly string[] {
     const prose = this.#section(section).replace(/^```.*?^```/gms, "");
     return prose.replace(/\\\n */g, "").match(/(?<=^ {4})\S.*/gm) ?? [];
   }
 
-  /** Runs a section's commands as in the folder of the node with this data directory. Throws when one fails. */
+  /** Runs a section's commands against the node that has this data directory. Throws if a command fails. */
   async type(section: string, dataDir: string): Promise<void> {
-    // The caller has started the node.
+    // Skip the command that starts the node, because the caller has already started it.
     for (const command of this.commands(section).filter((line) => !line.startsWith("npx jangada serve"))) {
       const [, name, inner = command] = /^(\w+)=\$\((.*)\)$/.exec(command) ?? [];
       const env = {
@@ -41,14 +41,14 @@ export class Page {
     }
   }
 
-  /** The value that a command has assigned. */
+  /** Returns the value that one of the commands has assigned to a shell variable. */
   variable(name: string): string {
     const value = this.#variables.get(name);
     if (value === undefined) throw new Error(`no command of ${PAGE} has set ${name}`);
     return value;
   }
 
-  /** The values of the form by their labels. */
+  /** Returns the values that the manual gives for Home Assistant's setup form, by their labels. */
   fields(): Record<string, string> {
     const rows = this.#section("Connecting Home Assistant").matchAll(/^\| (.+?) \| `(.+?)` \|/gm);
     return Object.fromEntries(

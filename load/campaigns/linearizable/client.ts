@@ -1,4 +1,4 @@
-/** A client of one node, which carries out one operation at a time and records what it was told. */
+/** A client of one node. It performs one operation at a time, and records each response. */
 import { connectAsync, type MqttClient } from "mqtt";
 import type { ClusterNode } from "../../lib/cluster-node.js";
 import { type Answer, type HistoryRecord, HttpConnection, type Request } from "../../lib/http-client.js";
@@ -39,7 +39,7 @@ function sightingIn(records: readonly HistoryRecord[], topic: string): Sighting 
   return { topic, version: record?.id ?? null, payload: record?.payload };
 }
 
-/** `null` means that nothing was stored. Throws for an answer that no fault explains. */
+/** Interprets a response. Returns `null` if nothing was stored, and throws if no fault explains the response. */
 function resultOf({ kind, topic }: Intent, { topics }: History, answer: Answer): Result | null {
   if (answer.status === 503 || answer.status === 408) return null;
   if (answer.status === 504) return UNKNOWN;
@@ -61,7 +61,7 @@ function resultOf({ kind, topic }: Intent, { topics }: History, answer: Answer):
 
 export class Client {
   readonly node: ClusterNode;
-  /** The operations that the node has answered. */
+  /** The number of operations that got a response. */
   answered = 0;
   readonly #number: number;
   readonly #random: () => number;
@@ -79,7 +79,7 @@ export class Client {
       .map(({ http }) => new HttpConnection(http, GIVE_UP_MS));
   }
 
-  /** Whether it got an answer. A refused write is left out of the history, so any trace of it makes the history illegal. */
+  /** Performs an operation, and returns whether it got a response. A refused write is not recorded, so reading its value fails the check. */
   async perform(history: History, intent: Intent): Promise<boolean> {
     const callNs = nowNs();
     const result = await (intent.kind.startsWith("MQTT")
@@ -98,7 +98,7 @@ export class Client {
     return result !== UNKNOWN;
   }
 
-  /** Half of the writes have an Idempotency-Key. If their outcome is unknown, they are repeated at another node as the same operation. */
+  /** Sends an operation over HTTP. Half of the writes have an Idempotency-Key, and are retried at another node if their outcome is unknown. */
   async #overHttp(intent: Intent, history: History): Promise<Result | null> {
     const hasKey = intent.writes.length > 0 && this.#random() < 0.5;
     const plain = requestOf(intent, history);
@@ -111,7 +111,7 @@ export class Client {
     const first = await attempt(this.#http);
     if (first !== UNKNOWN || !hasKey) return first;
     const second = await attempt(pick(this.#others, this.#random));
-    // After any other response, the first attempt may still take effect.
+    // Unless the retry succeeded, the outcome is unknown, because the first attempt may still take effect.
     return second?.outcome === "ok" ? second : UNKNOWN;
   }
 
@@ -134,7 +134,7 @@ export class Client {
     return { outcome: "ok", versions: [version ?? ""] };
   }
 
-  /** With a clean session, so that no publish is sent twice. */
+  /** Connects with a clean session, so that no publish is sent twice. */
   async #connect(): Promise<MqttClient | undefined> {
     const { name: username = "", password = "" } = this.node.http.login ?? {};
     const { host, port } = this.node.mqtt;
@@ -146,7 +146,7 @@ export class Client {
       connectTimeout: GIVE_UP_MS,
     } as const;
     const client = await connectAsync(`mqtt://${host}:${port}`, options, false).catch(() => undefined);
-    // "close" follows an error.
+    // Ignore errors, because a "close" event follows each of them.
     return client?.on("error", () => undefined);
   }
 

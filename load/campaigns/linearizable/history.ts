@@ -1,4 +1,4 @@
-/** What the clients asked and were told, in the form that checker/model.go reads. Pure. */
+/** Records the clients' requests and responses in the format that checker/model.go reads. It does no I/O. */
 import type { Expectation } from "../../lib/retained-api.js";
 import { pick } from "../harness/campaign.js";
 
@@ -22,7 +22,7 @@ export interface Write {
 
 export interface Intent {
   readonly kind: Kind;
-  /** The only topic, except in a transaction and a list read. */
+  /** The topic of the operation. Transactions and list reads also involve other topics. */
   readonly topic: string;
   readonly conditions: readonly Condition[];
   readonly writes: readonly Write[];
@@ -37,7 +37,7 @@ export interface Sighting {
 
 export interface Result {
   readonly outcome: "ok" | "conflict" | "unknown";
-  /** One for each write of an acknowledged operation. It is empty for a clearing over MQTT. */
+  /** The new version from each write of an acknowledged operation. The list is empty if the operation cleared a value over MQTT. */
   readonly versions?: readonly string[];
   /** The index of the condition that a conflict names. */
   readonly failed?: number;
@@ -72,7 +72,7 @@ export class History {
       this.#versions.set(topic, payload === "" ? null : (versions[at] ?? null));
   }
 
-  /** Most conditions name the version that any client heard of last, so that writers race for it. */
+  /** Creates a random operation. Most conditions use the latest version that any client has seen, so that the writers compete. */
   invent(kind: Kind, random: () => number): Intent {
     const topic = pick(this.topics, random);
     if (kind.endsWith("read")) return { kind, topic, conditions: [], writes: [] };
@@ -92,7 +92,7 @@ export class History {
       const written = random() < 0.1 ? [] : this.topics.filter((one) => one !== topic || random() < 0.5);
       return { kind, topic, conditions, writes: written.map((one) => writeTo(one, random() < 0.1)) };
     }
-    // A PUBACK has a version only if the publish had a condition.
+    // Every MQTT write needs a condition, because its PUBACK reports the new version only then.
     const conditions = !kind.startsWith("MQTT") && random() < 0.25 ? [] : [conditionOn(topic)];
     return { kind, topic, conditions, writes: [writeTo(topic, kind.endsWith("clear"))] };
   }

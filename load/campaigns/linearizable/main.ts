@@ -1,8 +1,9 @@
 /**
- * `npm run campaign linearizable -- [--rounds 1] [--only FAULTS] [--stale-reads] [--check-seconds 60] [--seed N]`: clients of three members
- * and an edge race for a few retained values. In a round, each fault strikes the leader, a follower and the edge. Exit code 1 unless
- * Porcupine finds every history linearizable, and every planted stale read. With `--stale-reads`, a member is also read with
- * `consistency=local` while it is cut off, and Porcupine has to object to those reads.
+ * `npm run campaign linearizable -- [--rounds 1] [--only FAULTS] [--stale-reads] [--check-seconds 60] [--seed N]`:
+ * clients of three members and an edge race for a few retained values. In a round, each fault strikes the leader, a
+ * follower and the edge. It exits with 1 unless the checker (Porcupine) finds every history linearizable, and detects
+ * each stale read that is inserted to test it. With `--stale-reads`, a member is also read with `consistency=local`
+ * while it is cut off, and Porcupine has to object to those reads.
  */
 
 import type { ClusterNode } from "../../lib/cluster-node.js";
@@ -20,13 +21,13 @@ import { checkWrites, judge, tableOf } from "./verdict.js";
 
 const FAULTS = ["kill", "pause", "cut", "one-way"] as const;
 type Fault = (typeof FAULTS)[number];
-/** The clients of each node. One only reads, so that a node is still read while its writers wait. */
+/** The operations of each client of a node. One client only reads, so that reads continue while the writers are blocked. */
 const REPERTOIRES: readonly (readonly Kind[])[] = [
   ["read", "list read"],
   ["read", ...HTTP_WRITES],
   ["read", ...MQTT_WRITES],
 ];
-/** The search grows exponentially with the unknown outcomes in a history, so after this many operations the clients move to new topics. */
+/** After this many operations, the clients move to new topics, because the check's cost grows exponentially with unknown outcomes. */
 const HISTORY_LENGTH = 500;
 const PAUSE_MS_MAX = 30;
 /** The number of responses that each client has to get before and after a fault. */
@@ -107,7 +108,7 @@ class Race extends Campaign {
     return waitForMore(ANSWERS_BETWEEN, counters, PATIENCE_MS);
   }
 
-  /** Ends each history with reads, which show a value that a later fault has lost or changed. */
+  /** Ends each history with reads, which reveal whether a later fault has lost or changed a value. */
   async #readAll(client: Client): Promise<void> {
     for (const history of this.histories) {
       for (const topic of history.topics) {

@@ -7,13 +7,13 @@ import type { Operation } from "./history.js";
 
 export interface Checked {
   readonly file: string;
-  /** `Unknown` if the time ran out. */
+  /** The checker's result. It is `Unknown` if the check timed out. */
   readonly verdict: "Ok" | "Illegal" | "Unknown";
 }
 
 export type Check = (name: string, operations: readonly Operation[]) => Promise<Checked>;
 
-/** Tests the model first. The program and the histories are written to `directory`, and each check has `seconds`. */
+/** Tests the model, and builds the checker. The program and the histories go into `directory`, and each check times out after `seconds`. */
 export async function buildChecker(directory: string, seconds: number): Promise<Check> {
   if (findProgram("go") === null) throw new Error("the checker needs Go 1.21 or newer: put `go` on the PATH");
   const source = join(repositoryRoot(), "load/campaigns/linearizable/checker");

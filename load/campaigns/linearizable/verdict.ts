@@ -1,4 +1,4 @@
-/** The verdict on a run: its histories are linearizable, they are worth checking, and the checker finds stale reads in them. */
+/** Judges a run. Its histories must be linearizable and show enough activity, and the checker must detect stale reads inserted into them. */
 import { groupBy } from "../../lib/support.js";
 import { formatNumber, type Table } from "../../lib/table.js";
 import type { Campaign, Report } from "../harness/campaign.js";

@@ -1,4 +1,4 @@
-/** Devices with one retained message each, and the record of which of them were acknowledged. */
+/** Simulates devices that each have one retained message, and records which messages were acknowledged. */
 
 import { connectAsync, ErrorWithReasonCode, type IClientOptions, type MqttClient } from "mqtt";
 import type { ClusterNode } from "../../lib/cluster-node.js";
@@ -15,7 +15,7 @@ export function connectTo({ mqtt }: ClusterNode, options: IClientOptions = {}): 
   return connectAsync({ ...mqtt, protocolVersion: 5, reconnectPeriod: 0, ...options });
 }
 
-/** The reason code with which MQTT refused the request; 0 if it succeeded. */
+/** Resolves with the MQTT reason code if the request was refused, or with 0 if it succeeded. */
 export function reasonOf(request: Promise<unknown>): Promise<number> {
   return request.then(
     () => 0,
@@ -41,7 +41,7 @@ export class Fleet {
     this.#payloadBytes = payloadBytes;
   }
 
-  /** Adds devices until one is refused or `isEnough`. Rejects when the connection ends. */
+  /** Adds devices until a publish is refused or `isEnough` returns true. Rejects if the connection ends. */
   grow(node: ClusterNode, isEnough = (): boolean => false): Promise<void> {
     const before = this.refused.size;
     return this.#publish(node, 1, () =>
@@ -49,7 +49,7 @@ export class Fleet {
     );
   }
 
-  /** Replaces every message. */
+  /** Replaces every device's retained message with a new version. */
   renew(node: ClusterNode, version: number): Promise<void> {
     const devices = [...this.acknowledged.keys()];
     return this.#publish(node, version, () => devices.pop());

@@ -1,6 +1,7 @@
 /**
- * `npm run campaign memory -- [--only CASES] [--heap 259] [--bytes 32] [--old BUILT_CHECKOUT]`: nodes with the heap of a 512 MiB container get
- * retained messages until they refuse. `--old` adds the data of an earlier release that ran out of memory.
+ * `npm run campaign memory -- [--only CASES] [--heap 259] [--bytes 32] [--old BUILT_CHECKOUT]` publishes retained
+ * messages until the nodes refuse them. Each node has the heap of a 512 MiB container. `--old` adds a case that opens
+ * the data of an earlier release that ran out of memory.
  */
 
 import { Cluster } from "../../lib/cluster.js";
@@ -19,20 +20,20 @@ interface Sizes {
   readonly payloadBytes: number;
 }
 
-/** The log is cut early, so that snapshots are taken of a full state and an absent member needs one. */
+/** These flags compact the log early, so that snapshots are taken while memory is full, and a member that was down needs a snapshot. */
 const SHORT_LOG = ["--snapshot-log-bytes", "34MiB", "--log-segment-bytes", "17MiB"];
-/** Three times the size at which the log is cut. */
+/** The MiB to publish in order to force a snapshot. This is three times the size at which the log is compacted. */
 const BULK_MIB = 100;
 const KEPT = { clientId: "kept", clean: false, properties: { sessionExpiryInterval: 3_600 } };
 const PATIENCE_MS = 60_000;
-/** A member leaves with this part of its memory used, so that its old state is large when the snapshot comes. */
+/** A member is stopped when this fraction of its memory is used, so that it still has a large state when it later installs a snapshot. */
 const LEAVES_AT = 0.9;
 
 function withHeap(place: Place, mib: number): Place {
   return { ...place, launcher: ["env", `NODE_OPTIONS=--max-old-space-size=${mib}`] };
 }
 
-/** Of several nodes the first has twice the heap: it takes the publishes, and must refuse them for the others. */
+/** Gives the nodes small heaps. In a cluster, the first node has twice as much, and must still refuse publishes when the others are full. */
 class SmallHeaps extends LoopbackTestbed {
   readonly #heapOf: (id: number) => number;
 
@@ -174,7 +175,7 @@ async function runFull(size: number, sizes: Sizes, directory: string): Promise<C
   return round;
 }
 
-/** An earlier release takes messages until V8 aborts it; this one opens its data with the same heap. */
+/** Fills an earlier release until it runs out of memory, and checks that this build opens its data with the same heap size. */
 async function runAborted(program: string, sizes: Sizes, directory: string): Promise<Campaign> {
   const round = new Round(sizes);
   const place = await new SmallHeaps(directory, 1, sizes.heapMib).place(1);

@@ -1,4 +1,4 @@
-/** The clients of the power-cut campaign, and the checks of what they were told. */
+/** The clients of the power-cut campaign, and the checks of the responses and messages that they received. */
 import type { ClusterNode } from "../../lib/cluster-node.js";
 import { HttpConnection, readHistory } from "../../lib/http-client.js";
 import { openSse, type SseStream } from "../../lib/sse-stream.js";
@@ -12,7 +12,7 @@ const ACKNOWLEDGED_RATIO = 0.05;
 const PAUSE_MS = 5;
 
 export class Clients {
-  /** The payloads of the acknowledged publishes. Each is unique, and begins with how it was sent. */
+  /** The payloads of the acknowledged publishes. Each payload is unique, and begins with the name of the way in which it was sent. */
   readonly acknowledged = new Set<string>();
   /** The payload of every event id that any client has seen. */
   readonly payloads = new Map<string, string>();

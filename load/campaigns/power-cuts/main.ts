@@ -21,7 +21,7 @@ const FLAGS = [
   ...["--snapshot-log-bytes", "1MiB"],
 ];
 const MOMENTS = ["appends", "a checkpoint", "a partial writeback", "a checkpoint", "compression"] as const;
-/** How many MiB of messages start each job, and the file whose change shows that the job is running. */
+/** For each background task, the MiB of messages that trigger it, and the file whose change shows that it is running. */
 const JOBS = {
   "a checkpoint": { mebibytes: 2, folder: "state", suffix: "data.mdb" },
   compression: { mebibytes: 19, folder: "messages", suffix: ".seg.tmp" },
@@ -37,7 +37,7 @@ for at in range(0, os.fstat(file).st_size, 8192):
     write_back(file, ctypes.c_int64(at), ctypes.c_int64(4096), 7)
 `;
 
-/** Resolves when the node is in the middle of `moment`. */
+/** Resolves when the node is in the middle of the given activity, such as a checkpoint. */
 async function reach(node: ClusterNode, moment: (typeof MOMENTS)[number]): Promise<void> {
   const group = join(node.place.dataDir, "groups", "0");
   if (moment === "appends") return;

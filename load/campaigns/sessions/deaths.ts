@@ -16,7 +16,7 @@ export interface Death {
   readonly atMs: number;
   /** The deadline for the wills. */
   readonly withinMs: number;
-  /** The process wakes up again, and its streams are still open. */
+  /** Whether the process is only paused, so that its event streams are still open when it resumes. */
   readonly keepsStreams: boolean;
   readonly undo: () => Promise<unknown>;
 }
@@ -25,13 +25,13 @@ export interface Mortal {
   readonly cluster: Omit<ClusterOptions, "testbed">;
   /** Called before the clients of each round connect. */
   readonly prepare?: (cluster: Cluster) => Promise<void>;
-  /** `round` counts from 1. */
+  /** Injects the fault that ends the process. `round` counts from 1. */
   readonly die: (cluster: Cluster, victim: ClusterNode, round: number) => Promise<Death>;
 }
 
 /** The guaranteed time from a node's death to its clients' wills. */
 const NODE_WITHIN_MS = 5_000;
-/** The leader waits longer for an edge, which may be on its way to another member. */
+/** The time until the wills of an edge's clients are published. It is longer, because the edge may just be switching to another member. */
 const EDGE_WITHIN_MS = 10_000;
 /** The extra time to detect a silent edge whose connection stays open, or to elect a new leader, which restarts the wait. */
 const UNNOTICED_MS = 5_000;
@@ -69,7 +69,7 @@ export const EDGES: Mortal = {
   },
 };
 
-/** In odd rounds all workers of a node are killed, and in even ones the node's own process, which they must not outlive. */
+/** In odd rounds, all workers of a node are killed. In even rounds, the node's own process is killed, and its workers must exit too. */
 export const WORKERS_OF_NODES: Mortal = {
   cluster: { size: 3, flags: WORKER_FLAGS },
   prepare: waitForWorkers,

@@ -22,7 +22,7 @@ import {
 } from "../harness/edges.js";
 import { stopCleanly } from "../harness/node-ends.js";
 
-/** The moves for a cluster without edges or workers. */
+/** The scenarios for a cluster without edges or workers. */
 export const MOVES = ["kill-subscriber-node", "kill-leader", "both-move", "graceful"] as const;
 export type Move = keyof typeof FAULTS;
 
@@ -32,9 +32,9 @@ export interface Conditions {
   /** Chooses when a fault happens, and which node it hits. */
   readonly random: () => number;
   readonly log: (line: string) => void;
-  /** Between two publishes of one publisher at most. */
+  /** The longest pause between two publishes of one publisher. */
   readonly pauseMs: number;
-  /** Messages that each subscriber has to get before the node goes away, and again after it has moved. */
+  /** The number of messages that each subscriber must get before its node fails, and again after it has moved. */
   readonly messages: number;
 }
 
@@ -45,12 +45,12 @@ export interface MovesReport {
   readonly delivered: number;
   /** The number of duplicate deliveries, which QoS 1 allows. */
   readonly again: number;
-  /** From the death of a node to the acceptance of each subscriber elsewhere. */
+  /** For each subscriber, the time from the death of its node until another node accepted it. */
   readonly resumesMs: readonly number[];
   readonly violations: readonly Violation[];
 }
 
-/** One round, with the subscribers at `home` and the load on. */
+/** The context of one round. The subscribers are connected to `home`, and the load is running. */
 interface Round {
   readonly number: number;
   readonly cluster: Cluster;
@@ -58,7 +58,7 @@ interface Round {
   readonly report: Report;
   readonly home: ClusterNode;
   readonly refuge: ClusterNode;
-  /** Where the publishers are. */
+  /** The node that the publishers are connected to. */
   readonly source: ClusterNode;
   /** Resolves when every subscriber has got more messages. */
   readonly flows: () => Promise<void>;
@@ -66,7 +66,7 @@ interface Round {
 
 interface Outcome {
   readonly told: string;
-  /** From the fault to each subscriber's new connection; empty where they stayed connected. */
+  /** The time from the fault to each subscriber's new connection. The list is empty if the subscribers stayed connected. */
   readonly awayMs: readonly number[];
 }
 
@@ -98,8 +98,8 @@ async function leave(round: Round, end: () => Promise<void>): Promise<Outcome> {
 }
 
 /**
- * The edge resumes with packets from clients that have since reconnected elsewhere, and must not act on them. In odd rounds the
- * cluster has dropped it by then.
+ * Pauses an edge while its clients reconnect elsewhere. When it resumes, it must ignore the packets that they left
+ * behind. In odd rounds, the cluster has dropped the edge by then.
  */
 async function leavePausedEdge(round: Round): Promise<Outcome> {
   const { crew, home, refuge, number } = round;
@@ -120,7 +120,7 @@ async function leavePausedEdge(round: Round): Promise<Outcome> {
   return { told: `from edge ${home.id}, paused for ${pausedMs} ms, to ${refuge.id}`, awayMs };
 }
 
-/** The returned function reports the clients whose connection has ended since. */
+/** Returns a function that reports the clients that have lost their connection since this call. */
 function watchConnections({ crew, report }: Round): (when: string) => void {
   const before = new Map(crew.sessions.map((session) => [session, session.client]));
   return (when) => {
@@ -131,7 +131,7 @@ function watchConnections({ crew, report }: Round): (when: string) => void {
   };
 }
 
-/** The member is the leader in odd rounds. */
+/** Kills or pauses the member that feeds the edge. That member is the leader in odd rounds. */
 async function loseMember(round: Round, how: "killed" | "paused"): Promise<Outcome> {
   const { cluster, home, number } = round;
   const role = roleIn(number);
@@ -152,7 +152,7 @@ async function loseMember(round: Round, how: "killed" | "paused"): Promise<Outco
   return { told, awayMs: [] };
 }
 
-/** Each worker in turn, because a client cannot tell which one has its connection. */
+/** Kills each worker in turn, because a client cannot tell which worker has its connection. */
 async function killEachWorker(round: Round): Promise<Outcome> {
   const { crew, home } = round;
   const pids = await workersOf(home);
@@ -200,7 +200,7 @@ async function placesOf(
   return { home, refuge, source: move === "both-move" ? home : third };
 }
 
-/** The moves take turns, one in each round. The first decides the cluster: three members, with two edges or none, or one with workers. */
+/** Runs the scenarios in turn, one in each round. The first scenario decides whether the cluster has edges, workers or only members. */
 export async function runMoves(
   moves: readonly [Move, ...Move[]],
   conditions: Conditions,

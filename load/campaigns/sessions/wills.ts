@@ -1,6 +1,7 @@
 /**
- * A node, an edge or a node's workers die with many clients that have a will and no keep-alive. Each will has to be published once, and
- * soon. A client that sent DISCONNECT before leaves none. The presences of the streams there end once too.
+ * A node, an edge or a node's workers die with many clients that have a will and no keep-alive. Each will has to be
+ * published once, and soon. A client that sent DISCONNECT before the fault must cause no will. Each event stream at the
+ * dead process must be reported offline exactly once.
  */
 
 import { Cluster } from "../../lib/cluster.js";
@@ -18,20 +19,20 @@ export interface WillConditions {
   readonly rounds: number;
   readonly random: () => number;
   readonly log: (line: string) => void;
-  /** Clients that die with their node. */
+  /** The number of clients that are connected to the node when it dies. */
   readonly clients: number;
 }
 
 export interface WillsReport {
   readonly rounds: number;
-  /** From the death of the node to the first and to the last will, of each round. */
+  /** For each round, the time from the node's death to the first will. The next field has the time to the last will. */
   readonly firstMs: readonly number[];
   readonly lastMs: readonly number[];
   readonly wills: number;
   readonly violations: readonly Violation[];
 }
 
-/** A duplicate arrives within this time. */
+/** How long to wait for possible duplicates. */
 const QUIET_MS = 2_000;
 const TIMEOUT_MS = 30_000;
 const WIDTH = 50;

@@ -1,4 +1,4 @@
-/** The verdict on transfers, from the journal, the balances and what the workers were told. Pure. */
+/** Checks the money transfers against the journal, the balances and the responses that the workers got. It does no I/O. */
 import { groupBy, seededRandom } from "../../lib/support.js";
 import type { Violation } from "../harness/campaign.js";
 
@@ -17,7 +17,7 @@ export interface Outcome {
   readonly job: number;
   readonly receipt: string;
   readonly isCommitted: boolean;
-  /** Without an Idempotency-Key, the repeat of a committed transaction is refused too. */
+  /** Whether the transaction had an Idempotency-Key. Without a key, retrying a committed transaction is refused with `lease_lost`. */
   readonly hasKey: boolean;
   readonly conflicts: number;
 }
@@ -41,7 +41,7 @@ const sumOf = (numbers: readonly number[]): number => numbers.reduce((sum, one) 
 export const resultsIn = (journal: readonly Entry[]): Entry[] =>
   journal.filter(({ step }) => step === "done");
 
-/** The refusals of workers whose job was finished under another lease. */
+/** Counts the workers that were refused because another worker had already finished their job. */
 export function countFenced(journal: readonly Entry[], outcomes: readonly Outcome[]): number {
   const winners = new Map(resultsIn(journal).map(({ job, receipt }) => [job, receipt]));
   return outcomes.filter(

@@ -1,4 +1,4 @@
-/** Accounts that are retained values, and a worker's part in a job that moves an amount between two of them. */
+/** Bank accounts that are stored as retained values, and the job in which a worker transfers an amount between two accounts. */
 import type { PulledJob } from "../../lib/consumer-api.js";
 import {
   type Ask,
@@ -11,17 +11,17 @@ import {
 } from "../../lib/retained-api.js";
 import { type Entry, OPENING_BALANCE, type Outcome, transferOf } from "./bank-audit.js";
 
-/** One job in so many announces itself in the journal first, under the condition that its receipt is held. */
+/** One in this many jobs first writes a note to the journal. That write succeeds only if the worker still has the job's lease. */
 const ANNOUNCE_EVERY = 5;
 
 export class Bank {
   readonly consumer: string;
-  /** A job's payload is its number, from 0. */
+  /** The topic of the jobs. A job's payload is its number, starting at 0. */
   readonly jobs: string;
   readonly journal: string;
   readonly #accounts: readonly string[];
 
-  /** `name` is the consumer's, and the first level of all topics. */
+  /** `name` is the consumer's name, and also the first level of all topics. */
   constructor(name: string, accounts: number) {
     this.consumer = name;
     this.jobs = `${name}/jobs`;
@@ -45,8 +45,9 @@ export class Bank {
   }
 
   /**
-   * Tries again with fresh balances after each conflict, and never looks at a clock, so only the receipt stops a worker that was replaced.
-   * `ask` may repeat a request. Half of the jobs have no Idempotency-Key, and rely on the receipt for that too.
+   * Performs one transfer, and retries with fresh balances after each conflict. It never checks the time, so only the
+   * job's receipt stops a worker whose lease has expired. `ask` may repeat a request. Half of the jobs have no
+   * Idempotency-Key, so the receipt must also prevent their duplicates.
    */
   async work(ask: Ask, { payload, attempt, receipt }: PulledJob): Promise<Outcome> {
     const job = Number(payload);

@@ -3,9 +3,9 @@ import type { Violation } from "../harness/campaign.js";
 
 export type SideName = "near" | "far";
 
-/** A message as one broker took it. A publisher never sends a serial twice, so only the bridge can make a second copy. */
+/** A message that one broker accepted. Publishers never send a sequence number twice, so any duplicate comes from the bridge. */
 export interface Taken {
-  /** Without the bridge's prefix. */
+  /** The topic, without the bridge's prefix. */
   readonly topic: string;
   readonly origin: SideName;
   readonly serial: number;
@@ -13,9 +13,9 @@ export interface Taken {
 
 export interface Direction {
   readonly origin: SideName;
-  /** The serials that the origin's broker acknowledged to its publisher. */
+  /** The sequence numbers that the source broker acknowledged to its publisher. */
   readonly acknowledged: Iterable<number>;
-  /** All that each broker took, from both origins, in its order. */
+  /** All messages that each broker accepted, from either side, in the order of acceptance. */
   readonly atOrigin: readonly Taken[];
   readonly atDestination: readonly Taken[];
 }
@@ -23,9 +23,9 @@ export interface Direction {
 export type Fault = "lost" | "out of order" | "echoed" | "invented" | "lost by the origin";
 
 export interface Verdict {
-  /** Different messages that crossed. */
+  /** The number of distinct messages that crossed the bridge. */
   readonly crossed: number;
-  /** Further copies at the destination, which "at least once" allows. */
+  /** The number of duplicates at the destination, which "at least once" allows. */
   readonly repeats: number;
   readonly faults: Readonly<Record<Fault, readonly string[]>>;
 }
@@ -39,8 +39,9 @@ const KINDS: Readonly<Record<Fault, Violation["kind"]>> = {
 };
 
 /**
- * A topic is in order if each message at the destination is the one after the previous, or the start of a replay from further back,
- * and if the last one is the newest. So a late single repeat, which would leave a reader with an old value, is a fault.
+ * Checks one direction of a bridge. At the destination, each message of a topic must either follow the previous
+ * message, or start a replay from an earlier message. The last message must be the newest. A single late duplicate
+ * therefore fails the check, because it would leave a reader with an old value.
  */
 export function judge({ origin, acknowledged, atOrigin, atDestination }: Direction): Verdict {
   const faults: Record<Fault, string[]> = {

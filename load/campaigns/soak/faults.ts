@@ -26,7 +26,7 @@ const SURVIVED: readonly Kind[] = ["pause", "cut", "one-way"];
 export const ROLES = ["leader", "follower", "edge"] as const;
 /** The durations of pauses and cuts: shorter than a command's deadline, longer, and long enough for a node to disconnect its clients. */
 const DURATIONS_MS = [4_000, 12_000, 18_000] as const;
-/** A quick restart may go unnoticed. */
+/** The longest time that a node stays down. Some restarts are so quick that the other nodes do not notice them. */
 const DOWN_MS_MAX = 8_000;
 const YEAR_MS = 365 * 86_400_000;
 
@@ -39,7 +39,7 @@ export interface FaultOptions {
   readonly onStarted: (node: ClusterNode) => void;
 }
 
-/** Gives each card once, in a random order, and then begins again. */
+/** Returns a function that yields each item once in random order, and then starts again. */
 function dealer<Card>(cards: readonly Card[], random: () => number): () => Card {
   let left: readonly Card[] = [];
   return () => {
@@ -134,7 +134,7 @@ export class Faults {
     }
   }
 
-  /** Deletes a member's oldest compressed file, which holds messages that retention budgets keep. The features check that they return. */
+  /** Deletes a member's oldest compressed file, whose messages retention rules still keep. The features check that the file is repaired. */
   async #loseFile(victim: ClusterNode): Promise<void> {
     const { report, log } = this.#options;
     await stopCleanly(victim, report);

@@ -17,7 +17,7 @@ export const GAIN_MAX = {
   sockets: 8,
   /** Disk usage moves in whole segments, so this allows one more for the log and one for the store. */
   "disk, MiB": 48,
-  /** Generous, since V8 collects late and the allocator keeps freed pages. Live memory has its own bounds above. */
+  /** This limit is generous, because V8 collects late and the allocator keeps freed pages. Live memory has stricter limits above. */
   "rss, MiB": 128,
 } as const;
 
@@ -26,9 +26,9 @@ export const FIGURES = Object.keys(GAIN_MAX) as readonly Figure[];
 
 export interface Sample {
   readonly node: number;
-  /** Since the run began. */
+  /** The seconds since the run began. */
   readonly atSeconds: number;
-  /** Since the node was started. */
+  /** The seconds since the node was started. */
   readonly ageSeconds: number;
   readonly values: Readonly<Partial<Record<Figure, number>>>;
 }

@@ -12,25 +12,25 @@ import { LASTING_NODE } from "./site.js";
 import type { Request, Stage } from "./stage.js";
 
 /**
- * A group remembers 100,000 keys and then forgets the oldest. After half as many more, the hash table of all keys (131,072 places) has doubled
- * for the last time, which would be a step of 4 MiB later on.
+ * The number of idempotency keys. A cluster remembers the newest 100,000, but their hash table doubles once more before
+ * 150,000. That step of 4 MiB would otherwise look like a leak.
  */
 const KEYS = 150_000;
 /** The keys are spread over many topics, as those of a fleet are. */
 const KEYS_PER_TOPIC = 100;
-/** More than the 15,000 replies that fit into a node's 4 MiB for them. */
+/** The number of replies to send. It exceeds the 15,000 that fit into a node's 4 MiB cache of replies. */
 const REPLIES = 16_000;
-/** More than the 20,000 clients whose events fit into a node's 18 MiB for them. */
+/** The number of clients to connect. It exceeds the 20,000 whose events fit into a node's 18 MiB for client events. */
 const CLIENTS = 22_000;
 const ASKERS = 192;
 const BATCHES = 88;
 const BATCH_MESSAGES = 64;
 const PAYLOAD_BYTES = 16 * 1024;
 
-/** The payload of the last messages, which a stream that opens at a lagging node still gets. */
+/** The payload of the last filler messages. A stream that opens at a lagging node may still receive them, and has to ignore them. */
 export const FILLER = "x";
 
-/** The stage's user must be allowed to write below `topic`. */
+/** Fills the bounded structures. The user of `stage` must be allowed to write below `topic`. */
 export async function fill(stage: Stage, topic: string): Promise<void> {
   const node = stage.site.cluster.node(LASTING_NODE);
   const idle: HttpConnection[] = [];
@@ -38,7 +38,7 @@ export async function fill(stage: Stage, topic: string): Promise<void> {
     const headers = { "content-type": type, ...(key && { "idempotency-key": key }) };
     const request: Request = ["POST", `${topicPath(to)}/messages`, body, headers];
     const connection = idle.pop() ?? new HttpConnection(stage.http(node));
-    // A busy machine has elections even before the first fault.
+    // Retry a failed request, because a busy machine can cause elections even before the first fault.
     if (!(await connection.ask(...request).then(isSuccess, () => false))) await stage.ask(request);
     idle.push(connection);
   };

@@ -12,15 +12,15 @@ import { LASTING_NODE } from "./site.js";
 const SAMPLE_MS = 5_000;
 /** The interval between samples of live memory. Each forces a garbage collection, which stops the node for about 100 ms. */
 const HELD_SAMPLE_MS = 10_000;
-/** On a busy machine a collection takes seconds, and the node needs time to catch up before the next. */
+/** The pause between samples, as a multiple of the time that a garbage collection took. A busy node needs that time to catch up. */
 const REST_FACTOR = 10;
 
-/** Ages are grouped in steps of this length. The last group has all higher ages, because a node has filled its pools by then. */
+/** Samples are grouped by the node's uptime, in steps of this length. All longer uptimes share the last group, since caches are full by then. */
 const AGE_SECONDS = 30;
 const AGE_GROUPS = 6;
 const SAMPLES_MIN = 6;
 
-/** A freshly restarted node uses less, so a sample is compared only with those of the same node at the same age. */
+/** Computes a figure's trend. A restarted node uses fewer resources, so only samples of the same node with a similar uptime are compared. */
 export function trendOf(samples: readonly Sample[], name: Figure, seconds: number): Trend {
   const points = samples.flatMap(({ node, atSeconds, ageSeconds, values }) => {
     const y = values[name];
@@ -38,7 +38,7 @@ export class Growth {
     this.#bornMs.set(id, performance.now());
   };
 
-  /** `seconds` gives the time since the load began. */
+  /** Starts sampling the cluster. `seconds` returns the time since the load began. */
   async watch(cluster: Cluster, seconds: () => number, goesOn: () => boolean): Promise<void> {
     const ageOf = ({ id }: ClusterNode): number => (performance.now() - (this.#bornMs.get(id) ?? 0)) / 1000;
     const lasting = cluster.node(LASTING_NODE);
@@ -55,7 +55,7 @@ export class Growth {
     ]);
   }
 
-  /** A figure that grows or has too few samples is a violation. */
+  /** Reports a violation for each figure that grows or has too few samples. */
   judge(seconds: number, report: Report): readonly Trend[] {
     return FIGURES.map((figure) => {
       const trend = trendOf(this.samples, figure, seconds);

@@ -1,7 +1,7 @@
-/** What the soak's workers have reported, and the verdict on it. Pure. */
+/** Records what the soak test's job workers have reported, and checks it. It does no I/O. */
 import type { Violation } from "../harness/campaign.js";
 
-/** A job is its number, from 0. A worker answers "retry" to a failing one, and nothing to a silent one. */
+/** Returns a job's kind, by its number. A worker responds with "retry" to a "failing" job, and never responds to a "silent" job. */
 export function natureOf(job: number): "good" | "failing" | "silent" {
   if (job % 1000 === 57) return "silent";
   return job % 100 === 57 ? "failing" : "good";
@@ -9,13 +9,13 @@ export function natureOf(job: number): "good" | "failing" | "silent" {
 
 export type Lease = readonly [job: number, attempt: number];
 
-/** Times are those of `performance.now`. */
+/** An event that a worker has reported. Its times come from `performance.now`. */
 export type Note =
   /** `atMs` was read before the request was sent. */
   | { readonly kind: "pulled"; readonly atMs: number; readonly leases: readonly Lease[] }
-  /** Written before the acknowledgement is sent. */
+  /** A worker records this event before it sends its acknowledgement. */
   | { readonly kind: "worked"; readonly atMs: number; readonly leases: readonly Lease[] }
-  /** The receipts of done jobs that were not stale. `atMs` was read after the answer had come. */
+  /** The cluster has accepted the acknowledgement of a finished job. `atMs` was read after the response arrived. */
   | { readonly kind: "acknowledged"; readonly atMs: number; readonly leases: readonly Lease[] };
 
 interface Sighting {
@@ -23,14 +23,14 @@ interface Sighting {
   readonly attempt: number;
 }
 
-/** The cluster's side, when no job is left. */
+/** The results according to the cluster, read when no job is left. */
 export interface Outcome {
   /** The jobs below this number were published, each once. */
   readonly published: number;
   readonly maxAttempts: number;
   /** The job of each message in the consumer's `$dead/` topic. */
   readonly letters: readonly number[];
-  /** As the consumer counts them. */
+  /** The job counts that the consumer reports. */
   readonly counts: Readonly<Record<"done" | "dead" | "lost", number>>;
 }
 
@@ -46,12 +46,12 @@ export class Ledger {
     for (const [job, attempt] of leases) byJob.set(job, [...(byJob.get(job) ?? []), { atMs, attempt }]);
   }
 
-  /** The number of different jobs with such a note. */
+  /** Returns the number of distinct jobs that have an event of this kind. */
   count(kind: Note["kind"]): number {
     return this.#sightings[kind].size;
   }
 
-  /** Good jobs that came with a later attempt, because a lease had ended without an answer. */
+  /** The number of good jobs that were offered again because a lease expired without an acknowledgement. */
   get offeredAgain(): number {
     const isAgain = ([job, pulls]: [number, Sighting[]]): boolean =>
       natureOf(job) === "good" && pulls.some(({ attempt }) => attempt > 1);
@@ -92,10 +92,10 @@ export class Ledger {
       yield ["wrong_answer", `had more than ${maxAttempts} attempts`];
     if (answers.length > 1) yield ["doubled", `was acknowledged ${answers.length} times`];
     for (const answer of answers) {
-      // A pull that began earlier may have got the job earlier too, however late its answer was read.
+      // Only a pull that began after the acknowledgement proves a duplicate. An earlier pull may just have read its response late.
       if (pulls.some(({ atMs }) => atMs > answer.atMs))
         yield ["doubled", "came to a pull that began after its acknowledgement was answered"];
-      // This also catches a pull that was already waiting.
+      // A higher attempt number also reveals a duplicate that went to a pull that was already waiting.
       else if (pulls.some(({ attempt }) => attempt > answer.attempt))
         yield ["doubled", `was leased again, although attempt ${answer.attempt} was acknowledged`];
     }

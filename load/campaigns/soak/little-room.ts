@@ -3,7 +3,7 @@ import fs from "node:fs";
 import { syncBuiltinESMExports } from "node:module";
 
 const file = new URL(import.meta.url).searchParams.get("while") ?? "";
-/** A node refuses writes below a tenth of a disk this small, and pauses below a twentieth. */
+/** The disk size that the node sees. It refuses writes when less than a tenth is free, and pauses when less than a twentieth is free. */
 const TOTAL_BYTES = 1024 ** 3;
 const FREE_BYTES = 0.08 * TOTAL_BYTES;
 

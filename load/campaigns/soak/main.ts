@@ -29,9 +29,9 @@ const FEATURE_NAMES = readdirSync(FEATURES).flatMap((file) =>
  * scenarios. It only ends a run that hangs. On a busy machine, these steps take half an hour.
  */
 const SETTLING_SECONDS = 3_600;
-/** A fatal line, or the end of a worker that was not killed. */
+/** Matches a fatal log line, or the log line about a worker process that exited without being killed. */
 const FAILURE = /"level":60|"reason":"it (exited with code [^0]|was killed by SIG(?!KILL))/;
-/** A member that has lost its disk has to end with one of these. */
+/** A member that has lost its disk must exit with one of these error codes. */
 const EXPECTED_ENDS: readonly (string | null)[] = ["member_wiped", "join_refused"];
 
 interface Plan {
@@ -52,7 +52,7 @@ class Soak {
   readonly #throttle = new Throttle();
   readonly #site: Site;
   readonly #plan: Plan;
-  /** Only the faults draw from it, so that a seed repeats them. */
+  /** The random generator for the faults. Nothing else uses it, so the same seed gives the same faults. */
   readonly #random: () => number;
   readonly #faults: Faults;
   readonly #features: { readonly name: string; readonly stage: Stage; readonly feature: Feature }[] = [];
@@ -98,7 +98,7 @@ class Soak {
   }
 
   async #close(): Promise<void> {
-    // The clocks come last, because retention postpones its removals after a leap of the time.
+    // Run the clock scenario last, because retention postpones its removals after a clock jump.
     const ordered = this.#features.toSorted(
       (a, b) => Number(a.name === "clocks") - Number(b.name === "clocks"),
     );
@@ -138,7 +138,7 @@ class Soak {
       await this.#features[0]?.stage.manage("POST", "/cluster/leader", { id: String(LASTING_NODE) });
   }
 
-  /** Goes on beyond the planned time until each kind of fault has struck. */
+  /** Injects faults for the planned time, and then continues until each kind of fault has occurred. */
   async #strike(): Promise<void> {
     const { seconds, faultSeconds } = this.#plan;
     for (;;) {
@@ -149,7 +149,7 @@ class Soak {
     }
   }
 
-  /** Rejects unless every work counter rises by two. One is not enough, because it may have been in progress already. */
+  /** Checks that each feature finishes two more operations. A single operation proves nothing, because it may have started earlier. */
   async #expectWork(): Promise<void> {
     const sinceMs = performance.now();
     const before = new Map(this.#counts("work"));
@@ -170,7 +170,7 @@ class Soak {
     for (const cleanUp of this.#features.flatMap(({ stage }) => stage.cleanUps)) await cleanUp();
   }
 
-  /** A worker that fails is replaced, so only the log shows it. */
+  /** Searches the logs for failures. A failed worker process is replaced automatically, so only the log reveals it. */
   checkLogs(): void {
     const { directory } = this.#site;
     for (const file of readdirSync(directory).filter((name) => name.endsWith(".log"))) {
@@ -201,7 +201,7 @@ async function main(): Promise<number> {
   const seed = given.seed();
   const features = [...new Set(given.words("features", FEATURE_NAMES))];
   const [seconds, hasClosing] = [minutes * 60, !given.has("no-closing")];
-  // The load of fewer features would still be filling the stores at the end.
+  // Check for growth only when all features run. With fewer, the stores would still be filling at the end.
   const isLong = minutes >= GROWTH_MINUTES_MIN && features.length === FEATURE_NAMES.length;
   setDeadline((seconds + SETTLING_SECONDS) * 1000, "soak");
   console.log(`soak: ${minutes} minutes, --seed ${seed}`);

@@ -4,7 +4,7 @@ import type { ClusterNode } from "../../lib/cluster-node.js";
 import { builtFile } from "../../lib/paths.js";
 
 export interface Memory {
-  /** The heap without `codeMiB`. */
+  /** The size of the heap, excluding `codeMiB`. */
   readonly heapMiB: number;
   /** The part of the heap that holds V8's bytecode, machine code and deoptimisation data. */
   readonly codeMiB: number;
@@ -12,14 +12,14 @@ export interface Memory {
   readonly buffersMiB: number;
   /** Anonymous memory outside the heap: buffers, native libraries, and freed pages that the allocator keeps. */
   readonly outsideMiB: number;
-  /** Timers, sockets, requests under way. */
+  /** The number of active timers, sockets and requests. */
   readonly resources: number;
 }
 
 export const MEMORY_LINE = "memory after a collection";
 const ANSWER_TIMEOUT_MS = 10_000;
 
-/** Options of Node that put the probe into a node. */
+/** Returns the Node.js options that load the memory probe into a node. */
 export function probeArgs(): readonly string[] {
   return ["--expose-gc", "--import", builtFile("load", "campaigns", "soak", "probe.js")];
 }
@@ -35,7 +35,7 @@ export function memoryOf(child: Child): Promise<Memory> {
   return answered;
 }
 
-/** `null` from a node that is paused or ends meanwhile. It must have been started with the probe. */
+/** Reads the memory of a node that was started with the probe. Returns `null` if the node is paused or exits meanwhile. */
 export async function askMemory(node: ClusterNode): Promise<Memory | null> {
   if (!node.running || node.paused) return null;
   return memoryOf(node.child).catch(() => null);

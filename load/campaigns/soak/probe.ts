@@ -35,7 +35,7 @@ function measure(): Memory {
 
 process.on("SIGUSR2", () => {
   globalThis.gc?.();
-  // The finalizers of the first collection release their buffers now; the second collects their holders.
+  // Collect twice. The finalizers of the first collection release buffers, and the second collection frees the objects that held them.
   setImmediate(() => {
     globalThis.gc?.();
     process.stdout.write(`${JSON.stringify({ msg: MEMORY_LINE, ...measure() })}\n`);

@@ -1,4 +1,4 @@
-/** A topic whose only writer publishes rising numbers, one at a time. A number may be stored again, but never after a higher one. Pure. */
+/** Checks a topic whose only writer publishes rising numbers, one at a time. A number may be stored twice, but never after a higher number. */
 import type { Report } from "../harness/campaign.js";
 
 export class Register {
@@ -26,7 +26,7 @@ export class Register {
     if (outcome === "ok") this.acknowledged = number;
   }
 
-  /** The topic's next message in the log. */
+  /** Checks the topic's next message in the log. */
   take(number: number): void {
     if (!(number <= this.written)) this.#report("phantom", `${number} was never published`);
     else if (number < this.stored) this.#report("reordered", `${number} comes after ${this.stored}`);
@@ -43,7 +43,7 @@ export class Register {
     };
   }
 
-  /** Reports acknowledged numbers that are missing, and refused ones that are stored. Call it after reading the whole log. */
+  /** Reports acknowledged numbers that are missing, and refused numbers that are stored. Call it after reading the whole log. */
   judge(): void {
     for (const [number, outcome] of this.#outcomes) {
       if (outcome === "ok" && !this.#seen.has(number)) this.#report("missing", `${number} was acknowledged`);

@@ -18,7 +18,7 @@ export function payloadOf(row: string, number: number, bytes: number): string {
 }
 
 export class Rows {
-  /** The last number of each row that was acknowledged. */
+  /** The last acknowledged number of each publisher's sequence. */
   readonly #acknowledged = new Map<string, number>();
   readonly #agreed = new Map<string, string>();
   readonly report: Report;
@@ -37,7 +37,7 @@ export class Rows {
     return sum;
   }
 
-  /** An event id names the same message for every watcher. */
+  /** Checks that an event id names the same message for every subscriber. */
   agree(watcher: string, id: string, key: string): void {
     const known = this.#agreed.get(id);
     if (known !== undefined) {
@@ -51,7 +51,7 @@ export class Rows {
     if (oldest !== undefined) this.#agreed.delete(oldest);
   }
 
-  /** The rows in which a watcher is behind the acknowledgements. */
+  /** Returns the sequences in which a subscriber has not yet received the last acknowledged message. */
   lacking(seen: ReadonlyMap<string, Numbering>): readonly string[] {
     return [...this.#acknowledged].flatMap(([row, last]) => {
       const has = seen.get(row)?.last ?? -1;
@@ -65,7 +65,7 @@ export class RowReader {
   readonly seen = new Map<string, Numbering>();
   readonly #name: string;
   readonly #rows: Rows;
-  /** Whether it may miss messages after a gap event. Retention can overtake a subscriber that stops reading. */
+  /** Whether the subscriber may miss messages after a gap event. Retention can remove messages while a subscriber is not reading. */
   readonly #mayMiss: boolean;
 
   constructor(name: string, rows: Rows, mayMiss: boolean) {
@@ -87,7 +87,7 @@ export class RowReader {
     }
     const number = Number(digits);
     this.#rows.agree(this.#name, id, `${row}:${number}`);
-    // The watcher may have subscribed after the row began.
+    // Accept any first number, because the subscriber may have joined after the sequence began.
     const numbering = this.seen.get(row) ?? new Numbering(`${this.#name}: ${row}`, this.#rows.report, number);
     this.seen.set(row, numbering);
     numbering.take(number);

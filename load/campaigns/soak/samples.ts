@@ -1,4 +1,4 @@
-/** Samples of each node's descriptors, sockets, disk and memory, and of the lasting node's live memory. */
+/** Samples each node's file descriptors, sockets, disk and memory. It also samples the live memory of the node that is never restarted. */
 import { readdirSync, readFileSync, readlinkSync } from "node:fs";
 import { join } from "node:path";
 import type { Cluster } from "../../lib/cluster.js";
@@ -30,8 +30,8 @@ function descriptorsOf(pid: number): readonly string[] {
 }
 
 /**
- * Counts a node's client sockets, which the growth check leaves out because faults move clients between nodes. It asks the kernel,
- * so a socket that the node keeps after its client has closed is not counted here, and shows as growth.
+ * Counts a node's client sockets, which the growth check leaves out because faults move clients between nodes. It
+ * counts only connections that are still established, so a leaked socket still shows as growth.
  */
 function clientsOf({ http, mqtt }: ClusterNode, descriptors: readonly string[]): number {
   const ESTABLISHED = "01";
@@ -58,7 +58,7 @@ async function metricSeries(node: ClusterNode): Promise<number | null> {
   }
 }
 
-/** One sample of each node that runs; `ageOf` gives how long it has been running, in seconds. */
+/** Takes one sample of each running node. `ageOf` returns a node's uptime in seconds. */
 export function sampleAll(
   cluster: Cluster,
   atSeconds: number,
@@ -70,7 +70,7 @@ export function sampleAll(
       const open = descriptorsOf(pid);
       const clients = clientsOf(node, open);
       const sockets = open.filter((target) => target.startsWith("socket:")).length - clients;
-      // The store keeps files open while they are read. One that is open twice, or after its removal, still counts.
+      // Leave out the message files that the store keeps open for reading. A file that is open twice, or was deleted, still counts as a leak.
       const cached = new Set(open.filter((target) => /\/messages\/\d+\.(?:seg|idx)$/.test(target))).size;
       const disk = bytesUnder(node.place.dataDir) / MIB;
       const values = {
@@ -81,7 +81,7 @@ export function sampleAll(
       };
       return [{ node: node.id, atSeconds, ageSeconds: ageOf(node), values }];
     } catch {
-      // It ended meanwhile.
+      // The node exited while it was being sampled.
       return [];
     }
   });

@@ -10,11 +10,11 @@ import { WallClocks } from "../../lib/wall-clocks.js";
 import { WORKER_FLAGS } from "../harness/edges.js";
 import { probeArgs } from "./memory.js";
 
-/** It is never restarted and serves its clients in its own process, so a slow leak shows there. */
+/** The id of the node that is never restarted and has no worker processes, so that a slow leak shows there. */
 export const LASTING_NODE = 1;
 const MEMBERS = 3;
 const EDGE = MEMBERS + 1;
-/** A slot names a member or the edge, and stays valid when a member is replaced. */
+/** The slots, which number the three members and the edge. A replacement member keeps the slot of the member that it replaces. */
 export const SLOTS: readonly number[] = [0, 1, 2, 3];
 
 export const RETENTION_MIB = 48;
@@ -26,14 +26,14 @@ const FLAGS = [
 
 export interface Site {
   readonly directory: string;
-  /** The HTTP addresses of its nodes have the administrator's login. */
+  /** The cluster. The HTTP addresses of its nodes include the administrator's login. */
   readonly cluster: Cluster;
   readonly edge: ClusterNode;
   readonly testbed: ProxyNetwork;
   readonly clocks: WallClocks;
 }
 
-/** While it exists, all members find their disks full. */
+/** Returns the path of a flag file. While that file exists, all members find their disks full. */
 export function fullDiskFile(directory: string): string {
   return join(directory, "full-disk");
 }
@@ -65,7 +65,7 @@ export async function startSite(directory: string, program?: string): Promise<Si
     const target = (): ClusterNode => cluster.nodes[slot] ?? cluster.node(LASTING_NODE);
     members.push(await testbed.relay(() => ({ id: target().id, address: target().http }), EDGE));
   }
-  // Before the edge starts, which then knows the administrator from its first request.
+  // Add the administrator before the edge starts, so that the edge knows that user from its first request.
   account = (await Administrator.first(cluster.node(LASTING_NODE).http)).account;
   const edge = await cluster.addEdge({ members });
   return { directory, cluster, edge, testbed, clocks };

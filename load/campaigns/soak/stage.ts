@@ -29,7 +29,7 @@ import {
 import { type Site, SLOTS } from "./site.js";
 import type { Throttle } from "./throttle.js";
 
-/** Sets a feature up before the first fault. Its load is the tasks that it gives to `run` and `repeat`. */
+/** Sets a feature up before the first fault. The feature adds its load as tasks, by calling `run` and `repeat`. */
 export type Begin = (stage: Stage) => Promise<Feature>;
 
 export interface Feature {
@@ -37,9 +37,9 @@ export interface Feature {
   work(): Readonly<Record<string, number>>;
   /** Further counts for the report. */
   figures?(): Readonly<Record<string, number>>;
-  /** The last checks, when the faults have healed and the feature's tasks have ended. */
+  /** Makes the final checks, after the faults have healed and the feature's tasks have ended. */
   check?(): Promise<void>;
-  /** A scenario with faults of its own. It runs alone after all checks, so it can expect exact outcomes. */
+  /** Runs the feature's closing scenario, which injects its own faults. It runs alone after all checks, so it can expect exact outcomes. */
   close?(): Promise<void>;
 }
 
@@ -48,7 +48,7 @@ export interface StageOptions {
   readonly random: () => number;
   readonly report: Report;
   readonly throttle: Throttle;
-  /** The run is long enough to be judged for growth. */
+  /** Whether the run is long enough to check resource usage for growth. */
   readonly isLong: boolean;
 }
 
@@ -68,7 +68,7 @@ export class Stage implements StageOptions {
   readonly report: Report;
   readonly isLong: boolean;
   readonly throttle: Throttle;
-  /** The load is on. */
+  /** Whether the load is running. */
   goesOn = false;
   /** Functions that stop the feature's own processes before the directory is removed. */
   readonly cleanUps: (() => Promise<unknown>)[] = [];
@@ -151,7 +151,7 @@ export class Stage implements StageOptions {
     return this.site.cluster.nodes[slot] ?? this.site.edge;
   }
 
-  /** A member or the edge. Like a real client, it does not know which of them is paused or cut off. */
+  /** Returns a random member or the edge. As with a real client, the choice may be a node that is paused or cut off. */
   readonly anyNode = (except?: ClusterNode): ClusterNode => {
     const { cluster, edge } = this.site;
     return pick(
@@ -189,12 +189,15 @@ export class Stage implements StageOptions {
     }
   }
 
-  /** Like `insist`, but rejects for a refusal. */
+  /** Retries a request like `insist`, but rejects if the request is refused. */
   async ask<Shape>(...asked: Parameters<Stage["insist"]>): Promise<Shape> {
     return jsonOf(asked[0], await this.insist(...asked));
   }
 
-  /** Sends an administrator's request to a member, with a long timeout. A request that timed out at an edge could take effect later. */
+  /**
+   * Sends an administrator's request, with a long timeout. It goes to a member, because a request that times out at an
+   * edge may still take effect.
+   */
   manage<Shape>(method: Request[0], path: string, json?: object): Promise<Shape> {
     return this.ask(
       [method, path, JSON.stringify(json), json && JSON_BODY],
@@ -224,7 +227,7 @@ export class Stage implements StageOptions {
   /** A node's newest messages of a filter, oldest first. The node may lag. */
   async newest(filter: string, count: number, node?: ClusterNode): Promise<HistoryRecord[]> {
     const records: HistoryRecord[] = [];
-    // A page ends early where a repair has given up positions.
+    // Read page by page, because a page ends early where a repair could not restore some messages.
     for (let start: string | null = `last=${count}`; start !== null; ) {
       const request: Request = ["GET", `/messages?topic=${encodeURIComponent(filter)}&${start}`];
       const page: Page = await this.ask(request, () => (node ?? this.anyNode()).http);
@@ -245,7 +248,7 @@ export class Stage implements StageOptions {
     }
   }
 
-  /** For a closing scenario. Resolves when another member leads, and the killed one is back. */
+  /** Kills the leader in a closing scenario. Resolves when another member leads and the killed member has restarted. */
   async killLeader(): Promise<void> {
     const leader = await this.site.cluster.leader();
     await leader.kill();
@@ -253,7 +256,7 @@ export class Stage implements StageOptions {
     await leader.start();
   }
 
-  /** One attempt to connect, by default with a clean session of MQTT 5.0; `null` if it fails. */
+  /** Tries once to connect, by default with a clean MQTT 5.0 session. Resolves with `null` if that fails. */
   connect(
     node: ClusterNode,
     options: Partial<ClientOptions> & Pick<ClientOptions, "clientId">,
@@ -275,8 +278,8 @@ export class Stage implements StageOptions {
   }
 
   /**
-   * Gives every message of a filter once, in the log's order. Retention is short, so the whole history could not be read at the end.
-   * Resolves with a check that each member's history ends with the same messages.
+   * Reports each message of a filter once, in log order, as it arrives. Retention is too short to read the whole
+   * history at the end. Resolves with a function that checks that each member's history ends with the same messages.
    */
   async follow(
     filter: string,
@@ -329,7 +332,7 @@ export function allOf(parts: readonly Feature[]): Feature {
   };
 }
 
-/** Adds a count to a feature's work, and returns the function that raises it. */
+/** Adds a counter to a feature's counts of finished work, and returns the function that increments it. */
 export function counterIn(work: Record<string, number>, name: string): () => void {
   work[name] = 0;
   return () => {
@@ -342,7 +345,7 @@ export function isPassing({ status }: Answer): boolean {
   return PASSING_STATUSES.includes(status);
 }
 
-/** Throws for a refusal. */
+/** Parses a response's JSON body. Throws if the request was refused. */
 export function jsonOf<Shape>([method, path]: Request, answer: Answer): Shape {
   if (!isSuccess(answer)) throw new Error(`${method} ${path}: ${answer.status} ${answer.body}`);
   return JSON.parse(answer.body || "null") as Shape;

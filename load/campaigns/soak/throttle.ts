@@ -1,6 +1,6 @@
 /**
- * Slows the soak's clients down while this process cannot keep up. It also relays the cluster's links, so on a busy machine a fixed load would
- * delay every commit, and clients that give up would only add to that.
+ * Slows the soak test's clients down when this process cannot keep up. The process also relays the traffic between the
+ * nodes, so overloading it would delay every commit, and the clients' retries would make that worse.
  */
 const LOOK_MS = 500;
 /** The highest fraction of the time that the event loop may work or wait for a CPU before the clients slow down. */

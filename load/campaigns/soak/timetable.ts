@@ -2,10 +2,10 @@
 import { waitUntil } from "../../lib/support.js";
 import { PATIENCE_MS, type Report } from "../harness/campaign.js";
 
-/** A new leader's time may be behind by as long as a message takes between two nodes. */
+/** The tolerance for early messages. A new leader's log time may lag by the network latency between two nodes. */
 const SPREAD_MS = 50;
 
-/** Reports something that happens now, although its wait cannot have begun before `sinceMs` (of `performance.now`). */
+/** Reports a violation if an event comes too early. Its wait began no earlier than `sinceMs`, a time from `performance.now`. */
 export function expectWaited(report: Report, what: string, sinceMs: number, waitMs: number): void {
   const passedMs = performance.now() - sinceMs;
   if (passedMs + SPREAD_MS < waitMs) report("early", `${what} after ${Math.round(passedMs)} of ${waitMs} ms`);
@@ -13,7 +13,7 @@ export function expectWaited(report: Report, what: string, sinceMs: number, wait
 
 export interface Entry {
   readonly payload: string;
-  /** `open` while the sender does not know whether the cluster has it. */
+  /** The expected fate of the message. It is `open` while the sender does not know whether the cluster has stored the message. */
   fate: "open" | "due" | "cancelled";
 }
 
@@ -26,7 +26,7 @@ export class Timetable {
     this.#report = report;
   }
 
-  /** Called before the cluster can know of the message. */
+  /** Records a delayed message. Call this before the message is sent. */
   add(payload: string, waitMs: number): Entry {
     const entry = { payload, waitMs, sinceMs: performance.now(), fate: "open" } as const;
     this.#entries.set(payload, entry);
@@ -51,7 +51,7 @@ export class Timetable {
     );
   }
 
-  /** Waits for the messages that are due, and then judges. */
+  /** Waits for the messages that are due, and then checks all recorded messages. */
   async check(): Promise<void> {
     await waitUntil(() => this.isComplete, PATIENCE_MS, 200);
     this.judge();

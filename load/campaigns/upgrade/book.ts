@@ -1,4 +1,4 @@
-/** The history of an upgrade, whose QoS 1 publishers resend after a broken connection and so may store a message twice. Pure. */
+/** Records the publishes during an upgrade. QoS 1 publishers resend after a broken connection, so a message may be stored twice. */
 
 import { type Attempt, History, keyOf, parseKey } from "../harness/history.js";
 
@@ -19,7 +19,7 @@ export class Book extends History {
     return super.unanswered.filter((key) => !key.includes(COPY_MARK));
   }
 
-  /** The number of the last message of a topic that was acknowledged; -1 for none. */
+  /** Returns the number of a topic's last acknowledged message, or -1 if there is none. */
   lastOf(topic: string): number {
     let last = -1;
     for (const attempt of this.attempts()) {

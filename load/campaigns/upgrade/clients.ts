@@ -1,6 +1,6 @@
 /**
- * The clients of the upgrade, which know the addresses of all nodes. They report each failed attempt and each lost connection to `Doors`,
- * because an upgrade may turn no client away.
+ * The clients of the upgrade, which know the addresses of all nodes. They report each failed attempt and each lost
+ * connection to `Doors`, which checks that the upgrade refuses no client.
  */
 
 import { EventSource } from "eventsource";
@@ -16,18 +16,18 @@ import type { Book } from "./book.js";
 import type { Doors } from "./doors.js";
 
 const RETRY_MS = 50;
-/** A node answers a publish within ten seconds, also without a leader. */
+/** The timeout for a response. A node responds to a publish within ten seconds, even without a leader. */
 const ANSWER_TIMEOUT_MS = 15_000;
 const ATTEMPTS_MAX = 100;
 
-/** An HTTP client that stays with the node that answers, and asks the next when it does not. It reports each refusal to `Doors`. */
+/** An HTTP client that stays with a node while it responds, and then moves to the next node. It reports each refusal to the `Doors` checker. */
 export class FailoverClient {
   readonly name: string;
   readonly #nodes: readonly ClusterNode[];
   readonly #doors: Doors;
   #at = 0;
 
-  /** It begins with the first of the nodes. */
+  /** The client starts at the first of `nodes`. */
   constructor(name: string, nodes: readonly ClusterNode[], doors: Doors) {
     this.name = name;
     this.#nodes = nodes;
@@ -40,7 +40,7 @@ export class FailoverClient {
     return node;
   }
 
-  /** The next request goes to the next node. */
+  /** Makes the next request go to the next node. */
   moveOn(): void {
     this.#at += 1;
   }
@@ -92,7 +92,7 @@ function textOf(response: Response): Promise<string> {
   return response.text();
 }
 
-/** `fetch` says "fetch failed", and hides why. */
+/** Describes an error together with its cause, because the message of `fetch` is only "fetch failed". */
 function describe(error: unknown): string {
   if (!(error instanceof Error)) return String(error);
   return error.cause instanceof Error ? `${error.message}: ${error.cause.message}` : error.message;
@@ -102,13 +102,13 @@ function describe(error: unknown): string {
 export interface Publisher {
   readonly name: string;
   acknowledged: number;
-  /** Resolves when `goesOn` is false and every publish is answered. */
+  /** Publishes until `goesOn` returns false, and resolves when every publish has a response. */
   run(goesOn: () => boolean): Promise<void>;
 }
 
 export interface PublisherPlan {
   readonly book: Book;
-  /** Used in turn. */
+  /** The topics, which the publisher uses in turn. */
   readonly topics: readonly string[];
   readonly retain: boolean;
   readonly report: Report;
@@ -139,7 +139,7 @@ export async function openSession(
   return session;
 }
 
-/** Its session resends the unanswered publishes after a broken connection. */
+/** Returns an MQTT publisher whose session resends the unacknowledged publishes after a broken connection. */
 export async function mqttPublisher(
   nodes: readonly ClusterNode[],
   doors: Doors,
@@ -173,7 +173,10 @@ export async function mqttPublisher(
   return publisher;
 }
 
-/** It repeats a failed request under its Idempotency-Key. `repeater` also repeats some answered ones, and must get the same answer. */
+/**
+ * Returns an HTTP publisher that retries with an Idempotency-Key. `repeater` also repeats some successful requests, and
+ * must get the same response.
+ */
 export function httpPublisher(
   client: FailoverClient,
   repeater: FailoverClient,
@@ -210,7 +213,7 @@ export function httpPublisher(
   };
 }
 
-/** An EventSource whose requests go to the node that is next. */
+/** An EventSource that reconnects to the next node when its node fails. */
 export class StreamReader {
   readonly name: string;
   readonly seen: Seen[] = [];

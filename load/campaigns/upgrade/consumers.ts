@@ -1,6 +1,7 @@
 /**
- * Consumers and delayed messages in an upgrade. If the older build has them, they work throughout. Otherwise they are refused while
- * it still runs, and afterwards also work with the messages from before the upgrade.
+ * Tests consumers and delayed messages during an upgrade. If the older build supports them, they must work throughout.
+ * Otherwise they must be refused while the older build runs. Afterwards they must work, also with messages from before
+ * the upgrade.
  */
 
 import { strict as assert } from "node:assert";
@@ -18,7 +19,7 @@ import { expectPending, type Feature, lacks, putting } from "./feature.js";
 
 const CONSUMER = "archive";
 const DELAYED_TOPIC = "later";
-/** It waits through a restart or two. */
+/** The delay of the test messages, which is long enough to span one or two restarts. */
 const DELAY_SECONDS = 5;
 const PUT_CONSUMER = putting(`/consumers/${CONSUMER}`, { filters: TOPICS, from: "earliest" });
 
@@ -47,7 +48,7 @@ export async function consumersAndDelays(cluster: Cluster): Promise<Feature> {
   const isNew = await lacks(cluster, "GET", "/consumers");
   const storedByOld = (await storedIds(await cluster.leader())).length;
   assert(storedByOld > 0, "the older build has stored nothing");
-  /** A delayed message's payload is its place in this list. */
+  /** The due time of each delayed message. A message's payload is its index in this list. */
   const dueMs: number[] = [];
   const pulledIds: string[] = [];
   /** Resolves with the number of finished jobs. */

@@ -26,12 +26,12 @@ import {
 import { Doors } from "./doors.js";
 
 const WILLS_TOPIC = "upgrade/wills";
-/** Longer than a node takes to stop, shorter than a round. */
+/** The will delay. It is longer than a node takes to stop, and shorter than a round. */
 const WILL_DELAY_SECONDS = 2;
 
 const RETAINED_TIMEOUT_MS = 10_000;
 
-/** The will's payload has the attempt's key. Only MQTT 5.0 sends the delay. */
+/** Returns a will whose payload contains the attempt's key. The delay is sent only in MQTT 5.0. */
 function willOf({ key }: Attempt, willDelayInterval: number): Will {
   return { topic: WILLS_TOPIC, payload: payloadOf(key, 0), qos: 2, properties: { willDelayInterval } };
 }
@@ -53,7 +53,7 @@ export async function connectWithWill(
 }
 
 export const TOPICS = ["upgrade/a", "upgrade/b/deep/er", "upgrade/praça"];
-/** Each has one publisher, so that it is known which message is the last. */
+/** The topics with retained messages. Each has a single publisher, so that its last message is known. */
 const LAST_TOPICS = {
   http: ["upgrade/last/1", "upgrade/last/2"],
   mqtt: ["upgrade/last/3", "upgrade/last/4"],
@@ -67,9 +67,9 @@ const SESSIONS = [
   { level: 4, qos: 2 },
   { level: 5, qos: 2 },
 ] as const;
-/** So that a node's end always finds deliveries that are not acknowledged. */
+/** Subscribers delay their acknowledgements by this time, so that some deliveries are always in flight when a node stops. */
 const ACK_DELAY_MS = 10;
-/** A will that is due long after the round: its client always comes back before. */
+/** A will delay that is much longer than a round. The client always reconnects in time, so such a will must never be published. */
 const NEVER_SECONDS = 3_600;
 const PROGRESS_TIMEOUT_MS = 120_000;
 const CATCH_UP_TIMEOUT_MS = 60_000;
@@ -83,7 +83,7 @@ export class Crowd {
   readonly #cluster: Cluster;
   readonly #subscribers: KeptSession[] = [];
   readonly #publishers: Publisher[] = [];
-  /** Of each session, and one of the members of the share together. */
+  /** The delivery checkers: one for each session, and one for all clients of the shared subscription together. */
   readonly #audits: Audit[] = [];
   readonly #streams: StreamReader[] = [];
   readonly #campaign: Campaign;
@@ -100,7 +100,7 @@ export class Crowd {
     if (!this.#isOver) this.#campaign.report(kind, detail);
   };
 
-  /** All edges and members in turns, beginning elsewhere for each client. */
+  /** Returns all edges and members, rotated to begin at index `first`, so that each client starts at a different node. */
   #nodesFrom(first: number): readonly ClusterNode[] {
     const { nodes: members, edges } = this.#cluster;
     const nodes = members.flatMap((member, at) => [...edges.slice(at, at + 1), member]);
@@ -183,7 +183,7 @@ export class Crowd {
     this.pauseMs = this.#meter.end(performance.now()).overallMs;
   }
 
-  /** A new subscriber at this node gets the last acknowledged message of each retained topic, or a later one. */
+  /** Checks that a new subscriber at this node gets each topic's last acknowledged retained message, or a later message. */
   async checkRetained({ id, mqtt }: ClusterNode): Promise<void> {
     const topics = [...LAST_TOPICS.http, ...LAST_TOPICS.mqtt];
     const due = new Map(topics.map((topic) => [topic, this.book.lastOf(topic)]));

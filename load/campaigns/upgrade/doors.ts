@@ -7,7 +7,7 @@
 export type Answer = (refusal: string | null) => void;
 
 export class Doors {
-  /** Connections that ended with their node, and attempts that failed there. */
+  /** The number of connections that ended because their node was stopped. The next field counts the failed attempts at such nodes. */
   ended = 0;
   refused = 0;
   readonly #report: (detail: string) => void;
@@ -29,7 +29,7 @@ export class Doors {
     this.#closed.delete(node);
   }
 
-  /** A client begins an attempt at a node. */
+  /** Records that a client begins an attempt at a node, and returns the function that records the result. */
   knock(client: string, node: number): Answer {
     const wasClosed = this.#closed.has(node);
     return (refusal) => {

@@ -7,13 +7,13 @@ import type { Request } from "../../lib/http-client.js";
 import { askAt } from "../harness/probes.js";
 
 export interface Feature {
-  /** Called for an upgraded member while an older process still runs, which an unknown command would stop. */
+  /** Called for an upgraded member while an older process still runs. A new kind of command would crash that process, so it must be refused. */
   midway?(node: ClusterNode): Promise<void>;
-  /** An edge serves its routes itself, so `midway` also applies to a replaced edge whose members are all older. */
+  /** Whether edges serve the feature's routes themselves. If so, `midway` is also called for an upgraded edge whose members are still old. */
   readonly isServedByEdges?: boolean;
   /** Called when all processes are upgraded. */
   use?(): Promise<void>;
-  /** After another restart of every member, with the load stopped. Resolves with a line for the log. */
+  /** Checks the feature after every member has restarted once more, with the load stopped. Resolves with a line for the log. */
   check(): Promise<string>;
   close?(): Promise<void> | void;
 }

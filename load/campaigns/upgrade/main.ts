@@ -1,7 +1,7 @@
 /**
- * `npm run campaign upgrade -- [--old REF_OR_PATH] [--rounds 1] [--only ORDERS] [--seed N]`: three nodes of the last release under load are
- * replaced by this build, one after the other, in some orders with edges and workers. Exit code 1 when something was lost, doubled or out
- * of order, or a client was turned away.
+ * `npm run campaign upgrade -- [--old REF_OR_PATH] [--rounds 1] [--only ORDERS] [--seed N]`: three nodes of the last
+ * release under load are replaced by this build, one after the other, in some orders with edges and workers. It exits
+ * with 1 if a message was lost, duplicated or reordered, or if a client was refused.
  */
 import { runCommand } from "../../lib/commands.js";
 import { Options } from "../../lib/options.js";
@@ -39,7 +39,7 @@ async function main(): Promise<number> {
   for (let round = 1; round <= rounds; round++) {
     for (const order of possible) {
       log(`round ${round}, ${order}`);
-      // A round of its own can be run again with the same seed, whatever else ran.
+      // Give each round its own generator, so that a round can be repeated with the same seed regardless of the other rounds.
       const random = seededRandom(seed + round);
       const report = await inDirectory("upgrade", (directory) =>
         runRound({ order, directory, from, to, random, log }),

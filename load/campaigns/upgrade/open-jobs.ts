@@ -7,7 +7,7 @@ import { Receiver } from "../harness/webhook-receiver.js";
 import type { Feature } from "./feature.js";
 
 const TOPICS = 100;
-/** Together more than the older build takes into a consumer's table. */
+/** The number of jobs in each topic. All topics together have more jobs than the older build's job table holds. */
 const EACH = 60;
 const REST_SECONDS = 45;
 const PATIENCE_MS = 180_000;
@@ -23,7 +23,7 @@ async function publishBacklog(cluster: Cluster, root: string): Promise<void> {
     await publishBatch(cluster, `${root}/${nth}`, numbered(`${nth}`, EACH));
 }
 
-/** Rejects if the consumer does not come to show these fields. */
+/** Waits until the consumer shows these field values. Rejects after a timeout. */
 async function reach(cluster: Cluster, name: string, wanted: Partial<ConsumerView>): Promise<void> {
   let view: ConsumerView | undefined;
   const isReached = async (): Promise<boolean> => {
@@ -34,7 +34,7 @@ async function reach(cluster: Cluster, name: string, wanted: Partial<ConsumerVie
     throw new Error(`${name} should show ${JSON.stringify(wanted)}, but shows ${JSON.stringify(view)}`);
 }
 
-/** One job is leased, one rests and one is dead. A second job of its topic waits behind each, and a backlog behind all. */
+/** Sets up a queue with a leased job, a job that waits for a retry, and a dead letter. More jobs and a backlog wait behind them. */
 async function queue(cluster: Cluster): Promise<Feature> {
   const path = "/consumers/chores";
   const pull = async (max: number): Promise<readonly PulledJob[]> =>
@@ -89,7 +89,7 @@ async function queue(cluster: Cluster): Promise<Feature> {
   return { check };
 }
 
-/** It has delivered one message and has one dead letter. Then its endpoint is gone. */
+/** Sets up a webhook that has delivered one message and has one dead letter. Its endpoint then goes down. */
 async function webhook(cluster: Cluster): Promise<Feature> {
   const port = await freePort();
   const settings = { filters: ["hooks/#"], to: `http://127.0.0.1:${port}/hook`, maxAttempts: 1 };
@@ -107,7 +107,7 @@ async function webhook(cluster: Cluster): Promise<Feature> {
   await reach(cluster, "hooks", { state: "down" });
   const check = async (): Promise<string> => {
     await reach(cluster, "hooks", { lag: 0, dead: 1, lost: 0 });
-    // Its own `maxAttempts` still counts a 500 at once, with no other message to tell by.
+    // The webhook keeps its `maxAttempts`, so a single 500 response must make a dead letter and not be taken for an outage.
     await publishBatch(cluster, "hooks/refused", ["refused"]);
     await reach(cluster, "hooks", { lag: 0, dead: 2 });
     if (receiver.ids.size !== TOPICS * EACH + 1 || Object.values(receiver.faults).some(Boolean))
@@ -119,7 +119,7 @@ async function webhook(cluster: Cluster): Promise<Feature> {
   return { use: () => receiver.start(), check, close: () => receiver.stop() };
 }
 
-/** It has carried one message each way. Then the other broker is gone. */
+/** Sets up a bridge that has carried one message in each direction. The remote broker then goes down. */
 async function bridge(cluster: Cluster): Promise<Feature> {
   const far = await Cluster.start({ size: 1, testbed: new LoopbackTestbed(temporaryDirectory("far")) });
   const broker = far.node(1);
@@ -129,7 +129,7 @@ async function bridge(cluster: Cluster): Promise<Feature> {
     to: `mqtt://${broker.mqtt.host}:${broker.mqtt.port}`,
   };
   const arrive = async (at: Cluster, topic: string, payloads: readonly string[]): Promise<void> => {
-    // A message may come twice.
+    // Ignore duplicates, because a bridge may deliver a message twice.
     const stored = async (): Promise<string[]> => [
       ...new Set((await recordsOf(at, topic)).map(({ payload }) => payload ?? "")),
     ];

@@ -1,4 +1,7 @@
-/** Releases differ in which patches of a flood they refuse, so a flood shows whether old and new processes still decide alike. */
+/**
+ * Sends a flood of JSON patches during an upgrade. Releases differ in which patches they refuse, so this shows whether
+ * old and new processes agree.
+ */
 import { strict as assert } from "node:assert";
 import type { Cluster } from "../../lib/cluster.js";
 import { askOnce } from "../../lib/http-client.js";
@@ -7,12 +10,12 @@ import { askAt } from "../harness/probes.js";
 
 const TOPIC = "shop/document";
 const DOCUMENT_BYTES = 900_000;
-/** At each process, more than an envelope may copy. */
+/** The number of patches sent to each process. Together they copy more data than one log entry is allowed to. */
 const PATCHES = 12;
 
 let floods = 0;
 
-/** Rejects unless every process then has the fields of exactly the acknowledged patches. It does nothing in a group without patches. */
+/** Sends the patches, and checks that every process has exactly the acknowledged fields. It does nothing if the cluster does not support patches. */
 export async function patchAtAll({ nodes, edges }: Cluster): Promise<void> {
   const all = [...nodes, ...edges];
   floods += 1;
@@ -22,7 +25,7 @@ export async function patchAtAll({ nodes, edges }: Cluster): Promise<void> {
       http,
       ...patching(topic, JSON.stringify({ text: "x".repeat(DOCUMENT_BYTES) })),
     );
-    // A release without patches may have the path, for reading.
+    // A release without patches may respond with 405, because it supports the same path for reading.
     if (first.status === 404 || first.status === 405 || first.body.includes('"upgrade_pending"')) return;
     assert.equal(first.status, 200, first.body);
   }

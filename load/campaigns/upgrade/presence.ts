@@ -1,4 +1,4 @@
-/** Presence in an upgrade: while a member does not know it, nothing of it reaches the log, where it would stop that member. */
+/** Tests presence during an upgrade. While an older member runs, no presence command may reach the log, because it would crash that member. */
 
 import { strict as assert } from "node:assert";
 import type { Cluster } from "../../lib/cluster.js";

@@ -26,11 +26,11 @@ import { transactions } from "./transactions.js";
 
 const FEATURES = [consumersAndDelays, presence, retentionRules, transactions, alarms];
 const WORKS = "works";
-/** The leader asks all members every second. */
+/** The timeout for adopting the new cluster version. The leader asks the members for their versions every second. */
 const ADOPTED_TIMEOUT_MS = 120_000;
 const DECIDED_TIMEOUT_MS = 180_000;
 
-/** Waits until the cluster has adopted a cluster version, and resolves with the highest, or with null after a timeout. */
+/** Waits until the cluster has adopted a cluster version. Resolves with the highest version of any node, or with null after a timeout. */
 async function adoptedBehaviour(nodes: readonly ClusterNode[]): Promise<number | null> {
   const adopted = (): number[] =>
     nodes
@@ -48,7 +48,7 @@ async function clusterVersionOf(program: string): Promise<string> {
   return version;
 }
 
-/** Starts a node of the older build. Resolves with whether it works or refuses to start with a reason, and rejects otherwise. */
+/** Starts a node of the older build, and resolves with a description. The node must work, or refuse to start and give a reason. */
 async function outcomeOf(node: ClusterNode): Promise<string> {
   try {
     await node.start(DECIDED_TIMEOUT_MS);
@@ -64,7 +64,7 @@ async function outcomeOf(node: ClusterNode): Promise<string> {
 
 const TLS_HANDSHAKE_RECORD = 0x1603;
 
-/** Relays in front of the peer ports, which see whether each link is encrypted. */
+/** Proxies in front of the peer ports, which record whether each link is encrypted. */
 class Wiretap {
   readonly #proxies: TcpProxy[] = [];
   readonly #isTls = new Map<Socket, boolean>();
@@ -101,7 +101,7 @@ export const ORDERS = [
 ] as const;
 export type Order = (typeof ORDERS)[number];
 
-/** In these orders the cluster has edges, and a node with workers. */
+/** Returns whether this upgrade order runs on a cluster with edges and worker processes. */
 export const hasEdges = (order: Order): boolean => order.startsWith("edges-") || order === "rollback";
 
 export interface RoundOptions {
@@ -118,14 +118,14 @@ export interface RoundOptions {
 export interface RoundReport {
   readonly violations: readonly Violation[];
   readonly acknowledged: number;
-  /** Connections that ended with their node, and attempts that failed at one that was not there. */
+  /** The number of connections that ended because their node was stopped. The next field counts the failed attempts at stopped nodes. */
   readonly ended: number;
   readonly refused: number;
   /** The longest time without any acknowledgement. */
   readonly pauseMs: number;
 }
 
-/** How long the whole cluster runs the new build before a rollback. Without the flag it would adopt the new version sooner. */
+/** How long the cluster runs the new build before a rollback. Without `--max-cluster-version`, it would adopt the new version in this time. */
 const TRIAL_MS = 15_000;
 
 const NODES = 3;
@@ -135,7 +135,7 @@ const NEWCOMER = NODES + EDGES + 1;
 /** The number of messages that each client has to handle between two steps. */
 const BETWEEN = 30;
 
-/** Loopback with a cluster secret, where each node runs the build that was given to it last. */
+/** A test environment on loopback with a cluster secret, in which each node can be switched to another build. */
 class BuildTestbed extends LoopbackTestbed {
   readonly #programs = new Map<number, string>();
   readonly #flags = new Map<number, readonly string[]>();
@@ -273,7 +273,10 @@ class Round extends Campaign {
     return countInLogs(this.#cluster.nodes, "the upgrade is complete") > 0;
   }
 
-  /** Each older edge holds the upgrade back, also while its member restarts. The last one is killed, and so never says that it leaves. */
+  /**
+   * Replaces the remaining edges. Each older edge must block the new cluster version, even while its member restarts.
+   * The last edge is killed, so it cannot announce that it leaves.
+   */
   async #replaceLastEdges(): Promise<void> {
     const { nodes, edges } = this.#cluster;
     const isDecided = (): boolean =>
@@ -292,7 +295,7 @@ class Round extends Campaign {
     return this.#restart(node, isKilled);
   }
 
-  /** The leader comes first, or as late as can be; where a node is killed, chance decides. */
+  /** Picks the next node to upgrade. The leader comes either first or as late as possible. If nodes are killed, the choice is random. */
   async #next(left: ReadonlySet<ClusterNode>): Promise<ClusterNode> {
     const { order, random } = this.#options;
     const leader = await this.#cluster.leader();
@@ -312,7 +315,7 @@ class Round extends Campaign {
     await this.crowd.waitForProgress(BETWEEN);
   }
 
-  /** Stops a node, and drops two clients that have a will: one at that node, and one at another. */
+  /** Stops a node, and breaks the connections of two clients that have a will: one client at that node, and one at another node. */
   async #end(node: ClusterNode, isKilled: boolean): Promise<void> {
     const { doors, book } = this.crowd;
     const other = this.#cluster.nodes.find((one) => one !== node) ?? node;
@@ -332,7 +335,7 @@ class Round extends Campaign {
     this.crowd.doors.open(node.id);
   }
 
-  /** Gives a node's directory back to the older build for a while, and tells whether it works there. */
+  /** Runs the older build on a node's directory for a while, and returns a description of whether it works. */
   async #goBack(node: ClusterNode): Promise<string> {
     const { from, to, log } = this.#options;
     await this.#end(node, false);

@@ -1,4 +1,4 @@
-/** Retention rules in an upgrade: refused while an older process is left, and then in force for the messages of the older build too. */
+/** Tests retention rules during an upgrade. They must be refused while an older process runs, and then also apply to the older build's messages. */
 
 import { strict as assert } from "node:assert";
 import type { Cluster } from "../../lib/cluster.js";
@@ -10,7 +10,7 @@ import { isSuccess } from "../harness/publishers.js";
 import { expectPending, type Feature, lacks, putting } from "./feature.js";
 
 const MESSAGES = "/topic/messages?topic=ruled/a";
-/** The last two messages alone exceed the budget. */
+/** The request that sets the rule. Its size limit is so small that the two messages that it keeps already exceed it. */
 const SET_RULE = putting("/retention?filter=ruled/%23", { last: 2, bytes: 1, whenFull: "refuse" });
 
 export async function retentionRules(cluster: Cluster): Promise<Feature> {

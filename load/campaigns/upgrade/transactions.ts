@@ -33,7 +33,7 @@ import { expectPending, type Feature, lacks } from "./feature.js";
 
 const OLD = '{"old":1}';
 const NEW = '{"new":2}';
-/** The older build retains a value in a topic for each way to change it. These are the payloads after the changes. */
+/** The expected payloads after the changes. Each way of changing a value has its own topic, whose first value the older build stores. */
 const CHANGED = { write: NEW, patch: '{"old":1,"new":2}', transaction: NEW, mqtt: NEW } as const;
 type Way = keyof typeof CHANGED;
 const WAYS = Object.keys(CHANGED) as Way[];
@@ -112,7 +112,7 @@ export async function transactions(cluster: Cluster): Promise<Feature> {
       await checkRequests(cluster, CALLS);
     },
     async check() {
-      // The links between the nodes pass through this process, and its check of the crowd can hold them up long enough for an election.
+      // Wait for the cluster, because this process relays the nodes' traffic, and its checks can block it long enough to cause an election.
       await waitForTransactions(cluster);
       const sinceMs = Date.now();
       for (const node of [...cluster.nodes, ...cluster.edges]) {

@@ -101,7 +101,7 @@ export class Clients {
     this.#scope = `session-${process.pid}-${lastName}`;
   }
 
-  /** A topic, filter or client identifier that no other specification uses. */
+  /** Returns a topic, filter or client identifier that no other test uses. */
   name(rest: string): string {
     return `${this.#scope}/${rest}`;
   }
@@ -161,7 +161,7 @@ export async function eventually(isTrue: () => boolean, what: string): Promise<v
   if (!(await waitUntil(isTrue, PATIENCE_MS))) throw new Error(`${what}: never came true`);
 }
 
-/** One rule of a client session. The conformance campaign and the tests both run it against a broker. */
+/** One test of a client session. The conformance campaign and the integration tests both run it against a broker. */
 export interface Specification {
   readonly name: string;
   /** Throws when an assertion fails. */

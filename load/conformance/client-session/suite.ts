@@ -11,10 +11,10 @@ export const SPECIFICATIONS: Readonly<Record<Version, readonly Specification[]>>
   5: [...BOTH_VERSIONS, ...VERSION_5],
 };
 
-/** Generous for busy machines: the limit only has to end a hang. */
+/** The timeout for a test. It is generous for busy machines, because it only has to end a hang. */
 const SPECIFICATION_MS_MAX = 60_000;
 
-/** Throws when the specification fails or times out. */
+/** Runs one test. Throws if the test fails or times out. */
 export async function runSpecification(
   address: Address,
   version: Version,

@@ -145,7 +145,7 @@ function connectionOf(socket: Socket): Connection {
     published.add(keyOf(packet));
   });
   const publish = connection.publish.bind(connection);
-  // The broker has already delivered a publish that the test echoes to its client.
+  // Drop a publish that the test echoes to its client, because the real broker has already delivered that message.
   connection.publish = (packet, ...rest) =>
     published.has(keyOf(packet)) ? undefined : publish(packet, ...rest);
   return connection;
@@ -175,7 +175,7 @@ function gatewayServer(): Server {
   return server;
 }
 
-/** Replaces only the default mock server. One with custom handlers does things that a real broker would not. */
+/** Replaces only the default mock server. A mock with custom handlers does things that a real broker would not do. */
 function buildServer(original: Anything): Anything {
   return (protocol, handler, ...more) =>
     protocol === "mqtt" && handler === undefined ? gatewayServer() : original(protocol, handler, ...more);

@@ -48,7 +48,7 @@ unittest.main = main
 runpy.run_path(script, run_name="__main__")
 `;
 
-/** The suites expect a keep-alive of at most 60 s and one forbidden filter. */
+/** The node's flags for Paho's suites, which expect a keep-alive limit of 60 s and a filter that may not be subscribed to. */
 export const PAHO_FLAGS = ["--max-keep-alive", "60s", "--deny-subscribe", "test/nosubscribe"] as const;
 
 /** The timeout for one test, because some hang when they fail. */

@@ -27,7 +27,7 @@ interface Parts {
 
 const ASSIGNED_CLIENT_ID = 0x12;
 const USER_PROPERTY = 0x26;
-/** Each property's size in bytes. -2 is a length-prefixed string, -4 a pair of them, 0 a variable byte integer. */
+/** The size in bytes of each property. -2 means a length-prefixed string, -4 a pair of such strings, and 0 a variable byte integer. */
 const PROPERTY_BYTES: ReadonlyMap<number, number> = new Map([
   ...[0x01, 0x17, 0x19, 0x24, 0x25, 0x28, 0x29, 0x2a].map((id) => [id, 1] as const),
   ...[0x13, 0x21, 0x22, 0x23].map((id) => [id, 2] as const),

@@ -71,7 +71,7 @@ export interface PerformOptions {
   readonly address: Address;
   /** The timeout for each response of the broker. */
   readonly patienceMs: number;
-  /** The client id of the ordinary CONNECT, and the prefix for that of the helper that publishes. */
+  /** The client id of the ordinary CONNECT. It is also the prefix of the id of the helper client that publishes. */
   readonly clientId: string;
 }
 
@@ -180,7 +180,7 @@ class Performance {
     }
   }
 
-  /** Whether a later step expects this packet, and it may overtake `wanted` because only one is a PUBLISH. */
+  /** Returns whether this packet may arrive before `wanted`. A later step must expect it, and exactly one of the two must be a PUBLISH. */
   #mayBeEarly(wanted: Answer, got: Answer, later: readonly Step[]): boolean {
     const isPublish = ({ first }: Answer): boolean => first >> 4 === PUBLISH;
     if (isPublish(wanted) === isPublish(got)) return false;
@@ -188,8 +188,8 @@ class Performance {
   }
 
   /**
-   * Expects the broker to close the connection. It may first send a reason, even if the file omits that: DISCONNECT
-   * after a successful connect (MQTT 5.0, 4.13), or a CONNACK with an error before (3.2.2-6).
+   * Expects the broker to close the connection. It may first send a reason, even if the file omits that: a DISCONNECT
+   * if the client is connected (MQTT 5.0, 4.13), and otherwise a CONNACK with an error (3.2.2-6).
    */
   async #expectClose(): Promise<void> {
     let heard = await this.#hear();

@@ -22,7 +22,7 @@ function retains(step: Step): boolean {
   return step.kind === "send" && ((step.bytes[0] ?? 0) & RETAINED.mask) === RETAINED.bits;
 }
 
-/** Whether a sequence running in parallel could change this one's outcome. */
+/** Returns whether other sequences could change this sequence's outcome if they ran in parallel. */
 function isSociable({ connects, steps }: Sequence): boolean {
   return (
     !connects ||

@@ -30,7 +30,7 @@ async function openLane({ flow, http }: Stage): Promise<(request: string) => voi
   };
 }
 
-/** Returns a publisher that pins each topic to one connection, because a pool could reorder its messages. */
+/** Returns a publisher that always uses the same connection for a topic, because a connection pool could reorder messages. */
 async function backEnd(stage: Stage): Promise<Send> {
   const { kind, flow, http, plan } = stage;
   const length = Math.min(CONNECTIONS_MAX, flow.topics);

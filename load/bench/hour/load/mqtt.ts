@@ -36,7 +36,7 @@ async function publishers({ kind, flow, mqtt, plan }: Stage): Promise<Send> {
   };
 }
 
-/** Connects a subscriber. After `leave` it ignores messages, so the node must redeliver exactly those. */
+/** Connects a subscriber. After `leave` is called, it ignores new messages, so the node must redeliver exactly the ignored messages. */
 async function subscriber(
   { kind, flow, mqtt }: Stage,
   at: number,

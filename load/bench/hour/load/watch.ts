@@ -1,4 +1,4 @@
-/** Records latencies, their peaks and the load generator's pauses. Each sample drains them, which bounds memory. */
+/** Records latencies, latency peaks and the load generator's pauses. Each sample clears the records, which bounds memory. */
 import { LatencyHistogram } from "../../../lib/statistics.js";
 import { byKind, type Kind, type Latency, type Pause, PEAK_MS, type Peak, type Span } from "../run.js";
 

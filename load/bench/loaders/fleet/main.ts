@@ -30,7 +30,7 @@ export interface FleetArgs extends Timing {
   readonly nodes: readonly Address[];
   /** The server's HTTP API, which only the `streams` workload uses. */
   readonly dialect: DialectName;
-  /** Publishes per second during the warm-up, for plans whose own rate is too low to warm up a server. */
+  /** The publish rate during the warm-up, for a workload whose own rate is too low to warm up a server. */
   readonly warmUpRate?: number;
 }
 

@@ -121,7 +121,7 @@ export class MqttClients implements Clients {
       else if (qos === 1) answers.push(pubackPacket(packetId));
       this.#events.onDelivered(at, readSequence(body, payloadAt + SEQUENCE_AT));
     };
-    // In a cluster, this connects to a different node than the matching publisher.
+    // In a cluster, the subscriber connects to a different node than its publisher.
     const { socket, subscribe } = await this.#connect(at + 1, `subscriber-${at}`, onPacket);
     await subscribe(
       shape === "pairs" ? `fleet/${at}/#` : shape === "share" ? "$share/all/fleet/#" : "fleet/all",

@@ -55,7 +55,7 @@ export const DIALECTS = {
 
 export type DialectName = keyof typeof DIALECTS;
 
-/** Reports each sequence number in a stream's text, and returns the tail that may hold an incomplete one. */
+/** Reports each sequence number in a stream's text. Returns the end of the text, which may contain an incomplete number. */
 function findSequences(text: string, onSequence: (sequence: number) => void): string {
   const length = MARK.length + SEQUENCE_DIGITS;
   let from = 0;

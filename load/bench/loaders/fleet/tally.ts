@@ -68,7 +68,7 @@ export class FleetTally {
     return gaps;
   }
 
-  /** The result of the check. Messages that are only missing at the end mean that the server fell behind. */
+  /** The result of the check. If only the last messages are missing, the server fell behind and did not lose them. */
   get proof(): string {
     const unacknowledged = this.#acknowledgementsDue - this.#acknowledged;
     const counts = {

@@ -85,7 +85,7 @@ async function slowReaders(stage: Stage): Promise<Count[]> {
   return [good("delivered, of 300", delivered), bad("disconnects", disconnects)];
 }
 
-/** Starts a node that sizes itself for a container of 256 MiB. 1.0.0 has no `--memory`, and a cgroup needs root. */
+/** Starts a node that sizes itself for a container of 256 MiB. Release 1.0.0 has no `--memory` flag, and a real cgroup would need root. */
 function smallNode(stage: Stage): Promise<Server> {
   return stage.node({ nodeArgs: ["--import", "data:text/javascript,process.constrainedMemory=()=>2**28"] });
 }

@@ -1,4 +1,4 @@
-/** Ordinary programs that meet the smaller changes of defaults and behaviour in 1.1.0. */
+/** Ordinary programs that could be affected by the small changes of defaults and behaviour in 1.1.0. */
 
 import { randomBytes } from "node:crypto";
 import { join } from "node:path";
@@ -92,7 +92,7 @@ async function forwardedJson(stage: Stage): Promise<Count[]> {
   return [good("copies with all fields, of 2", intact), good("copies with the payload, of 2", withPayload)];
 }
 
-/** A script uses one query string for its publishes and its streams, so each gets the other's parameter too. */
+/** A script uses the same query string for publishing and for streaming, so each request also has a parameter meant for the other. */
 async function retainParameters(stage: Stage): Promise<Count[]> {
   const { http } = await stage.node();
   const client = stage.client(http);
@@ -110,7 +110,7 @@ async function retainParameters(stage: Stage): Promise<Count[]> {
   return [good("stored as retain says, of 3", asAsked), good("streams opened, of 3", opened)];
 }
 
-/** A node with `--durability os` is killed, while a program holds an event id, a version and a job. */
+/** A node with `--durability os` is killed. A program then reuses an event id, a version and a job receipt from before the crash. */
 async function crashWithoutSync(stage: Stage): Promise<Count[]> {
   const options = { flags: ["--durability", "os"], httpPort: await freePort() };
   const { http, child } = await stage.node(options);

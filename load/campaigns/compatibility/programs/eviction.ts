@@ -18,10 +18,10 @@ export const EVICTION: Readonly<Record<string, Program>> = {
 
 /** A little longer than the interval at which a node applies retention. */
 const RETENTION_PASS_MS = 11_000;
-/** What a node keeps depends on where its files end, and on whether it has compressed them yet. */
+/** The counts may vary by 15%, because what a node keeps depends on its file boundaries and on the progress of compression. */
 const ROUGHLY = { tolerance: 0.15 };
 
-/** A plug's readings are the largest topic before compression, and the smallest after it. */
+/** A smart plug and a camera fill the store. The plug's topic is the largest before compression, and the smallest after it. */
 async function plugAndPictures(stage: Stage): Promise<Count[]> {
   const client = stage.client((await stage.node()).http);
   await client.retention.set("house/#", { bytes: "100MiB" });
@@ -51,7 +51,7 @@ async function cameraAndThermometer(stage: Stage): Promise<Count[]> {
   ];
 }
 
-/** Finished chat rooms fill a budget, and one room then becomes larger than any of them. */
+/** Inactive chat rooms fill a retention rule's size limit. One active room then grows larger than any of them. */
 async function busyRoom(stage: Stage): Promise<Count[]> {
   const { http, mqtt } = await stage.node();
   const client = stage.client(http);

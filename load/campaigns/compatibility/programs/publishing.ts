@@ -47,7 +47,7 @@ async function rateLimitedUser(stage: Stage): Promise<Count[]> {
   ];
 }
 
-/** The link holds back all responses, so a call that waits for another user's round trip is not stored. */
+/** Twenty users publish while the link blocks all responses. A publish that waits for another user's response is then never stored. */
 async function twentyUsers(stage: Stage): Promise<Count[]> {
   const { http, admin } = await startChat(stage);
   const link = await stage.link(http);
@@ -64,7 +64,7 @@ async function freshTokens(stage: Stage): Promise<Count[]> {
   return publishAndClose(stage.client(link.address, { token: () => sign("ana") }), admin);
 }
 
-/** The client has a `fetch` of its own, as it does for tracing. */
+/** The program gives the client a custom `fetch`, as an application does for tracing. */
 async function customFetch(stage: Stage): Promise<Count[]> {
   const { http } = await stage.node();
   const link = await unevenLink(stage, http);
@@ -82,7 +82,7 @@ async function unawaitedOrder(stage: Stage): Promise<Count[]> {
   await client.publish(ROOM, "done", { end: true });
   return [
     good("delivered in order, of 300", await inOrder(page)),
-    // Batching makes unawaited publishes fast, and shows in the bytes on any machine.
+    // Count request bytes instead of time. They show on any machine whether the client batches unawaited publishes.
     bad("request bytes per message", link.bytes.server / 300, { tolerance: 1 }),
   ];
 }
@@ -118,7 +118,7 @@ function publishNumbers(client: Jangada, topic: string, count: number): Promise<
   return succeeded(times(count, (index) => client.publish(topic, String(index))));
 }
 
-/** Counts the messages of `publishNumbers` that are in their place. */
+/** Counts the messages from `publishNumbers` that were stored in the right order. */
 async function inOrder(messages: AsyncIterable<{ text(): string }>): Promise<number> {
   const texts: string[] = [];
   for await (const message of messages) texts.push(message.text());

@@ -52,7 +52,7 @@ async function pagehide(stage: Stage): Promise<Count[]> {
   const browser = await launchBrowser(join(stage.directory, "profile"));
   stage.defer(() => browser.close());
   const page = await browser.newPage();
-  // Any document of the node will do: the same origin spares the publishes a CORS preflight.
+  // Load any page of the node, so that the publishes have the same origin and need no CORS preflight.
   await page.goto(`${urlOf(http)}/healthz`);
   await page.evaluate(script);
   await page.goto(`${urlOf(http)}/readyz`);
@@ -64,7 +64,7 @@ async function pagehide(stage: Stage): Promise<Count[]> {
   ];
 }
 
-/** Bundles `source`, in which `Jangada` is the client of the stage's build. */
+/** Bundles `source`. The name `Jangada` in it refers to the JavaScript client of the build under test. */
 async function bundle(stage: Stage, source: string): Promise<string> {
   const contents = `import { Jangada } from ${JSON.stringify(stage.build.clientFile)};\n${source}`;
   const stdin = { contents, resolveDir: stage.directory };

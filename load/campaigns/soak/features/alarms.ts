@@ -1,6 +1,8 @@
 /**
- * A sensor that falls silent, a freezer that gets warm, and a rule that comes and goes. Each waits for its alarm before it goes on, so the
- * messages are known whatever a fault delays. Each comes once and not early, no other comes, and the raised ones are retained.
+ * Tests alarms with a sensor that falls silent, a freezer that gets warm, and a rule that is added and removed. Each
+ * device waits for its alarm before it continues, so the expected alarm messages are known despite faults. Each
+ * expected message must arrive once and not early. No other alarm message may arrive, and raised alarms must be
+ * retained.
  */
 
 import type { HistoryRecord } from "../../../lib/http-client.js";
@@ -16,7 +18,7 @@ const WAIT_MS = 2_000;
 const RULES = {
   quiet: { filter: "alarms/quiet/+", silent: `${WAIT_MS}ms` },
   warm: { filter: "alarms/warm/+", when: "t > -15", for: `${WAIT_MS}ms`, until: "t < -17" },
-  // It must raise nothing, also when the members boot with clocks that are a year ahead.
+  // This rule must never raise an alarm, even when the members boot with clocks that are a year ahead.
   patient: { filter: "alarms/#", silent: "30d" },
 } as const;
 const PASSING = { filter: "alarms/passing/+", when: "t > -15" } as const;
@@ -24,17 +26,17 @@ const PASSING = { filter: "alarms/passing/+", when: "t > -15" } as const;
 /** The rules of the closing scenario wait this long, and its outages last longer. */
 const LONG_WAIT_MS = 10_000;
 const OUTAGE_MS = LONG_WAIT_MS + 1_000;
-/** A leader goes on writing entries until it notices that it is cut off. */
+/** How long a leader may keep writing entries before it notices that it is cut off. */
 const STEP_DOWN_MS = 3_000;
 const DEVICES = 1_000;
 
-/** The state and the value of a message, and the time that has to pass before it. */
+/** An expected alarm message: its state and value, and the time that must pass before it is published. */
 type Expected = readonly [change: string, waitMs: number];
 
 export async function begin(stage: Stage): Promise<Feature> {
   await stage.grant(stage.login.name, ["read"], FILTER);
   for (const [name, rule] of Object.entries(RULES)) await stage.manage("PUT", `/alarms/${name}`, rule);
-  /** By the alarm's topic. */
+  /** The alarm messages that are still expected, by the alarm's topic. */
   const due = new Map<string, { readonly sinceMs: number; readonly left: Expected[] }>();
   const raised = new Set<string>();
   const compareMembers = await stage.follow(FILTER, (payload, topic) => {
@@ -98,8 +100,8 @@ export async function begin(stage: Stage): Promise<Feature> {
 }
 
 /**
- * Devices report an excess and fall silent. Then all links are cut, or all members are stopped. That time counts for no rule, so each alarm
- * comes once, and later by the length of the outage.
+ * Devices report a high value and fall silent. Then all links are cut, or all members are stopped. An outage does not
+ * count towards a rule's wait, so each alarm must be raised once, delayed by the length of the outage.
  */
 async function outlastOutages(stage: Stage): Promise<void> {
   const { cluster, testbed } = stage.site;

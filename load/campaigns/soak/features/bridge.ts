@@ -1,6 +1,7 @@
 /**
- * Bridges to another Jangada and, if it is installed, to mosquitto. The seed decides which has MQTT 5.0 and which 3.1.1. By turns the link is
- * closed, the link falls silent, and the far broker restarts. Every message crosses in order, in both directions, and none echoes.
+ * Bridges to another Jangada and, if it is installed, to mosquitto. The seed decides which bridge uses MQTT 5.0 and
+ * which 3.1.1. In turn, the link is closed, the link falls silent, and the remote broker restarts. Every message must
+ * cross in order, in both directions, and no message may come back as an echo.
  */
 
 import { join } from "node:path";
@@ -17,23 +18,23 @@ import { allOf, type Feature, RETRY_MS, type Stage } from "../stage.js";
 const PREFIX = "site-7/";
 const SIDES = ["near", "far"] as const;
 const OTHER = { near: "far", far: "near" } as const;
-/** With a round trip there are messages and answers on the link when a fault comes. */
+/** The link's latency, which ensures that messages and acknowledgements are in flight when a fault hits. */
 const ROUND_TRIP_MS = 10;
-/** Several messages of one topic are then on the link at once. */
+/** The number of messages that are published to a topic in a row, so that several of them are in flight at once. */
 const RUN = 3;
 const OUTAGE = { everyRuns: 25, lastsMs: 1_000 } as const;
 const BACKLOG_RUNS = 800;
-/** Longer than an echo would take. */
+/** How long to wait for a message that wrongly comes back across the bridge. */
 const QUIET_MS = 2_000;
 
 interface FarBroker {
   readonly mqtt: Address;
-  /** Exactly once, provided that the broker does not restart meanwhile. */
+  /** Publishes a message exactly once, provided that the broker does not restart meanwhile. */
   publish(topic: string, payload: string): Promise<unknown>;
   restart(): Promise<void>;
 }
 
-/** `take` gets each message as often as the broker has taken it. */
+/** Starts the remote broker. `take` is called each time that the broker accepts a message, including duplicates. */
 type Start = (stage: Stage, take: (payload: string, topic: string) => void) => Promise<FarBroker>;
 
 const jangada: Start = async (stage, take) => {
@@ -52,7 +53,7 @@ const jangada: Start = async (stage, take) => {
   };
 };
 
-/** It gets SIGTERM, because it saves its queues only then. */
+/** Starts mosquitto. It is restarted with SIGTERM, because it saves its queues only on a clean stop. */
 const mosquitto: Start = async (stage, take) => {
   const broker = await mosquittoIn(join(stage.site.directory, "mosquitto"), ["max_queued_messages 0"]);
   await broker.start(true);
@@ -61,7 +62,7 @@ const mosquitto: Start = async (stage, take) => {
   const payloads = new Map<number | undefined, string>();
   client.on("error", () => undefined);
   client.on("message", (topic, payload, { messageId }) => {
-    // After a restart the broker repeats deliveries under their packet identifiers. A copy from the bridge gets a new one.
+    // Skip the broker's own redeliveries after a restart, which reuse their packet identifiers. A duplicate from the bridge gets a new identifier.
     if (payloads.get(messageId) !== String(payload)) take(String(payload), topic);
     payloads.set(messageId, String(payload));
   });
@@ -108,7 +109,7 @@ async function bridge(stage: Stage, name: string, start: Start, protocol: string
     keepAliveSeconds: 3,
     as: stage.login.name,
   });
-  // The other broker keeps messages for the bridge only from its subscription on.
+  // Wait for the bridge to subscribe, because the remote broker keeps messages for it only from then on.
   await until(`the bridge to ${name} is connected with ${protocol}`, async () => {
     const shown = await stage.manage<{ link: { connected: boolean; protocol: string } }>("GET", path);
     return shown.link.connected && shown.link.protocol === protocol;
@@ -152,7 +153,7 @@ async function bridge(stage: Stage, name: string, start: Start, protocol: string
     work: () => ({ [`${title}, out`]: crossed.near.size, [`${title}, in`]: crossed.far.size }),
     figures: () => ({ [`${title}, repeats`]: verdicts().reduce((sum, { repeats }) => sum + repeats, 0) }),
     check,
-    // A backlog gathers at both ends, so that the bridging member dies with full windows.
+    // Builds up a backlog at both ends, so that the member that runs the bridge is killed with many messages in flight.
     async close() {
       link.set("closed");
       for (const side of SIDES) {

@@ -1,4 +1,7 @@
-/** Dates are right while one member's clock is wrong. At the end all members boot with wrong clocks, and neither history nor a delay suffers. */
+/**
+ * Checks that dates stay correct while one member's clock is wrong. At the end, all members boot with wrong clocks,
+ * which must not affect stored or delayed messages.
+ */
 
 import type { HistoryRecord } from "../../../lib/http-client.js";
 import { until } from "../../harness/campaign.js";
@@ -10,7 +13,7 @@ const READINGS = 200;
 /** The clock error that a node corrects gradually, plus a margin. */
 const SLACK_MS = 3_000;
 const DELAY_SECONDS = 25;
-/** Longer than the time between two rounds of retention. */
+/** How long the clocks stay wrong. This is longer than the interval between two retention rounds. */
 const WRONG_MS = 15_000;
 
 export async function begin(stage: Stage): Promise<Feature> {

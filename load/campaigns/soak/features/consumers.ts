@@ -1,4 +1,4 @@
-/** Workers that pull jobs at any node. Each job is done or becomes one dead letter, an acknowledgement is final, and a lease lasts its time. */
+/** Workers pull jobs at any node. Each job must be finished or become one dead letter. Acknowledgements are final, and no lease ends early. */
 
 import {
   type Acknowledged,
@@ -18,9 +18,9 @@ const PATH = "/consumers/jobs";
 /** All leases of a job together outlast any fault, so a good job never runs out of attempts. */
 const SETTINGS = { ackWaitSeconds: 3, maxAttempts: 10, backoffSeconds: [1] } as const;
 const WORKERS = 3;
-/** The share of first attempts that a worker under load drops without an answer, as if it were killed. */
+/** The fraction of first attempts that a worker abandons without an acknowledgement, as if it had been killed. */
 const DROPPED = 0.03;
-/** Together more than the replicated table holds, so a new leader has to refill it. */
+/** The size of the backlog. It exceeds the replicated job table, so a new leader has to refill that table from the store. */
 const BACKLOG = { batches: 12, jobs: 1_000 } as const;
 
 export async function begin(stage: Stage): Promise<Feature> {
@@ -44,9 +44,9 @@ export async function begin(stage: Stage): Promise<Feature> {
       const { done, dead } = await view();
       return done + dead >= published && letters.length >= dead;
     };
-    // A job whose lease has ended is offered alone, so this takes many pulls.
+    // This takes many pulls, because a job whose lease has expired is offered alone and not in a batch.
     await inParallel(WORKERS, WORKERS, async () => void (await waitUntil(isDrained, PATIENCE_MS)));
-    // A job whose lease had outlived its acknowledgement would come again within this time.
+    // Wait for two lease periods. If an acknowledgement had failed to end a lease, the job would be offered again in that time.
     await delay(2_000 * SETTINGS.ackWaitSeconds);
     await work(stage, ledger, leases);
     for (const node of stage.site.cluster.nodes) {
@@ -72,7 +72,7 @@ export async function begin(stage: Stage): Promise<Feature> {
   };
 }
 
-/** One pull and its acknowledgement. `leases` has the start of the pull that got each job and attempt. */
+/** Pulls jobs once, and acknowledges them. `leases` records, for each job and attempt, when the pull that got it began. */
 async function work(stage: Stage, ledger: Ledger, leases: Map<string, number>, max = 5): Promise<void> {
   const pull: Request = ["POST", `${PATH}/pull?max=${max}&wait=1`];
   const note = (kind: Note["kind"], jobs: readonly PulledJob[], atMs = performance.now()): void =>

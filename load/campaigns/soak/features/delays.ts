@@ -29,7 +29,7 @@ export async function begin(stage: Stage): Promise<Feature> {
     }
     const request: Request = ["DELETE", `/delayed?topic=${TOPIC}&key=${entry.payload}`];
     const answer = await stage.insist(request);
-    // The message was due already, or an attempt without an answer has cancelled it.
+    // A 404 means that the message was already due, or that an earlier attempt cancelled it and lost its response.
     if (answer.status === 404) return;
     jsonOf(request, answer);
     entry.fate = "cancelled";
@@ -46,7 +46,7 @@ export async function begin(stage: Stage): Promise<Feature> {
     if (session.client === undefined) return;
     const delayMs = nextDelayMs();
     const entry = timetable.add(`mqtt-${number}`, delayMs);
-    // The session repeats it until it is stored.
+    // The message is certain to be stored, because the session resends it until it is acknowledged.
     entry.fate = "due";
     session.client.publish(`$delayed/${delayMs}ms/${TOPIC}`, entry.payload, 2);
   });
@@ -57,7 +57,7 @@ export async function begin(stage: Stage): Promise<Feature> {
   };
 }
 
-/** Thousands of messages wait while the leader is killed, and then all members are. */
+/** Kills the leader, and then all members, while thousands of delayed messages are waiting. */
 async function killAllWhileWaiting(stage: Stage): Promise<void> {
   const { nodes } = stage.site.cluster;
   const timetable = new Timetable(stage.report);

@@ -1,4 +1,4 @@
-/** A user that floods one feature after another, with the same names each time. A modest user at the same process is not refused for it. */
+/** A greedy user floods one feature after another, reusing the same names. A second user at the same process must still be served. */
 import type { ClusterNode } from "../../../lib/cluster-node.js";
 import { BATCH_BODY, JSON_BODY } from "../../../lib/consumer-api.js";
 import { askOnce } from "../../../lib/http-client.js";
@@ -8,7 +8,7 @@ import type { Feature, Request, Stage } from "../stage.js";
 
 const MODEST = "modest";
 const DOCUMENT = "/topic/retained?topic=greedy/document";
-/** Refusals that blame a shared limit. A fault explains only the wait for a turn. */
+/** Matches the refusals that are caused by a shared limit. Of these, a fault can explain only a timeout in the queue for costly requests. */
 const NO_ROOM = /"code":"(overloaded|memory_full|\w+_full|too_many_\w+)"/;
 const NO_TURN = "costly requests";
 
@@ -20,7 +20,7 @@ function transaction(writeOf: (nth: number) => object): Request {
 }
 
 const REQUESTS: readonly (readonly Request[])[] = [
-  // More than the patches of one envelope may copy.
+  // These patches together copy more data than one log entry is allowed to.
   times(160, (n) => ["PATCH", DOCUMENT, JSON.stringify({ n })]),
   times(10, () => transaction((nth) => ({ topic: `greedy/value/${nth}`, payload: "x", retain: true }))),
   times(10, () =>
@@ -32,7 +32,7 @@ const REQUESTS: readonly (readonly Request[])[] = [
 ];
 
 export async function begin(stage: Stage): Promise<Feature> {
-  // Give it its own budget, so that its messages do not push out those of the other features.
+  // Give the greedy user's topics their own size limit, so that their messages do not evict those of the other features.
   await stage.manage("PUT", "/retention?filter=greedy/%23", { last: 10, bytes: "1MiB" });
   await stage.manage("PUT", "/consumers/greedy", { filters: ["greedy/idle"], as: stage.login.name });
   await stage.ask(["PATCH", DOCUMENT, JSON.stringify({ text: "x".repeat(60_000) })]);

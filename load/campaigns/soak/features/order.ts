@@ -1,6 +1,6 @@
 /**
- * Writers of retained values, some at every node, that give up on a silent node and go on at another. A write that was given up never
- * overtakes a later one, and the last value is the retained one.
+ * Writers at every node update retained values. When a node does not respond, a writer abandons the write and continues
+ * at another node. An abandoned write must never overtake a later write, and the last value must be the retained value.
  */
 
 import type { ClusterNode } from "../../../lib/cluster-node.js";
@@ -18,14 +18,14 @@ const PAUSE_MS = 500;
 const ACK_TIMEOUT_MS = 1_000;
 /** How long a device stays at another node before it tries its own again. */
 const AWAY_MS = 4_000;
-/** A 504 that took this long has settled its write. Any other unknown outcome needs `SETTLED_MS` (docs/protocols/guarantees.md). */
+/** After a 504 that took this long, the write cannot take effect. Other failures need `SETTLED_MS` (docs/protocols/guarantees.md). */
 const DEADLINE_MS = 10_000;
 const SETTLED_MS = 12_000;
 
 interface Writer {
   readonly stage: Stage;
   readonly slot: number;
-  /** A register in a new topic. */
+  /** Creates a new topic for a writer, with the checker (`Register`) for its values. */
   readonly addRegister: () => Register;
   readonly onAcknowledged: () => void;
   readonly givenUp: { mqtt: number; http: number };
@@ -86,7 +86,7 @@ async function readRetained(
   for (const [topic, take] of reads) take(Number(messages.find((one) => one.topic === topic)?.payload ?? 0));
 }
 
-/** Writes at QoS 1. With a persistent session, the device resends an unacknowledged value after reconnecting. Otherwise it drops it. */
+/** Writes at QoS 1. With a persistent session, the device resends an unacknowledged value after reconnecting. Otherwise it drops the value. */
 function writeOverMqtt({ stage, slot, givenUp, addRegister, onAcknowledged }: Writer, kept: boolean): void {
   const register = addRegister();
   const options = { clientId: register.topic, level: slot % 2 === 0 ? 4 : 5, kept, clean: !kept } as const;
@@ -118,7 +118,10 @@ function writeOverMqtt({ stage, slot, givenUp, addRegister, onAcknowledged }: Wr
   });
 }
 
-/** Without an Idempotency-Key. After a failure, the next value goes to another node. While a write is unsettled, it goes to another topic too. */
+/**
+ * Writes over HTTP without an Idempotency-Key. After a failure, the next value goes to another node. If the failed
+ * write can still take effect, the next value also goes to another topic.
+ */
 function writeOverHttp({ stage, slot, givenUp, addRegister, onAcknowledged }: Writer): void {
   const settledAtMs = new Map<Register, number>();
   const write = async (node: ClusterNode): Promise<boolean> => {

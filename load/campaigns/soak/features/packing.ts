@@ -6,7 +6,7 @@ import type { Feature, Stage } from "../stage.js";
 
 const DEVICES = 20;
 const READINGS = 3;
-/** Together more than a segment, so that a short run seals the archive's too. */
+/** Filler messages that together exceed a segment, so that the archive's segment is closed and compressed even in a short run. */
 const BALLAST = { messages: 36, bytes: 512 * 1024 };
 
 export async function begin(stage: Stage): Promise<Feature> {
@@ -16,7 +16,7 @@ export async function begin(stage: Stage): Promise<Feature> {
     await stage.publish(`packing/archive/${number % DEVICES}`, String(number));
   const read = async (query: string): Promise<HistoryRecord[]> =>
     (await stage.ask<{ messages: HistoryRecord[] }>(["GET", `/messages?${query}`])).messages;
-  // History does not wait for a node that lags.
+  // Wait for all nodes first, because a history read does not wait for a lagging node to catch up.
   await stage.untilAllApplied();
   const archive = await read(`topic=packing/archive/%23&last=${count}`);
   if (archive.length !== count) throw new Error(`the archive has ${archive.length} of ${count} messages`);

@@ -46,7 +46,7 @@ export async function begin(stage: Stage): Promise<Feature> {
       await stage.rest(RETRY_MS);
     }
     if (live >= LIVE_MESSAGES) work["readers that came to live messages"] += 1;
-    // A clean start ends the session, which would hold messages back until it expires.
+    // End the session with a clean start. Otherwise it would keep retention from removing messages until it expires.
     (await stage.connect(stage.anyNode(), { clientId: options.clientId }))?.disconnect();
   });
   return { work: () => work };

@@ -1,6 +1,7 @@
 /**
- * Tabs and devices that hold presences at every node. A presence has to last as long as its connection, even if the node was declared
- * down. Its begin and end events alternate, and it ends only after its grace period.
+ * Browser tabs and devices announce their presence at every node. A client must count as online for as long as it is
+ * connected, even if its node was declared down. Online and offline events must alternate, and a client goes offline
+ * only after its grace period.
  */
 
 import type { ClusterNode } from "../../../lib/cluster-node.js";
@@ -13,7 +14,7 @@ import { type Feature, RETRY_MS, type Stage } from "../stage.js";
 import { expectWaited } from "../timetable.js";
 
 const GRACE_SECONDS = 2;
-/** A lost member is back within this time after it was declared down. */
+/** A grace period that is long enough for a member to come back after it was declared down. */
 const LONG_GRACE_SECONDS = 12;
 /** How long after a grace period the test still watches for a wrong end event. */
 const WATCH_MS = 1_500;
@@ -24,7 +25,7 @@ interface Connection {
   close(): void;
 }
 
-/** `null` if the connection fails. Its info is the time before it began, which is the earliest start of its grace. */
+/** Connects a client with a presence, or returns `null` on failure. The presence's `info` is the time just before connecting. */
 type Connect = (stage: Stage, node: ClusterNode, topic: string) => Promise<Connection | null>;
 
 const tab: Connect = async (stage, node, topic) => {
@@ -50,7 +51,7 @@ const device: Connect = async (stage, node, topic) => {
 };
 
 export async function begin(stage: Stage): Promise<Feature> {
-  /** The info of each presence, by topic. */
+  /** The `info` field of each client that is online, by presence topic. */
   const online = new Map<string, number>();
   const work = { begun: 0, ended: 0, "looks that found all lasting tabs online": 0 };
   const compareMembers = await stage.follow("presence/#", (payload, topic) => {
@@ -100,8 +101,9 @@ export async function begin(stage: Stage): Promise<Feature> {
 }
 
 /**
- * A presence whose connections were all at the lost member ends once, after its grace. One has no event if it has a connection elsewhere,
- * or gets one within its grace, or if its member wakes up within it.
+ * Kills or pauses a member. A user whose connections were all at that member must go offline once, after the grace
+ * period. A user must stay online if it has a connection elsewhere, or if it reconnects or the member resumes within
+ * the grace period.
  */
 async function loseMember(stage: Stage, role: "leader" | "follower", fault: "kill" | "pause"): Promise<void> {
   const { cluster } = stage.site;

@@ -1,6 +1,7 @@
 /**
- * Requests at every node, to a responder that moves between nodes and has no grant for `$reply/`. Each reply is the caller's own, and a
- * request that is repeated under its key is published once.
+ * Sends requests at every node to a responder that moves between nodes and has no permission for `$reply/`. Each caller
+ * must get the reply to its own request. A request that is retried with its idempotency key must be published only
+ * once.
  */
 
 import { deepStrictEqual } from "node:assert";
@@ -14,7 +15,7 @@ import { SLOTS } from "../site.js";
 import { counterIn, type Feature, RETRY_MS, type Request, type Stage } from "../stage.js";
 
 const TOPIC = "requests/asked";
-/** Its requests are answered on a topic of the responder's own. */
+/** The topic of a responder that replies on its own fixed topic, instead of on the request's response topic. */
 const OLD_TOPIC = "requests/old/asked";
 const OLD_REPLIES = "requests/old/replies";
 const STAY_MS = 5_000;

@@ -10,7 +10,7 @@ import { Numbering } from "../../harness/deliveries.js";
 import { SLOTS } from "../site.js";
 import { counterIn, type Feature, isPassing, jsonOf, RETRY_MS, type Request, type Stage } from "../stage.js";
 
-/** Longer than the test's timeout, so that the end of the wait cannot hide a pull that no longer gets jobs. */
+/** How long a pull waits. This exceeds the test's timeout, so that a stuck pull cannot be rescued by timing out and retrying. */
 const WAIT_MS = 2 * PATIENCE_MS;
 
 export async function begin(stage: Stage): Promise<Feature> {
@@ -57,7 +57,7 @@ async function pull(stage: Stage, slot: number, home: () => Address, count: () =
   };
   let ended: Promise<void> | undefined;
   stage.repeat(RETRY_MS / 2, () => {
-    // The last pull gets no job any more.
+    // Stop waiting when the load ends, because the last pull never gets a job.
     ended ??= stage.rest(Number.POSITIVE_INFINITY);
     return Promise.race([pullOnce(), ended]);
   });

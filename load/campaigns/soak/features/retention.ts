@@ -1,6 +1,7 @@
 /**
- * Retention rules beside the other features' traffic, which overruns the node's limit. An audit fills its budget again and again and
- * loses nothing, positions keep their last few, and telemetry stays within its budget.
+ * Tests retention rules while the other features' traffic exceeds the node's limit. Audit topics repeatedly fill their
+ * size limit, and must lose nothing. Position topics must keep their last few messages, and telemetry must stay within
+ * its size limit.
  */
 
 import { randomBytes } from "node:crypto";
@@ -16,20 +17,20 @@ import { type Feature, jsonOf, type Request, type Stage } from "../stage.js";
 const LAST = 10;
 const NOISE_BYTES = 3_000;
 const BUDGET_BYTES = 128 * 1024;
-/** As text a message takes a third more than its noise, and no less than its noise when compressed. */
+/** The range of how many messages fit into a rule's size limit. A message takes between 1 and 1.5 times its random bytes on disk. */
 const FIT = {
   min: Math.floor(BUDGET_BYTES / (1.5 * NOISE_BYTES)),
   max: Math.ceil(BUDGET_BYTES / NOISE_BYTES) + 2,
 };
-/** Written once, and so soon older than all that the node's limit leaves. */
+/** An audit topic that is written only once. Its message soon becomes so old that only the rule keeps it from being evicted. */
 const FIRST = "retention/audit/first";
 const POSITION = "retention/1/position";
 const TELEMETRY = "retention/1/telemetry";
 
 const MIB = 1024 * 1024;
-/** The budgets of all features, which come on top of the node's limit. */
+/** The total size limit of all features' retention rules, which is in addition to the node's limit. */
 const BUDGETS_MIB = 4;
-/** The active segment is not sealed to free less than 4 MiB. */
+/** The space that may remain in use after a removal, because a node does not close its active segment to free less than 4 MiB. */
 const LEFT_MIB_MAX = 5;
 const RULES = {
   "retention/audit/#": { age: "forever", bytes: BUDGET_BYTES, whenFull: "refuse" },
@@ -47,7 +48,7 @@ function publishOf(topic: string, number: number): Request {
   ];
 }
 
-/** Expects at least the newest `least` of the `count` messages that were stored, and returns how many are kept. */
+/** Checks that at least the newest `least` of the `count` stored messages are kept, and returns how many are kept. */
 async function expectKept(
   stage: Stage,
   topic: string,
@@ -57,7 +58,7 @@ async function expectKept(
 ): Promise<number> {
   const request: Request = ["GET", `/topic/messages?topic=${topic}&last=200`];
   let kept: number[] = [];
-  // A history does not wait for its node to catch up.
+  // Poll, because a history read does not wait for a lagging node to catch up.
   await until(`${topic} has its newest message`, async () => {
     const { messages } = await stage.ask<{ messages: HistoryRecord[] }>(request, () => stage.http(node));
     kept = messages.map(({ payload = "" }) => Number.parseInt(payload, 10));
@@ -74,7 +75,7 @@ export async function begin(stage: Stage): Promise<Feature> {
   await stage.ask(publishOf(FIRST, 0));
   const work = { "audit entries": 0, readings: 0 };
   let [volume, entries] = [0, 0];
-  // A refused entry is sent again unchanged: an attempt that timed out may yet be stored under its key, once there is free space.
+  // Resend a refused entry unchanged, because an earlier attempt that timed out may still be stored under the same idempotency key.
   let refused: Request | null = null;
   stage.repeat(200, async () => {
     const topic = `retention/audit/${volume}`;
@@ -122,7 +123,10 @@ export async function begin(stage: Stage): Promise<Feature> {
   };
 }
 
-/** A topic with its own retention shares its files with a flood of twice the node's limit. It loses nothing, and the flood's space comes back. */
+/**
+ * Floods the node with twice its limit, into files shared with a topic that has its own retention. That topic must lose
+ * nothing, and the flood's space must be freed.
+ */
 async function floodBesideOwnRetention(stage: Stage): Promise<void> {
   const { nodes } = stage.site.cluster;
   const [own, flood, count] = ["retention/own", "retention/flood", 2 * RETENTION_MIB];

@@ -1,4 +1,4 @@
-/** Two schedules that are registered again and again at any node. They keep their times, none comes twice, and a cancelled one stops. */
+/** Registers two schedules repeatedly at any node. They must keep their times, never fire twice, and stop when they are cancelled. */
 
 import { type HistoryRecord, topicPath } from "../../../lib/http-client.js";
 import { delay } from "../../../lib/support.js";
@@ -20,7 +20,7 @@ export async function begin(stage: Stage): Promise<Feature> {
   };
 }
 
-/** Returns the last check. */
+/** Keeps one schedule registered, and returns a function that makes the final check. */
 async function keep(
   stage: Stage,
   kind: keyof typeof RULES,
@@ -38,7 +38,7 @@ async function keep(
   const take = ({ payload, timestamp }: HistoryRecord): void => {
     if (isCancelled) report("phantom", `${topic} came after it was cancelled`);
     isCancelled ||= payload === "cancelled";
-    // An attempt without an answer may have begun the schedule earlier.
+    // An earlier attempt whose response was lost may already have started the schedule.
     if (isCancelled || Number(timestamp) < firstMs) return;
     const slot = Math.floor((Number(timestamp) - firstMs) / PERIOD_MS);
     if (slot <= lastSlot) report("doubled", `${topic} came twice in period ${slot}`);

@@ -1,4 +1,4 @@
-/** A shared subscription at QoS 2, whose members have persistent sessions and change their nodes. Each message reaches exactly one. */
+/** A shared subscription at QoS 2, whose clients have persistent sessions and move between nodes. Each message must reach exactly one client. */
 import { until } from "../../harness/campaign.js";
 import { Audit } from "../../harness/deliveries.js";
 import { History } from "../../harness/history.js";

@@ -9,7 +9,7 @@ import { payloadOf, RowReader, Rows } from "../rows.js";
 import type { Feature, Stage } from "../stage.js";
 
 const TOPICS: readonly string[] = ["streams/a", "streams/b", "streams/c/deep"];
-/** Large enough that the log is cut and segments are dropped every minute or two. */
+/** The payload size, which is large enough that the log is compacted and segments are removed every minute or two. */
 const PAYLOAD_BYTES = 8_192;
 const PUBLISHERS = [
   { row: "single-1", count: 1, pauseMs: 150, query: "" },
@@ -17,7 +17,7 @@ const PUBLISHERS = [
   { row: "batch", count: 5, pauseMs: 250, query: "" },
   { row: "retained", count: 1, pauseMs: 500, query: "?retain=true" },
 ] as const;
-/** A watcher looks for another node now and then, as clients behind a load balancer do. */
+/** How long a subscriber stays at a node. It then moves to another node, as clients behind a load balancer do. */
 const STAY_MS = 45_000;
 const SLOW_MS = { reads: 40_000, rests: 25_000 } as const;
 
@@ -48,7 +48,7 @@ export async function begin(stage: Stage): Promise<Feature> {
   };
 }
 
-/** A slow watcher stops reading late in each long stay at a node. */
+/** Starts a subscriber. A slow subscriber stops reading towards the end of each long stay at a node. */
 async function watch(stage: Stage, rows: Rows, name: string, isSlow: boolean): Promise<RowReader> {
   const reader = new RowReader(name, rows, isSlow);
   const stream = new ResumingStream({
@@ -57,7 +57,7 @@ async function watch(stage: Stage, rows: Rows, name: string, isSlow: boolean): P
     onEvent: ({ id, event, data }) => {
       if (event === "gap") return reader.tellGap(data);
       const payload = payloadIn(data);
-      // Retained messages come before the stream, without an id.
+      // Skip events without an id, which are the retained messages that precede the live stream.
       if (id !== undefined && payload !== FILLER) reader.take(id, payload);
     },
     onOpen: ({ close, pause, resume }) => {
@@ -71,7 +71,7 @@ async function watch(stage: Stage, rows: Rows, name: string, isSlow: boolean): P
   return reader;
 }
 
-/** The payload in an event's envelope. A line of a batch is JSON in turn. */
+/** Returns the payload in an event's JSON data. A message that was published in a batch is JSON-encoded a second time. */
 function payloadIn(data: string): string {
   const { payload } = JSON.parse(data) as { payload: string };
   return payload.startsWith('"') ? String(JSON.parse(payload)) : payload;

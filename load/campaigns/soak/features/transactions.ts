@@ -1,4 +1,4 @@
-/** Clients that race at any node: for a counter, for a lock that expires, with patches of one document, and for jobs whose leases run out. */
+/** Clients at any node compete for a counter, for a lock that expires, for patches to one document, and for jobs with short leases. */
 
 import type { Pulled, PulledJob } from "../../../lib/consumer-api.js";
 import {
@@ -19,7 +19,7 @@ import { allOf, type Feature, isPassing, type Stage } from "../stage.js";
 import { expectWaited } from "../timetable.js";
 
 const RIVALS = ["a", "b"] as const;
-/** Of the lock, and of a job's lease. */
+/** How long the lock lasts, and also how long a job's lease lasts. */
 const HOLD_SECONDS = 3;
 const BURST = { jobs: 500, workers: 8 } as const;
 const OVERSLEEP_MS = (HOLD_SECONDS + 1) * 1000;
@@ -29,7 +29,7 @@ export async function begin(stage: Stage): Promise<Feature> {
   return allOf(await Promise.all([counter, lock, patches, jobs].map((part) => part(stage, ask))));
 }
 
-/** Of two writes with one version exactly one succeeds, and the log has each number once. */
+/** Clients increment a counter with compare-and-swap. Of two writes based on the same version, exactly one must succeed. */
 async function counter(stage: Stage, ask: Ask): Promise<Feature> {
   const topic = "transactions/counter";
   let [stored, increments] = [-1, 0];
@@ -54,10 +54,10 @@ async function counter(stage: Stage, ask: Ask): Promise<Feature> {
   };
 }
 
-/** The lock passes on only when it is released or has expired, and in the log each guarded write belongs to the last holder. */
+/** Clients compete for a lock. It may change hands only after a release or expiry, and only its current holder's writes may succeed. */
 async function lock(stage: Stage, ask: Ask): Promise<Feature> {
   const [topic, guarded] = ["transactions/lock/holder", "transactions/lock/guarded"];
-  // A reader that is behind does not get a lock that has expired, so each taking also leaves a lasting message.
+  // Each acquisition also publishes a message that does not expire, because a lagging reader would not see an expired lock.
   const takings = "transactions/lock/taken";
   let [writes, expired, refused] = [0, 0, 0];
   // A holder's name is the time at which it asked for the lock.
@@ -100,7 +100,7 @@ async function lock(stage: Stage, ask: Ask): Promise<Feature> {
   };
 }
 
-/** Each client counts in a field of its own, so each document in the log differs from the last by one step in one field. */
+/** Each client increments its own field of a shared document. Each version in the log must differ from the previous by one increment. */
 async function patches(stage: Stage, ask: Ask): Promise<Feature> {
   const topic = "transactions/shadow";
   let last: Readonly<Record<string, number>> = {};
@@ -154,7 +154,7 @@ async function jobs(stage: Stage, ask: Ask): Promise<Feature> {
   };
   for (const _ of RIVALS) stage.repeat(200, work);
   const check = async (): Promise<void> => {
-    // One worker wakes up only when its job is done, so that every run has a result to refuse.
+    // One worker sleeps until another has finished its job, so that every run has a late result that must be refused.
     await stage.publish(bank.jobs, String(published++));
     const overslept: PulledJob[] = [];
     await until("a job is leased", async () => overslept.push(...(await pull())) > 0);

@@ -1,4 +1,4 @@
-/** A guest is given a topic and loses it, again and again. After the revocation its stream ends, and it neither reads nor writes there. */
+/** A guest repeatedly gains and loses permission for a topic. After each revocation, its stream must end, and its reads and writes must fail. */
 
 import { topicPath } from "../../../lib/http-client.js";
 import type { Address } from "../../../lib/server.js";
@@ -6,7 +6,7 @@ import { openSse } from "../../../lib/sse-stream.js";
 import { until } from "../../harness/campaign.js";
 import type { Feature, Stage } from "../stage.js";
 
-/** So many that a topic's turn does not come again while a node still lags behind its last one. */
+/** The number of topics. With this many, every node has applied a topic's last revocation before the topic is used again. */
 const TOPICS = 100;
 const FORBIDDEN = "forbidden";
 
@@ -42,7 +42,7 @@ export async function begin(stage: Stage): Promise<Feature> {
     await stage.publish(topic, `before-${round}`);
     await until(`the guest has read ${topic}`, () => stream.hasRead || stream.isClosed);
     work["messages read by right"] += Number(stream.hasRead);
-    // A fault that begins now leaves the guest's node behind the revocation.
+    // Pause here, so that a fault can begin that makes the guest's node miss the revocation.
     await stage.rest(500);
     await stage.remove(`/access/grants?to=${login.name}&rights=read,write&filter=${topic}`);
     await stage.publish(topic, `after-${round}`);

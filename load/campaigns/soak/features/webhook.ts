@@ -1,4 +1,4 @@
-/** An endpoint that is down now and then. It gets every message, signed, under one id, and first in the order of its topic. */
+/** A webhook endpoint that is sometimes down. It must get every message, signed and with a stable id, and each topic's messages in order. */
 
 import { freePort, inParallel } from "../../../lib/support.js";
 import { until } from "../../harness/campaign.js";
@@ -10,17 +10,17 @@ const PATH = "/consumers/webhook";
 const TOPICS = 3;
 const OUTAGE = { everyMs: 40_000, lastsMs: 1_000 } as const;
 
-/** Of the closing scenario. */
+/** The sizes of the closing scenario, which runs after the main load. */
 const SIZES = { backlog: 50_000, batch: 5_000, refused: 50, flowing: 200 } as const;
-/** Each of these could be mistaken for an outage of the endpoint. */
+/** The statuses with which the endpoint refuses a message. A node could mistake each of them for an outage of the endpoint. */
 const REFUSALS = [400, 401, 403, 404, 500, 504] as const;
 const DELAY_MS_MAX = 5_000;
 
-/** Resolves with the webhook's endpoint, which does not listen yet. */
+/** Adds a webhook, and resolves with its endpoint, which is not listening yet. */
 async function addWebhook(stage: Stage, path: string, settings: object): Promise<Receiver> {
   const port = await freePort();
   await stage.manage("PUT", path, { ...settings, to: `http://127.0.0.1:${port}/hook`, as: stage.login.name });
-  // Unlike the PUT, this shows a secret also when it has to be repeated.
+  // Get the secret by rotating it, because a retried PUT would not show the secret again.
   const { secret } = await stage.manage<{ secret: string }>("POST", `${path}/rotate`, {});
   return new Receiver(port, secret);
 }
@@ -42,7 +42,7 @@ export async function begin(stage: Stage): Promise<Feature> {
     work: () => ({ messages: receiver.ids.size }),
     figures: () => ({ repeats: receiver.repeats }),
     async close() {
-      // With one attempt, any that an outage or a kill spent would make a dead letter.
+      // With only one attempt allowed, a dead letter reveals any attempt that was wrongly counted during an outage or a kill.
       await shareOneWebhook(stage, "once", { maxAttempts: 1 });
       await shareOneWebhook(stage, "defaults", {});
     },
@@ -62,8 +62,9 @@ export async function begin(stage: Stage): Promise<Feature> {
 }
 
 /**
- * One topic has a large backlog, and some are always refused. The pushing member is killed before an outage of the endpoint, in it and after
- * it. The other topics must flow and the backlog advance, in order and as first attempts. Only refused topics may have dead letters.
+ * One topic has a large backlog, and the endpoint always refuses some other topics. The member that pushes is killed
+ * before, during and after an outage of the endpoint. The backlog and the remaining topics must be delivered in order,
+ * without using up attempts. Only the refused topics may have dead letters.
  */
 async function shareOneWebhook(stage: Stage, name: string, retries: { maxAttempts?: number }): Promise<void> {
   const [path, root] = [`/consumers/${name}`, `webhook/${name}`];
@@ -81,7 +82,7 @@ async function shareOneWebhook(stage: Stage, name: string, retries: { maxAttempt
       Array.from({ length: SIZES.batch }, (_, nth) => from + nth),
     );
   await inParallel(SIZES.refused, 10, (nth) => stage.publishAll(`${root}/refused/${nth}`, [nth]));
-  /** Publishes to each flowing topic, and resolves with a test of whether all of that has arrived. */
+  /** Publishes to each topic that the endpoint accepts. Resolves with a function that reports whether all those messages have arrived. */
   const flow = async (): Promise<() => boolean> => {
     const payloads = Array.from({ length: SIZES.flowing }, () => `flow-${flows++}`);
     await inParallel(SIZES.flowing, 10, (nth) => stage.publish(`${root}/${nth}`, String(payloads[nth])));
@@ -102,7 +103,7 @@ async function shareOneWebhook(stage: Stage, name: string, retries: { maxAttempt
   await receiver.start();
   await expectFlowAfterKill();
   await until("the messages of the outage have arrived", hasArrived);
-  // The default back-offs take minutes to end in dead letters.
+  // Count the dead letters only if `maxAttempts` is set, because the default retries take minutes to end in dead letters.
   await stage.expectConsumer(path, { lost: 0, ...(retries.maxAttempts && { dead: SIZES.refused }) });
   for (const { payload, userProperties } of await stage.newest(`$dead/${name}`, 1_000))
     if (!isRefused(new Map(userProperties).get("jangada-topic")))

@@ -13,7 +13,7 @@ export async function begin(stage: Stage): Promise<Feature> {
     stage.repeat(500, async (number) => {
       // The delay counts from the CONNECT here, because the cluster may lose the node at any time after it.
       const entry = timetable.add(`mortal-${slot}-${number}`, DELAY_SECONDS * 1000);
-      // The end of a session publishes its will too, so every second will tells when its session expired.
+      // Every second will has a delay longer than its session's expiry. Such a will is published at the expiry, and so reveals its time.
       const [willDelayInterval, expirySeconds] =
         number % 2 === 0 ? [DELAY_SECONDS, 2 * DELAY_SECONDS] : [3_600, DELAY_SECONDS];
       const will = {
