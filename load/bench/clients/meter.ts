@@ -1,4 +1,4 @@
-/** Measures a period of load: its rate, its latency, and the CPU time of the servers and the load generator. */
+/** Measures the rate and latency of a period of load, and the CPU time of the servers and the load generator. */
 import { cpuSeconds, threadMeter } from "../../lib/machine.js";
 import type { LatencyHistogram } from "../../lib/statistics.js";
 import { delay } from "../../lib/support.js";

@@ -96,7 +96,7 @@ async function leaveWills({ cluster, greedy }: Scene): Promise<void> {
     const client = await greedy.connect(`will-${nth}`, { will });
     if (nth % 10 === 0) client?.breakOff();
   });
-  // Connect all clients to one follower, so that all their wills become due at once when it fails.
+  // Kill a follower, so that the wills of all its clients become due at once.
   const follower = await cluster.follower();
   await follower.kill();
   await delay(10_000);

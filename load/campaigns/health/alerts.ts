@@ -1,4 +1,4 @@
-/** A real Prometheus with the shipped rules. It lists all alerts, including those of a whole cluster, which have no instance. */
+/** Runs a real Prometheus with the project's alert rules. It lists all alerts, including the cluster-wide alerts that name no instance. */
 
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
@@ -8,7 +8,7 @@ import { freePort } from "../../lib/support.js";
 import { get } from "./diagnosis.js";
 import type { Site } from "./site.js";
 
-/** Resolves with the names of the alerts that fire, or with null unless Prometheus responds and has scraped every member. */
+/** Resolves with the names of the alerts that fire. The result is null until Prometheus responds and has scraped every member. */
 export type ReadAlerts = () => Promise<readonly string[] | null>;
 
 export async function watchAlerts(site: Site): Promise<ReadAlerts> {
@@ -34,7 +34,7 @@ export async function watchAlerts(site: Site): Promise<ReadAlerts> {
     return status === 200 ? JSON.parse(body).data.result : null;
   };
   return async () => {
-    // Without this, a Prometheus that reaches no node would pass for one that has nothing to report.
+    // Check that every member was scraped. Otherwise a Prometheus that reaches no node would make the cluster look healthy.
     if ((await query("max_over_time(up[1h]) == 1"))?.length !== targets.length) return null;
     return (await query('ALERTS{alertstate="firing"}'))?.map(({ metric }) => metric.alertname) ?? null;
   };

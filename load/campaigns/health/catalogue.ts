@@ -28,9 +28,9 @@ type Setup = Partial<Omit<ClusterOptions, "testbed">> & { readonly publishesPerS
 type Role = "leader" | "follower";
 
 const SLOW_SYNC_MS = 600;
-/** Long enough for a second handover to show, if the leadership moved back and forth. */
+/** How long a slow disk lasts. This is long enough to reveal leadership that moves back and forth. */
 const SLOW_LASTS_MS = 120_000;
-/** Longer than the cluster waits for a silent edge. */
+/** How long an edge's fault lasts. This is longer than the cluster waits for a silent edge. */
 const EDGE_LASTS_MS = 20_000;
 const HOUR_MS = 3_600_000;
 const NDJSON = { "content-type": "application/x-ndjson" };
@@ -69,7 +69,7 @@ const disks = FailingDiskTestbed.create;
 const without = ({ all }: Roles, victim: ClusterNode): ClusterNode[] => all.filter((node) => node !== victim);
 const NO_QUORUM: Expected = { kinds: ["no_leader"], isCritical: true, failures: -1 };
 
-/** The other two members name the victim, and know that they cannot lose another one. */
+/** Returns the expected diagnosis for a lost member: the other two name that member, and report that they tolerate no further failure. */
 function lost(roles: Roles, victim: ClusterNode, ...kinds: string[]): Group {
   return { at: without(roles, victim), kinds, about: [victim.id], failures: 0 };
 }
@@ -150,7 +150,7 @@ function wrongClock(role: Role, offsetMs: number): Scenario {
   };
 }
 
-/** `harm` resolves with the repair. */
+/** Returns a scenario with a fault at an edge. `harm` injects the fault, and resolves with the function that repairs it. */
 function edgeFault(
   bed: MakeTestbed<Testbed>,
   harm: (edge: ClusterNode, testbed: Testbed) => Promise<() => unknown>,
@@ -162,7 +162,7 @@ function edgeFault(
   return on(bed, inject, { lastsMs: EDGE_LASTS_MS });
 }
 
-/** Copies a member's files, lets it store 30 more messages, stops it, and puts the copy back. */
+/** Reverts a member to old data: copies its files, lets it store 30 more messages, stops it, and restores the copy. */
 async function revert(site: Site, victim: ClusterNode): Promise<void> {
   const { dataDir } = victim.place;
   await victim.stop();
@@ -175,7 +175,7 @@ async function revert(site: Site, victim: ClusterNode): Promise<void> {
   await site.cluster.leader();
 }
 
-/** A follower starts without the data that it has acknowledged. The repair replaces it with a new member. */
+/** Returns a scenario in which a follower restarts without data that it has acknowledged. The repair replaces that follower. */
 function dataLost(lose: (site: Site, victim: ClusterNode) => Promise<void>): Scenario {
   return on(loopback, async (roles, _, site) => {
     const { follower } = roles;
@@ -218,7 +218,7 @@ export const CATALOGUE = {
       stop();
       return flap;
     };
-    // During each cut the follower cannot get the others' views, so it has its own diagnosis, as in a partition.
+    // During each cut the follower cannot reach the other members, so its diagnosis differs from theirs, as in a partition.
     const groups = [
       { at: without(roles, follower), kinds: LINK_KINDS, about: [follower.id], isChanging: true },
       { at: [follower], kinds: LINK_KINDS, isChanging: true },
@@ -259,7 +259,7 @@ export const CATALOGUE = {
   "few-descriptors": on(fewFiles, async (roles, _, site) => {
     const { follower } = roles;
     let sockets: Socket[] = [];
-    // The node closes connections that send nothing, so they are replaced. A new client cannot reach it.
+    // Keep opening connections, because the node closes those that send nothing. New clients then cannot reach the node.
     const stop = site.every(500, async () => {
       sockets = sockets.filter(({ closed }) => !closed);
       while (sockets.length < 200)
@@ -320,7 +320,7 @@ export const CATALOGUE = {
     return { groups, unready: follower, repair: () => leader.start() };
   }),
   "never-starts": on(namespaces, async (roles, testbed, site) => {
-    // It cannot catch up without its link to the leader, but the other follower hears it.
+    // The follower cannot catch up without its link to the leader, but the other follower can still reach it.
     const { leader, follower } = roles;
     await follower.kill();
     await testbed.separate(follower.id, leader.id);
@@ -329,7 +329,7 @@ export const CATALOGUE = {
     return { groups, unready: follower, repair: () => testbed.heal() };
   }),
   "version-held": (directory, healthyMs) => {
-    // A node reads its testbed's flags at each start, so emptying them removes the setting.
+    // A node reads this array of flags at each start, so emptying the array removes the setting.
     const flags = ["--max-cluster-version", "9"];
     const inject: Inject<Testbed> = async ({ all }) => ({
       groups: [{ at: all, kinds: ["cluster_version_held"], failures: 1 }],

@@ -12,24 +12,24 @@ export interface Problem {
   readonly remedy: string;
 }
 
-/** A member's response to GET /overview. A member that is still starting gives only its reason. */
+/** A member's response to GET /overview. A member that is still starting reports only why it is not ready. */
 export type Diagnosis =
   | { readonly problems: readonly Problem[]; readonly failures: number | undefined }
   | { readonly starting: string }
   | { readonly error: string };
 
-/** What a group of members that reach each other has to report. */
+/** The diagnosis that is expected from a set of members that can reach each other. */
 export interface Expected {
-  /** One of these kinds has to be listed. If there is none, no problem may be listed. */
+  /** The kinds of problem of which at least one must be listed. If this is empty, no problem may be listed. */
   readonly kinds: readonly string[];
-  /** The ids that the problem has to have in its `node` and `subject`. */
+  /** The node ids that the problem's `node` and `subject` fields must contain. */
   readonly about?: readonly number[];
   readonly isCritical?: boolean;
-  /** Kinds that would be a wrong diagnosis. */
+  /** The kinds of problem that would be a wrong diagnosis. */
   readonly never?: readonly string[];
-  /** `tolerance.failures`. If it is left out, the members only have to agree on it. */
+  /** The expected value of `tolerance.failures`. If it is left out, the members only have to agree on the value. */
   readonly failures?: number;
-  /** The members are still starting, and have to give a reason that matches. */
+  /** If set, the members must still be starting, and must give a reason that matches this pattern. */
   readonly starting?: RegExp;
 }
 
@@ -59,12 +59,12 @@ export function problemsOf(diagnosis: Diagnosis): readonly Problem[] {
   return "problems" in diagnosis ? diagnosis.problems : [];
 }
 
-/** The kinds, nodes and tolerance as text. Members agree if their texts are equal. */
+/** Summarises a diagnosis as text: its problems, their nodes and the tolerated failures. Members agree if their summaries are equal. */
 export function summaryOf(diagnosis: Diagnosis): string {
   if ("error" in diagnosis) return `no overview (${diagnosis.error})`;
   if ("starting" in diagnosis) return `not_ready (${diagnosis.starting})`;
   const names = diagnosis.problems.map(({ kind, node, subject }) => {
-    // Each member reports a missing leader for itself.
+    // Leave out the node for `no_leader`, because each member names itself in that problem.
     const about = kind === "no_leader" ? [] : [node, subject].filter(Boolean);
     return about.length === 0 ? kind : `${kind}(${about.join(" ")})`;
   });
@@ -89,7 +89,7 @@ function mismatchOf(diagnosis: Diagnosis, expected: Expected): string | null {
   return failures === undefined || diagnosis.failures === failures ? null : `a tolerance of ${failures}`;
 }
 
-/** Returns what is wrong with the diagnoses of a group, which are keyed by the members' ids. */
+/** Returns what is wrong with the diagnoses of members that reach each other. The diagnoses are keyed by member id. */
 export function complaintsAbout(diagnoses: ReadonlyMap<number, Diagnosis>, expected: Expected): string[] {
   const wrong = [...diagnoses].flatMap(([id, diagnosis]) => {
     const wanted = mismatchOf(diagnosis, expected);
@@ -110,7 +110,7 @@ export function metricComplaint(metrics: string, problems: readonly Problem[]): 
   return found === wanted ? null : `jangada_problems has ${found}, but the overview has ${wanted}`;
 }
 
-/** `doctor` has to print every problem, and to exit with 1 exactly if one is critical or the node is starting. */
+/** Checks that `doctor` prints every problem. It must exit with 1 if a problem is critical or the node is starting, and only then. */
 export function doctorComplaint(code: number, output: string, diagnosis: Diagnosis): string | null {
   const problems = problemsOf(diagnosis);
   const wanted = Number("starting" in diagnosis || problems.some(({ severity }) => severity === "critical"));

@@ -1,4 +1,4 @@
-/** A healthy cluster under load, with a rolling restart halfway: no alert may fire, and no leader may hand over. */
+/** Runs a healthy cluster under load, with a rolling restart halfway. No alert may fire, and no leader may step down for a slow disk. */
 
 import { openSse } from "../../lib/sse-stream.js";
 import { delay } from "../../lib/support.js";
@@ -27,7 +27,7 @@ export async function runHealthy(site: Site, durationMs: number): Promise<Outcom
         if (!fired.has(name)) outcome.report("wrong_answer", `${name} fires`);
         fired.add(name);
       }
-      // The problems are no violation, but they tell whether an alert was true.
+      // Read the members' problems too. They are not violations, but they show whether an alert was justified.
       const problems = problemsOf(await diagnosisAt(cluster.node(1 + (polls++ % cluster.nodes.length)).http));
       for (const { kind, cause } of problems) {
         const name = isRestarting ? `${kind} (restart)` : kind;

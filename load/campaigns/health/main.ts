@@ -1,6 +1,7 @@
 /**
  * `npm run campaign health -- [--only SCENARIOS] [--minutes 10]`: injects each lasting fault, and checks that every
- * member names it within a minute and stops after the repair. `--minutes` is the duration of the scenario `healthy`.
+ * member reports it within a minute, and no longer reports it after the repair. `--minutes` is the duration of the
+ * scenario `healthy`.
  */
 
 import { Options } from "../../lib/options.js";
@@ -29,7 +30,7 @@ function rowOf(name: string, outcome: Outcome): string[] {
   return [name, diagnosis, ...cells.map(String)];
 }
 
-/** A scenario that this machine cannot run is a violation too, so that it is not taken for a pass. */
+/** Reports a scenario that this machine cannot run as a violation, so that it is not mistaken for a pass. */
 function notRun(error: unknown): Outcome {
   const outcome = new Outcome(console.log);
   outcome.report("stuck", `not run: ${messageOf(error)}`);

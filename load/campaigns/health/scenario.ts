@@ -1,4 +1,4 @@
-/** Runs one fault: injects it, waits until every member names it, checks the other tools, and repairs it. */
+/** Runs one scenario: injects a fault, waits until every member reports it, checks `doctor`, the metrics and the alerts, and repairs it. */
 
 import { execFile } from "node:child_process";
 import type { ClusterNode } from "../../lib/cluster-node.js";
@@ -22,26 +22,26 @@ import { HANDOVERS, type Site } from "./site.js";
 /** Members that reach each other, and what they have to report. */
 export interface Group extends Expected {
   readonly at: readonly ClusterNode[];
-  /** Their problems change faster than `doctor` runs, so it and the metric only have to show one of the `kinds`. */
+  /** Whether the problems change faster than `doctor` runs. If so, `doctor` and the metric only have to show one of the `kinds`. */
   readonly isChanging?: boolean;
 }
 
 export interface Injected {
-  /** Together they contain every member that a client can reach. */
+  /** The sets of members that reach each other. Together they contain every member that a client can reach. */
   readonly groups: readonly Group[];
-  /** This member's /readyz has to fail. */
+  /** A member whose /readyz must fail. */
   readonly unready?: ClusterNode;
   readonly repair: () => unknown;
 }
 
 export interface Rules {
-  /** The fault is in the nodes' flags, so the cluster is not healthy at first. */
+  /** Whether the fault is caused by the nodes' flags, so that the cluster is unhealthy from the start. */
   readonly isFromStart?: boolean;
-  /** The fault has to be still listed after this time. */
+  /** The members must still report the fault after this time. */
   readonly lastsMs?: number;
   /** The alert that has to fire, and to end after the repair. */
   readonly alert?: string;
-  /** The allowed numbers of handovers for a slow disk. The default allows none. */
+  /** The allowed numbers of leader changes that a slow disk causes. By default, none is allowed. */
   readonly handovers?: readonly number[];
 }
 
@@ -54,13 +54,13 @@ export interface Roles {
 }
 
 const NAMED_WITHIN_MS = 60_000;
-/** The longest that a problem of these faults is meant to outlast its cause is five minutes, for `leader_changes`. */
+/** How soon a problem must disappear after the repair. The slowest, `leader_changes`, is meant to stay listed for five minutes. */
 const CLEARED_WITHIN_MS = 360_000;
 const ALERT_WITHIN_MS = 240_000;
 /** A diagnosis counts only if it stays for this long, because an operator would miss one that flickers. */
 const STEADY_MS = 10_000;
 const POLL_MS = 1_000;
-/** The metric may be cached, and a problem may change between two requests, so a comparison is repeated. */
+/** How long to retry a comparison of the tools, because the metric may be cached and a problem may change between two requests. */
 const TOOLS_AGREE_WITHIN_MS = 20_000;
 
 /** A scenario's violations, and its row of the table. */
@@ -74,13 +74,13 @@ export class Outcome extends Campaign {
 }
 
 interface Watched {
-  /** The time until the expected diagnosis began. It is null if it did not begin in time, or did not stay. */
+  /** The time until the expected diagnosis appeared. It is null if the diagnosis came too late, or did not stay. */
   readonly afterMs: number | null;
   readonly complaints: readonly string[];
   readonly summary: string;
 }
 
-/** Polls the groups until they have all given the expected diagnosis for `STEADY_MS`, and `lastsMs` are over. */
+/** Polls the members until all have given the expected diagnosis for `STEADY_MS`, and `lastsMs` has passed. */
 async function watch(groups: readonly Group[], withinMs: number, lastsMs = 0): Promise<Watched> {
   const startMs = performance.now();
   let afterMs: number | null = null;
@@ -147,7 +147,7 @@ async function checkTools(outcome: Outcome, node: ClusterNode, when: string, gro
   return exitCode;
 }
 
-/** Three members tolerate one failure, and a single node none. */
+/** Returns the expected diagnosis of a healthy cluster. Three members tolerate one failure, and a single node tolerates none. */
 function healthy({ cluster: { nodes } }: Site): Group[] {
   return [{ at: nodes, kinds: [], failures: Math.floor((nodes.length - 1) / 2) }];
 }
@@ -178,7 +178,7 @@ export async function runScenario(
   const { alert } = rules;
   try {
     const readAlerts = alert === undefined ? null : await watchAlerts(site);
-    /** Resolves with whether the alert came to that state in time. It is true for a scenario without an alert. */
+    /** Waits for the alert to start or stop firing, and resolves with whether it did so in time. Without an alert, the result is true. */
     const alertBecomes = async (isFiring: boolean): Promise<boolean> => {
       if (readAlerts === null || alert === undefined) return true;
       const isSo = async () => (await readAlerts())?.includes(alert) === isFiring;

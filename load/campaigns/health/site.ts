@@ -34,7 +34,7 @@ export class Site {
     return site;
   }
 
-  /** How often a leader has handed over because of its disk. The logs count this across restarts. */
+  /** How often a leader has given up leadership because of a slow disk. The count comes from the logs, so it survives restarts. */
   get handovers(): number {
     return countInLogs(this.cluster.nodes, "because its disk is slow");
   }

@@ -1,4 +1,4 @@
-/** Checks a bridge from the messages that the brokers at its two ends accepted. It knows nothing of how a bridge works. */
+/** Checks a bridge by comparing the messages that its two brokers accepted. The check does not depend on how the bridge works. */
 import type { Violation } from "../harness/campaign.js";
 
 export type SideName = "near" | "far";

@@ -1,4 +1,4 @@
-/** An archive that is written once, compressed by every member, and then read repeatedly: by topic, by filter and by time. */
+/** Writes an archive once, and lets every member compress it. It then reads the archive repeatedly: by topic, by filter and by time. */
 
 import { type HistoryRecord, metricOf } from "../../../lib/http-client.js";
 import { until } from "../../harness/campaign.js";
