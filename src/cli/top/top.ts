@@ -37,8 +37,8 @@ export const top: CliCommand = {
   options,
   details:
     () => `On a terminal, the display is updated in place. A file or a pipe gets one report after another.
-The cluster's rates are averages over the last 5 to 10 seconds. The node's latencies cover the time since
-the last update.
+The cluster's rates are averages over the last 5 to 10 seconds. The node's latencies cover the time
+since the last update.
 
 ${optionsHelp(options)}`,
   async run(argv) {
