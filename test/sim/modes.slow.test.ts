@@ -7,7 +7,7 @@ import { SLICE_TIMEOUT_MS, totalFaults, violations } from "./runner/slice.js";
 import { type Mode, type RunResult, run } from "./simulation.js";
 import { Chance } from "./world/chance.js";
 
-/** The number of crashes varies threefold between seeds, so a few seeds would not be representative. */
+/** The number of seeds for the test of safety mode. That test counts crashes, and their number varies a lot between seeds. */
 const SEEDS = 10;
 
 async function runAbout(mode: Mode, nodes: Size, seeds: number): Promise<RunResult[]> {
@@ -40,6 +40,6 @@ test("in safety mode, a run is twice as long and injects faults until its end", 
     results.push(result);
   }
   expect(violations(results)).toEqual([]);
-  // A run in the default mode has no crash this late. These runs usually have several times as many late crashes as asserted here.
+  // The default mode injects no crash this late. The limit is far below the usual count, so that the test is not flaky.
   expect(lateCrashes).toBeGreaterThan(SEEDS / 2);
 });

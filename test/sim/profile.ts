@@ -22,7 +22,7 @@ export interface Profile {
   readonly roamers: number;
   /** The number of MQTT clients with expiring sessions that are members of one shared subscription. */
   readonly members: number;
-  /** The numbers of publishers that time out and retry at another node: over MQTT (`movers`), and without a session (`writers`). */
+  /** The number of MQTT publishers that time out and retry at another node. `writers` is the number of such publishers without a session. */
   readonly movers: number;
   readonly writers: number;
   /** The idle periods after the fault phase: their number, their possible maximum lengths, and the faults that may end them. */
@@ -51,7 +51,7 @@ export interface Profile {
   readonly tabs: number;
   /** Whether the `$clients/` announcements are turned on and off during the run. This applies only to runs with tabs. */
   readonly announcesClients: boolean;
-  /** The state machine's limits. A small `jobsMax` makes consumers alternate between live publishes and reading from the store. */
+  /** The state machine's limits. With a small `jobsMax`, consumers often fall behind and must read their jobs from the message store. */
   readonly ceilings: { readonly jobsMax: number; readonly delayedMessagesMax: number };
   /** Whether clients use transactions. In short runs this is off, unless a test or a planted bug turns it on. */
   readonly hasTransactions: boolean;
@@ -84,7 +84,7 @@ export interface Profile {
   readonly retentionBytes: number;
   /** The retention age: either a day, or so short that topics in use are emptied. With a short age, publishes also create topics. */
   readonly retentionAgeMs: number;
-  /** The limit on a session's backlog. If it is small, all persistent sessions stay offline, because only offline ones expect losses. */
+  /** The size limit of a session's backlog. If it is small, the only persistent sessions are offline ones, which may lose messages. */
   readonly sessionBacklogBytes: number;
   /** Per-node overrides of the retention settings above, by node id. */
   readonly memberSettings: Readonly<Record<string, Partial<RetentionSettings>>>;
@@ -235,7 +235,7 @@ function retentionAgeOf(chance: Chance): number {
   return chance.of(0.15) ? chance.pick([50, 500]) : DAY_MS;
 }
 
-/** Picks the alarm wait. Some waits exceed five minutes, because a shorter wait restarts after an outage instead of being extended. */
+/** Picks the alarm rules' wait time. Some runs use six minutes, because a wait of over five minutes is treated differently after an outage. */
 function alarmWaitOf(chance: Chance, length: Length): number {
   if (length === "short" || chance.of(0.6)) return 0;
   return chance.of(0.1) ? 360_000 : chance.pick([1_000, 1_000, 3_000]);
@@ -260,7 +260,7 @@ function presenceOf(chance: Chance, length: Length): Pick<Profile, "tabs" | "ann
   return { tabs: hasTabs ? chance.whole(2, 6) : 0, announcesClients: hasTabs && chance.of(0.6) };
 }
 
-/** Picks the idle periods, which short runs have only on request. Some last over a minute, so that the idle leader logs the time. */
+/** Picks the idle periods, which only long runs have. Some last over a minute, because an idle leader appends an entry once a minute. */
 function lullsOf(chance: Chance, length: Length): Pick<Profile, "movers" | "writers" | "lulls"> {
   const count = length === "long" && chance.of(0.4) ? chance.whole(1, 3) : 0;
   return {
@@ -317,7 +317,7 @@ function allSettingsOf(profile: Profile): RetentionSettings[] {
   return [profile, ...Object.keys(profile.memberSettings).map((node) => retentionSettingsOf(profile, node))];
 }
 
-/** Gives their own retention settings to about half of the nodes, chosen among the founders and the first two nodes that join. */
+/** Gives about half of the nodes their own retention settings. The first two nodes that join later are included. */
 function memberSettingsOf(chance: Chance, nodes: Size): Profile["memberSettings"] {
   const settings: Record<string, Partial<RetentionSettings>> = {};
   for (let node = 1; node <= nodes + 2; node += 1) {

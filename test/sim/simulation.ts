@@ -47,9 +47,12 @@ import { SimNetwork } from "./world/sim-network.js";
 import { type Counts, World } from "./world/world.js";
 
 /**
- * What a run tests. `safety` doubles the fault phase, and checks the invariants without requiring a recovery.
- * `liveness` has a short fault phase, then a long phase in which a majority is free of faults and must serve, and then
- * a recovery. `both` has the usual fault phase, sometimes a phase with a fault-free majority, and a recovery.
+ * The mode decides what a run tests.
+ *
+ * - `safety` injects faults for twice as long, and checks the invariants. The cluster need not recover.
+ * - `liveness` injects faults briefly, and then only into a minority. The majority must keep serving, and all must
+ *   recover.
+ * - `both` injects faults for the usual time, and sometimes goes on with a minority. The cluster must then recover.
  */
 export type Mode = "both" | "safety" | "liveness";
 
@@ -89,7 +92,7 @@ const RECOVERY_MS = 10_000;
 const CLIENTS_MS = 60_000;
 /** The time within which all joins and removals must complete. A lost request is given up only after ten seconds. */
 const SETTLING_MS = 15_000;
-/** The time within which every delayed message must be published. It is under a minute, so the leader's periodic entry cannot hide a bug. */
+/** The time within which every delayed message must be published. After a minute, a routine log entry would hide a missed timer. */
 const DELAYS_MS = 25_000;
 
 /** How long to wait for a command's result before trying another node. */

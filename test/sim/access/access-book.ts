@@ -1,8 +1,9 @@
 /**
- * Checks users' permissions against the committed log, with a model that shares no access code with the product. A user
- * may receive a message only with read permission. That permission must have existed at some point after the message
- * and the connection were committed. A publish is stored or refused according to the user's write permission at that
- * place in the log.
+ * Checks that each simulated user sends and receives only what its permissions allow. It reads the permissions from the
+ * committed log, and shares no access code with the product.
+ *
+ * A publish must be refused unless the user has write permission at that point in the log. A user may receive a message
+ * only if the user had read permission at some time after both the message and the connection were committed.
  */
 import type { AccessChange } from "../../../src/base/access/model.js";
 import { filterMatches } from "../../../src/base/topic-names/topic-name.js";
@@ -53,7 +54,7 @@ export class AccessBook {
   readonly #versions: Rules[] = [{ grants: new Set(), groups: new Map(), blocked: new Set() }];
   /** The rules version under which each message was committed, indexed by position - 1. */
   readonly #committedUnder: number[] = [];
-  /** The version of the access rules at the last known position. Wills are checked from this version on, as their exact place is unknown. */
+  /** The version of the access rules at the last call of `appended`. A will's place in its batch is unknown, so it gets this older version. */
   #placedVersion = 0;
   /** The connections, keyed by the id of their will. */
   readonly #connections = new Map<string, Connection>();
@@ -92,7 +93,7 @@ export class AccessBook {
       const connection = { user, willTopic: will.topic, version: this.version };
       if (this.rules.groups.has(user)) this.#connections.set(identityOf(will), connection);
     } else if (command.kind === "open-session") {
-      // The command has no will, because the server drops an unauthorized will. Assume that it is the user's latest connection attempt.
+      // The server removes a will that the user may not publish. Without that id, assume that this is the user's latest CONNECT.
       const { clientId: user } = command;
       const will = this.#attempts.get(user);
       if (will !== undefined && !this.#connections.has(will))
@@ -136,7 +137,7 @@ export class AccessBook {
     return false;
   }
 
-  /** Checks that a connection is allowed to receive the message. The id of its will identifies the connection. */
+  /** Checks that the user may receive this message. `will` is the id of the connection's will, which identifies the connection. */
   received(will: string, { id, topic, position }: Fact): void {
     const { user, version } = this.#connections.get(will)!;
     const since = Math.max(version, this.#committedUnder[position - 1]!);

@@ -1,4 +1,4 @@
-/** Adds the first users, then grants, revokes and blocks at any node during the fault phase. It publishes right after each change. */
+/** A simulated administrator who adds users, and then grants permissions, revokes them and blocks users while faults are injected. */
 import type { AccessChange, AccessGrant, Identity } from "../../../src/base/access/model.js";
 import { contentTypeOf, payloadOf } from "../checkers/ledger.js";
 import type { Life } from "../nodes/life.js";
@@ -97,7 +97,7 @@ export class SimAdministrator {
     return { op, ...chance.pick(PASSING_GRANTS) };
   }
 
-  /** Publishes before the node has applied an access change, so that the permission may be gone at the commit. Random runs rarely do this. */
+  /** Publishes as a user whose permission may just have been revoked, before the node knows that. Random runs rarely hit this race. */
   #publishBehindChange(life: Life, user: string): void {
     const { access } = life.broker.state;
     const identity = simLogin(user, "", access.revision);

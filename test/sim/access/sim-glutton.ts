@@ -1,4 +1,4 @@
-/** A user that floods a node with one kind of command. A second user then sends a command, which the flood must not cause to be refused. */
+/** Checks that one user cannot crowd out the others. A user floods a node with commands, and the node must still accept a second user's. */
 import { ANONYMOUS_IDENTITY, type Identity } from "../../../src/base/access/model.js";
 import { type Command, immediateWrite } from "../../../src/state-machine/command.js";
 import { DELAYED } from "../delays/delay-book.js";

@@ -1,4 +1,4 @@
-/** The identities of the simulated users. Guests are authenticated by a login service, which grants different topics to each connection. */
+/** Builds the identities of simulated users. A "guest" user gets its permissions from an external login service each time it connects. */
 import { ANONYMOUS_IDENTITY, type Identity } from "../../../src/base/access/model.js";
 
 /** The topic that the login service grants to guests. They have no stored permission of their own for it. */

@@ -1,8 +1,10 @@
 /**
- * An MQTT 5 client that authenticates, subscribes and publishes while its permissions change. `AccessBook` checks
- * everything that it receives and sends. One topic is always readable. A persistent session must get its messages in
- * order, and exactly once at QoS 2. A shared subscription must lose no message when one of its clients loses the
- * permission.
+ * A simulated MQTT 5 client that logs in, subscribes and publishes while its user's permissions change. `AccessBook`
+ * checks that it sends and receives only what is allowed.
+ *
+ * The topic `ALWAYS` stays readable, so this class can also check delivery. A persistent session must get that topic's
+ * messages in order, and exactly once at QoS 2. A shared subscription must lose no message when one of its clients
+ * loses a permission.
  */
 import type { IConnackPacket, IPublishPacket, Packet } from "mqtt-packet";
 import { LOGIN_SERVICES_SINCE } from "../../../src/state-machine/cluster-version.js";
@@ -55,7 +57,7 @@ export class SimUser {
   readonly #setting: Setting;
   readonly #chance: Chance;
   readonly #nodes: () => readonly Life[];
-  /** Checks the deliveries on the topic `ALWAYS`. For the user "steady", the required messages start where the shared subscription starts. */
+  /** Tracks and checks the messages that the client receives on the topic `ALWAYS`. */
   readonly #handler: Handler;
   /** QoS 2 packet identifiers that wait for PUBREL, with their messages. */
   readonly #incoming = new Map<number, string>();

@@ -1,7 +1,9 @@
 /**
- * Checks alarms against docs/devices/alarms.md, with a model that shares no code with the product. When a message or command
- * changes an alarm at once, the model queues that change. The product must publish the queued changes in order. Any
- * other alarm message must raise an alarm whose waiting time is over.
+ * Checks that the product raises and clears alarms as docs/devices/alarms.md says. It uses a separate model of the
+ * alarm rules, which shares no code with the product.
+ *
+ * Some messages and commands change an alarm immediately. The model predicts those changes, and the product must
+ * publish them in the same order. The only other alarm messages allowed are those that raise an alarm after its wait.
  */
 
 import { filterMatches } from "../../../src/base/topic-names/topic-name.js";
@@ -60,13 +62,13 @@ export class AlarmBook {
   readonly #world: World;
   readonly #time: TimeBook;
   readonly #machine: Machine;
-  /** How long a stall or clock jump can go undetected: the gap between two log entries (a tenth of the alarm's wait), plus 1 s. */
+  /** How long the product may take to notice a stall or a clock jump. This is the longest gap between two log entries, plus one second. */
   readonly #unnoticedMs: number;
   readonly #last = new Map<string, Report>();
-  /** The expected but unpublished changes ("state value"), by topic under `$alarms/`. */
+  /** The alarm changes that the product has yet to publish, by topic under `$alarms/`. Each is a string of the form "state value". */
   readonly #owed = new Map<string, string[]>();
   #processes: readonly string[] = [];
-  /** The proposal times of the current batch, and of the last batch that declared a node dead. */
+  /** When the current batch was proposed, in simulator time. */
   #proposedMs = 0;
   #lostMs = Number.NEGATIVE_INFINITY;
 
@@ -257,7 +259,7 @@ export class AlarmBook {
     if (beganMs < foundMs) counts["alarms older than their rule"] += 1;
     if (beganMs < troubleMs) counts["alarms put off by trouble"] += 1;
     this.#check(mutedUntilMs <= this.#machine.timeMs, () => `${alarm} is raised while it is muted`);
-    // Count only the outages since the rule found the topic. The check of the grace period below covers earlier outages.
+    // Outages postpone an alarm. Add up those since the rule began to watch this topic; the next check covers earlier outages.
     const deafMs = Math.round(this.outages.totalMs(foundMs, this.#unnoticedMs));
     const earlyMs = Math.round(beganMs + forMs + deafMs - nowMs);
     this.#check(

@@ -1,4 +1,4 @@
-/** Sets, changes, mutes and removes alarm rules at any member or edge, and deletes sensors. `AlarmBook` reads the results from the log. */
+/** A simulated operator who sets, changes, mutes and removes alarm rules, and deletes sensor topics. `AlarmBook` checks the results. */
 
 import { JangadaError } from "../../../src/base/errors.js";
 import { collectLastReadings } from "../../../src/protocols/http/alarms/last-readings.js";
@@ -10,7 +10,7 @@ import type { Chance } from "../world/chance.js";
 import { SimClock } from "../world/sim-clock.js";
 import { SENSORS, WAITS_DIFFER_MS } from "./alarm-book.js";
 
-/** The rule names: "quiet" detects silence, "warm" a lasting high value, and "hot" any high value. "either" switches between kinds. */
+/** The names of the alarm rules. "quiet" detects silence, "warm" a lasting high value and "hot" any high value. "either" changes its kind. */
 export const RULES = ["quiet", "warm", "hot", "either"] as const;
 export const TOPICS = [1, 2, 3, 4].map((number) => SENSORS + number);
 /** A topic that never gets a message. */
@@ -39,7 +39,7 @@ export class AlarmOperator {
     });
   }
 
-  /** Sends the next command that is needed to finish setting up the rule and to unmute it. Returns true if none is needed. */
+  /** Returns true if the rule is fully set up and not muted. Otherwise it sends a command to get there, and returns false. */
   completes(name: string): boolean {
     const { alarms, machine } = this.#setting.history;
     const rule = alarms.rules.get(name);

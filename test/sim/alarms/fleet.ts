@@ -1,6 +1,7 @@
 /**
- * Runs the sensors and their operator. After the fault phase, each sensor gets a fixed reporting pattern, and one more
- * fault may be injected. The raised alarms must then match those patterns exactly.
+ * Runs the simulated sensors and the operator who manages their alarm rules. At the end of a run, each sensor reports
+ * in a fixed pattern, such as "always high" or "silent", and one more fault may be injected. Exactly the alarms that
+ * those patterns call for must then be raised.
  */
 
 import { filterMatches } from "../../../src/base/topic-names/topic-name.js";
@@ -42,7 +43,7 @@ export class Fleet {
     for (const part of [this.#operator, ...this.#sensors]) part.start();
   }
 
-  /** Makes the sensors report, so that alarm waits are running when the next fault is injected. */
+  /** Makes every sensor report, so that the alarm timers are running when the next fault is injected. */
   async stir(): Promise<void> {
     for (const sensor of this.#sensors) await this.#stores(sensor, "low");
     for (const sensor of this.#sensors.slice(2)) await this.#stores(sensor, "high");
@@ -98,7 +99,7 @@ export class Fleet {
     await this.#allServe();
   }
 
-  /** Waits until all alarms are due, starting again after a leader change or node loss. It adds 10%, because log time may run slow. */
+  /** Waits until every alarm is due, plus 10% because log time may run slow. A leader change or a lost node restarts the wait. */
   async #allAreDue(): Promise<void> {
     const { world, profile, history } = this.#stage.setting;
     const waitMs = (profile.alarmWaitMs + WAITS_DIFFER_MS) / 0.9 + LATE_MS;

@@ -1,4 +1,4 @@
-/** Records, in simulator time, when the cluster could not accept messages. It observes the processes and disks, never the log. */
+/** Records the periods in which the cluster could not accept messages. It watches the simulated processes and disks, and not the log. */
 import type { Group } from "../nodes/group.js";
 import type { Setting } from "../nodes/setting.js";
 

@@ -1,4 +1,4 @@
-/** A device that reports values on its own topic, through any member or edge. It follows each reporting pattern for a while. */
+/** A simulated sensor that publishes values to its own topic through any node. From time to time it changes its reporting pattern. */
 import { TIME_PROPERTY, withUserProperty } from "../../../src/state-machine/message-properties.js";
 import type { Life } from "../nodes/life.js";
 import type { Setting } from "../nodes/setting.js";

@@ -1,12 +1,13 @@
 /**
- * Checks the messages that cross the bridge. A message may arrive twice, in either direction. Apart from such
- * duplicates, each topic's messages must arrive in order, and the newest message must arrive last. `ConsumerBook`
- * checks that all outgoing messages are sent; this class checks that all incoming ones are stored.
+ * Checks the messages that cross the bridge between Jangada and a simulated remote broker. Each topic's messages must
+ * arrive in order, although duplicates are allowed. The newest message must also be the last to arrive.
+ *
+ * This class also checks that every incoming message is stored. `ConsumerBook` checks that every outgoing one is sent.
  */
 import { type Fact, isFromBridge, type Ledger } from "../checkers/ledger.js";
 import type { World } from "../world/world.js";
 
-/** The messages of one topic that have arrived at one side, identified by their sequence number in publishing order. */
+/** The messages of one topic that have crossed the bridge in one direction. Each is identified by its number in publishing order. */
 interface Arrivals {
   readonly seen: Set<number>;
   newest: number;
@@ -22,7 +23,7 @@ export class BridgeBook {
   /** The messages that the remote broker has published for the bridge, by id. */
   readonly #published = new Map<string, { readonly topic: string; readonly place: number }>();
   readonly #missing = new Set<string>();
-  /** For each message position, the number of connections that ended while only that message awaited its PUBACK. */
+  /** By message position, how many times the connection closed while that message was the only one waiting for a PUBACK. */
   readonly #ends = new Map<number, number>();
   /** The positions of the messages that the remote broker refused temporarily. Later messages may have overtaken them. */
   readonly #refused = new Set<number>();
@@ -61,7 +62,7 @@ export class BridgeBook {
     this.#world.check(!this.#missing.has(id), () => `the bridge acknowledges ${id} before its commit`);
   }
 
-  /** Checks a message that the remote broker accepts. Two kinds may be out of order: probes (see `isProbe`) and suspects (`isSuspect`). */
+  /** Checks a message that the bridge has delivered to the remote broker. See `isProbe` and `isSuspect` for those that may be out of order. */
   arrived(fact: Fact, isUnfinished: boolean, isProbe: boolean): void {
     const { topic, position } = fact;
     // The bridge must not resend a finished message, because the old value would then arrive after newer ones.
@@ -75,7 +76,7 @@ export class BridgeBook {
     this.#world.counts["bridged out"] += 1;
   }
 
-  /** Returns whether the message is a probe: the bridge sends it out of order to test the link, after an earlier message ended a connection. */
+  /** Returns whether this message is sent early to test the link. The bridge does that after an older message has closed a connection. */
   isProbe({ position }: Fact, open: Iterable<{ readonly position: number }>): boolean {
     return [...open].some((job) => job.position < position && this.#ends.has(job.position));
   }

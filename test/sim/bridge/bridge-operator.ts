@@ -1,4 +1,4 @@
-/** Adds the bridge at any node, and pauses, resumes and changes it. When the faults are over, it leaves the bridge running. */
+/** A simulated operator who adds the bridge, and then pauses, resumes and reconfigures it. The bridge is left running after the faults. */
 
 import { writeBridge } from "../../../src/services/consumers/bridge/bridge-settings.js";
 import type { Command, ConsumerSettings } from "../../../src/state-machine/command.js";

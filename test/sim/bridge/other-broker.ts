@@ -1,7 +1,7 @@
 /**
- * The remote broker of the bridge. It stores the bridge's session, resends unacknowledged messages, and gives the
- * session to the newest connection. It always refuses some messages. During the fault phase it is also slow, goes down,
- * drops connections, and temporarily refuses one topic or all.
+ * A simulated MQTT broker at the far end of the bridge. It keeps a persistent session for the bridge, and resends
+ * unacknowledged messages. Some messages are always refused. While faults are injected, the broker is also slow, goes
+ * down, drops connections, and refuses one topic or all topics for a while.
  */
 
 import type { Dialer, LinkMessage } from "../../../src/services/consumers/bridge/link.js";
@@ -99,7 +99,7 @@ export class OtherBroker {
     if (link !== this.#link) return;
     const { world, history, ledger } = this.parts;
     const { number, open } = history.machine.consumers.byName(BRIDGE)!;
-    // If all pending messages are refused, the bridge cannot tell a refusal from an outage. The broker then states the refusal explicitly.
+    // If every pending message is refused, the bridge may mistake that for an outage. After the faults, make such a refusal explicit.
     const isTold = world.isCalm && [...open].every(({ position }) => isRefused(ledger.at(position)!));
     if (this.#refusesNow(fact)) {
       world.counts["refusals by PUBACK"] += 1;

@@ -1,4 +1,4 @@
-/** One connection between a node and the remote broker. Each direction is ordered, and packets in flight outlive their sender. */
+/** A simulated connection from a node's bridge to the remote broker. Packets arrive in order, even if their sender has died meanwhile. */
 import type {
   BridgeLink,
   LinkEnd,
@@ -17,7 +17,7 @@ export class SimLink implements BridgeLink {
   readonly #listener: LinkListener;
   /** When the last packet of each direction arrives. */
   readonly #arrivalMs = { there: 0, here: 0 };
-  /** The messages that await a PUBACK. Each maps to the set in which `ConsumerBook` collects the results of its deliveries. */
+  /** The messages that wait for a PUBACK. Each has a set for the remote broker's responses, which `ConsumerBook` checks. */
   readonly #unanswered = new Map<Fact, Set<string>>();
   /** The packets that have arrived at the node but have not been read yet. */
   readonly #unread: (() => void)[] = [];

@@ -1,4 +1,4 @@
-/** Checks the messages that a client receives for one subscription identifier. If the client uses no identifiers, it checks all messages. */
+/** Checks the messages that an MQTT client receives under one subscription identifier, or all of them if it uses no identifiers. */
 import { filterMatches } from "../../../src/base/topic-names/topic-name.js";
 import type { Setting } from "../nodes/setting.js";
 import type { World } from "../world/world.js";
@@ -43,7 +43,7 @@ export class Handler {
     return Math.max(0, ...this.filters.map(({ filter, qos }) => (filterMatches(filter, topic) ? qos : 0)));
   }
 
-  /** Checks a delivery. An expired or deleted message may be redelivered out of order, because only some nodes still have it. */
+  /** Checks one delivered message. An expired or deleted message may be resent out of order, because only some nodes still store it. */
   took(fact: Fact, qos: number, dup: boolean): void {
     const { world, ledger } = this.#setting;
     const { id, position } = fact;
@@ -79,7 +79,7 @@ class InOrder {
   readonly #name: string;
   readonly #world: World;
   readonly #ledger: Ledger;
-  /** The last position received on this connection. It is `null` if the subscriptions change, because some messages then repeat. */
+  /** The last position received on this connection. It is `null` if the client subscribes on this connection, because messages may then repeat. */
   #last: number | null = null;
   /** The positions received on this connection and not acknowledged yet. */
   readonly #unacknowledged = new Set<number>();

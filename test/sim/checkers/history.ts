@@ -1,7 +1,7 @@
 /**
- * The history of the log entries that the nodes have applied. Each index must hold the same entry on every node and
- * across restarts. A reference state machine, which never crashes, applies each entry once, and the membership is
- * derived from the entries too.
+ * Records the log entries that the nodes apply, and checks that every node applies the same entry at each index, even
+ * after a restart. It also applies each entry once to its own state machine, which never crashes. The other checkers
+ * use this "reference state machine" to know the correct state. The cluster's membership is read from the entries too.
  */
 
 import { EntryKind, type MembershipChange, type NodeId } from "../../../cluster/base/types.js";

@@ -1,6 +1,6 @@
 /**
- * Checks each packet that a client receives against its subscriptions. The client's sessions can end, and nothing from
- * one session may arrive in the next.
+ * Checks each packet that an MQTT client receives against the client's subscriptions. When a session ends, none of its
+ * messages may arrive in the client's next session.
  */
 import type { IPublishPacket } from "mqtt-packet";
 import { filterMatches } from "../../../src/base/topic-names/topic-name.js";
@@ -24,7 +24,7 @@ export interface InboxOptions {
 export class Inbox {
   interest: Interest;
   readonly #options: InboxOptions;
-  /** The QoS 2 packet identifiers that await PUBREL, with their message ids (MQTT 5.0, 4.3.3). The next field has all identifiers ever seen. */
+  /** The QoS 2 messages that wait for a PUBREL (MQTT 5.0, 4.3.3). It maps each packet identifier to the message's id. */
   readonly #incoming = new Map<number, string>();
   readonly #known = new Set<number>();
 
@@ -54,10 +54,10 @@ export class Inbox {
     this.#incoming.delete(messageId);
   }
 
-  /** Returns whether a PUBREL for an unknown identifier is allowed. The server sends it in place of a message that expired or was replaced. */
+  /** Returns whether a PUBREL may arrive without its PUBLISH. The server sends only the PUBREL if the message has expired or was replaced. */
   #mayBeTakenBack(messageId: number): boolean {
     const { ledger, profile } = this.#options.setting;
-    // A packet identifier normally equals the message's position. Any other identifier is a spare, and may belong to any message.
+    // The server normally uses a message's position as its packet identifier. If it could not, the identifier may belong to any message.
     const isDerived = messageId <= ledger.head && profile.packetIds === PACKET_IDS;
     return (isDerived ? ledger.facts.slice(messageId - 1, messageId) : ledger.facts).some(
       (fact) => fact.expiresAtMs > 0 || (fact.retain && ledger.retainedUntil(fact) < ledger.head),

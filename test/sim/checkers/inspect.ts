@@ -1,4 +1,4 @@
-/** Checks that a node's store and state agree with the ledger and the history, after a start or while it runs. */
+/** Checks a node's stored messages against all observed messages (ledger.ts), and its state against the applied log (history.ts). */
 import type { StoredMessage } from "../../../src/state-machine/message.js";
 import type { MemberLife } from "../nodes/member-life.js";
 import type { Setting } from "../nodes/setting.js";
@@ -34,7 +34,7 @@ async function checkStore({ world, ledger, profile }: Setting, id: string, life:
   }
   for (const { position, topicId, qos, id: messageId } of ledger.facts) {
     if (position > through) break;
-    // A deleted topic's message may be gone before this node has reapplied the entry that deleted it.
+    // Skip deleted topics. After a restart, their messages may be gone before the node has replayed the deletion.
     if (there.has(position) || ledger.isDeleted(topicId)) continue;
     // `LossAudit` has already checked that retention was allowed to remove what it removed.
     const topics = { ids: [topicId] };

@@ -1,7 +1,7 @@
 /**
- * Checks the live and retained messages that a session receives against its non-shared subscriptions. While a SUBSCRIBE
- * or UNSUBSCRIBE awaits its acknowledgement, a message may or may not be delivered. At all other times, the expected
- * messages are known exactly.
+ * Checks the live and retained messages that a session receives through its own (not shared) subscriptions. The
+ * expected messages are known exactly, with one exception: while a SUBSCRIBE or UNSUBSCRIBE waits for its
+ * acknowledgement, the messages that it affects are optional.
  */
 import { filterMatches } from "../../../src/base/topic-names/topic-name.js";
 import type { World } from "../world/world.js";
@@ -21,7 +21,7 @@ interface Span {
   hasThrough: number;
 }
 
-/** The range of positions at which the server may have read the retained messages for one SUBSCRIBE. */
+/** The range of stream positions during which the server may have looked up the retained messages for one SUBSCRIBE. */
 interface Pass {
   readonly low: number;
   /** The end of the range, or `null` until it is known. */
@@ -123,7 +123,7 @@ export class Interest {
     world.check(this.#spans.some(isOf), () => `${name} gets ${id}, for which it is not subscribed`);
     world.check(!isRepeat || qos === 1, () => `${name} gets ${id} twice at QoS ${qos}`);
     world.check(!isRepeat || dup, () => `${name} gets ${id} again, without DUP`);
-    // An expiring or deleted message may be redelivered late, because one node still has it queued while others skip it.
+    // Allow a late resend of an expired or deleted message. One node may have skipped it while another still has it queued.
     const isLate = dup && ledger.mayStayAway(fact);
     world.check(
       isRepeat || isLate || position > this.#highest,

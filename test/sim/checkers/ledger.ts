@@ -1,6 +1,7 @@
 /**
- * The ledger of every observed message, with its position and offset. An observation never changes, a message id
- * appears at one position at most, and positions and offsets have no holes.
+ * The ledger is the list of all messages that any node or client has seen in a run, with their positions and offsets.
+ * It checks that everyone sees the same message at a position, that no message is stored twice, and that positions and
+ * offsets have no gaps.
  */
 
 import { BRIDGE_PUBLISHERS } from "../../../src/state-machine/consumers/consumer-view.js";
@@ -111,7 +112,7 @@ function isSame(a: Fact, b: Fact, downtime: Downtime): boolean {
 
 export class Ledger {
   readonly #world: World;
-  /** The cluster downtime that the members have accounted for. It makes stored messages expire earlier. */
+  /** The time for which the whole cluster was down. That time counts toward the expiry of stored messages. */
   downtime = new Downtime();
   /** The observed messages, indexed by position - 1. */
   readonly facts: Fact[] = [];
@@ -154,7 +155,7 @@ export class Ledger {
     return this.#byId.get(id);
   }
 
-  /** Returns whether a dead letter was rightly erased. A dead letter of another dead letter always passes, because its origin is unknown. */
+  /** Returns whether a dead letter's payload was erased for a valid reason. If it came from another dead letter, any erasure is accepted. */
   #isErased(letter: StoredMessage): boolean {
     const isOfLetter = originsOf(letter).some(([topic]) => topic.startsWith("$dead/"));
     return letter.payload.length === 0 && (isOfLetter || isFromDeleted(letter, this.deletedNames));

@@ -1,6 +1,7 @@
 /**
- * Checks sessions against the committed log, with a minimal model of the MQTT standard: which clients are connected,
- * when sessions end, and which wills are due. Any deviation by the state machine is a violation at that entry.
+ * Checks that the state machine handles MQTT sessions as the standard requires. A small model reads the committed log,
+ * and tracks which clients are connected, when sessions end, and which wills are due. The run fails at the first entry
+ * where the state machine and the model disagree.
  */
 
 import { type Command, type Envelope, SESSION_NEVER_EXPIRES } from "../../../src/state-machine/command.js";
@@ -32,7 +33,7 @@ export interface Stay {
   readonly isPresent: boolean;
   /** Whether the session outlives its connection, as decided when the session began. */
   readonly isPersistent: boolean;
-  /** A lower bound for the newest position when the connection began. */
+  /** The stream had reached at least this position when the connection began. */
   readonly openedAt: number;
   /** Whether the log has ended the connection. */
   isOver: boolean;
@@ -76,12 +77,12 @@ export class SessionBook {
   readonly #goodbyes = new Set<string>();
   /** The wills that the current batch must publish. */
   #willsDue: string[] = [];
-  /** The due wills that may be waiting for other messages or for disk space. A will whose user lost the permission may never be published. */
+  /** The wills that are due but not published yet, for example because the disk is full. `isSure` is false if the user lost the permission. */
   readonly #willsWaiting = new Map<string, { readonly clientId: string; isSure: boolean }>();
   /** Whether the disks were full for the current batch. */
   #lacksRoom = false;
   #mayWait = false;
-  /** The wills of the connections that an access change ended, in a batch with several changes. It is unknown which change ended each. */
+  /** The wills that the checks accept either way, because their batch has several access changes and any of them may have ended the connection. */
   #willsUnsure: (string | null)[] = [];
 
   constructor(world: World, time: TimeBook, order: OrderBook) {
@@ -146,7 +147,7 @@ export class SessionBook {
     this.shares.ends(appended, this.#head);
   }
 
-  /** Handles an access change. The state machine decides which connections end, and `AccessBook` decides whether their wills are allowed. */
+  /** Ends the connections that an access change has closed. `AccessBook` decides whether their wills may still be published. */
   #revoke(later: readonly Command[], effects: Applied["effects"]): void {
     for (const [will, waiting] of this.#willsWaiting) waiting.isSure &&= this.access.permitsWill(will);
     for (const effect of effects) {

@@ -1,7 +1,7 @@
 /**
- * Checks shared subscriptions. It derives the required messages from the committed log, and records which client
- * received each. A message goes to one client at a time. It may go to a second client only if the first left without
- * acknowledging it.
+ * Checks MQTT shared subscriptions. In this file, a "member" is a client of a shared subscription. The committed log
+ * shows which messages must be delivered, and this class records which member received each. A message may go to a
+ * second member only if the first one left without acknowledging it.
  */
 
 import { filterMatches } from "../../../src/base/topic-names/topic-name.js";
@@ -55,7 +55,7 @@ class Share {
 export class ShareBook {
   readonly #world: World;
   readonly #shares = new Map<string, Share>();
-  /** By session, the positions acknowledged through a shared subscription. Each simulated client has at most one such subscription. */
+  /** The positions that each session has acknowledged for its shared subscription. A simulated client has at most one such subscription. */
   readonly #done = new Map<number, Set<number>>();
   /** The positions of the messages that may have been lost when a session ended. This applies only to QoS 2 messages. */
   readonly #lost = new Set<number>();

@@ -21,7 +21,7 @@ export type Level = 4 | 5;
 export class MqttConnection {
   readonly life: Life;
   readonly level: Level;
-  /** Whether the connection began under a cluster version that guarantees ordering across connections. */
+  /** Whether the cluster must keep this client's messages in order across reconnections. Old cluster versions do not guarantee that. */
   readonly isPromised: boolean;
   readonly #socket: SimSocket;
   readonly #parser: Parser;

@@ -9,7 +9,7 @@ import type { Chance } from "../world/chance.js";
 import type { MqttConnection } from "./mqtt-client.js";
 
 const TOPICS = ["keep/a", "keep/b", "keep/b/c"];
-/** The number of packet identifiers. It is small, so that reuse shows whether the server forgets old ones in time. */
+/** The number of packet identifiers that the client uses. It is small, so that they are reused often and the server must free them in time. */
 const IDENTIFIERS = 7;
 const UNDER_WAY_MAX = 5;
 

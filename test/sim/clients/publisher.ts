@@ -1,6 +1,6 @@
 /**
- * A publisher that submits commands singly or in bursts, with and without idempotency keys. It retries a keyed publish
- * whose outcome is unknown. Every result is checked against the ledger.
+ * A simulated publisher that submits commands one at a time or in bursts. Some publishes have an idempotency key, and
+ * are retried if their outcome is unknown. Every result is checked against the list of observed messages (`Ledger`).
  */
 
 import type { Command } from "../../../src/state-machine/command.js";
@@ -14,7 +14,7 @@ import type { Chance } from "../world/chance.js";
 
 const KEPT_TOPICS = ["keep/a", "keep/b", "keep/b/c"];
 const PASSING_TOPICS = ["temp/a", "temp/b"];
-/** Topics that are removed once their messages are gone, because they have no retained message or key and were not created explicitly. */
+/** Topics that the broker removes once they are empty, because they have no retained message or key and nobody created them explicitly. */
 const REPLY_TOPICS = ["keep/reply/a", "keep/reply/b", "temp/reply"];
 /** The timeout for a result in a cluster of several voters, whose leader may be partitioned. */
 const PATIENCE_MS = 1_500;
@@ -62,7 +62,7 @@ export class Publisher {
   #unknown: Keyed[] = [];
   #number = 0;
 
-  /** `door` returns a node that currently accepts commands. */
+  /** Creates a publisher. `door` returns a node that currently accepts commands, or `null` if there is none. */
   constructor(name: string, setting: Setting, door: () => Life | null) {
     this.name = name;
     this.#setting = setting;

@@ -1,13 +1,14 @@
 /**
- * A client that makes linearizable reads on one node or on all at once. The node must then have every message that any
- * node acknowledged before the read began. It must also reject a cursor beyond its newest position.
+ * A simulated client that checks linearizable reads, on one node or on all nodes at once. After such a read, the node
+ * must have every message that was acknowledged anywhere before the read began. The node must also refuse to resume a
+ * stream from a position that does not exist yet.
  */
 import { JangadaError } from "../../../src/base/errors.js";
 import type { Life } from "../nodes/life.js";
 import { calmly, type Setting } from "../nodes/setting.js";
 import type { Chance } from "../world/chance.js";
 
-/** The probability that a read goes to every node at once. The next constant is the probability of also trying an invalid cursor. */
+/** The probability that a read goes to every node at once. */
 const EVERYWHERE_CHANCE = 0.15;
 const AHEAD_CHANCE = 0.2;
 
@@ -19,7 +20,7 @@ export class Reader {
   readonly #nodes: () => readonly Life[];
   readonly #name: string;
 
-  /** `nodes` returns the processes that currently serve. */
+  /** Creates a reader. `nodes` returns the processes that currently accept clients. */
   constructor(name: string, setting: Setting, nodes: () => readonly Life[]) {
     this.#name = name;
     this.#setting = setting;

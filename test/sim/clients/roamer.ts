@@ -1,7 +1,8 @@
 /**
- * An MQTT client whose sessions end, by a clean start, by expiry, or because they are not persistent. It uses MQTT 5.0
- * or 3.1.1, has delayed wills, and subscribes and unsubscribes, possibly to a shared subscription. It derives what it
- * must receive from its session's state in the committed log.
+ * A simulated MQTT 5.0 or 3.1.1 client whose sessions keep ending. A session ends when it expires, when the client
+ * connects with Clean Start, or when the connection closes if the session is not persistent. The client uses delayed
+ * wills, subscribes and unsubscribes, and may join a shared subscription. The committed log tells it which messages it
+ * must receive.
  */
 import type { IConnackPacket, IPublishPacket, Packet } from "mqtt-packet";
 import { SESSION_NEVER_EXPIRES } from "../../../src/state-machine/command.js";
@@ -57,7 +58,7 @@ export class Roamer {
   #session = 0;
   readonly #inbox: Inbox;
 
-  /** `nodes` returns the processes that currently serve. `share` is the name and filter of the client's shared subscription. */
+  /** Creates a client. `nodes` returns the processes that accept clients. `share` is the name and filter of its shared subscription. */
   constructor(
     name: string,
     setting: Setting,

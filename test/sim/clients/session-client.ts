@@ -1,7 +1,7 @@
 /**
- * An MQTT 5 client whose session never expires. It connects to any node, disconnects, is slow, takes over its own
- * session, and keeps the QoS 2 state that the standard requires in both directions. What it receives and what it
- * publishes are checked.
+ * A simulated MQTT 5 client whose session never expires. It moves between nodes, acknowledges slowly, and sometimes
+ * reconnects while its old connection is still open. It sends and receives at every QoS, and checks that the broker
+ * keeps the guarantees of each.
  */
 import type { IConnackPacket, IPublishPacket, Packet } from "mqtt-packet";
 import { type Filters, Handler } from "../checkers/handler.js";
@@ -45,11 +45,11 @@ export class SessionClient {
   #connects = 0;
   #hasOldConnectAtEdge = false;
   #wills = 0;
-  /** The current connection's will, and the wills that must be published because their connection ended without DISCONNECT. */
+  /** The id of the current connection's will. */
   #will: string | null = null;
   readonly #dueWills = new Set<string>();
 
-  /** `nodes` returns the processes that currently serve. */
+  /** Creates a client. `nodes` returns the processes that currently accept clients. */
   constructor(name: string, setting: Setting, nodes: () => readonly Life[]) {
     this.name = name;
     this.#setting = setting;
@@ -175,13 +175,13 @@ export class SessionClient {
     }
   }
 
-  /** Stays offline, and checks that the will is not published. The check runs only on a single node, since a cluster may declare a node dead. */
+  /** Stays offline after a DISCONNECT, and checks that the will is not published. Only a single node is checked, as a cluster may lose a node. */
   #rest(life: Life, will: string | null): void {
     const { world, ledger } = this.#setting;
     this.#restsUntilMs = world.nowMs + REST_MS;
     // A pending request may be refused and close the connection before the DISCONNECT is read.
     const mayBeCutOff = !this.#outbox.isEmpty || this.#asking !== undefined || !life.isServing;
-    // Under an old cluster version, a CONNECT that waited at an edge may take the session over first.
+    // Under an old cluster version, an earlier CONNECT that was delayed at an edge may take the session over and trigger the will.
     if (will === null || !life.isAlone || mayBeCutOff || this.#hasOldConnectAtEdge) return;
     // A stopping node publishes the wills of clients whose DISCONNECT it has not read.
     const isUnsaid = (): boolean => !life.isServing || ledger.find(will) === undefined;
@@ -253,7 +253,7 @@ export class SessionClient {
     this.#subscribe(connection);
   }
 
-  /** The handler whose subscription the client requests next. */
+  /** The checker (`Handler`) of the first subscription that has no SUBACK yet. The client requests that subscription next. */
   get #asking(): Handler | undefined {
     return this.#handlers.find(({ dueAbove }) => dueAbove === null);
   }

@@ -22,7 +22,7 @@ export class SimSubscriber {
   isCalm = false;
   /** The last position received, or the starting position. It is `null` before the first connection. */
   seenThrough: number | null = null;
-  /** The end of the latest gap that the server announced. Below this position, only messages removed by retention may be missing. */
+  /** The position at which the latest announced gap ends. Messages in the gap may be missing only if retention has removed them. */
   #gapToldThrough = 0;
   /** By topic id, the position up to which retention had removed messages when a gap was announced. */
   readonly #floors = new Map<number, number>();
@@ -38,7 +38,7 @@ export class SimSubscriber {
   #slowUntilMs = 0;
   #snapshotsBefore = 0;
 
-  /** `nodes` returns the processes that currently serve. Without `filters`, random ones are used. */
+  /** Creates a subscriber. `nodes` returns the processes that accept clients. If `filters` is omitted, random filters are used. */
   constructor(name: string, setting: Setting, nodes: () => readonly Life[], filters?: readonly string[]) {
     this.name = name;
     this.#setting = setting;
@@ -115,7 +115,7 @@ export class SimSubscriber {
     this.#subscription = life.broker.subscribe({ filters: this.#filters, sink: this.#sink(life), after });
   }
 
-  /** Returns the position to resume from: that of the last event id, or the initial one. Returns `null` if this node is not there yet. */
+  /** Returns the position after which to resume, normally that of the last event id. Returns `null` if this node has not reached it yet. */
   #startAt(life: Life): number | null {
     const { broker } = life;
     if (this.#lastEventId !== null) {

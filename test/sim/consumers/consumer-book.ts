@@ -1,6 +1,6 @@
 /**
- * Checks consumers against the committed log. It passes the log's commands and job leases to each consumer's model
- * (consumer-model.ts), and compares the deliveries to workers and endpoints with that model.
+ * Checks consumers (job queues) against the committed log. Each consumer has a model (consumer-model.ts), which this
+ * class updates from the log. Every job that goes to a worker or a webhook endpoint is then compared with that model.
  */
 
 import type { JobDelivery } from "../../../src/services/consumers/consumers.js";
@@ -36,7 +36,7 @@ export class ConsumerBook implements Moment {
   /** All models by consumer number, including deleted consumers, because a lagging node may still deliver for them. */
   readonly #all = new Map<number, ConsumerModel>();
   readonly #live = new Map<number, ConsumerModel>();
-  /** The reference state machine. The model reads consumer numbers and the leases of pushed jobs from it, because no result shows them. */
+  /** A state machine that has applied the whole log. Consumer numbers and webhook leases are read from it, since no command result has them. */
   readonly #machine: Machine;
   readonly #access: AccessBook;
   readonly #mayTrim: boolean;
@@ -45,9 +45,8 @@ export class ConsumerBook implements Moment {
   /** A lower bound for the stream's length at the current command. */
   #head = 0;
   /**
-   * For messages up to this position, it is unknown whether they came before or after a change of consumers or
-   * permissions. The reason is that no result shows where in a batch a will, a delayed message or a dead letter was
-   * published.
+   * Messages up to this position may have been published before or after the current command, so the checks allow both.
+   * Wills, delayed messages and dead letters cause this, because no command result shows their place in a batch.
    */
   #unsureThrough = 0;
   /** The current batch's dead letters that have not been matched with a command yet. */
@@ -139,8 +138,9 @@ export class ConsumerBook implements Moment {
   }
 
   /**
-   * Checks a job that a node pushes to the endpoint. The node has applied log entry `index` and has `version` of the
-   * access rules. Returns the set that collects the endpoint's responses. All pushes under one lease share that set.
+   * Checks a job that a node pushes to the webhook endpoint. `index` is the last log entry that the node has applied,
+   * and `version` is the version of its access rules. Returns a set to which the caller adds the endpoint's responses.
+   * Repeated pushes under the same lease get the same set.
    */
   pushed(consumer: number, push: Omit<JobDelivery, "receipt">, index: number, version: number): Set<string> {
     const model = this.#all.get(consumer)!;
@@ -175,7 +175,7 @@ export class ConsumerBook implements Moment {
       return;
     }
     const { original } = grant.work;
-    // A worker that reads dead letters may get one whose body was erased. A redrive (a retry of dead letters) must skip such a letter.
+    // A worker may receive a dead letter whose payload was erased. A command that retries dead letters must skip such a letter.
     const isErased = grant.work.stored === original && this.#isErased(message, grant.work);
     const isSame =
       (isErased ||
@@ -253,7 +253,7 @@ export class ConsumerBook implements Moment {
     model.configure(settings);
     if (seek !== null || revision === 0) {
       model.seek();
-      // The consumer need not deliver these messages if retention may have removed them before it was created.
+      // Add the earlier messages as jobs. They are optional in runs where retention may already have removed them.
       for (const message of this.#messages.slice(seek ?? SEEK_LATEST, this.#head))
         this.#offer(model, message, this.#mayTrim);
     } else {
@@ -276,7 +276,7 @@ export class ConsumerBook implements Moment {
     const { name } = message.topic;
     // A run has only one bridge, so sending out a message that came in through the bridge would be an echo.
     if (isFromBridge(message) && model.isBridge) return;
-    // A message may have come before a change of filters in the same batch, and so have matched the old filters.
+    // Keep a message that may have been published before the filters changed in this batch, because the old filters may have matched it.
     if (isDeadLetter(message) || !(model.matches(name) || message.position <= this.#unsureThrough)) return;
     model.add(message, message, isOptional || !this.#keeps(model, name));
   }
@@ -319,7 +319,7 @@ export class ConsumerBook implements Moment {
       );
       if (work === null) world.counts["stale receipts"] += 1;
       if (work === null) continue;
-      // Only a pushed job needs a response from the endpoint. A worker may still finish a job that it pulled before pushing was turned on.
+      // A pushed job may finish only after the endpoint has responded. A job that a worker pulled before pushing was turned on is exempt.
       const isPush = model.isPushed && work.state === "leased";
       const needed = { done: "done", retry: "failed", failed: "refused", dead: "dead" }[
         ack.outcome as string

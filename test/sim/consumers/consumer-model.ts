@@ -28,7 +28,7 @@ export interface Work {
   grant: Grant | null;
   /** The reason that the worker or endpoint gave for the last failure. */
   reason: string;
-  /** The consumer's count of finished jobs when a push of this job last failed, or `null` if none has. */
+  /** How many jobs the consumer had finished when a push of this job last failed. It is `null` if no push has failed. */
   failedAt: number | null;
   /** Whether the job is held back because its last failure looks like an outage of the endpoint. */
   isHeld: boolean;
@@ -47,7 +47,7 @@ export interface Grant extends Lease {
   endIndex: number;
   /** The version of the access rules when the lease began. */
   readonly version: number;
-  /** Whether the consumer's current setting for per-topic order already applied when the lease was granted. */
+  /** Whether the consumer has kept each topic's jobs in order ever since this lease was granted. */
   isOrdered: boolean;
   readonly isInBatch: boolean;
 }
@@ -59,7 +59,7 @@ export interface Moment {
   readonly index: number;
   readonly timeMs: number;
   readonly version: number;
-  /** Whether the consumer rules that cluster version 7 introduced apply. */
+  /** Whether the cluster version is 7 or later. From that version on, a job whose lease expired is retried alone, and not in a batch. */
   readonly setsAside: boolean;
   readonly deletedTopics: ReadonlySet<number>;
   readonly deletedNames: ReadonlyMap<string, number>;
@@ -81,7 +81,7 @@ export class ConsumerModel {
   readonly #open = new Set<Work>();
   /** The dead letters that were written since the last redrive (the command that retries dead letters). */
   #letters: Pick<Work, "stored" | "original">[] = [];
-  /** The dead letters whose last lease expired, by job number. */
+  /** The dead letters of jobs whose last lease expired, by job number. A worker may still report such a job as done. */
   readonly #late = new Map<number, { readonly lease: number; readonly letter: StoredMessage }>();
   #hasNewLeader = false;
   /** When the endpoint began to look unavailable, or `null` if it has accepted a job since then. */
@@ -325,7 +325,7 @@ export class ConsumerModel {
     } else this.drop(work, outcome);
   }
 
-  /** Handles a failure that looks like an endpoint outage. The product decides when to give up; the model checks that it waited long enough. */
+  /** Handles a failure that looks like an outage of the endpoint. If the product gives up on the job, checks that it has waited long enough. */
   #failWithoutBlame(work: Work, reason: string, restMs: number, isGivenUp: boolean): void {
     const { world, timeMs, time } = this.#now;
     this.#failingSinceMs ??= timeMs;
@@ -380,7 +380,7 @@ export class ConsumerModel {
     return this.settings.order === "topic" ? this.#objectionOfOrder(work) : null;
   }
 
-  /** Describes how leasing the job would violate topic order, or returns `null`. A retried dead letter only has to be leased alone in its topic. */
+  /** Returns why leasing this job would break its topic's order, or `null` if it would not. */
   #objectionOfOrder(work: Work): string | null {
     const { topic, position } = work.original;
     if (this.#now.deletedTopics.has(topic.id)) return null;
@@ -427,7 +427,7 @@ export function dateIn({ properties }: StoredMessage): number {
   return Number(new Map(readMessageProperties(properties).userProperties).get("jangada-timestamp"));
 }
 
-/** Returns the message whose expiry applies to the job. A retried dead letter keeps its original's expiry only if it is a request. */
+/** Returns the message whose expiry time applies to the job. For a retried dead letter, that is the letter, unless the original is a request. */
 function expiringOf({ stored, original }: Work): StoredMessage {
   return readMessageProperties(original.properties).responseTopic === "" ? stored : original;
 }

@@ -1,4 +1,4 @@
-/** The webhook endpoint that consumers push to. It accepts or refuses messages, is slow, goes down for a while, or responds with 410. */
+/** A simulated webhook endpoint that consumers push jobs to. It may accept a job, refuse it, respond slowly, go down, or return 410 Gone. */
 import type { Push, PushOutcome, PushSender } from "../../../src/services/consumers/sender.js";
 import type { StoredMessage } from "../../../src/state-machine/message.js";
 import type { History } from "../checkers/history.js";
@@ -29,7 +29,7 @@ export class SimEndpoint {
 
   senderOf(life: Life): PushSender {
     const world = this.#world;
-    /** The leases whose push is in flight. Each lease is represented by the set in which `ConsumerBook` collects its results. */
+    /** The pushes that are in flight. Each is identified by the set of responses that `ConsumerBook.pushed` returned for its lease. */
     const underWay = new Set<Set<string>>();
     const send: PushSender["send"] = (push, done) => {
       if (!life.scope.alive) return () => undefined;
@@ -69,7 +69,7 @@ export class SimEndpoint {
     return this.#history.consumers.pushed(number, push, appliedIndex, access.revision);
   }
 
-  /** Picks a random result for a push. With `isBlamed`, a failure may be "refused", which leaves open whether the job or the endpoint failed. */
+  /** Picks the endpoint's response to a push. If `isBlamed` is set, an endpoint that is down may also report the job as "refused". */
   #outcomeOf({ consumer, message }: Push, isBlamed: boolean): PushOutcome {
     const { nowMs, isCalm } = this.#world;
     const chance = this.#chance;

@@ -1,4 +1,4 @@
-/** Adds, changes, pauses, rewinds and deletes consumers at any node, and retries dead letters. After the faults, it resumes all consumers. */
+/** A simulated operator who adds, changes, pauses, rewinds and deletes consumers, and retries dead letters. It resumes them all at the end. */
 
 import { SET_ASIDE_SINCE } from "../../../src/state-machine/cluster-version.js";
 import {
@@ -18,7 +18,7 @@ const NAMES = ["one", "two", "three"];
 const FILTERS = [["#"], ["#"], ["keep/+"], [PASSING], [ALWAYS, PASSING], ["keep/b/#", "keep/+", "temp/a"]];
 /** The users that consumers run as. Their permissions are granted and revoked, but they are never blocked. */
 const USERS = ["", "wide", "exact"];
-/** How long a consumer retries before it gives up. This is shorter than the first back-off in an outage, so that a run ends soon. */
+/** How long a consumer retries a failing endpoint before it gives up on a job. The time is short, so that a run ends soon. */
 const GIVE_UP_MS = 500;
 
 export class SimOperator {

@@ -1,15 +1,18 @@
 /**
- * Checks delayed publishes against the committed log, with a model that shares no code with the product. The first
- * entry at or after a message's due time must publish it, unless it was replaced or cancelled, or its user has lost the
- * permission. Nothing else may be published. A schedule's occurrence is published by the first `recur` command that
- * names it after it is due. An entry that was appended while the leader's disk was full publishes nothing.
+ * Checks delayed publishes and schedules against the committed log, with a model that shares no code with the product.
  *
- * From cluster version 8, a one-off message that is a second late also waits for a `recur` command, if any schedule
- * exists. That command publishes all late messages in the order of their last missed due time, which each message
- * carries. It skips an occurrence that is later than its expiry allows.
+ * A delayed message must be published by the first log entry at or after its due time. It must not be published if it
+ * was replaced or cancelled, or if its user has lost the permission. Nothing is published while the leader's disk is
+ * full.
  *
- * When the clock goes back, a date-based schedule does not repeat the three hours before its last occurrence. In
- * version 9 this applies to all such schedules, and from version 10 only to those with fixed times of day.
+ * A schedule publishes through `recur` commands. The first such command that names a due schedule must publish it,
+ * unless the message would already have expired.
+ *
+ * From cluster version 8, schedules also affect one-off messages. If any schedule exists, a one-off message that is a
+ * second late waits for the next `recur` command. That command publishes all late messages, ordered by due time.
+ *
+ * When the clock is set back by up to three hours, a schedule must not repeat the times that it has already published.
+ * Cluster version 9 does this for every schedule based on dates, and version 10 only for those with fixed times of day.
  */
 
 import { isDeepStrictEqual } from "node:util";
@@ -53,7 +56,7 @@ interface Waiting {
   readonly lastDateMs: number;
 }
 
-/** The due time of a schedule whose next time is not known. */
+/** A placeholder for the due time of a schedule whose next occurrence is not known yet. */
 const UNTIMED = 1;
 const PUT_OFF_MS = 1_800_000;
 
@@ -142,7 +145,7 @@ export class DelayBook {
     }
   }
 
-  /** Returns when a delayed publish is due. From cluster version 7, a wrong clock can add at most about 100 ms. */
+  /** Returns the log time at which a delayed publish is due. From cluster version 7, a wrong clock can extend a delay by only about 100 ms. */
   #dueMs(key: string, { delayMs, atMs, schedule }: DelayCommand): number {
     if (this.#behaviour >= 8 && schedule !== undefined && "cron" in schedule)
       return Math.max(UNTIMED + 1, atMs - this.#offsetMs);
@@ -153,7 +156,7 @@ export class DelayBook {
     );
   }
 
-  /** Applies a clock correction, which moves the publishes that are due at a date. Going back a minute or more restarts a schedule. */
+  /** Moves the date-based due times after a clock correction. If the clock went back a minute or more, schedules get a new next occurrence. */
   #correct(offsetMs: number): void {
     const stepMs = offsetMs - this.#offsetMs;
     for (const [key, waiting] of this.#waiting) {

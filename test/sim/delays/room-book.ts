@@ -1,4 +1,4 @@
-/** Checks the leader's `lacksCapacity` flag against the simulated disks. The other checkers then rely on that flag. */
+/** Checks that the leader flags its log entries with `lacksCapacity` when all simulated disks are full. Other checkers rely on that flag. */
 
 import { ADMISSION_SINCE } from "../../../src/state-machine/cluster-version.js";
 import type { Envelope } from "../../../src/state-machine/command.js";
@@ -24,7 +24,7 @@ export class RoomBook {
     this.#disks.set(node, fullSinceMs);
   }
 
-  /** Checks a batch's flag against the disks at any time since its proposal. `behaviour` is the cluster version before the batch. */
+  /** Checks that a batch has the flag if every disk has been full since before its proposal. `behaviour` is the cluster version. */
   applied({ lacksCapacity }: Envelope, { atMs }: Proposal, behaviour: number): void {
     const world = this.#world;
     if (behaviour < ADMISSION_SINCE) this.#olderMs = world.nowMs;

@@ -1,4 +1,4 @@
-/** Submits delayed publishes at any node, replaces and cancels them by key, and repeats requests. `DelayBook` checks the log. */
+/** A simulated client that submits, replaces and cancels delayed publishes, and repeats some requests. `DelayBook` checks the results. */
 import { ANONYMOUS_IDENTITY, type Identity } from "../../../src/base/access/model.js";
 import { type DelayCommand, NO_PROPERTIES } from "../../../src/state-machine/command.js";
 import { ALWAYS, PASSING } from "../access/sim-user.js";

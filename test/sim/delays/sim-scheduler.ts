@@ -1,4 +1,4 @@
-/** Registers, replaces and cancels schedules at any node. Most registrations repeat an existing schedule. `DelayBook` checks the log. */
+/** A simulated client that registers, replaces and cancels schedules, often registering the same one again. `DelayBook` checks the results. */
 
 import { type DelayTiming, timingAt } from "../../../src/protocols/delay-rules.js";
 import { type DelayCommand, NO_PROPERTIES } from "../../../src/state-machine/command.js";

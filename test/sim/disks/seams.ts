@@ -1,4 +1,4 @@
-/** The factories that create a process's stores. A planted bug replaces them, so the product's code needs no change. */
+/** The functions that create a simulated node's stores. To test the simulator itself, they can be replaced to create buggy stores. */
 
 import type { LogStore } from "../../../cluster/log/log-store.js";
 import type { SnapshotStore } from "../../../cluster/log/snapshot-store.js";
@@ -9,7 +9,7 @@ import type { SimDisk } from "./sim-disk.js";
 import { SimLog, SimMessageStore, SimSnapshotStore, SimStateStore } from "./sim-stores.js";
 
 export interface Seams {
-  /** Production stores ("files"), in-memory stores ("twins"), or the seed's choice ("either"). Most bugs are planted in memory. */
+  /** Which stores to use: the production ones ("files"), the in-memory ones ("twins"), or whichever the seed picks ("either"). */
   readonly stores: "either" | "files" | "twins";
   log(disk: SimDisk): LogStore;
   stateStore(disk: SimDisk): StateStore;

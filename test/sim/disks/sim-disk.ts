@@ -1,6 +1,7 @@
 /**
- * The disk of one process: images of the durable data, and the writes in progress. A crash randomly loses or completes
- * each of those writes. The next process gets copies, so that the dead one cannot affect it.
+ * The simulated disk of one process. It holds the durable data and the writes that are in progress. In a crash, each of
+ * those writes is either lost or completed, at random. The next process gets a copy of the data, so that the crashed
+ * process cannot change it.
  */
 
 import type { StoredMessage } from "../../../src/state-machine/message.js";
@@ -73,7 +74,7 @@ export class SimDisk {
   /** Called first in a crash, so that a planted bug can drop what it falsely reported as durable. */
   onPowerLoss: () => void = () => undefined;
 
-  /** `wait` resolves after the duration of one sync. */
+  /** Creates a disk that holds `images`. `wait` simulates the time that one sync takes. */
   constructor(images: Images, wait: () => Promise<void>, base: FileBase | null = null) {
     const { log, snapshots, state, messages, staged, files } = copyOf(images);
     this.files = files;

@@ -1,7 +1,7 @@
 /**
- * A file on a simulated disk. It holds the bytes that processes see, and the previous content of each unsynced change,
- * so that a power loss can undo any part of it. As on Linux, a change whose sync failed stays in the cache, but later
- * syncs skip it.
+ * A file on a simulated disk. Besides the current content, it remembers what each unsynced write replaced, so that a
+ * power loss can undo all or part of that write. If a sync fails, its writes stay readable but never reach the disk, as
+ * on Linux.
  */
 import type { Chance } from "../world/chance.js";
 

@@ -1,6 +1,6 @@
 /**
- * The free disk space that a node's core sees. If the profile says so, the disk fills up and the member pauses.
- * Afterwards, either space is freed, or the member has to discard its messages to make room for a snapshot.
+ * Simulates the free space on a member's disk. In some runs the disk fills up, which pauses the member. The member
+ * resumes when space is freed, or when it has discarded its stored messages to make room for a snapshot from a peer.
  */
 import type { FreeSpaceThreshold } from "../../../cluster/disk-pressure.js";
 import type { StorageSpace } from "../../../src/replica/storage.js";
@@ -35,7 +35,7 @@ export class SimSpace {
     return this.#phase !== "ample" && world.nowMs < profile.hostileMs;
   }
 
-  /** Returns a process's view of the disk. Only a process that has never served may discard its messages, because clients cannot be evicted here. */
+  /** Returns the free space as one process sees it. The process may discard its messages only if it has never served clients. */
   of(life: MemberLife): StorageSpace {
     const { world } = this.#setting;
     const isFull = (): boolean => this.#isFull;

@@ -70,7 +70,7 @@ export class SimMessageStore extends MemoryMessageStore {
     this.#believed = believed;
   }
 
-  /** Opens the store. Messages from a received snapshot are adopted if they end at the checkpoint's position (`mark`). */
+  /** Opens the store. If a received snapshot's messages end at the checkpoint's position (`mark`), they replace the stored messages. */
   override async open(mark: StoreMark, resolve: (topicId: number) => TopicRef | undefined): Promise<void> {
     const { staged, messages } = this.#disk;
     if (staged !== null && staged.position === mark.position) {

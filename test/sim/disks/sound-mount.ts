@@ -1,4 +1,4 @@
-/** A simulated disk without faults or latency, for tests of what a power loss leaves. */
+/** Creates a simulated disk that never fails and has no latency. Tests use it to see which data survives a power loss. */
 
 import { DiskFaults } from "../faults/disk-faults.js";
 import type { Chance } from "../world/chance.js";

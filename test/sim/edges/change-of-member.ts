@@ -1,7 +1,7 @@
 /**
- * Checks that an edge's clients stay connected when the edge switches to another member. After the faults, a client
- * connects to an edge, and the edge loses its member once. The client must stay connected for longer than the leader
- * waits for an edge.
+ * Checks that an edge keeps its clients when it switches to another member. After the fault phase, a client connects to
+ * an edge, and the edge then loses the connection to its member. The client is watched for long enough that the leader
+ * would have dropped the edge if the switch had failed.
  */
 
 import { Guest } from "../idle-periods/guest.js";
@@ -12,7 +12,7 @@ import type { EdgeLife } from "./edge-life.js";
 
 const TOPIC = "keep/a";
 const PATIENCE_MS = 10_000;
-/** How many heartbeats to watch the client. This outlasts the 13 heartbeats after which the leader would drop a silent edge. */
+/** How long the client is watched, in heartbeats. The leader would drop a silent edge after 13 heartbeats. */
 const WATCHED_BEATS = 16;
 
 export async function changesMember(setting: Setting, group: Group, edge: EdgeLife): Promise<void> {

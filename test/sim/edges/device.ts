@@ -1,7 +1,8 @@
 /**
- * A device with a will, which stays connected to an edge for as long as it can. It reconnects under a new client id, so
- * the new connection does not take over the old one. The edge must end the old connection, or the leader must do so
- * when it drops the edge. Each will must be published, and the ledger checks that none is published twice.
+ * A simulated MQTT device that checks that wills are published when a connection to an edge is lost. It stays connected
+ * for as long as it can. It then reconnects with a new client id, so that the old connection is not ended by a session
+ * takeover. Instead the edge must end that connection, or the leader must if the edge is gone. Each will must be
+ * published exactly once.
  */
 
 import { contentTypeOf } from "../checkers/ledger.js";

@@ -1,7 +1,7 @@
 /**
- * Checks the edges that the committed log currently lists. An incarnation is never assigned twice, and an edge may
- * change the state only under its current incarnation. `SessionBook` and `PresenceBook` check what happens to the
- * clients of an edge that ends.
+ * Tracks which edges the cluster has admitted, according to the committed log. It checks that no incarnation number is
+ * used twice, and that only an edge's current incarnation can change the state. `SessionBook` and `PresenceBook` check
+ * what happens to an edge's clients when the edge is gone.
  */
 import type { Envelope } from "../../../src/state-machine/command.js";
 import { type Applied, isEdge } from "../../../src/state-machine/effects.js";

@@ -1,4 +1,4 @@
-/** One process of an edge or a worker: the product's `EdgeCore` and MQTT server on simulated ports, with checks of its state. */
+/** One simulated process of an edge or a worker. It runs the product's `EdgeCore` and MQTT server, and checks their state. */
 import type { Duplex } from "node:stream";
 import type { Identity } from "../../../src/base/access/model.js";
 import { JangadaError, PAUSED } from "../../../src/base/errors.js";
@@ -107,7 +107,7 @@ export class EdgeLife implements Life {
     ports.lifecycle.onPause = () => this.#mqtt.sendAway(PAUSED);
   }
 
-  /** A view of the edge's store. It also counts as removed whatever a member has reported as removed, since the edge learns that later. */
+  /** A view of the edge's store. A message counts as removed as soon as a member has reported that, even if the edge does not know it yet. */
   get store(): Life["store"] {
     const { store } = this.cluster;
     const shown = (id: number): number[] => [...this.#members].map((it) => it.shownFloors.get(id) ?? 0);

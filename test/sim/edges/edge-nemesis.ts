@@ -7,7 +7,7 @@ import { wrongClock } from "../world/sim-clock.js";
 import type { EdgeLife } from "./edge-life.js";
 import type { Edges } from "./edges.js";
 
-/** The heartbeats until the leader drops a silent edge: the member reports the edge for 10, the last report lasts 3, and the leader waits 10. */
+/** The longest time, in heartbeats, until the leader drops a silent edge. It is the sum of three timeouts on the member and the leader. */
 const FORGOTTEN_BEATS = 26;
 
 export class EdgeNemesis {

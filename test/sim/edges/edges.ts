@@ -107,7 +107,7 @@ export class Edges {
       setting,
       node,
       members: node === null ? setting.profile.voters.map((_, at) => String(at)) : ["its node"],
-      // As with DNS names, the operator points each address at its member's replacement.
+      // Each address always leads to a current node, as if the operator updated a DNS name whenever a member is replaced.
       memberAt: (address) => {
         const { standing } = this.#group;
         return standing[Number(address) % standing.length]?.life ?? null;

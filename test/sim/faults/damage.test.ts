@@ -25,7 +25,7 @@ function logOn(files: SimFiles): SegmentLog {
   });
 }
 
-/** Returns a log whose last end mark (the record of how far the log is complete) is only in the page cache, because its sync failed. */
+/** Returns the files of a log whose newest end mark failed to sync. The end mark is a file that records how far the log is complete. */
 async function logWithLostMark(): Promise<SimFiles> {
   const files = new SimFiles();
   files.makeDirectory(GROUP_DIRECTORY, true);

@@ -1,7 +1,8 @@
 /**
- * Injects corruption into a node's files: a flipped bit, a truncated or lost file, or a log whose end is zeroed. The
- * log's end mark records how far the log is known to be complete. Frames beyond that mark are never damaged, because
- * damage there looks like a torn write.
+ * Corrupts a node's files: it flips a bit, truncates or empties a file, or overwrites the end of the log with zeros.
+ *
+ * The log has an "end mark", a small file that records how far the log is known to be complete. The log is never
+ * damaged beyond that point, because a node could not tell such damage from a write that a crash interrupted.
  */
 import { decodeEndMark, END_MARK_NAME } from "../../../cluster/log/end-mark.js";
 import { FrameReader } from "../../../cluster/log/frame-reader.js";
@@ -24,7 +25,7 @@ export interface Damage {
 const END_CHANCE = 0.4;
 /** The probability that damage to the message files loses a whole file. */
 const LOSS_CHANCE = 0.35;
-/** The probability of losing a whole file in runs with retention size limits. It is higher, to test how a repaired file counts toward them. */
+/** Replaces LOSS_CHANCE in runs with retention size limits. It is higher, to test that a repaired file is counted correctly against a limit. */
 const LOSS_CHANCE_UNDER_BUDGETS = 0.75;
 /** The largest number of frames that are zeroed at the end of the log. */
 const END_FRAMES_MAX = 3;
@@ -151,7 +152,7 @@ function isUnproven(files: SimFiles, paths: readonly string[], path: string, at:
   return at >= provenEnd && at < end;
 }
 
-/** Returns the offsets of a segment's frames up to the log's end mark, where the last of them ends, and where all frames end. */
+/** Scans a log file. Returns the offsets of the frames that the end mark covers, the end of those frames, and the end of all frames. */
 function framesOf(
   files: SimFiles,
   path: string,

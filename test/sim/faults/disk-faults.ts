@@ -1,6 +1,6 @@
 /**
- * Disk faults for one run of a node's process: a failed call, a full disk, no file descriptors, and long stalls. The
- * process may stop with `disk_failed` or `disk_full` only after it has hit such a fault.
+ * Decides which disk calls of one process fail or stall. A call may return an error, find the disk full, run out of
+ * file descriptors, or take very long. The process may stop with `disk_failed` or `disk_full` only after such a fault.
  */
 
 import { systemError } from "../disks/sim-files.js";

@@ -1,7 +1,7 @@
 /**
- * Brings down successive leaders. Each leader is isolated or crashed soon after its election, while few other members
- * have its entries. The previous leader is then reconnected. This resurfaces partly replicated entries of older terms
- * (Raft thesis 3.6.2, figure 3.7).
+ * Makes several leaders fail in a row. Each leader is isolated or crashed soon after its election, before most members
+ * have its entries, and the previous leader is then reconnected. This tests how Raft handles partly replicated entries
+ * from older terms (Raft thesis 3.6.2, figure 3.7).
  */
 import type { NodeId } from "../../../cluster/base/types.js";
 import type { Setting } from "../nodes/setting.js";

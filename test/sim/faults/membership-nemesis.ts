@@ -67,7 +67,7 @@ export class MembershipNemesis {
     return [...this.#doomed].some(({ id }) => this.#setting.history.removed.has(id));
   }
 
-  /** Whether a member is replacing itself, or may soon do so because its data directory is being reverted to a copy. */
+  /** Whether a member is being replaced automatically, or is being reverted to a copy of its data, which may lead to a replacement. */
   get #isReplacing(): boolean {
     return this.#replacements.isActive || this.#copies.isActive;
   }
@@ -211,7 +211,7 @@ export class MembershipNemesis {
     world.after(LOOK_MS, () => this.#look());
   }
 
-  /** Returns whether all peers that a removed node knows were removed too. Nobody can then tell it of its removal, so it must be stopped. */
+  /** Returns whether a removed node knows only peers that were removed too. No one can then tell it of its removal. */
   #isForgotten({ id, life }: SimNode): boolean {
     const { history } = this.#setting;
     const known = life?.raft.peers() ?? [];

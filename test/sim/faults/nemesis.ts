@@ -1,4 +1,4 @@
-/** The main fault injector. It causes crashes (at random times or at named points), stops, wrong clocks, data loss, network faults and pauses. */
+/** The main fault injector. It crashes, stops and pauses nodes, deletes their data, sets their clocks wrong, and disturbs the network. */
 
 import type { History } from "../checkers/history.js";
 import type { Group } from "../nodes/group.js";

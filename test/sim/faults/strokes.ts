@@ -1,6 +1,6 @@
 /**
- * Names the injected faults ("strokes") of a run. Each has its own random stream, so that skipping one leaves the
- * others unchanged. Shrinking a failing run relies on that.
+ * Gives each injected fault (called a "stroke") a name and its own stream of random numbers. A fault can then be
+ * skipped without changing the others, which is how runner/shrink.ts reduces a failing run to the faults that matter.
  */
 import type { Chance } from "../world/chance.js";
 

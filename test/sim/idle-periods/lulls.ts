@@ -1,8 +1,9 @@
 /**
- * Idle periods ("lulls") after the fault phase. Some bugs show only in an idle cluster, because activity hides them:
- * every log entry corrects the nodes' clocks, and every election makes nodes resend lost batches. In a lull, clients
- * connect to one process, nothing is written for seconds or minutes, and then one fault is injected. Some clients move
- * to another process, and others wait for the recovery.
+ * Adds idle periods ("lulls") to the end of a run. Some bugs show only in an idle cluster. In a busy one, new log
+ * entries keep correcting the nodes' clocks, and elections make the nodes resend lost batches.
+ *
+ * In each idle period, clients connect to one process, and nothing is written for seconds or minutes. Then one fault is
+ * injected. Some clients move to another process, and the others wait until their own has recovered.
  */
 
 import { NEWEST_CLUSTER_VERSION } from "../../../src/state-machine/cluster-version.js";
@@ -24,7 +25,7 @@ import { ADD_CONSUMER, CONSUMER, JOBS, Waiters } from "./waiters.js";
 const RECOVERY_MS = 15_000;
 /** Once a process serves reads again, it must serve its waiting clients within this time. */
 const SOON_MS = 3_000;
-/** A partitioned process disconnects its clients after 30 heartbeats of five ticks. */
+/** The ticks within which a partitioned process must disconnect its clients: 30 heartbeats of five ticks each, plus a margin. */
 const SENT_AWAY_TICKS = 5 * 36;
 const RETRY_MS = 100;
 
@@ -162,7 +163,7 @@ export class Lulls {
     await this.#commits(place, { kind: "tick" }, SOON_MS);
   }
 
-  /** Waits until a new process replaces the ended one, and at once connects clients that start timers (`Sleepers`). */
+  /** Waits until the process has restarted, and immediately connects clients that start timers, such as expiries and delays. */
   async #firstClientsReturn(name: string, ended: Life, luck: Chance): Promise<void> {
     const { group, edges } = this.#stage;
     const successor = (): Life | null | undefined =>

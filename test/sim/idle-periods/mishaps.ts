@@ -1,4 +1,4 @@
-/** The single fault that ends an idle period. Unlike the faults of the main phase, it may outlast every timeout, or go unnoticed. */
+/** Injects the one fault that ends an idle period. Such a fault may last longer than every timeout, or may not be noticed at all. */
 
 import type { Edges } from "../edges/edges.js";
 import type { Group } from "../nodes/group.js";

@@ -1,4 +1,4 @@
-/** Clients that start every kind of timer (expiry, delay, grace period) at one process. `TimeBook` checks when the timers end. */
+/** Simulated clients that start timers before an idle period: expiries, delays and grace periods. `TimeBook` checks that none ends early. */
 import { ANONYMOUS_IDENTITY } from "../../../src/base/access/model.js";
 import type { Hold } from "../../../src/services/presences.js";
 import { DELAYED } from "../delays/delay-book.js";

@@ -1,4 +1,4 @@
-/** The bugs that are planted in alarms. */
+/** Deliberate bugs in alarms, each of which the simulator must detect. */
 import type { Profile } from "../profile.js";
 import { type Conditions, type Edit, edit, type Mutant, withLulls } from "./mutant.js";
 
@@ -39,7 +39,7 @@ export const ALARMS: readonly Mutant[] = [
     "time in which the cluster could not hear is no silence",
     edit(`${FEATURE}/uptime.js`, "this.#downMs += timeMs - lastMs;", ""),
     /could not hear for [1-9]/,
-    // Use a long wait, because a shorter one restarts after each outage and would hide the bug.
+    // Use a long alarm wait. A short wait starts again after each outage, which would hide the bug.
     { alarmWaitMs: 360_000 },
   ),
   {

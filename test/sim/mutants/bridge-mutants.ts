@@ -1,4 +1,4 @@
-/** The bugs that are planted in bridges. */
+/** Deliberate bugs in bridges, each of which the simulator must detect. */
 import { bridging, edit, type Mutant } from "./mutant.js";
 
 const BRIDGE = "dist/src/services/consumers/bridge";

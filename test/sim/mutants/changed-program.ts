@@ -1,4 +1,4 @@
-/** Creates a copy of the built program with some lines changed, in a separate directory. */
+/** Copies the built program to a separate directory, and edits the copy to add a deliberate bug. */
 import {
   cpSync,
   existsSync,

@@ -1,4 +1,4 @@
-/** The bugs that are planted in the handling of a member whose data directory is a copy. */
+/** Deliberate bugs in how a member handles a data directory that was restored from a copy. The simulator must detect each. */
 import { CHANGING_MEMBERS, type Conditions, edit, type Mutant } from "./mutant.js";
 
 const COPY_GUARD = "dist/cluster/copy-guard.js";

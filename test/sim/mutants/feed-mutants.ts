@@ -1,4 +1,4 @@
-/** The bugs that are planted in the feed between members and their edges. */
+/** Deliberate bugs in the feed from members to their edges, each of which the simulator must detect. */
 import { edit, type Mutant, withEdges } from "./mutant.js";
 
 const FEED_OF_ONE = "dist/src/replica/feed/feed.js";

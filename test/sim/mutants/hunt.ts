@@ -1,6 +1,6 @@
 /**
- * Runs seed after seed with one planted bug until the simulator sees it. The bug counts as found only if the simulator reports the
- * expected violation and the unchanged program passes the same seed.
+ * Checks that the simulator detects one deliberately planted bug, by running seeds until one fails. The bug counts as
+ * found only if the failure is the expected one, and the same seed passes without the bug.
  */
 import { join } from "node:path";
 import { repositoryRoot } from "../../../load/lib/paths.js";

@@ -1,4 +1,4 @@
-/** The planted bugs that make one topic or member cause the loss of another's messages. */
+/** Deliberate bugs in retention that remove messages which should have been kept. The simulator must detect each. */
 import type { Profile } from "../profile.js";
 import { type Conditions, edit, type Mutant, withRules } from "./mutant.js";
 

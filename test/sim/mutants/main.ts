@@ -1,7 +1,9 @@
 /**
- * `npm run campaign mutants [-- --only TEXT] [--jobs J] [--seeds-max N] [--check]` plants each bug in turn, and runs
- * seeds until the simulator detects it. It first lists the search texts that no longer match the built program;
- * `--check` stops there. It exits with 1 if a text does not match or a bug is not found.
+ * The command `npm run campaign mutants [-- --only TEXT] [--jobs J] [--seeds-max N] [--check]`, which tests the
+ * simulator itself. It adds one deliberate bug at a time to the program, and runs seeds until the simulator detects it.
+ *
+ * Most bugs are added by search and replace, so the command first lists any search text that no longer matches the
+ * built program. With `--check`, it does nothing else. It exits with 1 if a text does not match or a bug is not found.
  */
 import { availableParallelism } from "node:os";
 import { Options } from "../../../load/lib/options.js";

@@ -1,4 +1,4 @@
-/** The bugs that are planted by changing the built program. Each breaks a different rule. */
+/** The list of deliberate bugs ("mutants") that are added by editing the built program. The simulator must detect each. */
 
 import { ALARMS } from "./alarm-mutants.js";
 import { BRIDGES } from "./bridge-mutants.js";

@@ -1,4 +1,4 @@
-/** Bugs planted in the simulator's stores. Each breaks a guarantee of the real stores, and `npm run campaign mutants` must detect it. */
+/** Stores with deliberate bugs, such as a log that does not sync. `npm run campaign mutants` checks that the simulator detects each. */
 import type { SnapshotMeta } from "../../../cluster/base/types.js";
 import type { LogAppend } from "../../../cluster/log/log-store.js";
 import type { StoreMark } from "../../../src/store/message-store.js";
@@ -58,7 +58,7 @@ class LyingLog extends MemoryLog {
   }
 }
 
-/** A buggy store that records its end position after the sync instead of before. The position then includes messages newer than the checkpoint. */
+/** A buggy store that reads its end position after a sync instead of before, so that the position can be ahead of the checkpoint. */
 class LateMark extends SimMessageStore {
   readonly #disk: SimDisk;
 

@@ -1,4 +1,4 @@
-/** The planted bugs in `--durability acked` and its recovery. */
+/** Deliberate bugs in `--durability acked` and in its recovery after a power cut. The simulator must detect each. */
 import { edit, type Mutant } from "./mutant.js";
 
 const DEFERRABLE = "dist/src/replica/deferrable.js";

@@ -1,4 +1,4 @@
-/** The bugs that are planted in presence tracking and in the `$clients/` announcements. */
+/** Deliberate bugs in presence tracking and in the `$clients/` announcements, each of which the simulator must detect. */
 import { edit, type Mutant, withTabs } from "./mutant.js";
 
 const MACHINE = "dist/src/state-machine";

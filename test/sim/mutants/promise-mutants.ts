@@ -1,4 +1,4 @@
-/** Planted bugs that each disable one safeguard: for the order of writes, for correct time, or for serving clients that wait. */
+/** Deliberate bugs that reorder writes, make the cluster's time wrong, or leave clients waiting. The simulator must detect each. */
 import type { Profile } from "../profile.js";
 import { type Conditions, edit, type Mutant, withLulls } from "./mutant.js";
 
@@ -28,7 +28,7 @@ export const PROMISES: readonly Mutant[] = [
     name: "order: a caller is answered before the deadline has passed",
     rule: ORDER,
     nodes: 3,
-    // The second edit disables another safeguard: an overdue batch is marked as late before it is sent again.
+    // The second edit removes another safeguard that would hide the bug: an overdue batch is marked as late when it is resent.
     edits: [
       ...edit(SUBMITTER, "const DEADLINE_RATIO = 0.9;", "const DEADLINE_RATIO = 2;"),
       ...edit(SUBMITTER, "markOverdue(batch.payload)", "batch.payload"),

@@ -1,4 +1,4 @@
-/** The bugs that are planted in automatic member replacement. */
+/** Deliberate bugs in the automatic replacement of members, each of which the simulator must detect. */
 import { CHANGING_MEMBERS, type Conditions, edit, type Mutant } from "./mutant.js";
 
 const EMPTY_NODE = "dist/src/node/empty-node.js";

@@ -1,4 +1,4 @@
-/** The bugs that are planted in requests and their replies. */
+/** Deliberate bugs in request-reply, each of which the simulator must detect. */
 import { calling, edit, type Mutant } from "./mutant.js";
 
 const SERVICE = "dist/src/services/requests/requests.js";

@@ -1,4 +1,4 @@
-/** The bugs that are planted in retention rules. */
+/** Deliberate bugs in retention rules, each of which the simulator must detect. */
 import { edit, type Mutant, SMALL_FILES, withRules } from "./mutant.js";
 
 const FEATURE = "dist/src/state-machine/retention";

@@ -1,4 +1,4 @@
-/** The bugs that are planted in transactions. */
+/** Deliberate bugs in transactions, each of which the simulator must detect. */
 import { consuming, edit, type Mutant } from "./mutant.js";
 
 const RULES = "dist/src/state-machine/transactions/rules";

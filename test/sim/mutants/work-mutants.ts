@@ -1,4 +1,4 @@
-/** The bugs that are planted in consumers, pushes, delays and schedules. */
+/** Deliberate bugs in consumers, webhooks, delayed publishes and schedules, each of which the simulator must detect. */
 import { consuming, delaying, edit, type Mutant, withLulls } from "./mutant.js";
 
 const MACHINE = "dist/src/state-machine";

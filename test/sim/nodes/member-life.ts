@@ -1,6 +1,7 @@
 /**
- * One process of a member, from its start to its crash or stop: the product's core and MQTT server on simulated ports,
- * with hooks for the checkers. What the process does after its end is ignored.
+ * One simulated process of a member, from its start until it crashes or stops. It runs the product's node and MQTT
+ * server with a simulated clock, disk and network, and reports what they do to the checkers. Anything that it does
+ * after it has ended is ignored.
  */
 
 import type { Duplex } from "node:stream";
@@ -54,7 +55,7 @@ export class MemberLife implements Life {
   takesEdges = false;
   /** A counter that increases at the start and the end of each restore. It is odd while a snapshot replaces the state. */
   restores = 0;
-  /** By topic id, the position through which this member has told a reader that messages were removed. Only runs with edges record it. */
+  /** By topic id, the highest position that this member has reported to a reader as removed. It is recorded only in runs with edges. */
   readonly shownFloors = new Map<number, number>();
   readonly #host: Host;
   readonly retention: RetentionControl;

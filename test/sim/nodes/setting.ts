@@ -1,4 +1,4 @@
-/** The context that all nodes of a run share, and the context that one process gets from its node. */
+/** Defines `Setting`, which all simulated nodes of a run share, and `Host`, which a simulated node passes to each of its processes. */
 import type { CrashPoint } from "../../../cluster/ready-loop.js";
 import type { Random } from "../../../src/base/runtime/random.js";
 import type { CorePorts } from "../../../src/node/ports.js";
@@ -47,7 +47,7 @@ export interface Host {
   readonly directory: CorePorts["directory"];
   readonly arrival: Arrival;
   readonly random: Random;
-  /** A persistent number that is higher than that of every earlier process of the node. */
+  /** A number that increases each time the node starts. */
   readonly incarnation: number;
   /** The newest cluster version that this build supports. */
   readonly behaviour: number;

@@ -1,4 +1,4 @@
-/** The MQTT server of a process: the production code without a listener, serving the streams of simulated clients. */
+/** Runs the product's MQTT server for a simulated process. It opens no port; simulated clients connect through in-memory streams. */
 
 import assert from "node:assert";
 import type { Identity } from "../../../src/base/access/model.js";
@@ -84,7 +84,7 @@ function unused(): never {
 
 const NO_LOGINS: Authenticator = { verify: unused, hash: unused, cookieOf: unused };
 
-/** Accepts any password, at once or after a delay like a slow hash. The server must notice if the user is blocked meanwhile. */
+/** Creates an authenticator that accepts any password. It is sometimes slow, to test that a user who is blocked during login is refused. */
 export function createSimAuthenticator(
   { id, incarnation, clock, setting }: Pick<Host, "id" | "incarnation" | "clock" | "setting">,
   broker: NodeBroker,

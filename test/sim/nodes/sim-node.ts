@@ -1,4 +1,4 @@
-/** A simulated node: a disk that persists, and successive processes (`MemberLife`) until the node is removed. */
+/** A simulated node. It keeps its disk across restarts, and starts a new process (`MemberLife`) for each, until the node is removed. */
 
 import { CRASH_POINTS, type CrashPoint } from "../../../cluster/ready-loop.js";
 import type { Clock } from "../../../src/base/runtime/clock.js";
@@ -48,7 +48,7 @@ export interface SimNodeOptions {
 export class SimNode {
   readonly id: string;
   life: MemberLife | null = null;
-  /** The planned crash, if any. The node crashes when it has passed `point` another `passings` times. */
+  /** The planned crash, if any. `point` names a place in the product's code, and the node crashes after reaching it `passings` more times. */
   armed: { readonly point: CrashPoint; passings: number } | null = null;
   wallOffsetMs = 0;
   /** The clock of the latest start. */
@@ -182,7 +182,7 @@ export class SimNode {
     }
     if (!life.scope.alive) return;
     this.#tell(`serves, applied ${life.replica.appliedIndex}, head ${life.store.lastPosition}`);
-    // A node may serve from a new disk only if the log never recorded the identifier of its old data directory.
+    // A node that has lost its disk must not serve, unless the cluster never recorded the identifier of the old disk.
     const known = setting.history.tags.get(this.id) ?? this.tag;
     setting.world.check(known === this.tag, () => `node ${this.id} serves, though it lost its disk`);
     this.#options.onServes(life);
@@ -408,7 +408,7 @@ export class SimNode {
     };
   }
 
-  /** Simulates the parts of node.json that matter here: the directory's identifier, the join ticket and the copy flag. `wait` simulates a write. */
+  /** Simulates node.json, the file that holds a data directory's identity. `wait` simulates the time that a write takes. */
   #directory(wait: () => Promise<void>): Host["directory"] {
     return {
       root: "/",
@@ -442,7 +442,7 @@ export class SimNode {
     throw new Crashed();
   }
 
-  /** Plans a crash at a random named crash point. The node crashes one of the next few times that it gets there. */
+  /** Plans a crash at one of the named places in the product's code (`CrashPoint`). It happens on one of the next few visits there. */
   arm(chance: Chance): void {
     const point = chance.pick(CRASH_POINTS);
     const isRare = point === "compacted" || point.startsWith("snapshot");

@@ -1,4 +1,4 @@
-/** The interfaces that a simulated process runs on (src/node/ports.ts): virtual time, seeded randomness, disk, network and small limits. */
+/** Builds what a simulated process uses in place of the real clock, randomness, disk and network (see src/node/ports.ts). */
 
 import { JangadaError } from "../../../src/base/errors.js";
 import type { Logger } from "../../../src/base/runtime/logger.js";
@@ -12,7 +12,7 @@ import { addressOf } from "../world/sim-network.js";
 import type { Host } from "./setting.js";
 
 const ELECTION_TICKS = 10;
-/** The shortest heartbeat interval for edges. A report on an edge lasts three heartbeats, and must outlast the leader's 250 ms check interval. */
+/** The shortest heartbeat interval for edges. The leader checks edges every 250 ms, and three heartbeats must take longer than that. */
 const BEAT_MS_MIN = 125;
 const UNCOUNTED = { inc: () => undefined };
 const UNTIMED = { observe: () => undefined };

@@ -1,7 +1,7 @@
 /**
- * An MQTT publisher with a short timeout. When its node does not respond, it abandons the connection, connects
- * elsewhere, resends its unacknowledged messages and keeps publishing. `OrderBook` checks the packets left on the old
- * connection.
+ * A simulated MQTT publisher that quickly gives up on a node that does not respond. It connects to another node,
+ * resends its unacknowledged messages, and keeps publishing. Packets on the old connection may still arrive later, and
+ * `OrderBook` checks that they do not break the order.
  */
 import type { IConnackPacket, Packet } from "mqtt-packet";
 import { SESSION_NEVER_EXPIRES } from "../../../src/state-machine/command.js";

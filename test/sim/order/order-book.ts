@@ -1,7 +1,8 @@
 /**
- * Checks that a command whose sender has given up does not take effect after later ones. Clients report what they send.
- * This class then checks three things in the committed log: each publisher's order across connections, the deadlines of
- * writes, and the order of session takeovers.
+ * Checks that a delayed command does not take effect after its sender has given up and sent newer ones. The simulated
+ * clients report what they send, and this class compares that with the committed log. Each publisher's messages must
+ * stay in order across reconnections, no write may be applied after its deadline, and an old CONNECT must not take over
+ * a session from a newer one.
  */
 import type { Envelope } from "../../../src/state-machine/command.js";
 import type { Applied } from "../../../src/state-machine/effects.js";
@@ -11,7 +12,7 @@ import type { MqttConnection } from "../clients/mqtt-client.js";
 import type { World } from "../world/world.js";
 import type { Proposal } from "./proposals.js";
 
-/** Nodes must order two events correctly if they are this far apart. The margin is needed because a frozen node misjudges arrival times. */
+/** Two CONNECTs that arrive at least this far apart must be applied in that order. Closer ones may be applied in either order. */
 const CLEARLY_MS = 900;
 const CLEARLY_FROZEN_MS = 2_500;
 /** The kinds of command that, if applied late, could overwrite a client's own later writes. */
@@ -50,7 +51,7 @@ export class OrderBook {
     this.#patienceMs = patienceMs;
   }
 
-  /** Records a transmission. If `isPromised` (order is guaranteed), it must not be stored after the publisher's later messages. */
+  /** Records that a publisher sends a message. If `isPromised` is true, the message must not be stored after the publisher's later ones. */
   sends(publisher: string, id: string, isPromised: boolean): void {
     this.#sendings += 1;
     const sent = this.#sent.get(id) ?? { id, publisher, first: isPromised ? this.#sendings : 0, last: 0 };
@@ -62,7 +63,7 @@ export class OrderBook {
     if (connection.isPromised) this.#connections.set(will, connection);
   }
 
-  /** Checks that a committed takeover does not let a clearly earlier CONNECT displace a later one. */
+  /** Checks a session takeover. The CONNECT that wins must not have arrived much earlier than the CONNECT that it replaces. */
   takesOver(will: string | null, presentWill: string | null): void {
     const [taker, present] = [will, presentWill].map((it) => this.#connections.get(it ?? ""));
     if (taker?.arrivedMs === undefined || present?.arrivedMs === undefined) return;

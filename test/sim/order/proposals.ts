@@ -1,4 +1,4 @@
-/** Records the simulator time at which each batch was first proposed. The checks of order and time need it, and the log does not have it. */
+/** Records when each batch was first proposed, in simulator time. The log does not show this, but the checks of order and timing need it. */
 
 import { decodeEnvelope } from "../../../src/commands/decode.js";
 import type { Serving } from "../../../src/node/serving.js";

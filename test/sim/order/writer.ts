@@ -1,6 +1,7 @@
 /**
- * An HTTP-style writer: one write at a time, without a session. After any failure, including `outcome_unknown`, it
- * writes a newer value at another node. `OrderBook` checks that the older value is never stored after the newer one.
+ * A simulated publisher that behaves like an HTTP client: it has no session, and sends one write at a time. After any
+ * failure, including `outcome_unknown`, it writes a newer value through another node. `OrderBook` checks that the older
+ * value is never stored after the newer one.
  */
 import { ANONYMOUS_IDENTITY, OPEN_IDENTITY } from "../../../src/base/access/model.js";
 import { limits } from "../../../src/base/limits/limits.js";
@@ -12,7 +13,7 @@ import type { Life } from "../nodes/life.js";
 import type { Setting } from "../nodes/setting.js";
 import type { Chance } from "../world/chance.js";
 
-/** How long to wait for a frozen node. A write's outcome is final after the submit timeout, plus two seconds to detect the stall. */
+/** How long to wait for a response. A write cannot take effect after the submit timeout, and a frozen node may need two more seconds. */
 const SILENCE_MS = limits.submitTimeoutMs + 2_000;
 
 export function publishOf(topic: string, id: string): Extract<Command, { kind: "publish" }> {
@@ -51,7 +52,7 @@ export class Writer {
     return this.#open === null ? null : `the answer to ${this.#open.id}`;
   }
 
-  /** Stops checking the order of a write whose node has died. The writer continues before that write's deadline, so no order is guaranteed. */
+  /** Gives up on a write whose node has died. The next write is sent before this one's deadline, so their order is not checked. */
   lost(life: Life): void {
     if (this.#open?.life !== life) return;
     this.#setting.history.order.sends(this.name, this.#open.id, false);

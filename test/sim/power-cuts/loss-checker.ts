@@ -1,4 +1,4 @@
-/** Records every message that a node makes visible, and checks after each restart which ones it has lost. */
+/** Records every message that a node has made visible to clients. After each restart, checks that none was lost against a guarantee. */
 import type { Durability } from "../../../cluster/log/segment-file.js";
 import { EventIds } from "../../../src/replica/event-id.js";
 import type { Machine } from "../../../src/state-machine/machine.js";

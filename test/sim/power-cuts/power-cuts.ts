@@ -1,8 +1,9 @@
 /**
- * Simulates a single node with `--durability acked` through power cuts, kills, failed syncs and changes of
- * the setting. Each unsynced write is kept, lost or torn independently of the others.
+ * Simulates a single node that runs with `--durability acked`, and so does not sync every write. The node goes through
+ * power cuts, kills and failed syncs, and its durability setting changes. In a power cut, each unsynced write is kept,
+ * lost or partly written, independently of the others.
  *
- * This is a mode of its own, because the other modes' checkers assume that an applied entry is never lost.
+ * This is a separate mode of the simulator, because the usual checkers assume that an applied entry is never lost.
  */
 import type { Durability } from "../../../cluster/log/segment-file.js";
 import { type Core, createCore, startCore, stopCore } from "../../../src/node/core.js";

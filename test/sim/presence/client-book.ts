@@ -1,7 +1,7 @@
 /**
- * Checks the messages under `$clients/`. Each client's messages alternate between connected and disconnected. After
- * every entry, the retained messages must list exactly the connections in `SessionBook`, with their nodes. While
- * announcements are off, no message may be retained.
+ * Checks the messages under `$clients/`, which announce when an MQTT client connects or disconnects. Each client's
+ * messages must alternate between the two. After every log entry, the retained messages must list exactly the connected
+ * clients and their nodes. While announcements are turned off, there must be no retained message.
  */
 import type { Envelope } from "../../../src/state-machine/command.js";
 import { type Applied, nodeOfProcess } from "../../../src/state-machine/effects.js";

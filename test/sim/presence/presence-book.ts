@@ -1,8 +1,11 @@
 /**
- * Checks presence ("who is online") against the committed log and the open browser tabs. The model shares no code with
- * the product. Each open tab has a hold, a record that keeps its topic online. A hold ends only when the tab closes or
- * its node is declared dead. A topic's messages alternate between an arrival and an empty message. The empty message
- * must be published by the first entry after the last grace period, or later if the disks are full.
+ * Checks presence ("who is online") against the committed log and the simulated browser tabs, with a model that shares
+ * no code with the product.
+ *
+ * Each open tab has a "hold", a record that keeps the tab's topic online. A hold ends only when the tab closes or its
+ * node is declared dead. The topic gets a message (an "arrival") when it comes online, and an empty message when it
+ * goes offline. The first log entry after the topic's grace period must publish the empty message, unless the disks are
+ * full.
  */
 
 import type { Command, Envelope, HoldPresenceCommand } from "../../../src/state-machine/command.js";
@@ -28,7 +31,7 @@ interface Holder {
   readonly tab: Tab;
 }
 
-/** Returns whether the command tells the state machine that its node has restarted. A refused presence command does not. */
+/** Returns whether the command registers its node's current incarnation, which is how the state machine learns of a restart. */
 export function provesStart(command: Command, result: CommandResult | undefined): boolean {
   if (command.kind === "hold-presence") return result?.kind !== "failed";
   return command.kind === "node-up" || command.kind === "open-session";
@@ -51,7 +54,7 @@ export class PresenceBook {
   /** The messages that the current batch must publish. */
   #due: string[] = [];
   #timeMs = 0;
-  /** The date minus log time, as of the current command. `TimeBook` has only the value at the end of the batch. */
+  /** The difference between the date and log time at the current command. A clock correction can change it within a batch. */
   #offsetMs = 0;
 
   constructor(world: World, time: TimeBook) {

@@ -1,7 +1,7 @@
 /**
- * Browser tabs that open, reload and close at any node, and announce their presence as the HTTP server does. Several
- * tabs share a topic, with different grace periods. An operator also changes their users' permissions, and turns
- * `$clients/` on and off.
+ * Simulated browser tabs that open, reload and close on any node. While a tab is open, it keeps a presence topic
+ * online. Several tabs share a topic, and have different grace periods. This file also changes the permissions of the
+ * tabs' users, and turns the `$clients/` announcements on and off.
  */
 import { ANONYMOUS_IDENTITY, type Identity } from "../../../src/base/access/model.js";
 import type { Hold } from "../../../src/services/presences.js";

@@ -1,9 +1,10 @@
 /**
- * Copies a member's data directory, and later reverts the member to that copy. The member knows that it runs on a copy.
- * Only one member is reverted at a time, because an acknowledged entry is lost if every member that has it is reverted.
+ * Injects a fault in which an operator copies a member's data directory, and later restarts the member from that old
+ * copy. The member can tell that it runs on a copy. Only one member is reverted at a time, because reverting all
+ * members that have an acknowledged entry would lose that entry.
  *
- * The revert often comes at the worst moment: the up-to-date voters are cut off, so that the lagging voters and the
- * reverted member together would form a majority.
+ * The fault is often combined with a partition that cuts off the up-to-date voters. The reverted member and the lagging
+ * voters would then be enough to elect a leader, which is the most dangerous case.
  */
 
 import type { Group } from "../nodes/group.js";
@@ -23,7 +24,7 @@ export class CopyNemesis {
   readonly #group: Group;
   readonly #replace: (node: SimNode, chance: Chance) => void;
 
-  /** `replace` replaces a member that has stopped with `member_outdated`, as `--auto-replace` would. */
+  /** Creates the fault injector. It calls `replace` for a member that stops with `member_outdated`, in place of `--auto-replace`. */
   constructor(setting: Setting, group: Group, replace: (node: SimNode, chance: Chance) => void) {
     this.#setting = setting;
     this.#group = group;

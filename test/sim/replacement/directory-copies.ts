@@ -1,11 +1,11 @@
-/** An operator's copy of a simulated node's data directory, and the flag with which the node recognizes it. */
+/** Simulates an operator who copies a node's data directory, and later restores that copy. */
 import { copyOf, type Images } from "../disks/sim-disk.js";
 import type { World } from "../world/world.js";
 
 export class DirectoryCopies {
   /** What the operator does with the directory before the node next starts. */
   plan: "copy" | "revert" | null = null;
-  /** The `isCopy` flag of node.json. */
+  /** Whether the node knows that it runs on a restored copy. A real node stores this flag in its node.json file. */
   isCopy = false;
   #copy: Images | null = null;
 

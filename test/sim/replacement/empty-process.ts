@@ -1,4 +1,4 @@
-/** A machine with `--auto-replace` and an empty directory. It runs the product's `EmptyNode` until it has an id. */
+/** Simulates a node that starts with `--auto-replace` and an empty data directory. It runs `EmptyNode` until the cluster assigns it an id. */
 import { type AssignedIdentity, EmptyNode } from "../../../src/node/empty-node.js";
 import type { Setting } from "../nodes/setting.js";
 import { configOf, networkOf, simServingPorts } from "../nodes/sim-ports.js";

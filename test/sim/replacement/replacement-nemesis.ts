@@ -1,7 +1,7 @@
 /**
- * Members lose their disks and replace themselves, one at a time and without an operator. Besides the usual
- * faults, each step of a replacement may be followed at once by a crash, a partition, the loss of the new disk
- * or the return of the old one.
+ * Injects a fault in which a member loses its disk and is replaced automatically. Only one member is replaced at a
+ * time. Any step of the replacement may be followed by another fault: a crash, a partition, the loss of the new disk,
+ * or the return of the old disk.
  */
 
 import type { Group } from "../nodes/group.js";

@@ -1,7 +1,7 @@
 /**
- * An HTTP-style request/reply client with several concurrent requests to its own responder, and the checks of their
- * outcomes. A request must return the first reply that its process applies, or end when it expires. A request with an
- * idempotency key is repeated at other processes, and must be stored only once.
+ * A simulated client that sends requests as the HTTP server does, several at a time, and checks their outcomes. Each
+ * request must return the first reply that reaches its node, or end when it expires. A request with an idempotency key
+ * is also retried on other nodes, and must be stored only once.
  */
 import { ANONYMOUS_IDENTITY, OPEN_IDENTITY } from "../../../src/base/access/model.js";
 import { replyTopicOf } from "../../../src/services/requests/reply-topic.js";
@@ -146,7 +146,7 @@ export class Caller {
     world.tell(this.name, `${id} -> ${said}`);
     check(this.#open.has(attempt), "a second time");
     this.#close(attempt);
-    // The first reply is known only for a first attempt. For a repeated request, the process may have applied replies unobserved.
+    // Check which reply came first only if this attempt stored the request. Otherwise replies may have arrived before the client was watching.
     const first = stored === "now" ? this.#firstReplies.get(life)?.get(id) : undefined;
     check(first === undefined || first === said, `although ${first} came first`);
     if (outcome.kind === "replied") {

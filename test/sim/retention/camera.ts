@@ -1,4 +1,4 @@
-/** Publishes large pictures, mostly at QoS 0, and now and then a small event at QoS 1 or 2. */
+/** A simulated camera that publishes large pictures, mostly at QoS 0, and sometimes a small event at QoS 1 or 2. */
 
 import { contentTypeOf, payloadOf } from "../checkers/ledger.js";
 import type { Life } from "../nodes/life.js";

@@ -1,6 +1,6 @@
 /**
- * A model of what the committed log says about retention. It has each topic's messages, and the rules and per-topic
- * settings at each entry. It follows docs/storage/retention.md, and imports only types from the product.
+ * Builds a model of retention from the committed log: each topic's messages, and the retention settings that applied at
+ * each entry. The model follows docs/storage/retention.md, and imports only types from the product.
  */
 import type { Command, Envelope, RetentionRule } from "../../../src/state-machine/command.js";
 import type { Applied, Effect } from "../../../src/state-machine/effects.js";
@@ -59,7 +59,7 @@ export class LogModel {
   #policy: Policy = { fromIndex: 0, rules: new Map(), own: new Map(), untilMs: 0 };
   readonly #policies: Policy[] = [this.#policy];
   readonly #offlineSessions = new Set<number>();
-  /** By filter, the payload bytes accepted under a rule that refuses publishes when full. Setting or measuring the rule resets the count. */
+  /** By filter, the payload bytes accepted under a rule that refuses publishes when full. It restarts at 0 when the rule is set or measured. */
   readonly #accepted = new Map<string, number>();
 
   constructor(world: World) {

@@ -1,11 +1,12 @@
 /**
- * Checks that a documented rule accounts for every committed message that disappears from a member:
+ * Checks that a committed message disappears from a member only for a documented reason. There are three:
  *
- * - a round of that member's own retention was allowed to remove it (removal-rules.ts);
- * - the member installed a snapshot from a member that was allowed to remove it;
- * - its topic was deleted, or it was given up after damage (../inspect.ts, which reads the whole store).
+ * - The member's own retention was allowed to remove it (see removal-rules.ts).
+ * - The member installed a snapshot from another member that was allowed to remove it.
+ * - Its topic was deleted, or it was damaged beyond repair (see ../checkers/inspect.ts).
  *
- * The removal of an empty topic is not a valid reason, because every member must have removed its messages first.
+ * The cleanup of empty topics is not a valid reason, because a topic counts as empty only when no member has its
+ * messages.
  */
 import type { Envelope } from "../../../src/state-machine/command.js";
 import type { Applied } from "../../../src/state-machine/effects.js";
@@ -19,7 +20,7 @@ interface Removals {
   readonly floors: Map<number, number>;
   /** The retention rounds that are running or were interrupted. Their removals may become visible later. */
   readonly rounds: Set<Round>;
-  /** The finished retention rounds that allow a later compaction to remove QoS 0 messages from a session's backlog. */
+  /** The finished retention rounds that may have marked QoS 0 messages in a backlog for removal. A later compaction removes those. */
   readonly backlogRounds: Set<Round>;
   /** The newest position at the time when the simulator last damaged a message file. */
   damagedThrough: number;
@@ -116,7 +117,7 @@ export class LossAudit {
       const disk = removalsOf(this.#disks, node);
       // A repair cannot restore a damaged message that retention has removed on the other members.
       if (isRemovedSomewhere && disk.damagedThrough >= newest.position) continue;
-      // Skip a member that has removed the newest message, or joined after it. The leader's check for an empty topic may have missed a new member.
+      // Skip a member that has removed the newest message. Also skip one that joined later, because the leader may not have asked that member.
       if (Math.max(joinedAt, disk.floors.get(topicId) ?? 0) >= newest.position) continue;
       const rounds = newest.qos === 0 ? [...disk.rounds, ...disk.backlogRounds] : disk.rounds;
       this.#world.check(

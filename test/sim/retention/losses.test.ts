@@ -1,4 +1,4 @@
-/** Simulation runs in which retention removes many messages. The model in retention/ must find a reason for every removal. */
+/** Simulation runs in which retention removes many messages. `LossAudit` must find a valid reason for every removal. */
 
 import { expect, onTestFinished, test, vi } from "vitest";
 import { sample } from "../../support/effort.js";

@@ -1,6 +1,7 @@
 /**
- * Reports a member's retention rounds and snapshots to `LossAudit`. It reports only what the store has removed, so that
- * the audit does not rely on limits that the product has computed.
+ * Watches a member's retention rounds and snapshots, and reports them to `LossAudit`, which checks every removed
+ * message. It reports what the store actually removed, so that the check does not depend on the product's own
+ * calculations.
  */
 import type { Clock } from "../../../src/base/runtime/clock.js";
 import { COMPRESSION_SINCE } from "../../../src/state-machine/cluster-version.js";

@@ -1,8 +1,8 @@
 /**
- * Decides which rule of docs/storage/retention.md allows a round of retention to remove a message.
+ * Decides whether retention was allowed to remove a message, and under which rule of docs/storage/retention.md.
  *
- * The model does not know the layout of the files, and entries are applied while a round runs. It therefore
- * works with upper and lower bounds, and objects only if the removal is wrong for all values between them.
+ * This code cannot know exact sizes, because it does not see the files, and new messages arrive while retention runs.
+ * It therefore computes upper and lower bounds, and reports a removal only if it is wrong for every value between them.
  */
 import type { RetentionRule } from "../../../src/state-machine/command.js";
 import type { RetentionSettings } from "../profile.js";
@@ -19,7 +19,7 @@ import {
 
 /** An upper bound for a message's size on disk beyond its payload and properties, even alone in a file. */
 const OVERHEAD_BYTES_MAX = 500;
-/** These five constants are the fractions that docs/storage/retention.md#eviction specifies. */
+/** Each eviction pass covers the topics that use more than this fraction of the capacity. See docs/storage/retention.md#eviction. */
 const PASS_SHARES = [1 / 4, 1 / 32, 0];
 const SECOND_PASS_SHARE_MIN = 1 / 3;
 const EXEMPT_SHARE = 1 / 8;
@@ -27,7 +27,7 @@ const DEAD_SHARE_MAX = 1 / 8;
 const SECOND_POOL_SHARE_MIN = 1 / 10;
 /** The store estimates sizes within a block of messages, so they may be off by this factor. */
 const ESTIMATE_FACTOR = 1.25;
-/** Log time may run faster by this factor while it catches up. Clocks that differ by less than the next constant count as equal. */
+/** Log time may run this many times faster than true time while it catches up. */
 const CLOCK_RATE_MAX = 1.05;
 const CLOCK_SLACK_MS = 2_000;
 
@@ -51,9 +51,9 @@ export interface Round {
   end: Progress;
   /** The member's own reading of the log's time. */
   readonly clockMs: number;
-  /** Whether the member is paused but needed for the quorum. Such a member keeps removing old messages by the rules that it knows. */
+  /** Whether a full disk has paused the member although the quorum needs it. Such a member still removes old messages. */
   readonly isPausedAndNeeded: boolean;
-  /** The simulator time, or Infinity once most nodes have had wrong clocks. */
+  /** The true time in the simulator. It is Infinity if most nodes have had wrong clocks, because log time can then be far ahead. */
   readonly trueMs: number;
   /** The messages above this position are not compressed. */
   readonly packedThrough: number;
@@ -116,7 +116,7 @@ export class RemovalRules {
     return undefined;
   }
 
-  /** Returns a message's age on this member. The age stops growing if the member missed a settings change, and never exceeds the true age. */
+  /** Returns a message's age as this member may count it. It counts only until a settings change that it missed, and never beyond the true age. */
   #ageOf({ timestampMs, proposedAtMs }: Message): number {
     const { clockMs, isPausedAndNeeded, trueMs } = this.#round;
     const nowMs = isPausedAndNeeded ? clockMs : Math.min(clockMs, this.#first.untilMs);
@@ -128,7 +128,7 @@ export class RemovalRules {
     const budget = this.#budgetOf(topic);
     if (budget?.whenFull === "refuse") return { objection: "a budget that refuses evicts nothing" };
     const limit = budget?.bytes ?? settings.retentionBytes;
-    // Without a rule's size budget, file stores remove whole blocks and files, so only the size before the round is known exactly.
+    // Outside a rule's size budget, file stores remove whole blocks and files. So compare with the topic's size before the round.
     const isRounded = hasFiles && budget === undefined;
     const own = this.#storedBefore(topic).filter(({ position }) => isRounded || position >= message.position);
     const neighbours = this.#topics().filter((other) => other !== topic && this.#budgetOf(other) === budget);
@@ -171,7 +171,7 @@ export class RemovalRules {
     return { reason: budget === undefined ? "the node's bytes" : "a rule's budget" };
   }
 
-  /** Returns a topic's messages that survived eviction. Returns none if something else may explain why they were kept. */
+  /** Returns the messages of a topic that eviction chose to keep. Returns none if they may have been kept for another reason. */
   #keptByEviction(topic: Topic): Message[] {
     const { after, start, end, cursors } = this.#round;
     if (after === null || topic.goneAt <= end.index) return [];
@@ -212,7 +212,7 @@ export class RemovalRules {
     return rule?.bytes === undefined ? undefined : rule;
   }
 
-  /** Returns the topic's pool under a size limit. The second pool gets the space that the first leaves. A topic may change pools in a round. */
+  /** Returns which pool of topics this one competes with for space. The first pool has priority. "either" means that it changed in this round. */
   #poolOf({ name }: Topic): "first" | "second" | "either" {
     const rule = ruleOf(this.#first, name);
     if (rule !== undefined && rule.bytes === undefined) return "first";
@@ -236,7 +236,7 @@ function payloadOf(messages: readonly Message[]): number {
   return messages.reduce((sum, { payloadBytes }) => sum + payloadBytes, 0);
 }
 
-/** Returns the number of the first eviction pass that covers a topic of this size. */
+/** Returns in which pass eviction reaches a topic of this size. Larger topics are in earlier passes. */
 function passOf(bytes: number, capacity: number, hasSecondPass: boolean): number {
   const pass = PASS_SHARES.findIndex((share) => share === 0 || bytes > share * capacity);
   return pass === 1 && !hasSecondPass ? 2 : pass;

@@ -1,4 +1,4 @@
-/** Previews, sets and removes retention rules, and publishes to audit topics under a rule that refuses when full. */
+/** A simulated operator who previews, sets and removes retention rules. It also publishes to `audit/` topics, whose rule refuses when full. */
 
 import { JangadaError } from "../../../src/base/errors.js";
 import type { RetentionChange } from "../../../src/state-machine/command.js";
@@ -44,7 +44,7 @@ export class RuleOperator {
     else for (let left = this.#chance.whole(1, 3); left > 0 && life.scope.alive; left -= 1) this.#audit(life);
   }
 
-  /** Draws a rule change. Only the audit rule refuses when full, because the other clients expect their publishes to succeed. */
+  /** Returns a random rule change. Only the rule for `audit/#` refuses publishes when full, because the other clients expect theirs to succeed. */
   #change(): RetentionChange {
     const chance = this.#chance;
     const filter = chance.pick(RULE_FILTERS);
@@ -61,7 +61,7 @@ export class RuleOperator {
     return { kind: "set-retention", rule: { filter, ...limits, whenFull: "drop" } };
   }
 
-  /** Previews a rule change. `LossAudit` detects if that removes anything. */
+  /** Previews a rule change. A preview must not remove any message, which `LossAudit` checks. */
   #preview(life: MemberLife): void {
     life.retention.preview(this.#change()).catch((error: unknown) => {
       if (life.scope.alive && life.isServing && !(error instanceof JangadaError) && !life.explains(error))

@@ -1,6 +1,7 @@
 /**
- * Shrinks a failing run by delta debugging. It removes injected faults (halves first, single ones last), clients and
- * time, as long as the same invariant is violated.
+ * Reduces a failing run to a smaller one that is easier to debug. It removes injected faults, first in large groups and
+ * then one by one. It also removes clients and shortens the run. A change is kept only if the run still fails the same
+ * way.
  */
 import type { Profile } from "../profile.js";
 import { type RunOptions, type RunResult, run } from "../simulation.js";

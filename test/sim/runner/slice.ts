@@ -6,7 +6,7 @@ import { type RunResult, run } from "../simulation.js";
 /** The timeout of these tests, which is generous because the machine may be busy. */
 export const SLICE_TIMEOUT_MS = 600_000;
 
-/** The range of the fault phase's length. It is a third of a short run's, because these tests run on every change. */
+/** The shortest fault phase of these tests. Their fault phases are a third of the usual length, because they run on every change. */
 const HOSTILE_MS_MIN = 250;
 const HOSTILE_MS_MAX = 750;
 

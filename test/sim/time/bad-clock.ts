@@ -1,4 +1,4 @@
-/** Injects faults into one member's clocks. The monotonic clock stays correct, because a leader measures all durations with it. */
+/** Injects errors into a member's wall clock and uptime. The monotonic clock stays correct, because the leader measures durations with it. */
 
 import type { SimNode } from "../nodes/sim-node.js";
 import type { Chance } from "../world/chance.js";
@@ -6,7 +6,7 @@ import { wrongClock } from "../world/sim-clock.js";
 import type { World } from "../world/world.js";
 import type { TimeBook } from "./time-book.js";
 
-/** The sizes of clock jumps. A run waits for a timer that moves by seconds, but not for a timer that moves by an hour. */
+/** The sizes of clock jumps: three seconds, which a run can wait out, and one hour, which it cannot. */
 const JUMPS_MS = [3_000, 3_600_000];
 /** The settings of a gradual clock drift of 8%. Its steps are too small for a node to notice. */
 const SLEW = { stepMs: 20, periodMs: 250, steps: 150 } as const;

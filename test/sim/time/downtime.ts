@@ -1,4 +1,4 @@
-/** A model of cluster downtime that is noticed late. It counts once for each stop, and shortens the timers that began before that stop. */
+/** Models how timers are shortened after the whole cluster was down. Each outage counts once, and only for timers that were running then. */
 import type { Command } from "../../../src/state-machine/command.js";
 import type { CommandResult } from "../../../src/state-machine/effects.js";
 

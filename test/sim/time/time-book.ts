@@ -1,8 +1,9 @@
 /**
- * Compares log time with the simulator's true time. The other checkers verify that things happen at the right log time,
- * and this class verifies that log time does not run ahead. While most nodes have correct clocks, no timer may end
- * early, counted from the proposal of its command. Even with wrong clocks, the cluster's date must never be later than
- * a date that most nodes' clocks have shown.
+ * Checks that the cluster's log time does not run ahead of the simulator's true time. The other checkers use only log
+ * time, so they would not notice that.
+ *
+ * While most nodes have correct clocks, no timer may end early, measured from when its command was proposed. Even with
+ * wrong clocks, the cluster's date must not be later than what a majority of the clocks have shown.
  */
 import type { Command, Envelope } from "../../../src/state-machine/command.js";
 import type { Applied, CommandResult } from "../../../src/state-machine/effects.js";
@@ -17,7 +18,7 @@ import { Downtime } from "./downtime.js";
 const SLACK_MS = 2_000;
 /** The tolerance for durations. A node learns the time from messages, whose latency it does not know. */
 export const PRECISION_MS = 100;
-/** A jump in log time of at least this size counts as downtime. Such a jump may also mean that the clocks were behind before. */
+/** A jump in log time of at least this size counts as downtime. The dates of earlier log times are then no longer checked. */
 const DOWNTIME_MS = 120_000;
 
 interface Duration {
@@ -45,7 +46,7 @@ export class TimeBook {
   #timeMs = 0;
   #lagMs = 0;
   #behaviour = 1;
-  /** The date minus the log's time, for all times since the last correction or downtime. */
+  /** The date minus log time, as set by the latest clock correction. */
   offsetMs = 0;
   #steadySinceMs = 0;
   #proposal: Proposal = { atMs: 0, isPromised: false };

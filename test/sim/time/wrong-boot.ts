@@ -1,8 +1,9 @@
 /**
- * The last phase of a run: all members boot with a wrong clock, which is then corrected, with or without another boot.
- * The cluster's date must be correct again within a minute. A delayed message must keep its delay, and earlier messages
- * must keep their date and age. Some runs first boot with the time that was saved at the stop, as computers without a
- * battery-backed clock do.
+ * Tests how the cluster recovers when all members boot with a wrong clock. This is the last phase of a run. The clocks
+ * are then corrected, sometimes with another reboot, and the cluster's date must be right within a minute. A delayed
+ * message must keep its delay, and older messages must keep their date and age.
+ *
+ * In some runs, the clocks first resume from the time of the shutdown, as on a computer without a battery-backed clock.
  */
 
 import { NEWEST_CLUSTER_VERSION } from "../../../src/state-machine/cluster-version.js";
@@ -89,7 +90,7 @@ export async function bootsWithWrongClocks(stage: Stage): Promise<void> {
     await delay("after", DELAY_MS);
     setClocks(0);
     await ends("after", dueMs);
-    // The downtime is certain to be counted only under the first leader after the restart, because later leaders do not know of the stop.
+    // Only the first leader after the restart is sure to count the downtime, because later leaders do not know that the cluster had stopped.
     const isPromised = lagMs === 0 && calendar.setBackMs(timeMs) === 0 && term() === stoppedTerm + 1;
     world.check(
       !isPromised || history.delays.occurrencesOf("keep/a", "before") === undefined,

@@ -1,4 +1,4 @@
-/** A client that reads values at one node and changes them at another. It uses conditions, expiries, patches, delays and repeated requests. */
+/** A simulated client that reads values on one node and changes them on another, through transactions with random conditions and options. */
 
 import { parseMessageVersion } from "../../../src/protocols/version-rules.js";
 import {

@@ -1,7 +1,7 @@
 /**
- * Checks transactions against the committed log, with a model that shares no code with the product. Only transactions
- * write the topics under `VALUES`, so the model knows each version and every message that may appear there.
- * `ConsumerBook` checks the jobs that transactions complete.
+ * Checks transactions against the committed log, with a model that shares no code with the product. Nothing but
+ * transactions writes to the topics whose names start with `VALUES`, so the model can predict every message there.
+ * `ConsumerBook` checks the jobs that a transaction marks as done.
  */
 import type {
   Command,

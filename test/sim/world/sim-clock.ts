@@ -18,7 +18,7 @@ export function wrongClock(luck: Chance): number {
 export class SimClock implements Clock {
   /** How far the uptime has jumped ahead of the monotonic clock. */
   uptimeOffsetMs = 0;
-  /** Each scheduler turn takes 1 ms, so that entries are applied during most checkpoints. */
+  /** The scheduler for long-running work. Each yield takes 1 ms, so that most checkpoints overlap with new log entries. */
   readonly scheduler: Scheduler = new Scheduler({
     monotonicMs: () => this.monotonicMs(),
     soon: (task) => this.after(1, task),
@@ -27,7 +27,7 @@ export class SimClock implements Clock {
   readonly #scope: Scope;
   readonly #wallOffsetMs: () => number;
 
-  /** `wallOffsetMs` returns the error of the wall clock. */
+  /** Creates the clock of a process. `wallOffsetMs` returns how far its wall clock is from the true date. */
   constructor(world: World, scope: Scope, wallOffsetMs: () => number) {
     this.#world = world;
     this.#scope = scope;

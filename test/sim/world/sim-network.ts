@@ -1,7 +1,7 @@
 /**
- * The network between the nodes, with delay, loss, duplication, and one-way or two-way partitions. Each direction is
- * ordered like TCP, except that Raft frames may be reordered, which Raft tolerates. The network also detects two
- * leaders in one term, because appends and heartbeats carry their term.
+ * The simulated network between the nodes. It delays, loses and duplicates frames, and blocks links in one or both
+ * directions. Frames arrive in order, as over TCP, except that Raft frames are sometimes reordered, which Raft must
+ * tolerate. The network also reads the term in the leaders' messages, and fails the run if one term has two leaders.
  */
 
 import type { NodeId } from "../../../cluster/base/types.js";
@@ -49,7 +49,7 @@ export class SimNetwork {
   overtakenChance = 0;
   delayMs = 1;
 
-  /** `tickMs` is the Raft tick. The links' timeouts are multiples of it. */
+  /** Creates the network. `tickMs` is the length of a Raft tick, the unit of the links' timeouts. */
   constructor(world: World, encode: boolean, tickMs: number) {
     this.world = world;
     this.tickMs = tickMs;

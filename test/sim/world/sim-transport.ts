@@ -26,7 +26,7 @@ export interface Door extends Pick<PeerGate, "tagOf" | "onProbed" | "onDialed"> 
   readonly refused: (by: NodeId, code: HandshakeRefusalCode) => void;
 }
 
-/** The timings of the production transport, in Raft ticks. */
+/** This constant and the next four are the production transport's intervals and timeouts, in Raft ticks. */
 const LOOK_TICKS = 2.5;
 const SILENCE_TICKS = 20;
 const ATTEMPT_TICKS = 10;

@@ -1,6 +1,7 @@
 /**
- * The simulated world: one virtual clock, one event queue and one seed. Between two events, every promise that can make
- * progress does so. The production code awaits no real I/O here, so a few rounds of ticks and microtasks are enough.
+ * The core of the simulator: a virtual clock, a queue of events, and random numbers from one seed. It runs one event at
+ * a time, and lets all promises that the event has unblocked finish before the next. The product does no real I/O in a
+ * simulation, so a few rounds of `process.nextTick` are enough for that.
  */
 
 import type { FaultCounts, FaultKind } from "../faults/fault-kind.js";
@@ -266,7 +267,7 @@ export const NO_COUNTS: Readonly<Counts> = {
   "waiting clients served": 0,
 };
 
-/** The rounds of `process.nextTick` after an event. Each starts when the microtasks are done, so that nested streams settle. */
+/** How many rounds of `process.nextTick` run after each event. More than one is needed for data to pass through nested streams. */
 const ROUNDS = 3;
 /** The number of events after which the real event loop gets a turn, to handle signals and timers. */
 const EVENTS_A_TURN = 5_000;
