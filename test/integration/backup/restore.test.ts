@@ -100,7 +100,7 @@ it("a new cluster does not start if only one of its two members was restored fro
   const starts = ["1", "2"].map((nodeId) =>
     startNode({ ...config, nodeId, dataDir: `${dir}/${nodeId}` }, options),
   );
-  await Promise.all(starts.map((start) => expect(start).rejects.toThrow("before it served")));
+  await Promise.all(starts.map((start) => expect(start).rejects.toThrow("before it finished starting")));
 });
 
 it("on a node without users, a backup requires authentication once it would contain the cookie signing key", async () => {

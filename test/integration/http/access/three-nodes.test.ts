@@ -79,6 +79,7 @@ it("the check before an upgrade needs the cluster secret, and returns the versio
     behaviour: NEWEST_CLUSTER_VERSION,
     nextBehaviour: NEWEST_CLUSTER_VERSION,
     voters: 3,
+    tolerance: expect.objectContaining({ failures: 1 }),
   });
   expect((await check(Buffer.from("other"))).status).toBe(401);
 });
