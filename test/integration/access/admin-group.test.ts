@@ -1,4 +1,4 @@
-/** Granting administrator permission through a group in a JWT, tested with real nodes. */
+/** Tests on real nodes that a user becomes an administrator through a group that is named in their JWT. */
 import { randomUUID } from "node:crypto";
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";

@@ -1,4 +1,4 @@
-/** One user takes as much of a shared resource as possible on a real node, and another user must be unaffected. */
+/** Tests that a user who takes as much as possible of a shared resource, such as memory, does not block other users. */
 import type { IClientOptions } from "mqtt";
 import { expect, it, onTestFinished } from "vitest";
 import { ClusterNode } from "../../../load/lib/cluster-node.js";

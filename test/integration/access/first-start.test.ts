@@ -1,4 +1,4 @@
-/** Tests who may use a node that listens on a network address and has no users yet, and the local admin secret that it writes. */
+/** Tests who may use a new node that listens on the network but has no users, and the admin secret that the node saves for local use. */
 import { existsSync, mkdirSync, statSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import mqtt from "mqtt";

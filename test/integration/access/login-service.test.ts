@@ -1,4 +1,4 @@
-/** Real nodes with a login service: the embedding program's `authenticate` function, or a mock on loopback for `--login-url`. */
+/** Tests logins that an outside service checks: either a host program's `authenticate` function, or the server at `--login-url`. */
 import { describe, expect, it } from "vitest";
 import { freePort } from "../../../load/lib/support.js";
 import type { Authenticate } from "../../../src/services/security/login-question.js";

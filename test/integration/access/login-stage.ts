@@ -1,4 +1,4 @@
-/** Login services for tests: a function, and mocks on loopback for `--login-url`. */
+/** Provides fake login services, which check credentials for a node. Each is a function or a local HTTP server for `--login-url`. */
 import { once } from "node:events";
 import { createServer, type IncomingMessage, type ServerResponse } from "node:http";
 import { createServer as createTlsServer } from "node:https";

@@ -1,4 +1,4 @@
-/** Edge cases of a login service: clients that do not wait for CONNACK, connection storms, and a service that is late or calls back. */
+/** Tests logins that an outside service checks, when that service is slow or clients do not wait for its decision. */
 import { once } from "node:events";
 import { connect } from "node:net";
 import { setTimeout as delay } from "node:timers/promises";

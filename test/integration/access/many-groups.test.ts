@@ -1,4 +1,4 @@
-/** A token with as many group ids as Microsoft Entra sends, tested with a real node. */
+/** Tests that a real node accepts a JWT with as many group ids as Microsoft Entra sends. */
 import { randomBytes, randomUUID } from "node:crypto";
 import { connect } from "mqtt";
 import { afterAll, expect, onTestFinished, test } from "vitest";

@@ -1,7 +1,7 @@
 /**
- * One probe for each action on each protocol. It attempts the action and infers from the effect whether it was
- * permitted. Every user may read the topics that end in `/z`. This sentinel is published after its `/a`, so once `/z`
- * has arrived, a missing `/a` will never arrive.
+ * Defines the probes of the permission tests. A probe attempts one action over one protocol, and reports whether the
+ * action was permitted. To detect a message that was withheld, the tests publish to `PREFIX/a` and then to `PREFIX/z`,
+ * which every user may read. If only the second message arrives, the first was withheld.
  */
 import type { IClientOptions } from "mqtt";
 import { expect } from "vitest";

@@ -1,4 +1,4 @@
-/** Real node processes with an administrator, and MQTT.js clients that record their messages. Used by the matrix and pitfall tests. */
+/** Provides the permission tests with real node processes, an administrator, and MQTT clients that record what they receive. */
 import { createHmac, generateKeyPairSync, sign } from "node:crypto";
 import { readFileSync } from "node:fs";
 import { connect, type IClientOptions, type MqttClient, type Packet } from "mqtt";

@@ -1,4 +1,4 @@
-/** The expected results of the permission matrix. They are written by hand from docs/security/access.md, not derived from the code. */
+/** Lists which client may perform which action. The tables are written by hand from docs/security/access.md, not from the code. */
 
 export const ACTS = [
   "connect",
@@ -31,7 +31,7 @@ function table(text: string): ReadonlyMap<string, ReadonlySet<string>> {
   );
 }
 
-/** The permissions before the revocation. "nobody" is anonymous, and the last three clients have invalid credentials. */
+/** What each client may do before the test revokes permissions. "nobody" is anonymous, and the last three have invalid credentials. */
 export const BEFORE = table(`
            connect publish retain will subscribe share retained replay history list manage $SYS metrics
   nobody      x       x      x     x       x       x      x       x       x     x     .     .      .
@@ -59,7 +59,7 @@ export const AFTER = table(`
   foreign     .       .      .     .       .       .      .       .       .     .     .     .      .
 `);
 
-/** What a route needs and returns: the action (any one of a list), the status when permitted, and a harmless query and body. */
+/** Describes an HTTP route: the permission that it needs, its status for a permitted client, and a harmless query and body to send. */
 export type RouteRow = readonly [
   act: Act | readonly Act[] | { readonly all: readonly Act[] } | "public",
   status: number,
@@ -72,7 +72,7 @@ export function permits(acts: ReadonlySet<string>, rule: Exclude<RouteRow[0], "p
   return [rule].flat().some((act) => acts.has(act));
 }
 
-/** The access rule of each route. TOPIC and {name} stand for the client's own topic and consumer, or for missing ones in a DELETE. */
+/** Lists every route. TOPIC and {name} are replaced by the client's topic and consumer. A DELETE gets names that do not exist. */
 export const ROUTES: Readonly<Record<string, RouteRow>> = {
   "GET /healthz": ["public", 200],
   "GET /readyz": ["public", 200],
@@ -214,7 +214,7 @@ export const ROUTES: Readonly<Record<string, RouteRow>> = {
   "GET /access/usage": ["manage", 200],
 };
 
-/** For each MQTT packet, the actions that govern it and an MQTT 5.0 sample in hex. Every packet needs an accepted CONNECT first. */
+/** Gives each MQTT packet type the permissions that apply to it, and a sample MQTT 5.0 packet in hex. */
 export const PACKETS: Readonly<
   Record<string, readonly [rule: readonly Act[] | "only servers send it", hex: string]>
 > = {

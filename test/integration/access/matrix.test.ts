@@ -1,4 +1,4 @@
-/** Tries every client, action and protocol before and after a revocation, on two nodes and an edge. The tests depend on their order. */
+/** Tests every action by every kind of client on every protocol, before and after permissions are revoked. The tests must run in order. */
 
 import { writeFileSync } from "node:fs";
 import { connect } from "node:net";
@@ -178,7 +178,7 @@ describe.each(sample([1], NODES))("before the revocation, at node %i", (id) => h
 
 describe("before the revocation, at an edge", () => holdsOver(BEFORE, EDGE, false));
 
-/** Opens a client's subscriptions and streams. Each promise gives a function that checks that reader after the revocation. */
+/** Opens a client's subscriptions and streams. For each, it returns a function that checks it after permissions are revoked. */
 function readersOf(name: string, id: number): Promise<() => Promise<void>>[] {
   const cell = cellOf(name, id);
   const prefix = `${name}/held`;

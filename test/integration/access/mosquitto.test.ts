@@ -1,4 +1,4 @@
-/** The same password file and ACL file give the same deliveries on a real mosquitto and on Jangada. */
+/** Tests that mosquitto and Jangada deliver the same messages when they are given the same password file and ACL file. */
 import { execFileSync } from "node:child_process";
 import { readFileSync, writeFileSync } from "node:fs";
 import { userInfo } from "node:os";

@@ -1,4 +1,4 @@
-/** The permission cache's keys must not collide: after any changes and checks, a cached result equals an uncached one. */
+/** Tests that the cache of permission checks always gives the same result as an uncached check, even for names that look alike. */
 import fc from "fast-check";
 import { expect, test } from "vitest";
 import { type AccessChange, ANONYMOUS_IDENTITY, type Identity } from "../../../src/base/access/model.js";

@@ -1,4 +1,4 @@
-/** Access control mistakes that other brokers have had, checked on three real nodes. The last two tests leave the cluster unusable. */
+/** Tests on three real nodes that Jangada avoids the access control bugs of other brokers. The last two tests break the cluster. */
 import type { IClientOptions } from "mqtt";
 import { afterAll, beforeAll, expect, test, vi } from "vitest";
 import type { Account } from "../../../load/lib/accounts.js";

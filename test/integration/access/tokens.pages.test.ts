@@ -1,4 +1,4 @@
-/** The commands and the script of docs/security/tokens.md, with the built program. */
+/** Runs the commands and the script of docs/security/tokens.md with the built program. */
 import { execFile } from "node:child_process";
 import { symlinkSync, writeFileSync } from "node:fs";
 import { join } from "node:path";

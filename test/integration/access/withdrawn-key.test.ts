@@ -1,4 +1,4 @@
-/** A real node whose token issuer removes a key from its JWKS. */
+/** Tests how a node treats JWTs after their issuer has removed the signing key from its published key set (JWKS). */
 import { once } from "node:events";
 import { Agent, type IncomingMessage, request } from "node:http";
 import { expect, onTestFinished, test } from "vitest";

@@ -1,4 +1,4 @@
-/** Consumers, delayed messages and alarms in a restored backup, a recovered member and a copied directory. */
+/** Tests that consumers, delayed messages and alarms survive restoring a backup, `jangada recover`, and copying a data directory. */
 import { cpSync } from "node:fs";
 import { Webhook } from "standardwebhooks";
 import { expect, it } from "vitest";
@@ -28,7 +28,7 @@ async function records(node: TestNode, topic: string): Promise<Pulled["messages"
   return (await ask<Pulled>(node, `GET /topic/messages?topic=${encodeURIComponent(topic)}`)).messages;
 }
 
-/** Prepares one way of replacing a node, before anything is stored. The returned function stops the node and starts its replacement. */
+/** A way to replace a node. Call it before storing any data; it returns a function that stops the node and starts the replacement. */
 type Way = (original: TestNode, dir: string) => Promise<() => Promise<TestNode>>;
 
 const restored: Way = async (original, dir) => async () => {

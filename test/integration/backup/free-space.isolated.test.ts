@@ -1,4 +1,4 @@
-/** Backups on a disk that is nearly full. */
+/** Tests backups on a disk that is nearly full. */
 import { readdirSync, statSync } from "node:fs";
 import { join } from "node:path";
 import { expect, it, vi } from "vitest";
@@ -28,7 +28,7 @@ it("a backup stops before it fills the disk, and keeps the earlier backup files"
   await expectRefused(`${folder} --keep 1 ${remote}`);
   await expectRefused(`${folder}/one.backup ${local}`);
 
-  // The backup fits, but would leave less free space than the node needs to grow by the backup's size.
+  // The backup would fit, but it must be refused, because it would leave the node too little free space to grow.
   disk.freeBytes = 4 * 2 ** 30 + statSync(join(folder, before[0]!)).size + 16;
   await expectRefused(`${folder} --keep 1 ${local}`);
   expect(await said(`backup ${folder} --keep 1 ${remote}`)).toContain("deleted");

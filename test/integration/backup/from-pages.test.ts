@@ -1,4 +1,4 @@
-/** Which web pages may take a backup. */
+/** Tests which web pages may take a backup. */
 import { expect, it } from "vitest";
 import { type Account, Admin } from "../clients/closed-node.js";
 import { edgeOf, secretFile, started } from "../edges/stage.js";

@@ -1,4 +1,4 @@
-/** After a backup, the old cluster goes on issuing packet identifiers and cookies. Tests that these do not affect the restored one. */
+/** Tests that a cluster restored from a backup is not confused by packet identifiers and cookies that were used after that backup. */
 import { expect, it } from "vitest";
 import { ANONYMOUS_IDENTITY } from "../../../src/base/access/model.js";
 import { Driver } from "../../unit/state-machine/driver.js";

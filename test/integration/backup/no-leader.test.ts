@@ -1,4 +1,4 @@
-/** What `jangada backup` and the other commands advise when the node has no leader. */
+/** Tests what `jangada backup` and the other commands advise when the node has no leader. */
 import { join } from "node:path";
 import { expect, it } from "vitest";
 import { testDirectory } from "../../support/cleanup.js";

@@ -1,4 +1,4 @@
-/** `jangada recover` on a learner whose last log entry is not known to be committed. */
+/** Tests `jangada recover` on a Raft learner that does not know whether its last log entry was committed. */
 import { cpSync, existsSync, writeFileSync } from "node:fs";
 import { afterAll, afterEach, beforeAll, expect, it, vi } from "vitest";
 import { SegmentLog } from "../../../cluster/log/segment-log.js";

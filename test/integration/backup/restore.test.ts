@@ -1,4 +1,4 @@
-/** Backups of real nodes, and the nodes that are restored from them. */
+/** Tests taking backups of real nodes, and restoring nodes from those backups. */
 import { readdirSync, readFileSync, statSync, writeFileSync } from "node:fs";
 import { connect, connectAsync } from "mqtt";
 import { expect, it, onTestFinished, vi } from "vitest";

@@ -1,4 +1,4 @@
-/** `jangada backup DIR --keep`, and the time of the last good backup. */
+/** Tests how `jangada backup DIR --keep` deletes old backups, and how a node remembers the time of its last backup. */
 import { copyFileSync, readdirSync, readFileSync, statSync, utimesSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { expect, it } from "vitest";

@@ -1,4 +1,4 @@
-/** Malformed or unsafe JSON bodies are refused as a whole, and have no partial effect. */
+/** Tests that a malformed or unsafe JSON body is refused as a whole, and changes nothing. */
 import { afterAll, beforeAll, expect, it } from "vitest";
 import { expectProblem } from "../../support/answers.js";
 import { type HttpHost, startHttpHost } from "../../support/http-host.js";

@@ -1,4 +1,4 @@
-/** CR and LF in text from a client must not inject an HTTP header, an SSE field or event, or an NDJSON record. */
+/** Tests that line breaks in a client's text cannot inject an HTTP header, an SSE field or event, or an NDJSON record. */
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
 import { jsonOf } from "../../support/answers.js";
 import { parsedResponse, RawConnection } from "../../support/raw-http.js";

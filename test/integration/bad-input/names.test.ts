@@ -1,6 +1,6 @@
 /**
- * Client ids and user names are untrusted input. Subscription restrictions, lists, routes and maps must treat them as
- * plain text, without interpreting wildcards, slashes or escapes.
+ * Tests that client ids and user names are treated as plain text. A wildcard, slash or escape in a name must have no
+ * special meaning in subscription restrictions, lists or routes.
  */
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
 import { jsonOf } from "../../support/answers.js";

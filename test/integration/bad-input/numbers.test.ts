@@ -1,4 +1,4 @@
-/** Every integer query parameter in the OpenAPI document rejects values that are out of range or not integers. */
+/** Tests that every integer query parameter in the OpenAPI document rejects values that are out of range or not integers. */
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
 import { expectProblem } from "../../support/answers.js";
 import { postMessage } from "../../support/http-calls.js";

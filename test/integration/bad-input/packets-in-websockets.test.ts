@@ -1,4 +1,4 @@
-/** A packet that closes an MQTT connection over TCP also closes it over WebSocket, for the same reason, and affects no other client. */
+/** Tests that an invalid MQTT packet closes a WebSocket connection just as it closes a TCP one, and affects no other client. */
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
 import { limits } from "../../../src/base/limits/limits.js";
 import type { RawConnection } from "../../support/raw-http.js";

@@ -1,4 +1,4 @@
-/** A proposal that a member forwards to the leader never enters the Raft log unless nodes can decode it. */
+/** Tests that the leader does not append a peer's proposal to the Raft log if the proposal cannot be decoded. */
 
 import { connect, type Socket } from "node:net";
 import { afterEach, beforeEach, describe, expect, it } from "vitest";
@@ -38,7 +38,7 @@ function envelope(payload: string): Buffer {
   return Buffer.from(encoder.finish(1, Date.now()));
 }
 
-/** Does the peer handshake as a newly added member that this node does not know yet. `isIn` says whether it was accepted. */
+/** Connects to the node's peer port, pretending to be a new member. `isIn` says whether the node accepted the handshake. */
 async function enter(
   clusterId: string,
 ): Promise<{ readonly socket: Socket; readonly clusterId: string; readonly isIn: boolean }> {

@@ -1,4 +1,4 @@
-/** Clients that trickle bytes without completing a request are disconnected at the timeout, while others are still served. */
+/** Tests that a client that sends bytes slowly and never completes its request is disconnected, while others are still served. */
 import { afterEach, describe, expect, it } from "vitest";
 import { limits } from "../../../src/base/limits/limits.js";
 import { type HttpHost, startHttpHost } from "../../support/http-host.js";

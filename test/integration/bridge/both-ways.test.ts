@@ -1,4 +1,4 @@
-/** Which messages cross a bridge, how their topics are mapped, and that they do not loop back. */
+/** Tests which messages cross a bridge, how their topics are mapped, and that they do not loop back. */
 import { afterAll, beforeAll, describe, expect, it, type TestContext } from "vitest";
 import { eventually } from "../../support/eventually.js";
 import { startTestNode, type TestNode } from "../../support/test-node.js";

@@ -1,4 +1,4 @@
-/** Remote brokers for bridge tests: mosquitto if it is installed, aedes, a second node, and a mock scripted packet by packet. */
+/** Starts the brokers that bridges connect to in tests: mosquitto, aedes, a second node, or a mock whose packets the test chooses. */
 import { writeFileSync } from "node:fs";
 import { createServer, type Server, type Socket } from "node:net";
 import { userInfo } from "node:os";

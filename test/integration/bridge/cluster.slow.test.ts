@@ -1,4 +1,4 @@
-/** Bridges in the bundled program, through a loss of quorum and a restore from backup. */
+/** Tests bridges in the built program, including when the cluster loses its majority or is restored from a backup. */
 import { expect, it } from "vitest";
 import { Cluster } from "../../../load/lib/cluster.js";
 import { LoopbackTestbed } from "../../../load/lib/testbed.js";

@@ -1,4 +1,4 @@
-/** A bridge as an operator sees it: `jangada consumer`, the overview and the metrics. */
+/** Tests how a bridge is shown by `jangada consumer`, the cluster overview and the metrics. */
 import { X509Certificate } from "node:crypto";
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";

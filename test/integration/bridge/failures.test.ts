@@ -1,4 +1,4 @@
-/** Each way to connect a bridge works, and each misconfiguration gives an error with the cause and the remedy. */
+/** Tests that each way to connect a bridge works, and that each wrong setting gives an error with the cause and the remedy. */
 import { createHash, randomBytes } from "node:crypto";
 import { createServer as createHttpServer } from "node:http";
 import { createServer } from "node:net";

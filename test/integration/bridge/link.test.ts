@@ -1,4 +1,4 @@
-/** The bridge's MQTT connection, packet by packet, against a scripted mock broker. */
+/** Tests the packets that a bridge exchanges with a mock MQTT broker. */
 
 import { createServer } from "node:net";
 import { afterAll, beforeAll, expect, it } from "vitest";
@@ -93,7 +93,7 @@ it("a message that the remote broker refuses becomes a dead letter, and can be s
   isAllowed = true;
   await api.do("POST /consumers/refusal/redrive");
   await api.shows("refusal", { done: 2, dead: 0, lag: 0 });
-  // The refused message is sent four times: once before any success (not counted as an attempt), twice as attempts, and once requeued.
+  // The refused message is sent four times: a first try that does not count, two counted attempts, and once more after the redrive.
   const [no, yes] = ["site/refusal/no", "site/refusal/yes"];
   expect(other.got("publish").map(({ topic }) => topic)).toEqual([no, yes, no, no, no]);
 });

@@ -1,4 +1,4 @@
-/** The state of both sides of a bridge after an outage, and bridges to brokers with quirks. */
+/** Tests what each side of a bridge receives after an outage, and bridges to brokers that behave in unusual ways. */
 import { afterAll, beforeAll, expect, it } from "vitest";
 import type { TcpProxy } from "../../../load/lib/tcp-proxy.js";
 import { proxyTo } from "../../support/endpoints.js";
@@ -288,7 +288,7 @@ it.for([
     await plug.hears(`${name}/set ON`);
     await until(() => near.heard.length === 52);
     expect(near.packets.at(-1)?.properties?.userProperties).toMatchObject({ "jangada-backlog": "true" });
-    // The bridge may mark a message right after a backlog as part of that backlog, so publish until one arrives unmarked.
+    // A message that closely follows the backlog may still be marked `jangada-backlog`, so publish until one arrives without that mark.
     await eventually(async () => {
       await plug.say(`${name}/state/now ON`);
       expect(near.packets.at(-1)?.properties?.userProperties).toBeUndefined();

@@ -1,4 +1,4 @@
-/** A bridge's settings: how they are stored, shown and validated. */
+/** Tests how a bridge's settings are stored, shown and validated. */
 import { createServer } from "node:net";
 import { rootCertificates } from "node:tls";
 import { afterAll, beforeAll, expect, it, onTestFinished } from "vitest";

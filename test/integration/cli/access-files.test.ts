@@ -1,4 +1,4 @@
-/** Parsing access documents and mosquitto's files: encodings, common mistakes, and sizes that could fill the heap. */
+/** Tests parsing access documents and mosquitto's files, with various encodings, common mistakes and very large inputs. */
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { expect, it } from "vitest";

@@ -1,4 +1,4 @@
-/** `user`, `grant`, `revoke`, `issuer` and `access` against a real node. */
+/** Tests the commands `user`, `grant`, `revoke`, `issuer` and `access` against a real node. */
 import { generateKeyPairSync } from "node:crypto";
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";

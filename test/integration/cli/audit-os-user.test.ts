@@ -1,4 +1,4 @@
-/** The audit log names the operating system account behind the local admin secret. */
+/** Tests that the audit log names the operating system user who ran a command with the node's local admin secret. */
 import { userInfo } from "node:os";
 import { expect, it } from "vitest";
 import { OS_USER_HEADER } from "../../../src/services/security/local-secret.js";

@@ -1,4 +1,4 @@
-/** `jangada bench` against a real node. */
+/** Tests `jangada bench` against a real node. */
 import { expect, it, onTestFinished } from "vitest";
 import { startTestNode } from "../../support/test-node.js";
 import { node, outcomeOf, problem, run, standIn, start } from "./support.js";

@@ -1,4 +1,4 @@
-/** `jangada certs init --rsa`, with a device whose TLS knows only ECDHE-RSA. */
+/** Tests that `jangada certs init --rsa` creates certificates for a device that supports only RSA cipher suites. */
 import { spawnSync } from "node:child_process";
 import { X509Certificate } from "node:crypto";
 import { readFileSync, rmSync } from "node:fs";

@@ -1,4 +1,4 @@
-/** `jangada certs`, verified with Node's OpenSSL and, if it is installed, the `openssl` program. */
+/** Tests `jangada certs`. Node's OpenSSL verifies the certificates, and so does the `openssl` program if it is installed. */
 import { spawnSync } from "node:child_process";
 import { X509Certificate } from "node:crypto";
 import { copyFileSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync } from "node:fs";

@@ -1,4 +1,4 @@
-/** `jangada chat` against a real node: history, live messages, presence, quitting and usage errors. */
+/** Tests `jangada chat` against a real node: history, live messages, presence, quitting and usage errors. */
 import { describe, expect, it, onTestFinished } from "vitest";
 import { freePort } from "../../../load/lib/support.js";
 import { TcpProxy } from "../../../load/lib/tcp-proxy.js";

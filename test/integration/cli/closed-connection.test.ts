@@ -1,4 +1,4 @@
-/** A full or stopping node closes connections as soon as it accepts them. That must not make a client program exit silently. */
+/** Tests that a client does not exit silently when its connection is closed at once, as a full or stopping node does. */
 import { once } from "node:events";
 import { createServer, type Server, type Socket } from "node:net";
 import { afterEach, describe, expect, test } from "vitest";

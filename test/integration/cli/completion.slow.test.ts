@@ -1,4 +1,4 @@
-/** Completion: the candidates for a line, and Tab in real shells on a pseudo-terminal. */
+/** Tests shell completion: the candidates for a command line, and pressing Tab in real shells. */
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { afterAll, beforeAll, expect, it } from "vitest";

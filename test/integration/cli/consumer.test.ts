@@ -1,4 +1,4 @@
-/** `jangada consumer`, `delayed` and a delayed `pub`, against a real node. */
+/** Tests `jangada consumer`, `jangada delayed` and delayed publishes with `jangada pub`, against a real node. */
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { afterAll, beforeAll, expect, it } from "vitest";

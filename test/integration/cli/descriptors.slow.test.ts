@@ -1,4 +1,4 @@
-/** With a low limit on open files, client connections must not use up the descriptors that the Raft log needs. */
+/** Tests that client connections cannot use up the file descriptors that the Raft log needs, even when the limit is low. */
 import { spawn } from "node:child_process";
 import { mkdtemp, rm } from "node:fs/promises";
 import { connect, type Socket } from "node:net";

@@ -1,4 +1,4 @@
-/** `1M` always means one minute. Wherever the user could have meant a month, there is a warning. */
+/** Tests that the duration `1M` always means one minute, and that a user who might have meant a month gets a warning. */
 import { connectAsync } from "mqtt";
 import { afterAll, beforeAll, expect, it, onTestFinished, vi } from "vitest";
 import { Jangada } from "../../../clients/js/src/index.js";

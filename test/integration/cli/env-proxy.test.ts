@@ -1,4 +1,4 @@
-/** Requests to this machine bypass the proxy of NODE_USE_ENV_PROXY. Only newer versions of Node have that variable. */
+/** Tests that requests to this machine bypass the HTTP proxy when NODE_USE_ENV_PROXY is set. Older versions of Node ignore it. */
 import { spawn } from "node:child_process";
 import { globalAgent } from "node:http";
 import { expect, it, onTestFinished } from "vitest";

@@ -1,6 +1,6 @@
 /**
- * Runs every command and subcommand of the built program against real nodes. `.ci/full oldest-node` uses this to find
- * code, ours or a library's, that the oldest supported Node cannot run.
+ * Runs every command and subcommand of the built program against real nodes. `.ci/full oldest-node` runs this test on
+ * the oldest supported version of Node, to check that our code and our libraries work there.
  */
 import { spawn } from "node:child_process";
 import { writeFileSync } from "node:fs";

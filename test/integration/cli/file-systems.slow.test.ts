@@ -1,4 +1,4 @@
-/** The built program on file systems that lack a feature. A preloaded module fails the calls as such a file system does. */
+/** Tests the built program on file systems that lack a feature. A preloaded module simulates them by making the calls fail. */
 
 import { existsSync, mkdtempSync, readdirSync, rmSync, statfsSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";

@@ -1,4 +1,4 @@
-/** Adding the first user turns authentication on. Checked with the real mosquitto_pub. */
+/** Tests with the real mosquitto_pub that adding the first user turns authentication on. */
 import { spawnSync } from "node:child_process";
 import { once } from "node:events";
 import { expect, it, onTestFinished } from "vitest";

@@ -1,4 +1,4 @@
-/** A command that changes state never silently ignores a flag or an argument. */
+/** Tests that a command that changes state never silently ignores a flag or an argument. */
 import { mkdtemp, readdir, rm, writeFile } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";

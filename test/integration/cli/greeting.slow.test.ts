@@ -1,4 +1,4 @@
-/** `jangada` without a command starts a node: text on a terminal, JSON elsewhere. */
+/** Tests what a starting node prints: plain text on a terminal, and JSON otherwise. */
 import { execSync } from "node:child_process";
 import { mkdirSync, symlinkSync } from "node:fs";
 import { dirname, join } from "node:path";

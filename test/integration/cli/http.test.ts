@@ -1,4 +1,4 @@
-/** The CLI's HTTP requests: timeouts, failures that mean the request was never sent, and errors reworded for the command line. */
+/** Tests the CLI's HTTP requests: when they time out, which failures show that nothing was sent, and how errors are worded. */
 import { once } from "node:events";
 import { type AddressInfo, createServer } from "node:net";
 import { afterEach, describe, expect, it, onTestFinished, test, vi } from "vitest";

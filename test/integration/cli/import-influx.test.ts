@@ -1,4 +1,4 @@
-/** `jangada import influx` with a real node. test/external/deploy/influxdb.test.ts adds a real InfluxDB. */
+/** Tests `jangada import influx` against a real node. The tests with a real InfluxDB are in test/external/deploy/influxdb.test.ts. */
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { afterAll, beforeAll, expect, it } from "vitest";

@@ -1,4 +1,4 @@
-/** Splitting input lines into batches: by line count, by size, when the input pauses, and at its end. */
+/** Tests how input lines are split into batches. A batch ends at a line count, at a size, or when the input pauses or ends. */
 import { PassThrough } from "node:stream";
 import { describe, expect, it, test } from "vitest";
 import { ClientFailure } from "../../../src/cli/base/failure.js";

@@ -1,4 +1,4 @@
-/** Old readings that are published as messages: the warnings of `pub --records`, and the current value. */
+/** Tests publishing old readings with `jangada pub --records`: the warnings, and which reading is shown as a topic's current value. */
 import { afterAll, beforeAll, expect, it } from "vitest";
 import { latestMessages, takenAt } from "../../../clients/dashboard/src/topic/current.js";
 import { startTestNode, type TestNode } from "../../support/test-node.js";

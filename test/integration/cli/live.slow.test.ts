@@ -1,4 +1,4 @@
-/** CLI options for replay, named events, end markers, presence and tickets, against a real node and a mock of an older one. */
+/** Tests the CLI's options for replay, event names, ending a stream, presence and tickets, on a real node and a mock of an older release. */
 import { afterAll, beforeAll, expect, it, onTestFinished } from "vitest";
 import { linesAs } from "../../../src/cli/sub/sub-lines.js";
 import { startTestNode, type TestNode } from "../../support/test-node.js";

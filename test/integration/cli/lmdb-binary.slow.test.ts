@@ -1,4 +1,4 @@
-/** An installed program whose LMDB binary is missing, damaged, or made for a newer system. */
+/** Tests how the installed program reports an LMDB binary that is missing, damaged, or built for a newer system. */
 import { spawnSync } from "node:child_process";
 import { cpSync, readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { dirname, join } from "node:path";

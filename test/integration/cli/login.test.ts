@@ -1,4 +1,4 @@
-/** How the client commands authenticate, and where they send their credentials. */
+/** Tests how the client commands authenticate, and where they send their credentials. */
 import { mkdirSync, utimesSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from "vitest";

@@ -1,4 +1,4 @@
-/** A slow reader gets all of the program's output, and a reader that has exited or never reads does not block the program. */
+/** Tests the program's output to a pipe. A slow reader must get all of it, and a reader that exits or stalls must not hang the program. */
 import { type ChildProcess, spawn } from "node:child_process";
 import { once } from "node:events";
 import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
@@ -10,7 +10,7 @@ import { text } from "node:stream/consumers";
 import { describe, expect, it, onTestFinished } from "vitest";
 import { json, node, PROGRAM, problem, run, saying, start } from "./support.js";
 
-/** Output that overflows a pipe's 64 KiB buffer by less than 16 KiB, so the rest waits in Node's stream without backpressure. */
+/** These lines slightly overfill a pipe's 64 KiB buffer. The rest waits inside Node, but is too small to trigger backpressure. */
 const LINES = Array.from({ length: 1_000 }, (_, i) => `${i} `.padEnd(70, "."));
 
 function publish(response: ServerResponse, payloads: readonly string[]): void {

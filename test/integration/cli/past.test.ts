@@ -1,4 +1,4 @@
-/** `history`, `series` and `retention`, and the client calls that they use, against a real node and a mock of an older one. */
+/** Tests the commands `history`, `series` and `retention` against a real node, and against a mock of an older release. */
 import { afterAll, beforeAll, expect, it } from "vitest";
 import { Jangada } from "../../../clients/js/src/index.js";
 import { startTestNode, type TestNode } from "../../support/test-node.js";

@@ -1,4 +1,4 @@
-/** The progress line of a long-running command. */
+/** Tests the progress line of a long-running command. */
 import { expect, it } from "vitest";
 import { progressText } from "../../../src/cli/base/progress.js";
 

@@ -1,4 +1,4 @@
-/** `jangada pub` with conditions, patches and schedules, against a real node. */
+/** Tests `jangada pub` with conditions, patches and schedules, against a real node. */
 import { afterAll, beforeAll, expect, it } from "vitest";
 import { startTestNode, type TestNode } from "../../support/test-node.js";
 import { balancer, losingFirstAnswers } from "../clients/balancer.js";

@@ -1,4 +1,4 @@
-/** `jangada pub` against a mock node: its requests, its output and its retries. */
+/** Tests the requests, the output and the retries of `jangada pub` against a mock node. */
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { describe, expect, it } from "vitest";

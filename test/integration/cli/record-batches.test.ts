@@ -1,4 +1,4 @@
-/** Batches of records: POST /topics/:topic/records, and how `jangada pub --records` uses it. */
+/** Tests publishing batches of records with POST /topics/:topic/records, and with `jangada pub --records`, which uses that route. */
 import { afterAll, beforeAll, expect, it, vi } from "vitest";
 import { RecordRequests } from "../../../src/cli/pub/pub-records.js";
 import { TopicPublisher } from "../../../src/cli/pub/publisher.js";

@@ -1,4 +1,4 @@
-/** `jangada topics export` and `jangada pub --records`: a topic's messages survive the round trip. */
+/** Tests that a topic's messages survive being exported by `jangada topics export` and published again by `jangada pub --records`. */
 import { describe, expect, it, onTestFinished } from "vitest";
 import { startTestNode } from "../../support/test-node.js";
 import { json, node, run } from "./support.js";

@@ -1,4 +1,4 @@
-/** Retries: the backoff has full jitter, Retry-After is respected, and only retryable failures are repeated. */
+/** Tests the CLI's retries: the delays are random, Retry-After is respected, and only retryable failures are repeated. */
 import { afterEach, beforeEach, describe, expect, it, test, vi } from "vitest";
 import { ClientFailure } from "../../../src/cli/base/failure.js";
 import { PublishRetries } from "../../../src/cli/pub/publisher.js";

@@ -1,4 +1,4 @@
-/** Text with Windows or classic Mac encodings and line endings gives the same messages. Binary lines are not changed. */
+/** Tests that text files with Windows or classic Mac encodings and line endings give the same messages, and that binary lines are kept. */
 import { Readable } from "node:stream";
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
 import { readAll } from "../../../src/cli/base/input.js";

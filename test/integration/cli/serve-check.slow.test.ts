@@ -1,4 +1,4 @@
-/** `jangada serve --check`, compared with what a real start then does. */
+/** Tests that `jangada serve --check` predicts what really happens when the node starts. */
 import { createHash } from "node:crypto";
 import fs from "node:fs";
 import { createServer } from "node:http";

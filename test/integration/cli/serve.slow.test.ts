@@ -1,4 +1,4 @@
-/** `jangada serve` as a process: the ready line, shutdown, and the one-line error for each failure to start. */
+/** Tests `jangada serve` as a process: its log line when it is ready, its shutdown, and its error for each failure to start. */
 import type { ChildProcessWithoutNullStreams } from "node:child_process";
 import { chmod, mkdtemp, readdir, readFile, rm, writeFile } from "node:fs/promises";
 import { type AddressInfo, createServer } from "node:net";

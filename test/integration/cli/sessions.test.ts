@@ -1,4 +1,4 @@
-/** `jangada sessions` against a mock node, and once against a real one. */
+/** Tests `jangada sessions` against a mock node, and once against a real one. */
 import mqtt from "mqtt";
 import { describe, expect, it, test } from "vitest";
 import { startTestNode } from "../../support/test-node.js";

@@ -1,4 +1,4 @@
-/** Signals that do not stop the node, and closing its terminal. */
+/** Tests how a node reacts to SIGHUP, SIGUSR1 and SIGUSR2, and to its terminal being closed. */
 import { type ChildProcessWithoutNullStreams, spawn } from "node:child_process";
 import { once } from "node:events";
 import { existsSync, readFileSync, writeFileSync } from "node:fs";

@@ -1,4 +1,4 @@
-/** After a permission change, background work such as a schedule either continues or is reported as stopped. */
+/** Tests that after a permission change, background work such as a schedule either continues or is reported as stopped. */
 import { expect, it, onTestFinished } from "vitest";
 import { receiver } from "../../support/endpoints.js";
 import { eventually } from "../../support/eventually.js";

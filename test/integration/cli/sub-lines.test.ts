@@ -1,4 +1,4 @@
-/** How `jangada sub` prints untrusted payloads. */
+/** Tests how `jangada sub` prints untrusted payloads. */
 import { expect, it } from "vitest";
 import { linesAs } from "../../../src/cli/sub/sub-lines.js";
 

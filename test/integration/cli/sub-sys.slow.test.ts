@@ -1,4 +1,4 @@
-/** `jangada sub '$SYS/#'` against a real node. */
+/** Tests `jangada sub '$SYS/#'` against a real node. */
 import { expect, it, onTestFinished } from "vitest";
 import { freePort } from "../../../load/lib/support.js";
 import type { ServeConfig } from "../../../src/config/config.js";

@@ -1,4 +1,4 @@
-/** `jangada sub` against a mock node: its output, reconnection and exit. */
+/** Tests the output, the reconnection and the exit of `jangada sub` against a mock node. */
 import type { ServerResponse } from "node:http";
 import { describe, expect, it } from "vitest";
 import { node, outcomeOf, problem, run, saying, standIn, start } from "./support.js";

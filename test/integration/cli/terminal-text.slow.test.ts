@@ -1,4 +1,4 @@
-/** Clients' text reaches a real terminal only escaped, through the commands and through a node's log. */
+/** Tests that control characters from clients are escaped before a command or a node's log prints them to a terminal. */
 import { connectAsync } from "mqtt";
 import { expect, it, onTestFinished } from "vitest";
 import { candidatesFor } from "../../../src/cli/completion/completion.js";

@@ -1,4 +1,4 @@
-/** The client commands and `doctor` with a private CA. */
+/** Tests the client commands and `doctor` with a private CA. */
 import { once } from "node:events";
 import { chmodSync, readFileSync, writeFileSync } from "node:fs";
 import { createServer, type ServerOptions } from "node:https";

@@ -1,4 +1,4 @@
-/** The commands explain how they read an ambiguous value or input, and find the node that runs in the current folder. */
+/** Tests that commands find the node that runs in the current folder, and that they warn about ambiguous input. */
 import { mkdirSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { expect, it, onTestFinished } from "vitest";

@@ -1,4 +1,4 @@
-/** Usage errors: exit code 2, nothing on standard output, one line on standard error. */
+/** Tests the help, and that a usage error exits with code 2 and prints only one line, to standard error. */
 import { describe, expect, it, test } from "vitest";
 import { commandNamed } from "../../../src/cli/program.js";
 import { run } from "./in-process.js";
@@ -143,7 +143,7 @@ describe("help", () => {
     },
   );
 
-  it("on pub explains that the command waits for a restarting node only if that node has responded before", async () => {
+  it("`jangada help pub` says when the command waits for a node to restart", async () => {
     expect((await run(["help", "pub"])).stdout.toString()).toContain(
       "With --ndjson or --records, it waits for a node that restarts, if that node has responded before.",
     );

@@ -1,4 +1,4 @@
-/** A node that is waiting to start reports which members it waits for, their addresses, and since when. */
+/** Tests that a node that is waiting for other members before it can start reports their ids, their addresses and the time waited. */
 import { get, type IncomingMessage } from "node:http";
 import { text } from "node:stream/consumers";
 import { expect, it, onTestFinished } from "vitest";

@@ -1,4 +1,4 @@
-/** `jangada sub --consumer`, with and without `--exec`, as a process against a real node. */
+/** Tests `jangada sub --consumer`, with and without `--exec`, as a process against a real node. */
 import { execFileSync } from "node:child_process";
 import { once } from "node:events";
 import { existsSync, readFileSync, writeFileSync } from "node:fs";

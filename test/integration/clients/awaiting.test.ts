@@ -1,4 +1,4 @@
-/** Awaiting and closing subscriptions, presences and responders. */
+/** Tests how a program awaits and closes the client's subscriptions, presences and request responders. */
 import { getEventListeners } from "node:events";
 import { Readable } from "node:stream";
 import { afterAll, beforeAll, expect, it, vi } from "vitest";

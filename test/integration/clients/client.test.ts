@@ -1,4 +1,4 @@
-/** The JavaScript client against a real node: payloads, batches, subscriptions and topics. */
+/** Tests the JavaScript client against a real node: payloads, batches, subscriptions and topics. */
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
 import {
   type ConnectionState,

@@ -1,4 +1,4 @@
-/** `consume` and delayed publishes, against a real node and mock nodes. */
+/** Tests the client's `consume` method and delayed publishes, against a real node and mock nodes. */
 import { afterAll, afterEach, beforeAll, describe, expect, it, onTestFinished, vi } from "vitest";
 import { type ConnectionState, Jangada, type Job } from "../../../clients/js/src/index.js";
 import { TcpProxy } from "../../../load/lib/tcp-proxy.js";
@@ -160,7 +160,7 @@ describe("a job marked `alone`", () => {
     const late = loop();
     await expect.poll(() => pulls.length).toBe(3);
     await serve(1, "suspect");
-    // Wait one round trip, so that the job marked `alone` arrives first.
+    // Wait one round trip, so that the "suspect" job reaches the client before the "late" one.
     await fetch(`${node.url}/consumers`);
     await serve(2, "late");
     await expect.poll(() => events.length).toBeGreaterThan(1);

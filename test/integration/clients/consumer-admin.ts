@@ -14,7 +14,7 @@ export async function askConsumer(url: string, name: string, method = "GET", bod
   return JSON.parse(text || "{}");
 }
 
-/** Adds a consumer of `NAME/#` that retries without backoff. Waits until a new node accepts consumers. */
+/** Adds a consumer of `NAME/#` whose jobs are retried without delay. The request is repeated, because a new node may refuse it at first. */
 export async function addConsumer(url: string, name: string, settings: object = {}): Promise<void> {
   const body = { filters: [`${name}/#`], backoffSeconds: [0], ...settings };
   await eventually(() => askConsumer(url, name, "PUT", body));

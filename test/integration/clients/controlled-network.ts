@@ -1,4 +1,4 @@
-/** A client whose POST requests a test can delay, drop or respond to. */
+/** Provides a client whose POST requests a test can delay, drop or respond to. */
 import { setTimeout as sleep } from "node:timers/promises";
 import { onTestFinished } from "vitest";
 import { type ClientOptions, Jangada } from "../../../clients/js/src/index.js";

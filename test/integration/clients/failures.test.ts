@@ -1,4 +1,4 @@
-/** How the client handles nodes that die, hang or refuse, and servers that are not nodes. */
+/** Tests how the client handles nodes that die, hang or refuse, and servers that are not nodes. */
 import { afterEach, beforeEach, describe, expect, it, vi } from "vitest";
 import { type ConnectionState, Jangada } from "../../../clients/js/src/index.js";
 import { freePort } from "../../../load/lib/support.js";

@@ -1,4 +1,4 @@
-/** The delays of `followStream` on a fake clock. The file needs its own process because it counts timers. */
+/** Tests the delays of `followStream` with a fake clock. The file needs its own process because it counts timers. */
 import { afterEach, beforeEach, describe, expect, it, vi } from "vitest";
 import { follow } from "./recorded-stream.js";
 

@@ -1,4 +1,4 @@
-/** `followStream` against a scripted server and a real node. */
+/** Tests `followStream` against a scripted server and a real node. */
 import { getEventListeners } from "node:events";
 import { afterEach, beforeEach, describe, expect, it, vi } from "vitest";
 import { eventParser } from "../../../clients/js/src/event-parser.js";

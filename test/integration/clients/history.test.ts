@@ -1,4 +1,4 @@
-/** History as an app passes it to its pages: as JSON, from the page's cursor, and within a lower bound. */
+/** Tests the parts of the client's history API that an app needs to pass messages on to its pages: JSON, cursors and `notBefore`. */
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
 import * as z from "zod";
 import { type HistoryOptions, Jangada } from "../../../clients/js/src/index.js";

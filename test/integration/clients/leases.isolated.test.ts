@@ -1,6 +1,6 @@
 /**
- * The leases of a worker's loop on a fake clock. The file needs its own process because it counts timers: in
- * a shared one, timers started by the leftovers of earlier files would be faked and counted too.
+ * Tests how a job worker extends the leases on its jobs, with a fake clock. The file needs its own process because it
+ * counts timers, and timers from other test files would be counted too.
  */
 import { afterEach, describe, expect, it, vi } from "vitest";
 import { JangadaError } from "../../../clients/js/src/errors.js";

@@ -1,4 +1,4 @@
-/** The client's tickets, presence, named events, end markers and replay, against a real node and with lost connections. */
+/** Tests the client's stream features, such as replay, tickets and presence, against a real node and with lost connections. */
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from "vitest";
 import { Jangada, type Presence, type TopicMessage } from "../../../clients/js/src/index.js";
 import { streamParser } from "../../../clients/js/src/read-stream.js";

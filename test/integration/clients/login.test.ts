@@ -1,4 +1,4 @@
-/** The client against a node with users. Cookies need a browser, so they are in test/external/browser/cookies.test.ts. */
+/** Tests how the client logs in. Cookies need a browser, so test/external/browser/cookies.test.ts tests them. */
 import { afterAll, beforeAll, expect, it, vi } from "vitest";
 import { type ClientOptions, Jangada } from "../../../clients/js/src/index.js";
 import { startTestNode, type TestNode } from "../../support/test-node.js";

@@ -1,4 +1,4 @@
-/** Administration through the client: consumers, failed jobs, delayed messages, users, grants, limits and issuers. */
+/** Tests administration through the client: consumers, failed jobs, delayed messages, users, grants, limits and issuers. */
 import { afterAll, beforeAll, describe, expect, it, onTestFinished, vi } from "vitest";
 import { Jangada } from "../../../clients/js/src/index.js";
 import { startTestNode, type TestNode } from "../../support/test-node.js";

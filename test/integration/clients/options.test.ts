@@ -1,4 +1,4 @@
-/** How the client's mutating calls validate the options that untyped JavaScript can pass. */
+/** Tests how the client's mutating calls validate the options that untyped JavaScript can pass. */
 import { afterAll, afterEach, beforeAll, expect, it, onTestFinished, vi } from "vitest";
 import { Jangada } from "../../../clients/js/src/index.js";
 import { startTestNode, type TestNode } from "../../support/test-node.js";

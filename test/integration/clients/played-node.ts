@@ -1,4 +1,4 @@
-/** A mock node that handles each request with the next handler of a list, and repeats the last handler after that. */
+/** Provides a mock node that is given a list of handlers. Each request uses the next handler, and the last one is repeated. */
 import { createServer, type IncomingMessage, type Server, type ServerResponse } from "node:http";
 import { onTestFinished } from "vitest";
 

@@ -1,4 +1,4 @@
-/** Simulates one site's browser tabs: their Web Locks, their broadcast channels, and a stream of numbers that each can read. */
+/** Simulates the browser tabs of one site, with Web Locks, broadcast channels and an event stream whose messages are numbers. */
 
 import { Condition } from "../../../clients/js/src/condition.js";
 import { JangadaError } from "../../../clients/js/src/errors.js";
@@ -19,7 +19,7 @@ interface Request {
   readonly settle: (error?: Error) => void;
 }
 
-/** A simulated site: one stream and the tabs that read it. Event ids count 1, 2, 3, and messages on other topics use up ids too. */
+/** Simulates a site with one event stream and the tabs that read it. Event ids count up from 1, skipping those of other topics. */
 export class PlayedSite {
   readonly tabs = new Set<PlayedTab>();
   readonly news = new Condition();

@@ -1,6 +1,6 @@
 /**
- * The client behind mock proxies that treat paths as real ones do. nginx decodes them and merges slashes when
- * `proxy_pass` has a path. Apache refuses an escaped slash.
+ * Tests the client behind mock proxies that treat paths as real proxies do. nginx decodes a path and merges its slashes
+ * if `proxy_pass` has a path. Apache refuses an escaped slash.
  */
 import { createServer, type RequestListener, request } from "node:http";
 import type { AddressInfo } from "node:net";

@@ -1,4 +1,4 @@
-/** Closing a client whose publishes cannot be batched, over a slow link. */
+/** Tests closing a client on a slow link while it has publishes that must be sent one by one. */
 import { setTimeout as sleep } from "node:timers/promises";
 import { expect, it } from "vitest";
 import { autoClose } from "../../support/cleanup.js";

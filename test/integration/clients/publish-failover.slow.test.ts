@@ -1,4 +1,4 @@
-/** Call order and exactly-once publishing while the leader of three node processes is killed. */
+/** Tests that the client stores each publish once and in order when the leader of a three-node cluster is killed. */
 import { expect, it, onTestFinished } from "vitest";
 import { Jangada, type PublishOptions } from "../../../clients/js/src/index.js";
 import { Cluster } from "../../../load/lib/cluster.js";
@@ -32,8 +32,9 @@ it("publishes that are not awaited are stored once and in call order when the le
       const urls = cluster.nodes.map(({ http }) => `http://${http.host}:${http.port}`);
       const client = new Jangada(urls, {
         token: "token",
-        // The leader dies during each client's second batch. Its own clients lose the response to a committed batch.
-        // The follower's clients send theirs to a node that still forwards to the dead leader.
+        // The leader is killed during each client's second batch. A client of the leader loses the response to a
+        // committed batch. A client of the follower sends its batch while the follower still forwards to the dead
+        // leader.
         async fetch(url, init) {
           if (init.method !== "POST" || ++posts !== 2) return fetch(url, init);
           url.host = `${first.http.host}:${first.http.port}`;

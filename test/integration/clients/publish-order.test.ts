@@ -1,4 +1,4 @@
-/** Call order and batching in the client, against a real node with a network that each test controls. */
+/** Tests that the client batches publishes and keeps them in order. The node is real, and each test controls the network. */
 import { AsyncLocalStorage } from "node:async_hooks";
 import { setTimeout as sleep } from "node:timers/promises";
 import { afterAll, beforeAll, beforeEach, expect, it, onTestFinished, vi } from "vitest";

@@ -1,4 +1,4 @@
-/** Batches whose messages have their own keys and options, and publishes that cannot be batched. */
+/** Tests how the client batches publishes that have different idempotency keys or options, and which publishes it cannot batch. */
 import { AsyncLocalStorage } from "node:async_hooks";
 import { afterAll, beforeAll, beforeEach, expect, it, onTestFinished, vi } from "vitest";
 import { SERIAL_REQUESTS_MAX } from "../../../clients/js/src/batch-plan.js";

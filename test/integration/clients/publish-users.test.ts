@@ -1,4 +1,4 @@
-/** One client that a back end shares between its users. */
+/** Tests a back end that publishes for many users through one client, each user with their own token. */
 import { AsyncLocalStorage } from "node:async_hooks";
 import { setTimeout as sleep } from "node:timers/promises";
 import { afterAll, beforeAll, beforeEach, describe, expect, it, vi } from "vitest";
@@ -115,7 +115,7 @@ it.each([
   expect([await texts(), new Set(posts.map((post) => post.token)).size]).toEqual([numbers(5), 5]);
 });
 
-it("when the only user's opaque token is refreshed, later messages wait for the earlier ones", async () => {
+it("when a client with one user gets a new token that is not a JWT, its messages are still stored in order", async () => {
   let token = "first";
   const { client, posts } = connectTo(node.url, (deliver, nth) => sleep(nth === 0 ? 200 : 0).then(deliver), {
     token: () => token,

@@ -1,4 +1,4 @@
-/** A single connection to a node's stream: the items that it reports besides messages. */
+/** Tests reading a node's event stream: the positions that keep-alive comments carry, and reconnecting during retained messages. */
 import { expect, it } from "vitest";
 import { Jangada } from "../../../clients/js/src/index.js";
 import { readStream } from "../../../clients/js/src/read-stream.js";

@@ -1,4 +1,4 @@
-/** A caller must not be able to use a responder's write permissions by choosing the response topic. */
+/** Tests that a caller cannot misuse a responder's write permissions by choosing the response topic. */
 import { connectAsync } from "mqtt";
 import { afterAll, beforeAll, expect, it, onTestFinished, vi } from "vitest";
 import { Jangada, type RespondOptions, type TopicMessage } from "../../../clients/js/src/index.js";

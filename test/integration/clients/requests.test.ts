@@ -1,4 +1,4 @@
-/** `request`, `respond` and `reply`, against a real node and mock nodes. */
+/** Tests the client's methods `request`, `respond` and `reply`, against a real node and mock nodes. */
 import { afterAll, beforeAll, expect, it, onTestFinished, vi } from "vitest";
 import { Jangada, type RequestHandler, type RespondOptions } from "../../../clients/js/src/index.js";
 import { startTestNode, type TestNode } from "../../support/test-node.js";

@@ -1,4 +1,4 @@
-/** Payload validation with a Standard Schema, against a real node. */
+/** Tests payload validation with a Standard Schema, against a real node. */
 import { afterAll, beforeAll, describe, expect, it, onTestFinished, vi } from "vitest";
 import * as z from "zod";
 import { Jangada, type JangadaError, type Schema } from "../../../clients/js/src/index.js";

@@ -1,4 +1,4 @@
-/** Subscriptions with `latest` and with many filters, against a real node and a mock of an older one. */
+/** Tests subscriptions with the `latest` option or with many filters, against a real node and a mock of an older release. */
 import { expect, it } from "vitest";
 import { Jangada } from "../../../clients/js/src/index.js";
 import { autoClose } from "../../support/cleanup.js";

@@ -1,4 +1,4 @@
-/** Browser tabs that share a stream: each reader gets every message after its cursor once and in order, whichever tab is connected. */
+/** Tests browser tabs that share one connection to a stream. Every tab must get each message once and in order. */
 import { afterEach, beforeEach, describe, expect, it, vi } from "vitest";
 import { whilePageActive } from "../../../clients/js/src/page-lifecycle.js";
 import type { Cursor } from "../../../clients/js/src/stream-item.js";

@@ -1,4 +1,4 @@
-/** Conditions, patches, updates, schedules and job transactions, against a real node. */
+/** Tests conditions, patches, updates, schedules and job transactions, against a real node. */
 import { afterAll, beforeAll, describe, expect, it, onTestFinished, vi } from "vitest";
 import { Jangada, type Job } from "../../../clients/js/src/index.js";
 import { startTestNode, type TestNode } from "../../support/test-node.js";

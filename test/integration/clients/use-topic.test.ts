@@ -1,4 +1,4 @@
-/** The React example, run in React: it shows stored and new messages, and disconnects when its component unmounts. */
+/** Runs the React example, and tests that it shows stored and new messages, and disconnects when its component unmounts. */
 import { Window } from "happy-dom";
 import { afterAll, beforeAll, expect, it, vi } from "vitest";
 import { Jangada } from "../../../clients/js/src/index.js";

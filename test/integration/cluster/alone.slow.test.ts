@@ -1,4 +1,4 @@
-/** Stops the last running node of three, which cannot commit, while a client waits for an acknowledgement. */
+/** Tests stopping the last running node of three while a client waits for an acknowledgement, which that node cannot give alone. */
 import { connectAsync } from "mqtt";
 import { expect, it } from "vitest";
 import { Cluster } from "../../../load/lib/cluster.js";

@@ -1,4 +1,4 @@
-/** Members with `--auto-replace`, TLS and a cluster secret lose their directories, and restart with the same flags. */
+/** Tests that `--auto-replace` lets a member that has lost its data directory rejoin the cluster, without a change to its flags. */
 import { renameSync, writeFileSync } from "node:fs";
 import { expect, test, vi } from "vitest";
 import { silentLogger } from "../../../src/base/runtime/logger.js";

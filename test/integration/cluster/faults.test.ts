@@ -1,6 +1,6 @@
 /**
- * Injects a few faults, one round each, into three real nodes with clients on all of them, and checks every node from
- * outside. No check depends on timing. `npm run campaign faults` runs all faults, including membership changes.
+ * Tests three real nodes under a few faults, with clients on every node. The checks use only public interfaces, and
+ * none depends on timing. `npm run campaign faults` is the long version, with all faults and membership changes.
  */
 
 import { expect, it } from "vitest";

@@ -1,4 +1,4 @@
-/** A script that has waited until a new node is ready can use every feature at once. */
+/** Tests that a new node supports every feature as soon as it reports that it is ready. */
 import { expect, it, vi } from "vitest";
 import { limits } from "../../../src/base/limits/limits.js";
 import { ClusterVersionUpgrader } from "../../../src/replica/cluster-version-upgrader.js";

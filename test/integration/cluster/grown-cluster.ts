@@ -1,4 +1,4 @@
-/** An in-process cluster that starts with node 1, which the other nodes join. It is closed when the test ends. */
+/** Runs a cluster in the test's process. Node 1 starts alone, and the others join it. The cluster is closed when the test ends. */
 import { join } from "node:path";
 import { freePort } from "../../../load/lib/support.js";
 import { silentLogger } from "../../../src/base/runtime/logger.js";

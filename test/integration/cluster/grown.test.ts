@@ -1,4 +1,4 @@
-/** Tests that a node that joins a formerly single node serves that node's existing messages. */
+/** Tests that a node that joins a single node can serve the messages that were stored before it joined. */
 import { afterEach, expect, it } from "vitest";
 import { freePort } from "../../../load/lib/support.js";
 import { postMessage } from "../../support/http-calls.js";

@@ -1,4 +1,4 @@
-/** A cluster member with TLS and a cluster secret, which can be stopped and restarted with the same flags. */
+/** Runs a cluster member with TLS and a cluster secret. A test can stop it, and restart it with the same flags. */
 import { rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { expect, onTestFinished } from "vitest";

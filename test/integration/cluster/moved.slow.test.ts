@@ -1,4 +1,4 @@
-/** Restarts real nodes at new peer addresses, several at once, so that the addresses in their logs are outdated. */
+/** Tests restarting several nodes at new peer addresses at once, which makes the addresses in their Raft logs outdated. */
 import { afterAll, beforeAll, expect, test } from "vitest";
 import { freePort } from "../../../load/lib/support.js";
 import { eventually } from "../../support/eventually.js";

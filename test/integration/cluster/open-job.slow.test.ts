@@ -1,4 +1,4 @@
-/** Kills a node while workers leave their first job unacknowledged and more than 65,535 other jobs use up the packet identifiers. */
+/** Tests that every job is delivered when one stays unacknowledged, over 65,535 others reuse the packet identifiers, and a node is killed. */
 
 import { connect, type Socket } from "node:net";
 import { generate, type IPublishPacket, type Packet, parser } from "mqtt-packet";

@@ -1,4 +1,4 @@
-/** Members of a real cluster start on copies of their data directories, and on reverted ones. */
+/** Tests members that start with outdated data, because their data directory was replaced by an older copy or a disk snapshot. */
 import { cpSync, existsSync, readdirSync, renameSync, rmSync } from "node:fs";
 import { join } from "node:path";
 import { expect, test, vi } from "vitest";
@@ -21,8 +21,8 @@ async function cluster({ size = 3, autoReplace = false } = {}) {
 }
 
 /**
- * Stops a member and saves its directory. Returns a function that stops it and puts that state back. With
- * "snapshot", node.json keeps its inode and birth time, as in a file system snapshot.
+ * Stops a member and copies its data directory. The returned function stops the member again and restores the copy.
+ * With "snapshot", node.json keeps its inode and birth time, as it would in a file system snapshot.
  */
 async function save(member: Machine, how: "copy" | "snapshot" = "copy") {
   await member.stop();

@@ -1,4 +1,4 @@
-/** Tests the proxy between peers: it forwards everything, holds back what a partition blocks, and delivers that on healing. */
+/** Tests the proxy that simulates network partitions between nodes. It holds data back during a partition, and delivers it afterwards. */
 import { connect, createServer, type Socket } from "node:net";
 import { afterEach, beforeEach, describe, expect, it } from "vitest";
 import { ProxyNetwork } from "../../../load/lib/proxy-network.js";

@@ -1,4 +1,4 @@
-/** The steps of docs/operations/secret-rotation.md under load, with three members, a worker process and an edge. */
+/** Follows the steps of docs/operations/secret-rotation.md under load, with three members, a worker process and an edge. */
 import { readFileSync, rmSync } from "node:fs";
 import { expect, it, onTestFinished } from "vitest";
 import { Jangada } from "../../../clients/js/src/client.js";

@@ -1,7 +1,7 @@
 /**
- * Tests MQTT sessions on three real nodes, one of which stops. Every subscriber gets each acknowledged message in
- * order, exactly once at QoS 2, and the wills of a dead node's clients are published once. `npm run campaign sessions`
- * is the long version.
+ * Tests MQTT sessions on three real nodes, one of which stops. Every subscriber must get each acknowledged message in
+ * order, and exactly once at QoS 2. If a client's node dies, the client's will message must be published once.
+ * `npm run campaign sessions` is the long version.
  */
 
 import { afterEach, beforeEach, expect, it } from "vitest";

@@ -1,4 +1,4 @@
-/** The first node of a grown cluster loses its disk, and starts with its unchanged command. */
+/** Tests restarting a cluster's first node, which the others joined, with the same command after it has lost its disk. */
 import { rmSync } from "node:fs";
 import { expect, it, vi } from "vitest";
 import { freePort } from "../../../load/lib/support.js";

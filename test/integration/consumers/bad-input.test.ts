@@ -1,4 +1,4 @@
-/** Bad names, filters, addresses, receipts and sizes get a 4xx that names the cause, and change nothing. */
+/** Tests that the consumer routes refuse invalid input with a 4xx that names the cause, and change nothing. */
 import { afterAll, beforeAll, expect, it } from "vitest";
 import { startTestNode, type TestNode } from "../../support/test-node.js";
 import { Api, receiptsOf } from "./api.js";

@@ -1,4 +1,4 @@
-/** Workers at different nodes of a cluster of real processes. */
+/** Tests job workers that pull from different nodes of a cluster of real processes. */
 import { afterAll, beforeAll, expect, it } from "vitest";
 import { headersOf, Stage, tokenOf, urlOf } from "../access/matrix-stage.js";
 import { Api, payloadsOf, receiptsOf } from "./api.js";

@@ -1,4 +1,4 @@
-/** Starting on a copied data directory pauses webhooks, and reports that to the operator. */
+/** Tests that a node that starts on a copied data directory pauses its webhooks, and reports that to the operator. */
 import { cpSync } from "node:fs";
 import { expect, it } from "vitest";
 import { examineNode } from "../../../src/cli/doctor/node-examination.js";

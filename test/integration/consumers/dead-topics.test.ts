@@ -1,4 +1,4 @@
-/** `$dead/NAME` can be read like any stored topic, but clients cannot write to it. */
+/** Tests that clients can read a consumer's dead letters from the topic `$dead/NAME`, but cannot write to that topic. */
 import { connectAsync } from "mqtt";
 import { afterAll, beforeAll, expect, it } from "vitest";
 import { autoClose } from "../../support/cleanup.js";

@@ -1,4 +1,4 @@
-/** An operator lists the jobs that have failed, and redrives or discards one. */
+/** Tests listing the jobs that have failed, and retrying (redriving) or discarding one of them. */
 import { afterAll, beforeAll, expect, it } from "vitest";
 import { startTestNode, type TestNode } from "../../support/test-node.js";
 import { Api, payloadsOf, receiptsOf } from "./api.js";

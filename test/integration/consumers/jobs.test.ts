@@ -1,4 +1,4 @@
-/** The lifecycle of jobs on a real node, over HTTP. */
+/** Tests the lifecycle of jobs on a real node, over HTTP. */
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
 import { RawConnection } from "../../support/raw-http.js";
 import { startTestNode, type TestNode } from "../../support/test-node.js";

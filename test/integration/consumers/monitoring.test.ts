@@ -1,4 +1,4 @@
-/** Consumers in the overview, the metrics and `jangada top`. */
+/** Tests how consumers are shown in the cluster overview, the metrics and `jangada top`. */
 
 import { once } from "node:events";
 import { createServer } from "node:http";

@@ -1,4 +1,4 @@
-/** Who may pull from, view and manage a consumer on a real node, and where its secrets must not appear. */
+/** Tests who may pull from, view and manage a consumer, and that a consumer's secrets are not revealed. */
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
 import { createLogger } from "../../../src/base/runtime/logger.js";
 import { readLocalSecret } from "../../../src/services/security/local-secret.js";

@@ -1,4 +1,4 @@
-/** Retention spares a consumer's backlog and dead letters, up to the same cap as for sessions. */
+/** Tests that retention keeps a consumer's unfinished jobs and dead letters, up to the size limit that also applies to sessions. */
 
 import { afterEach, expect, it } from "vitest";
 import { noise } from "../../../load/lib/noise.js";

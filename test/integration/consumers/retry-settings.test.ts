@@ -1,4 +1,4 @@
-/** When a webhook's retry settings count as custom (`ownRetries`), and how `giveUpSeconds` is stored. */
+/** Tests a webhook's retry settings: how `giveUpSeconds` is stored, and that `ownRetries` shows a change from the defaults. */
 import { afterAll, beforeAll, expect, it } from "vitest";
 import {
   assertSettingsSupported,

@@ -1,4 +1,4 @@
-/** The kinds of files in a data directory, and the ways to damage them. */
+/** Lists the kinds of file in a data directory, and damages such files for the corruption tests. */
 import {
   closeSync,
   fstatSync,
@@ -20,7 +20,7 @@ export const FILE_KINDS = {
   "spare segment of the log": /^groups\/\d+\/log\/spare-\d+\.free$/,
   "snapshot's state": /^groups\/\d+\/snapshots\/snapshot-\d+\/state\.bin$/,
   "snapshot's manifest": /^groups\/\d+\/snapshots\/snapshot-\d+\/manifest\.json$/,
-  /** Hard links to the store's files, and copies of the files that it still writes to. */
+  /** A snapshot's message files are hard links to the store's files, or copies of those that the store still writes to. */
   "snapshot's messages": /^groups\/\d+\/snapshots\/snapshot-\d+\/\d+\.(seg|idx|trims)$/,
   "message segment": /^groups\/\d+\/messages\/\d+\.seg$/,
   "index of messages": /^groups\/\d+\/messages\/\d+\.idx$/,

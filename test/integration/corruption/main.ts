@@ -1,6 +1,6 @@
 /**
- * `npm run campaign corruption [-- --rounds 1 --only TEXT --seed N]` damages every kind of file in every way on one of
- * three nodes, `rounds` times each. It exits with 1 on a violation.
+ * Runs the corruption campaign: `npm run campaign corruption [-- --rounds 1 --only TEXT --seed N]`. On one of three
+ * nodes, it damages every kind of file in every way, `rounds` times each. It exits with 1 if a check fails.
  */
 
 import { inDirectory } from "../../../load/campaigns/harness/campaign.js";
@@ -58,7 +58,7 @@ async function runKind(
     count[outcome] += 1;
     return told;
   };
-  // The testbed of the crash campaign is reused here because its nodes write small files. No crash point is set.
+  // Reuse the setup of the crash tests, because its nodes write small files. The nodes are not told to crash here.
   const report = await inDirectory("corruption", (directory) =>
     runCourse({ ...conditions, testbed: new ArmedTestbed(directory) }, damageAndRestart),
   );

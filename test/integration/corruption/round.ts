@@ -1,7 +1,7 @@
 /**
- * One round: a node of three is killed under load, one of its files is damaged, and it is restarted. It must either
- * keep running and serve only correct data, or stop with an error code that names the damaged part. In that case it is
- * replaced, as docs/reference/errors.md describes. The other nodes must be unaffected.
+ * Runs one round of the corruption campaign. It kills one of three nodes under load, damages one of that node's files,
+ * and restarts it. The node must either serve only correct data, or stop with an error code that names the damaged
+ * part. A node that stops is replaced, as docs/reference/errors.md describes. The other nodes must be unaffected.
  */
 
 import { readFileSync } from "node:fs";

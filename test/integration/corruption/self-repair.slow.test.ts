@@ -1,4 +1,4 @@
-/** Real nodes with damaged files, and the commands of docs/storage/damage.md. */
+/** Tests how real nodes repair damaged files, and runs the commands of docs/storage/damage.md. */
 
 import { mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { open } from "node:fs/promises";

@@ -1,6 +1,6 @@
 /**
- * Makes retention trim a topic, so that the nodes write trim lists, which otherwise would not exist. The topic is
- * separate from those that the trial publishes to and checks.
+ * Makes the nodes write `.trims` files, so that the campaign can damage them. These files record which messages
+ * retention has removed, so this module overfills a topic. The campaign's checks do not read that topic.
  */
 
 import { readdirSync } from "node:fs";
@@ -17,7 +17,7 @@ const BODY = "x".repeat(500);
 /** Retention is applied every ten seconds. */
 const TRIMMED_TIMEOUT_MS = 30_000;
 
-/** Publishes more than the topic retains, and waits until every node has a trim list or the timeout passes. */
+/** Publishes more than the topic retains, and waits until every node has a `.trims` file or the timeout passes. */
 export async function trimOnAll({ cluster }: Course): Promise<void> {
   const leader = await cluster.leader();
   const connection = new HttpConnection(leader.http);

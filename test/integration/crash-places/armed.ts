@@ -1,8 +1,8 @@
-/** Helpers that start the self-killing node (node.ts) and parse the crash points that it prints. */
+/** Helps to start node.ts, a test program that kills itself at a chosen place in the code (a crash point), and to parse its output. */
 import { withVariables } from "../../../load/campaigns/faults/tool-testbed.js";
 import { builtFile } from "../../../load/lib/paths.js";
 
-/** Where a node must crash: when it reaches the crash point `point` for the `ordinal`-th time since it started. */
+/** Says when a node must kill itself: on reaching the place in the code named `point` for the `ordinal`-th time. */
 export interface Aim {
   readonly point: string;
   readonly ordinal: number;
@@ -10,7 +10,7 @@ export interface Aim {
 
 export const program = (): string => builtFile("test", "integration", "crash-places", "node.js");
 
-/** Returns a launcher that sets the crash point, or none if `aim` is null. */
+/** Returns the command prefix that tells a node where to crash. The prefix is empty if `aim` is null. */
 export function launcherOf(aim: Aim | null): readonly string[] {
   return aim === null ? [] : withVariables({ CRASH_AT: `${aim.ordinal} ${aim.point}` });
 }
@@ -18,7 +18,7 @@ export function launcherOf(aim: Aim | null): readonly string[] {
 const PASSED = "passed: ";
 const CRASHED = "crashed: ";
 
-/** Parses the line that a node without a crash target prints when it first reaches a point. Returns null for other lines. */
+/** Returns the name from a `passed: NAME` line, which a node prints on first reaching that crash point. Other lines give null. */
 export function passedIn(line: string): string | null {
   return line.startsWith(PASSED) ? line.slice(PASSED.length) : null;
 }

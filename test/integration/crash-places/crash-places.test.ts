@@ -1,4 +1,4 @@
-/** A sample of the crash points of `npm run campaign crash-places`. The runs follow each other on one data directory. */
+/** Tests that a node recovers from being killed at a few chosen places in its code. `npm run campaign crash-places` tries them all. */
 
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";

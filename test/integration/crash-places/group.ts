@@ -1,6 +1,7 @@
 /**
- * Crashes one of three nodes. It stays down until it needs a snapshot, restarts with a crash target, dies there under
- * load, and restarts again. After each round, all nodes and subscribers are checked through the public interfaces.
+ * Tests crashes in a cluster of three. In each round, one node is stopped until it needs a snapshot to catch up. It is
+ * then restarted, kills itself at a chosen place in the code (a crash point), and is restarted again. Finally, all
+ * nodes and subscribers are checked through the public interfaces.
  */
 
 import { existsSync, readFileSync } from "node:fs";
@@ -17,11 +18,11 @@ import { type Aim, isCrash, launcherOf, passedIn, program } from "./armed.js";
 
 const HIT_TIMEOUT_MS = 6_000;
 const POLL_MS = 10;
-/** Publishes to acknowledge while a node is down. This many make the others compact their logs, so that it needs a snapshot. */
+/** The number of messages to publish while a node is down. It makes the others compact their logs, so the node needs a snapshot. */
 const ABSENT_ACKNOWLEDGED = 4_000;
 const AFTERMATH_ACKNOWLEDGED = 50;
 
-/** A loopback testbed in which a node's crash target can be set before each start. */
+/** Runs nodes on this machine, and lets a test choose before each start where the node will crash. */
 export class ArmedTestbed extends LoopbackTestbed {
   readonly #aims = new Map<number, Aim>();
 
@@ -52,7 +53,7 @@ function crashesOf(node: ClusterNode): number {
   return linesOf(node).filter(isCrash).length;
 }
 
-/** Keeps the node down until it needs a snapshot, then starts it with the crash target. Returns whether it crashed. */
+/** Keeps the node down until it needs a snapshot, then starts it with instructions to crash. Returns whether it crashed. */
 async function comeBackArmed(
   course: Course,
   victim: ClusterNode,
@@ -72,7 +73,7 @@ async function comeBackArmed(
   return crashesOf(victim) > crashes;
 }
 
-/** The settings of a run on three nodes. They omit `rounds`, because there is one round for each crash target. */
+/** The settings of a run on three nodes. They omit `rounds`, because there is one round for each planned crash. */
 export type GroupConditions = Omit<Conditions, "testbed" | "rounds">;
 
 export interface GroupReport extends ScenarioReport {
@@ -81,7 +82,7 @@ export interface GroupReport extends ScenarioReport {
   readonly begun: number;
 }
 
-/** Runs one round for each crash target. */
+/** Runs one round for each planned crash. */
 export async function runGroup(
   conditions: GroupConditions,
   testbed: ArmedTestbed,

@@ -1,7 +1,8 @@
 /**
- * `npm run campaign crash-places -- [--ordinals 1,2,10] [--only TEXT] [--seed N] [--skip-single] [--skip-group]` kills
- * a node at every crash point that it reaches, both alone and as one of three. It exits with 1 on a violation, or if
- * no round reached a named point.
+ * Runs the crash-places campaign:
+ * `npm run campaign crash-places -- [--ordinals 1,2,10] [--only TEXT] [--seed N] [--skip-single] [--skip-group]`. A
+ * crash point is a place in the code where a test can kill the node. The campaign kills a node at each one, both alone
+ * and in a cluster of three. It exits with 1 if a check fails, or if a point in `CRASH_POINTS` was never reached.
  */
 
 import { CRASH_POINTS } from "../../../cluster/ready-loop.js";
@@ -14,14 +15,14 @@ import { SingleNode } from "./single.js";
 import { type Scope, Table } from "./table.js";
 
 const DISCOVERY_MS = 5_000;
-/** Crash targets per cluster. The number is small because each round rereads all messages, so an old cluster makes rounds slow. */
+/** The number of crashes to try on one cluster. It is small because each round rereads all messages, so later rounds get slower. */
 const AIMS_A_GROUP = 8;
 
 function log(line: string): void {
   process.stdout.write(`${line}\n`);
 }
 
-/** Each crash target gets a new directory and two runs: the first start, and a restart on the files that it left. */
+/** Crashes a single node at each crash point twice: first on a new data directory, then on the files that the first run left. */
 async function alone(table: Table, only: string, ordinals: readonly number[]): Promise<void> {
   const first = temporaryDirectory("crash-places");
   const node = new SingleNode(first);
@@ -57,14 +58,14 @@ async function ofThree(table: Table, only: string, ordinals: readonly number[], 
   const points = [...new Set([...CRASH_POINTS, ...passed])].filter((point) => point.includes(only));
   const aims: Aim[] = points.flatMap((point) => ordinals.map((ordinal) => ({ point, ordinal })));
   log(`one of three: ${points.length} points`);
-  // A cluster stops at the first round with a violation. The remaining targets go to the next cluster.
+  // A cluster is abandoned at the first failed check. The remaining crashes are tried on the next cluster.
   for (let at = 0; at < aims.length; ) {
     const group = aims.slice(at, at + AIMS_A_GROUP);
     at += (await oneGroup(table, conditions, group)) || group.length;
   }
 }
 
-/** Runs the crash targets on one cluster, and returns how many of them were attempted. */
+/** Tries the planned crashes on one cluster, and returns how many of them were attempted. */
 async function oneGroup(table: Table, conditions: GroupConditions, aims: readonly Aim[]): Promise<number> {
   const { violations, hits, begun } = await inDirectory("crash-places", (directory) =>
     runGroup(conditions, new ArmedTestbed(directory), aims),

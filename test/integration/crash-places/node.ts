@@ -1,7 +1,8 @@
 /**
- * `node.js serve FLAGS` runs a node that kills itself at a crash point. The variable `CRASH_AT` gives a count and a
- * point: `3 applied` crashes the third time that `applied` is reached. Without it, the node prints each point the
- * first time that it reaches it. Only this test program reads the variable.
+ * This test program runs a node that kills itself at a chosen place in the code, called a crash point. Start it with
+ * `node.js serve FLAGS`. The variable `CRASH_AT` gives a count and a point: with `3 applied`, the node dies the third
+ * time that it reaches `applied`. Without the variable, the node prints each point when it first reaches it. The real
+ * program ignores the variable.
  */
 import fs from "node:fs";
 import { syncBuiltinESMExports } from "node:module";

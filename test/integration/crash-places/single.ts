@@ -1,6 +1,6 @@
 /**
- * Crashes a single node. It starts on a new or used directory with a crash target, and runs under load until it dies
- * there. The normal program then starts on the same directory, and is checked through its public interfaces.
+ * Tests crashes of a single node. The node runs under load until it kills itself at a chosen place in the code (a crash
+ * point). The normal program then starts on the same data directory, and is checked through its public interfaces.
  */
 
 import { messageOf, type Violation } from "../../../load/campaigns/harness/campaign.js";
@@ -17,7 +17,7 @@ const LOAD_MS_MAX = 6_000;
 const AFTERWARDS_MS = 50;
 
 export interface RoundReport {
-  /** Whether the node crashed at its target. */
+  /** Whether the node reached the chosen crash point and died there. */
   readonly hit: boolean;
   readonly acknowledged: number;
   readonly violations: readonly Violation[];
@@ -36,7 +36,7 @@ export class SingleNode {
     this.#loadMsMax = loadMsMax;
   }
 
-  /** Runs the node until it crashes at the target, then restarts it and checks its data. */
+  /** Runs the node until it dies at the chosen crash point, then restarts it and checks its data. */
   async crashAt(aim: Aim): Promise<RoundReport> {
     let hit = false;
     const violations: Violation[] = [];

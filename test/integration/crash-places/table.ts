@@ -1,4 +1,4 @@
-/** The results by crash point and scope. A named point that no round reached is untested, and fails the campaign like a violation. */
+/** Collects a campaign's results for each crash point, separately for a single node and for a cluster of three. */
 import { CRASH_POINTS, type CrashPoint } from "../../../cluster/ready-loop.js";
 
 export type Scope = "one node" | "one of three";

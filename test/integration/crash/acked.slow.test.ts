@@ -1,4 +1,4 @@
-/** `--durability acked` and `os` on real processes. A power failure is simulated by erasing an unsynced frame. */
+/** Tests `--durability acked` and `--durability os`. To simulate a power failure, the tests erase log data that was not synced. */
 import { readdirSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { expect, it, onTestFinished } from "vitest";

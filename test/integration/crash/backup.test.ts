@@ -1,6 +1,6 @@
 /**
- * A single node is restored from a copy of its directory. It reuses positions, but every earlier reader must still get
- * all messages published after the restore.
+ * Tests a single node that is restored from an old copy of its data directory. The node then reuses message positions.
+ * A subscriber from before the restore must still get every message that is published after it.
  */
 import { cpSync } from "node:fs";
 import { join } from "node:path";

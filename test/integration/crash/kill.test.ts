@@ -1,6 +1,6 @@
 /**
- * kill -9 during acknowledged publishes. This is the short version of `npm run campaign crash`. The built program runs
- * in its own process, and everything is checked through its public interfaces.
+ * Tests that acknowledged messages survive kill -9. The built program runs in its own process, and is checked through
+ * its public interfaces. `npm run campaign crash` is the long version.
  */
 import { describe, expect, it } from "vitest";
 import { runCampaign } from "../../../load/campaigns/crash/campaign.js";

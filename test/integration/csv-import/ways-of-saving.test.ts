@@ -1,4 +1,4 @@
-/** Tests that a table in any CSV dialect is either read correctly, or refused with a flag that makes it read correctly. */
+/** Tests that a table in any CSV dialect is read correctly, or else that the error names a flag that fixes the problem. */
 import { gzipSync } from "node:zlib";
 import fc from "fast-check";
 import { expect, it } from "vitest";

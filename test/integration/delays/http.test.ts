@@ -1,4 +1,4 @@
-/** Delayed publishes over HTTP, on a real node. */
+/** Tests delayed publishes over HTTP, on a real node. */
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from "vitest";
 import { autoClose } from "../../support/cleanup.js";
 import { eventually } from "../../support/eventually.js";

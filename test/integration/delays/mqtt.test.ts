@@ -1,4 +1,4 @@
-/** MQTT publishes to `$delayed/`, on a real node. */
+/** Tests MQTT publishes to `$delayed/`, on a real node. */
 import { execFile } from "node:child_process";
 import { promisify } from "node:util";
 import type { IClientOptions, IPublishPacket } from "mqtt";

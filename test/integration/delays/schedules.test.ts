@@ -1,4 +1,4 @@
-/** Schedules over HTTP and MQTT, on a real node. */
+/** Tests schedules over HTTP and MQTT, on a real node. */
 import { afterAll, expect, it, onTestFinished, vi } from "vitest";
 import { Jangada } from "../../../clients/js/src/index.js";
 import { autoClose } from "../../support/cleanup.js";

@@ -1,4 +1,4 @@
-/** A sample of `npm run campaign disk-calls`, which makes every disk call fail in turn. */
+/** Tests a node when one of its disk calls fails. It tries only some calls; `npm run campaign disk-calls` tries them all. */
 
 import { open, readFile } from "node:fs/promises";
 import { join } from "node:path";
@@ -16,7 +16,7 @@ beforeEach((context) => needsLinux(context, "/proc/self/fd"));
 
 describe("a disk call that fails", () => {
   test.each(FAILURES)("with %s causes no acknowledged message to be lost or duplicated", async (failure) => {
-    // Begin with one of the first calls, which startup cannot do without, so that at least one sampled failure stops the node.
+    // Begin by failing a call that startup depends on, so that at least one of the failures stops the node.
     const first = 2 + FAILURES.indexOf(failure);
     const report = await sweep({ failure, first, step: STEP, width: 2 });
     expect(report.violations).toEqual([]);

@@ -1,7 +1,7 @@
 /**
- * Intercepts this process's file system calls under one directory, counts them, and makes one fail. It patches
- * `node:fs`, so it sees all of the product's I/O except LMDB's native writes and a few synchronous calls (readSync,
- * statSync). After a failed sync, a file keeps only its synced bytes.
+ * Makes one chosen file system call fail, for the tests of disk errors. It patches `node:fs` and counts the calls under
+ * one directory. It cannot see LMDB's native writes, or a few synchronous calls (readSync, statSync). If a sync fails,
+ * the file loses the bytes that had not been synced before.
  */
 import fs from "node:fs";
 import { syncBuiltinESMExports } from "node:module";

@@ -1,6 +1,6 @@
 /**
- * After a failed sync the bytes stay in the page cache, so a program that ignores the failure still reads them, though the disk has
- * none. This module resets the file to its synced content after the node has stopped.
+ * Simulates the data loss that follows a failed sync. The unsynced bytes stay readable in the page cache, but never
+ * reach the disk. So once the node has stopped, this module resets the file to the content that was synced.
  */
 import { fstatSync, readdirSync, readFileSync, type StatOptions, statSync, writeFileSync } from "node:fs";
 import { join } from "node:path";

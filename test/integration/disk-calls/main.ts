@@ -1,6 +1,6 @@
 /**
- * `npm run campaign disk-calls [-- --only EIO|ENOSPC|EMFILE|short] [--step 1]` fails each disk call of a scripted run
- * once, in every way. It exits with 1 on a violation.
+ * Runs the disk error campaign: `npm run campaign disk-calls [-- --only EIO|ENOSPC|EMFILE|short] [--step 1]`. It
+ * repeats a short run of a node, and makes a different disk call fail each time. It exits with 1 if a check fails.
  */
 import { Options } from "../../../load/lib/options.js";
 import { runMain } from "../../../load/lib/support.js";

@@ -1,7 +1,7 @@
 /**
- * A short run of a real node in which one disk call fails. The node starts, accepts publishes, writes a checkpoint and
- * snapshots, compacts its log and stops. It may continue or stop with an error code. After a restart on a healthy
- * disk, every acknowledged message must exist exactly once.
+ * Runs a real node briefly, and makes one of its disk calls fail. The node starts, accepts publishes, writes a
+ * checkpoint and snapshots, compacts its log and stops. After the failure, the node may either continue or stop with an
+ * error code. It is then restarted on a healthy disk, and must have every acknowledged message exactly once.
  */
 
 import { mkdtemp, rm } from "node:fs/promises";

@@ -1,4 +1,4 @@
-/** Fails one call after another, each in a run of its own, and counts the outcomes. */
+/** Runs a node many times, makes a later disk call fail in each run, and counts the outcomes. */
 
 import { closedTwice, type Failure } from "./failing-calls.js";
 import { type RunOutcome, scriptedRun } from "./scripted-run.js";
@@ -29,7 +29,7 @@ export interface SweepReport {
 /** The sweep ends after this many runs in a row have finished before the call that was meant to fail. */
 const BEYOND_THE_END = 8;
 
-/** Fails later and later calls, until the run ends before the call is made. */
+/** Makes a later call fail in each run, and stops once the runs finish without reaching the chosen call. */
 export async function sweep({ failure, first, step, width }: SweepOptions): Promise<SweepReport> {
   const outcomes: [number, RunOutcome][] = [];
   let at = first - step;

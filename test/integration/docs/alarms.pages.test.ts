@@ -1,4 +1,4 @@
-/** The commands of docs/devices/alarms.md in one shell. A mock stands in for Home Assistant. */
+/** Runs the commands of docs/devices/alarms.md in one shell, with a mock in place of Home Assistant. */
 import { expect, it } from "vitest";
 import { parse } from "yaml";
 import { type Call, receiver } from "../../support/endpoints.js";

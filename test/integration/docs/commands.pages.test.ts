@@ -1,4 +1,4 @@
-/** Runs every command in the README and the docs in page order, or lists the other test that covers it. */
+/** Runs the commands in the README and the docs, in page order. For each command that cannot run here, it names the test that runs it. */
 import { existsSync } from "node:fs";
 import { EventSource } from "eventsource";
 import { describe, expect, it, onTestFinished } from "vitest";
@@ -25,7 +25,7 @@ function hasOwnTest(page: string): boolean {
 
 const PAGES = ALL_PAGES.filter((page) => !hasOwnTest(page));
 
-/** Commands that this test cannot run, because they need other programs or would start the tests again. Each names the test for it. */
+/** Lists the commands that cannot run here, each with the test that covers it. They need other programs, or would rerun the tests. */
 const ELSEWHERE: readonly (readonly [command: RegExp, shownBy: string])[] = [
   [/^npm ci && npm start$/, "test/external/deploy/fresh-clone.test.ts (npm run suite deploy)"],
   [/^npm ci && npm test$/, ".ci/run"],

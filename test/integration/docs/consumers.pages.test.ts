@@ -1,4 +1,4 @@
-/** Runs the commands of docs/backends/background-work.md in order, in one shell, and its Python worker, against a real node. */
+/** Runs the commands and the Python worker of docs/backends/background-work.md against a real node. */
 import { type ChildProcessWithoutNullStreams, spawn } from "node:child_process";
 import { expect, it, onTestFinished } from "vitest";
 import { Jangada } from "../../../clients/js/src/index.js";

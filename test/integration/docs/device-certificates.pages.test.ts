@@ -1,4 +1,4 @@
-/** The HAProxy configuration in docs/operations/deploying.md that requires device certificates. It runs if HAProxy is installed. */
+/** Tests the HAProxy configuration for device certificates in docs/operations/deploying.md, if HAProxy is installed. */
 import { execFileSync } from "node:child_process";
 import { appendFileSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";

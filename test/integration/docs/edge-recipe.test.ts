@@ -1,4 +1,4 @@
-/** Checks docs/recipes/kubernetes-edges.yaml without Kubernetes: its objects match the members', and an edge runs with its variables. */
+/** Checks docs/recipes/kubernetes-edges.yaml without Kubernetes. It must fit the members' manifest, and its settings must start an edge. */
 import { existsSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { expect, it, onTestFinished } from "vitest";

@@ -1,4 +1,4 @@
-/** The commands of docs/devices/fleet.md in their order, with mosquitto's clients as the devices. */
+/** Runs the commands of docs/devices/fleet.md in order, with mosquitto's clients as the devices. */
 import { expect, it } from "vitest";
 import { findProgram } from "../../../load/lib/paths.js";
 import { readText } from "../../tidy/source.js";

@@ -1,5 +1,5 @@
 /**
- * The commands of docs/devices/home.md beside a real node, with an MQTT client in Home Assistant's place.
+ * Runs the commands of docs/devices/home.md against a real node, with an MQTT client in place of Home Assistant.
  * `npm run campaign home-assistant` runs them with Home Assistant itself.
  */
 import { expect, it, onTestFinished, vi } from "vitest";

@@ -1,4 +1,4 @@
-/** Links in the docs point to files, headings and scripts that exist, and the manual's index links to every page. */
+/** Tests that links in the docs point to files, headings and scripts that exist, and that the manual's index links to every page. */
 import { execFileSync } from "node:child_process";
 import { existsSync, readdirSync } from "node:fs";
 import { dirname, join } from "node:path";
@@ -43,7 +43,7 @@ it("every link points to an existing file and heading", () => {
   expect(links.filter(isBroken)).toEqual([]);
 });
 
-/** A path from the repository's root to a page. After a word and a slash, it is part of another project's URL. */
+/** Matches the path of a page in docs/. It skips a path that follows a word and a slash, which would be another project's URL. */
 const PAGE_PATH = /(?<!\w\/?)(docs\/[\w./-]+\.md)(?:#([\w-]+))?/g;
 
 it("every page and heading that an error, a help text, a comment or any other file names exists", () => {

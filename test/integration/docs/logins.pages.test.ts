@@ -1,4 +1,4 @@
-/** The service and the commands of docs/security/logins.md. They need curl and mosquitto's clients. */
+/** Runs the example login service and the commands of docs/security/logins.md. They need curl and mosquitto's clients. */
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { expect, it } from "vitest";

@@ -1,4 +1,4 @@
-/** Checks the metrics named in the docs, the alerts and the Grafana dashboard against those of a real node and its edge. */
+/** Tests that a real node and its edge export the metrics that the docs, the alert rules and the Grafana dashboard name. */
 
 import { readdirSync } from "node:fs";
 import { join } from "node:path";

@@ -1,4 +1,4 @@
-/** The commands for notifications in docs/devices/alarms.md, in one shell, with a mock in place of each service. */
+/** Runs the notification commands of docs/devices/alarms.md in one shell, with a mock in place of each service. */
 import { expect, it } from "vitest";
 import { PRESET_NAMES } from "../../../common/notification-presets.js";
 import { notificationService } from "../../support/notification-services.js";

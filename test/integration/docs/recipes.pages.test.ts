@@ -95,7 +95,7 @@ describe("a mosquitto at a remote site", () => {
       );
       expect(more).toEqual([]);
       await terminal.type(["npx jangada serve", bridge ?? ""]);
-      // The subscriber command returns once it prints a line, which can only be a message that came through the bridge.
+      // The listening command returns once it has printed a message, which must have crossed the bridge. Publish until that happens.
       let isHeard = false;
       const heard = terminal.type([listen ?? ""]).then(() => {
         isHeard = true;

@@ -1,4 +1,4 @@
-/** The commands of docs/devices/requests.md in one shell. They need mosquitto's clients. */
+/** Runs the commands of docs/devices/requests.md in one shell. They need mosquitto's clients. */
 import { expect, it } from "vitest";
 import { readText } from "../../tidy/source.js";
 import { commandsIn } from "./doc-commands.js";

@@ -1,4 +1,4 @@
-/** The commands of docs/backends/schedules.md in one shell, in their order. */
+/** Runs the commands of docs/backends/schedules.md in order, in one shell. */
 import { expect, it } from "vitest";
 import { findProgram } from "../../../load/lib/paths.js";
 import { readText } from "../../tidy/source.js";

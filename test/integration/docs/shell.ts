@@ -1,7 +1,7 @@
 /**
- * Simulates a reader who follows a guide in a temporary folder. The node runs in one terminal, and all other commands
- * run in one shell, which keeps its variables and background jobs. Only the ports differ from the page, and the node
- * stays on loopback.
+ * Runs a guide's commands as a reader would, in a temporary folder. The node has its own process. All other commands
+ * share one shell, so variables and background jobs carry over. The documented ports are replaced with free ones, and
+ * the node listens only on loopback.
  */
 import { spawn } from "node:child_process";
 import { mkdirSync, symlinkSync } from "node:fs";
@@ -29,7 +29,7 @@ export class Shell {
     // The reader has installed Jangada in this folder.
     mkdirSync(join(this.folder, "node_modules"));
     symlinkSync(repositoryRoot(), join(this.folder, "node_modules", "jangada"));
-    // In a process group of its own, so that its background jobs end with it.
+    // The shell gets its own process group, so that its background jobs can be stopped together with it.
     this.#process = spawn("sh", { cwd: this.folder, env: { PATH: process.env["PATH"] }, detached: true });
     this.#process.stdin.write("exec 2>&1\n");
     this.#process.stdout.setEncoding("utf8").on("data", (text: string) => {

@@ -1,4 +1,4 @@
-/** docs/web/embedding.md shows some tests of the thermostats example, which run with the others of `npm test`. */
+/** Checks that the tests shown in docs/web/embedding.md are really in the thermostats example, where `npm test` runs them. */
 import { expect, it } from "vitest";
 import { readText } from "../../tidy/source.js";
 import { textUnder } from "./doc-commands.js";

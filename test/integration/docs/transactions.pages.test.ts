@@ -1,4 +1,4 @@
-/** The commands of docs/backends/transactions.md. */
+/** Runs the commands of docs/backends/transactions.md. */
 import { expect, it } from "vitest";
 import { autoClose } from "../../support/cleanup.js";
 import { readText } from "../../tidy/source.js";

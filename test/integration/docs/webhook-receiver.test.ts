@@ -1,4 +1,4 @@
-/** The receiver of docs/backends/webhooks.md as a process, called by the node's own sender. */
+/** Runs the example receiver of docs/backends/webhooks.md as a process, and calls it with the code that sends a node's webhooks. */
 import { spawn } from "node:child_process";
 import { once } from "node:events";
 import { expect, it, onTestFinished } from "vitest";

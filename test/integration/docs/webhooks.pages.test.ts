@@ -1,4 +1,4 @@
-/** The commands of docs/backends/webhooks.md in one shell, in their order. */
+/** Runs the commands of docs/backends/webhooks.md in order, in one shell. */
 import { expect, it } from "vitest";
 import { readText } from "../../tidy/source.js";
 import { commandsIn } from "./doc-commands.js";

@@ -1,4 +1,4 @@
-/** Partitioned nodes: one that looks healthy serves clients, and one that cannot serve reports it. Times use the simulated clock. */
+/** Tests that a node in a network partition either serves its clients or reports that it cannot. The clock is simulated. */
 import { describe, expect, it } from "vitest";
 import { until } from "../../support/until.js";
 import { Api, payloadsOf } from "../consumers/api.js";
@@ -83,7 +83,7 @@ it.each([
 
   cluster.cut(node, cut);
   await cluster.pass(13_000);
-  // Check only the stream: a member that can still receive learns that it was declared down, and may close the others sooner.
+  // Check only the stream here. A member that can still receive may close its MQTT and pull connections earlier.
   expect(ended).not.toContain("stream");
   await cluster.pass(2_500);
   expect(ended.splice(0).sort()).toEqual(["mqtt", "pull", "stream"]);

@@ -1,4 +1,4 @@
-/** Streams with `?latest=` on real stores: at a member, after its restart, and at an edge. */
+/** Tests streams that send only each topic's latest value (`?latest=`), at a member, after its restart, and at an edge. */
 import { expect, it } from "vitest";
 import { autoClose } from "../../support/cleanup.js";
 import { sample } from "../../support/effort.js";

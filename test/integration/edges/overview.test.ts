@@ -1,4 +1,4 @@
-/** What an operator sees of edges and their clients, through any member or edge. */
+/** Tests how edges and their clients are shown to an operator, who may ask any member or edge. */
 import { expect, it } from "vitest";
 import { version } from "../../../src/base/runtime/package.js";
 import { edgeTable } from "../../../src/cli/cluster.js";

@@ -1,4 +1,4 @@
-/** An edge that cannot serve reports the cause and the remedy. */
+/** Tests that an edge that cannot serve reports the cause and the remedy. */
 import { expect, it, onTestFinished } from "vitest";
 import { freePort } from "../../../load/lib/support.js";
 import { systemClock } from "../../../src/base/runtime/clock.js";

@@ -1,4 +1,4 @@
-/** The additional cluster secret: its file, and edges at each step of a rotation. */
+/** Tests changing the cluster secret in a cluster with edges. During the change, a node accepts a second secret. */
 import { chmodSync } from "node:fs";
 import { expect, it } from "vitest";
 import { examineNode } from "../../../src/cli/doctor/node-examination.js";

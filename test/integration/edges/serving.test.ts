@@ -1,4 +1,4 @@
-/** What the clients of an edge see. */
+/** Tests how an edge serves its clients. */
 import { readdirSync } from "node:fs";
 import { connect } from "mqtt";
 import { expect, it, onTestFinished, vi } from "vitest";

@@ -100,7 +100,7 @@ export class SteppedCluster {
     }
   }
 
-  /** Waits for a node to start, and makes the simulated clock run at the end of the test, so that the node can shut down. */
+  /** Waits for a node to start. When the test ends, the simulated clock is left running, so that the node can shut down. */
   async #started<Result>(start: Promise<Result>): Promise<Result> {
     const result = await this.during(start);
     onTestFinished(() => void this.#runFreely());

@@ -1,4 +1,4 @@
-/** Who may attach as an edge, and how far a member trusts a request that an edge forwards. */
+/** Tests who may attach as an edge, and how far a member trusts a request that an edge forwards. */
 import { once } from "node:events";
 import { type IncomingMessage, request } from "node:http";
 import type { Socket } from "node:net";

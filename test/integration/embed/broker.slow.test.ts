@@ -1,4 +1,4 @@
-/** `startBroker` in the tests' own process: its options, its client, and clusters of brokers. */
+/** Tests `startBroker` in the test's own process: its options, its client, and clusters of embedded brokers. */
 import { once } from "node:events";
 import { existsSync, readdirSync, writeFileSync } from "node:fs";
 import { createServer } from "node:net";

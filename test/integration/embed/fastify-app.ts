@@ -1,4 +1,4 @@
-/** Fastify apps with the built plugin, and readers of their streams. All of them close when the test ends. */
+/** Starts Fastify apps with the `jangada/fastify` plugin, and opens their streams. Everything is closed when the test ends. */
 import { once } from "node:events";
 import { get, type IncomingMessage } from "node:http";
 import { fastifySSE } from "@fastify/sse";

@@ -1,4 +1,4 @@
-/** How `jangada/fastify` starts, reaches, loses and closes its broker. */
+/** Tests how `jangada/fastify` starts, reaches, loses and closes its broker. */
 import { once } from "node:events";
 import { existsSync } from "node:fs";
 import { type AddressInfo, createServer } from "node:net";

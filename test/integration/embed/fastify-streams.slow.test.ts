@@ -1,4 +1,4 @@
-/** The routes of `jangada/fastify`, in apps that connect to one broker. */
+/** Tests the routes of `jangada/fastify`, in apps that connect to one broker. */
 import { once } from "node:events";
 import type { ServerResponse } from "node:http";
 import { connect } from "node:http2";

@@ -1,4 +1,4 @@
-/** How an embedded broker affects its host process. Each host is a separate program, which must exit by itself. */
+/** Tests how an embedded broker affects its host process. Each host is a separate program, which must exit by itself. */
 
 import { type ChildProcess, spawn } from "node:child_process";
 import { once } from "node:events";

@@ -1,4 +1,4 @@
-/** `broker.client` in hosts that have changed `fetch`, and the warning about a proxy. Each host is a program of its own. */
+/** Tests that `broker.client` works when the host program has replaced `fetch` or set a proxy, and that proxied requests cause a warning. */
 import { execFile } from "node:child_process";
 import { once } from "node:events";
 import { createServer, get } from "node:http";

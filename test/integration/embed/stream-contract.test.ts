@@ -1,4 +1,4 @@
-/** The same scenarios against a node, `sendStream`, `streamResponse` and the Fastify plugin. */
+/** Tests that event streams behave the same when served by a node, `sendStream`, `streamResponse` or the Fastify plugin. */
 import { createHmac } from "node:crypto";
 import { createServer, request as httpRequest } from "node:http";
 import { type Broker, startBroker } from "jangada/server";
@@ -441,7 +441,7 @@ describe.each(APP_KINDS)("an app's stream: %s", (kind) => {
 describe("an app's connection to its node", () => {
   beforeEach(() => prepare("node"));
 
-  /** Connects an app through a proxy that lacks POST, like release 1.0.0, and that fails once at "CUT". */
+  /** Connects an app through a proxy that refuses POST, as release 1.0.0 does. The proxy breaks the first stream that contains "CUT". */
   async function connectThroughProxy(): Promise<void> {
     let hasFailed = false;
     const proxy = createServer(({ method, url, headers }, response) => {

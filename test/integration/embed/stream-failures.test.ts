@@ -1,4 +1,4 @@
-/** An app's streams after its broker has lost all data, and their warnings to the developer. */
+/** Tests an app's event streams when the broker's data is lost or has expired, and the warnings that the app logs. */
 import { createServer } from "node:http";
 import { Jangada } from "jangada";
 import { startBroker } from "jangada/server";

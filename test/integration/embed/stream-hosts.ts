@@ -1,4 +1,4 @@
-/** The ways to serve a stream, behind one interface. Everything closes when the test is over. */
+/** Gives the tests one interface for every way of serving an event stream. Everything is closed when the test ends. */
 import { createServer } from "node:http";
 import { Readable } from "node:stream";
 import { pipeline } from "node:stream/promises";

@@ -1,4 +1,4 @@
-/** Where streams resume after a restore or a long connection, with made-up event ids. */
+/** Tests where an app's stream resumes after a backup is restored, or after a long connection. The event ids are made up. */
 import { expect, it, onTestFinished, vi } from "vitest";
 import { IdOrder } from "../../../src/embed/streams/id-order.js";
 import { StreamProgress } from "../../../src/embed/streams/progress.js";

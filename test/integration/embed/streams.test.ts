@@ -1,4 +1,4 @@
-/** `jangada/streams` with Node and Fetch-style servers. Stream contents are tested through Fastify, which shares that code. */
+/** Tests `jangada/streams` in Node and Fetch-style servers. The Fastify tests cover the streams' contents, since the code is shared. */
 import { createServer, type IncomingMessage, type ServerResponse } from "node:http";
 import { connect, createServer as createHttp2Server } from "node:http2";
 import { Readable } from "node:stream";

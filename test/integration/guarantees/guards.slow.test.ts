@@ -1,4 +1,4 @@
-/** Tests that every route obeys or rejects preconditions, range limits and dry runs, over HTTP/1.1, HTTP/2 and an edge. */
+/** Tests that no route ignores a safeguard, such as a precondition or a dry run. A route must either obey it or reject the request. */
 import { once } from "node:events";
 import { type AddressInfo, createServer } from "node:net";
 import { expect, it, onTestFinished } from "vitest";

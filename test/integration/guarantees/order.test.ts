@@ -1,4 +1,4 @@
-/** Tests that a command which is stuck on a faulty node is not applied after newer commands, once its sender has given up. */
+/** Tests that a command that was stuck on a faulty node, and whose sender has given up, cannot take effect after newer commands. */
 import { beforeEach, describe, expect, it } from "vitest";
 import type { Life } from "../../sim/nodes/life.js";
 import { delayed, HOUR_MS, retained, StagedCluster } from "./staged-cluster.js";

@@ -1,4 +1,4 @@
-/** Tests that a write which an edge forwards to a member has a deadline. */
+/** Tests that a write has a deadline when an edge forwards it to a member. */
 import { once } from "node:events";
 import { request } from "node:http";
 import { expect, it } from "vitest";

@@ -1,4 +1,4 @@
-/** A simulated cluster of three members and an edge, with production timeouts. It has no faults except those that a test injects. */
+/** Simulates three members and an edge, with production timeouts. The only faults are those that a test injects. */
 import type { IConnectPacket, Packet } from "mqtt-packet";
 import { expect } from "vitest";
 import { OPEN_IDENTITY } from "../../../src/base/access/model.js";

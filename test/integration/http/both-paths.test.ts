@@ -1,4 +1,4 @@
-/** Sends the same requests through the fast path for publishes and through Node's HTTP server. The results must match. */
+/** Tests that publishes get the same results from our own fast HTTP handler (the fast path) as from Node's HTTP server. */
 import { subscribe, unsubscribe } from "node:diagnostics_channel";
 import { Server } from "node:http";
 import { connect, type Socket } from "node:net";

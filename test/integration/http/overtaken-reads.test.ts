@@ -1,4 +1,4 @@
-/** Tests reads that race with retention, which removes a topic's old message just before the store is read. */
+/** Tests reads during which retention removes the message that was about to be read. */
 import { afterAll, beforeAll, expect, it, onTestFinished, vi } from "vitest";
 import { jsonOf } from "../../support/answers.js";
 import { callsTo } from "../../support/http-calls.js";

@@ -1,4 +1,4 @@
-/** Tests that a meter's total is correct, or that the response warns why it may not be. */
+/** Tests time series of meter readings, such as electricity use. A total must be correct, or come with a warning. */
 import { afterEach, beforeEach, expect, it } from "vitest";
 import { Jangada, type Series } from "../../../clients/js/src/index.js";
 import { type HttpHost, startHttpHost } from "../../support/http-host.js";
@@ -79,7 +79,7 @@ it("a CSV response for many meters has the first warnings in a header", async ()
 it.each([
   [10, 10, 21],
   [60, 10, 21],
-  // These rows end the first page of 1,000 messages in the first 02:00 hour, at the clock change, and in the second 02:00 hour.
+  // In these cases the first page of 1,000 messages ends before, at and after the moment when the clocks go back.
   [1, 1_020, 1_100],
   [1, 1_000, 1_100],
   [1, 980, 1_100],

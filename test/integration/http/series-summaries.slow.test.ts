@@ -1,4 +1,4 @@
-/** Tests that a real node builds summaries in the background, serves charts from them after a restart, and erases them. */
+/** Tests the summaries that a node precomputes for time series: they are built in the background, used after a restart, and erased. */
 import { readdirSync } from "node:fs";
 import { expect, it, vi } from "vitest";
 import { Jangada } from "../../../clients/js/src/index.js";

@@ -1,4 +1,4 @@
-/** Tests the fast path, on which later publishes of a connection bypass Node's HTTP server. Clients must see no difference. */
+/** Tests the fast path, which handles repeated publishes on a connection without Node's HTTP server. Clients must see no difference. */
 import { subscribe, unsubscribe } from "node:diagnostics_channel";
 import type { Socket } from "node:net";
 import { expect, it, onTestFinished } from "vitest";

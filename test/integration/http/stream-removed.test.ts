@@ -1,4 +1,4 @@
-/** Tests streams with `until=end` whose messages retention has removed. Time is simulated, so that empty topics expire. */
+/** Tests streams with `until=end` after retention has removed their messages. Time is simulated, so that empty topics expire. */
 import { expect, it, vi } from "vitest";
 import { PAST_TOPICS_MAX } from "../../../src/state-machine/topics/past-topics.js";
 import { autoClose } from "../../support/cleanup.js";

@@ -1,6 +1,6 @@
 /**
- * Tests ?topic= on every topic route, and paths that a proxy has rewritten. nginx decodes a path and merges its
- * slashes if `proxy_pass` ends with a path, and Apache does so if it allows `%2F`.
+ * Tests that every topic route accepts the topic as `?topic=`, and tests paths that a proxy has rewritten. nginx
+ * decodes a path and merges its slashes if `proxy_pass` ends with a path. Apache does the same if it allows `%2F`.
  */
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
 import { expectProblem } from "../../support/answers.js";

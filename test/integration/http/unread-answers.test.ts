@@ -1,4 +1,4 @@
-/** Tests clients that request large responses and do not read them. Their total memory is limited, and other requests wait. */
+/** Tests that unread HTTP responses use a limited amount of memory in total, and that further requests wait at that limit. */
 import { IncomingMessage, ServerResponse } from "node:http";
 import { Socket } from "node:net";
 import { beforeEach, describe, expect, it } from "vitest";
@@ -29,7 +29,7 @@ describe("the memory limit for unsent responses", () => {
     budget = new ResponseBudget(clock, 100 * MIB);
   });
 
-  /** Asks for `mib` MiB of response memory. The size is added to `made` once granted, and `done` finishes the response. */
+  /** Requests `mib` MiB for a response. When the memory is granted, `mib` is appended to `made`. Call `done` to finish the response. */
   function ask(mib: number, made: number[], answer = response()) {
     let done: () => void = () => undefined;
     const gate = new Promise<void>((resolve) => {

@@ -1,7 +1,7 @@
 /**
- * Tests rejections of requests whose body the server does not read, for example at a starting node or over the
- * connection limit. The response must arrive, although closing a socket with unread data resets it. The clock never
- * advances, so the server drains the body for as long as it takes.
+ * Tests that a client gets the error response when the server rejects a request without reading its body, for example
+ * while the node is starting. Closing a socket with unread data would reset it and lose the response, so the server
+ * first discards the body. The clock is frozen here, so that step never times out.
  */
 import { promisify } from "node:util";
 import { expect, it, onTestFinished } from "vitest";

@@ -1,4 +1,4 @@
-/** Time series show imported and live readings together. */
+/** Tests that time series show imported and live readings together. */
 import { afterAll, beforeAll, expect, it } from "vitest";
 import type { SeriesOptions } from "../../../clients/js/src/index.js";
 import { startTestNode, type TestNode } from "../../support/test-node.js";

@@ -1,4 +1,4 @@
-/** Sends the most expensive MQTT packets to a node with a heap of 256 MiB. */
+/** Tests that a node with a heap of 256 MiB survives the MQTT packets that cost it the most memory. */
 import { generate } from "mqtt-packet";
 import { describe, expect, it } from "vitest";
 import { connectPacket, packet } from "../../../load/lib/mqtt-packets.js";
@@ -105,7 +105,7 @@ describe.each(sample<Role[]>(["member"], ["member", "edge", "worker"]))("the %s 
 
   it("packets that consist almost entirely of properties", async () => {
     const { front, assertAlive } = await staged(role);
-    // Build a huge property list with the packet helper: without its first byte, a packet is also a length followed by data.
+    // Build a huge property list. It is a length followed by data, so build a packet and drop that packet's first byte.
     const properties = packet(0, Buffer.alloc(sample(200_000, 4_000_000), "\x26\0\0\0\0")).subarray(1);
     const bytes = packet(0x82, Buffer.from([0, 1]), properties, Buffer.from("\0\x01a\x01"));
     const hello = generate({ cmd: "connect", clientId: "", protocolVersion: 5 });

@@ -1,4 +1,4 @@
-/** Generates requests from /openapi.json alone. They contain no addresses, so they never make a node call another host. */
+/** Generates the largest requests that /openapi.json allows. They contain no addresses, so they never make a node call another host. */
 import { sample } from "../../support/effort.js";
 import { times } from "./stage.js";
 

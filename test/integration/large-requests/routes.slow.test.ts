@@ -137,7 +137,7 @@ async function askForMost({ front, admin, assertAlive }: Filled, operation: Oper
     )
     .toEqual([]);
   if (method !== "GET" || !("200" in responses) || statuses.includes(200)) return;
-  // No caller got a 200. That is fine if the node was busy (503); another error means that the request missed the test data.
+  // No caller got a 200. That is acceptable only if the node was busy (503), and the same request succeeds when it is sent alone.
   expect(statuses, name).toContain(503);
   const alone = async () =>
     (await begin(front, { method, path: targetOf(operation), headers: admin }))?.destroy().statusCode;

@@ -1,4 +1,4 @@
-/** A user fills their disk quota, on a disk whose free space is mocked. */
+/** Tests what happens when a user fills their disk quota. The disk's free space is mocked. */
 import fs from "node:fs";
 import { syncBuiltinESMExports } from "node:module";
 import { expect, it, onTestFinished, vi } from "vitest";

@@ -1,4 +1,4 @@
-/** Compares an imported bridge with mosquitto's own, in a few of the cases of `npm run campaign bridge-comparison`. */
+/** Tests that a bridge imported from mosquitto behaves like the original. `npm run campaign bridge-comparison` has more cases. */
 import { expect, it } from "vitest";
 import { compare } from "../../../load/campaigns/bridge-comparison/comparison.js";
 import { emptyFolder } from "../cli/pseudo-terminal.js";

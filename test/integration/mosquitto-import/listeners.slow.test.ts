@@ -1,4 +1,4 @@
-/** Runs a node on the imported settings, and tests the workarounds that the report suggests for clients that it cannot serve. */
+/** Tests a node with settings imported from mosquitto, and the workarounds that the import suggests for unsupported listeners. */
 import { existsSync } from "node:fs";
 import { connect } from "node:net";
 import { MqttClient } from "mqtt";

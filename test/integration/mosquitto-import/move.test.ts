@@ -106,7 +106,7 @@ it("the documented steps migrate a mosquitto with TLS, passwords, an ACL, retain
   );
   await hub.publishAsync("site-7/commands/a", "to mosquitto", { qos: 1 });
   await hears(atSensor, "commands/a to mosquitto");
-  // Once this message reaches the hub, mosquitto's earlier acknowledgement of the command has reached it too.
+  // Send one more message across the bridge. Once it arrives, the hub has also received mosquitto's acknowledgement of the command.
   await sensor.publishAsync("sensors/heat", "last", { qos: 1 });
   await hears(atHub, "site-7/sensors/heat last");
   expect(stop).toBe("sudo systemctl disable --now mosquitto");

@@ -1,4 +1,4 @@
-/** Tests `--from` against a real mosquitto: every retained message is copied once and intact, and failures are explained. */
+/** Tests copying retained messages from a real mosquitto with `--from`. Each must arrive once and intact, or the error must say why. */
 
 import { existsSync } from "node:fs";
 import type { Socket } from "node:net";

@@ -1,4 +1,4 @@
-/** On a slow link, a PINGRESP queues behind the other broker's backlog. The bridge must not mistake that for a dead link. */
+/** Tests that a bridge on a slow link stays connected when the PINGRESP is delayed behind a backlog of messages. */
 import { once } from "node:events";
 import { type AddressInfo, createServer } from "node:net";
 import { generate, parser } from "mqtt-packet";

@@ -1,4 +1,4 @@
-/** docs/recipes/mosquitto-bridge.conf with a real mosquitto: each message, retained or not, arrives once on the other side. */
+/** Tests docs/recipes/mosquitto-bridge.conf with a real mosquitto. Each message, retained or not, must reach the other side once. */
 import { writeFileSync } from "node:fs";
 import { userInfo } from "node:os";
 import { join } from "node:path";

@@ -1,6 +1,7 @@
 /**
- * Tests mosquitto-style bridges, which set the highest bit of the MQTT 3.1.1 protocol level. They do not get their
- * own messages back, and the retain flag is preserved so that their side retains the message too.
+ * Tests clients that identify themselves as bridges, as mosquitto does, by setting the highest bit of the MQTT 3.1.1
+ * protocol level. Such a client does not get its own messages back. It gets other messages with their original retain
+ * flag, so that its broker can retain them too.
  */
 import { afterEach, beforeEach, describe, expect, it } from "vitest";
 import { startTestNode, type TestNode } from "../../support/test-node.js";

@@ -1,4 +1,4 @@
-/** Tests the default-level log lines for MQTT and SSE clients that connect, disconnect or are refused. */
+/** Tests what a node logs, at the default log level, when MQTT and SSE clients connect, disconnect or are refused. */
 import { afterAll, expect, it } from "vitest";
 import { eventually } from "../../support/eventually.js";
 import { StreamClient } from "../../support/stream-client.js";

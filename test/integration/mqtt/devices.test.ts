@@ -1,4 +1,4 @@
-/** Tests firmware quirks that mosquitto accepts: a will without permission, placeholder credentials and a NUL-terminated password. */
+/** Tests that a node tolerates the same device quirks as mosquitto: a forbidden will, dummy credentials, and a password ending in NUL. */
 import { pbkdf2Sync } from "node:crypto";
 import type { IClientOptions } from "mqtt";
 import { afterAll, expect, it } from "vitest";

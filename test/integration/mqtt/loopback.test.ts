@@ -1,4 +1,4 @@
-/** `localhost` resolves to 127.0.0.1 or ::1, depending on the program, so a node on loopback serves MQTT and HTTP on both. */
+/** Tests that a node on loopback listens on both 127.0.0.1 and ::1, because programs resolve `localhost` to either. */
 
 import { createServer, type Server } from "node:net";
 import { networkInterfaces } from "node:os";

@@ -1,4 +1,4 @@
-/** CONNECT waits for a commit (MQTT 5.0, 3.1.4). Tests what happens meanwhile, and when the commit is rejected or times out. */
+/** Tests what happens while a CONNECT waits for its session to be committed, and when that commit fails (MQTT 5.0, 3.1.4). */
 import { afterEach, beforeEach, describe, expect, it } from "vitest";
 import { until } from "../../support/until.js";
 import { RawClient } from "./support/raw-client.js";

@@ -1,6 +1,7 @@
 /**
- * Tests a message that matches two subscriptions of one client with the same identifier. The client gets the
- * identifier twice (MQTT 5.0, 3.3.4), in separate packets, because libmosquitto disconnects if one packet has both.
+ * Tests a message that matches two of a client's subscriptions, both with the same subscription identifier. The client
+ * must get the identifier twice (MQTT 5.0, 3.3.4). The node sends two packets, because libmosquitto disconnects if one
+ * packet repeats an identifier.
  */
 import { execFile } from "node:child_process";
 import { promisify } from "node:util";

@@ -1,4 +1,4 @@
-/** Tests that an offline session's messages outlast a short retention, up to the backlog size limit, and that any loss is reported. */
+/** Tests that retention keeps the messages that an offline session needs, up to a size limit, and that any loss is reported. */
 import mqtt, { type IConnackPacket, type IPublishPacket, type MqttClient } from "mqtt";
 import { afterEach, describe, expect, it } from "vitest";
 import { ageMessages } from "../../support/log-time.js";
@@ -134,7 +134,7 @@ describe("a backlog above the node's retention size", () => {
     expect(lost).toBeGreaterThanOrEqual(missing);
     expect(counted).toBeGreaterThanOrEqual(missing);
     expect(counted).toBeLessThan(names.length);
-    // The session kept more data than the node's retention size allows, so the larger backlog limit is what applied.
+    // The session kept more data than the retention size allows, which shows that the larger session backlog limit applied.
     expect(received.length * PAYLOAD.length).toBeGreaterThan(small.retentionBytes);
   });
 });

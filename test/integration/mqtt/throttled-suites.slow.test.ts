@@ -1,7 +1,7 @@
 /**
- * Runs the tests of sessions, wills and keep-alive again, with every client over its rate limit. To get there, filler
- * publishes are inserted before everything that a client sends. The fillers use a reserved topic, so they wait for the
- * rate limit but are never stored.
+ * Reruns the tests of sessions, wills and keep-alive while every client is over its rate limit. To keep a client over
+ * the limit, extra publishes (fillers) are inserted before everything that it sends. Fillers go to a reserved topic, so
+ * they count towards the limit but are never stored.
  */
 import { afterAll, afterEach, beforeEach, describe, expect, vi } from "vitest";
 import { NO_LIMITS } from "../../../src/base/access/model.js";

@@ -1,4 +1,4 @@
-/** Enhanced authentication (MQTT 5.0, 4.12) is refused: no method is supported. */
+/** Tests that enhanced authentication (MQTT 5.0, 4.12) is refused, because no method is supported. */
 import { afterEach, beforeEach, expect, it } from "vitest";
 import { bytes, RawClient } from "./support/raw-client.js";
 import { startMqtt, type TestServer } from "./support/server.js";

@@ -1,7 +1,7 @@
 /**
- * Tests packets that no MQTT 5.0 client may send: DISCONNECT gives the reason, the connection is closed, and other
- * clients are unaffected. The decoders have longer tables of their own. Here each kind of refusal goes through a
- * running server.
+ * Tests packets that no MQTT 5.0 client may send. The server must give the reason in a DISCONNECT and close the
+ * connection, without affecting other clients. This file tries each kind of refusal on a running server; the unit tests
+ * of the decoders have more cases.
  */
 import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, it } from "vitest";
 import { until } from "../../support/until.js";

@@ -1,4 +1,4 @@
-/** The overview, `doctor` and the metrics of real nodes report the same problems. */
+/** Tests that the cluster overview, `jangada doctor` and the metrics of real nodes report the same problems. */
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { expect, it, onTestFinished, vi } from "vitest";

@@ -1,4 +1,4 @@
-/** Tests the CLI's safeguards against a retention change that would remove most of a rule's messages. */
+/** Tests that the CLI asks for confirmation, or refuses, when a retention change looks like a mistake that would remove many messages. */
 import { expect, it } from "vitest";
 import { autoClose } from "../../support/cleanup.js";
 import { startTestNode } from "../../support/test-node.js";

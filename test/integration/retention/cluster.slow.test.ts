@@ -1,4 +1,4 @@
-/** Tests a small fleet's retention rules on three real nodes, through a flood, a snapshot, a restart of all nodes and a restore. */
+/** Tests that retention rules still apply on three real nodes after heavy publishing, a snapshot, a full restart and a restore. */
 import { randomBytes } from "node:crypto";
 import { mkdirSync } from "node:fs";
 import { join } from "node:path";

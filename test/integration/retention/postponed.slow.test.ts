@@ -1,4 +1,4 @@
-/** Tests that a node postpones stricter retention, so that one start with an empty settings file does not remove the history. */
+/** Tests that a node waits before it applies stricter retention, so that starting once with wrong settings does not remove the history. */
 import { rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { expect, it, onTestFinished, vi } from "vitest";

@@ -101,7 +101,7 @@ it.each([
   { qos: 0, connects: "after", lost: undefined },
   { qos: 1, connects: "before", lost: "50" },
 ] as const)(
-  "an edge that connects $connects the removal of a session's QoS $qos messages reports jangada-lost as $lost",
+  "when an edge starts $connects retention removes an offline session's QoS $qos messages, the client is told of a loss only at QoS 1",
   async ({ qos, connects, lost }) => {
     const member = await started({ ...SMALL, retentionBytes: 1, sessionBacklogBytes: 0 });
     const early = connects === "before" ? await edgeOf([member]) : null;

@@ -1,4 +1,4 @@
-/** Tests what each kind of publisher, and an operator, sees when a retention rule with whenFull=refuse is full. */
+/** Tests what publishers and operators see when a retention rule reaches its limit and refuses new messages (whenFull=refuse). */
 import { once } from "node:events";
 import { expect, it } from "vitest";
 import { eventually } from "../../support/eventually.js";

@@ -1,4 +1,4 @@
-/** Tests that a stream's presence (online status) is checked like a publish, and that a replay loses no retained message. */
+/** Tests that a stream that marks its client as online is checked like a publish, and that a replay loses no retained message. */
 import { expect, it } from "vitest";
 import { autoClose } from "../../support/cleanup.js";
 import { startHttpHost } from "../../support/http-host.js";

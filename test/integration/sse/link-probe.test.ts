@@ -1,4 +1,4 @@
-/** Tests the probes that detect a slow connection even though the kernel's send buffer hides it. */
+/** Tests how the server detects a slow reader, even when the kernel's send buffer still accepts writes. */
 import { once } from "node:events";
 import { type AddressInfo, connect, createServer, type Socket } from "node:net";
 import { expect, it, onTestFinished } from "vitest";

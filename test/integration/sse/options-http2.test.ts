@@ -1,4 +1,4 @@
-/** Tests that the end of one HTTP/2 stream does not affect the connection, or the presences of its other streams. */
+/** Tests that ending one HTTP/2 stream leaves the connection open, and does not mark the clients of its other streams as offline. */
 import { afterAll, expect, it } from "vitest";
 import { ask2, Exchange, sessionAt } from "../tls/http2-client.js";
 import { startTlsNode } from "../tls/support.js";

@@ -1,7 +1,7 @@
 /**
- * Tests streams that a node cannot open at the moment. A browser's EventSource gives up for good on any status but
- * 200 (WHATWG HTML, 9.2.3), but retries after a stream ends, also behind a proxy. Clients that accept problem
- * documents get the reason instead.
+ * Tests the response when a node cannot open a stream yet. A browser's EventSource never retries after a status other
+ * than 200 (WHATWG HTML, 9.2.3), so it gets an empty stream, which makes it reconnect. Clients that accept problem+json
+ * get an error with the reason instead.
  */
 import { EventSource } from "eventsource";
 import { expect, it, onTestFinished } from "vitest";

@@ -1,4 +1,4 @@
-/** Tests how a node detects dead clients over HTTP/1.1: it ends each stream with a presence every minute, and a live client reconnects. */
+/** Tests how a node checks over HTTP/1.1 that an online client is alive: it ends the stream every minute, and expects a reconnect. */
 import { EventSource } from "eventsource";
 import { expect, it, onTestFinished, vi } from "vitest";
 import { follow } from "../../../clients/js/src/follow.js";

@@ -77,7 +77,7 @@ it("a delayed retained message that is published when a copied data directory st
   await eventually(() => before.do("POST /transactions", {}));
   const { due } = await before.do("POST /topics/v/messages?retain=true&delay=1", "due");
   await original.stop();
-  // On a busy machine the original node may already have published the message, which then rightly has the original's event id.
+  // On a busy machine the delayed message may have been published before the node stopped. In that case, skip the check of its id.
   const wasWaiting = Date.now() < due - 200;
   const dataDir = `${original.dataDir}-copy`;
   cpSync(original.dataDir, dataDir, { recursive: true });

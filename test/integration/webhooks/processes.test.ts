@@ -1,4 +1,4 @@
-/** Webhook tests that need a separate process, because the node has to trust a private CA. */
+/** Tests webhooks with a node in a separate process, which is needed to make the node trust a private CA. */
 import { writeFileSync } from "node:fs";
 import { createServer } from "node:https";
 import { join } from "node:path";

@@ -132,7 +132,7 @@ describe("a node with two workers", () => {
     const first = holder.worker;
     for (let nth = 0; holder.worker === first; nth += 1) {
       const reason = reasonOf(holder.client);
-      // Add an idle connection, so that the next one goes to the other worker even if this worker had fewer.
+      // Open an extra connection on every second try, so that the client does not keep landing on the same worker.
       if (nth % 2 === 1) await mqttAt(node.mqttUrl);
       holder = await clientOf(node, "mover", kept);
       expect(await reason).toBe(0x8e);

@@ -1,4 +1,4 @@
-/** An HTTP server with real authentication and permission checks, a manual clock, and the users root (an admin), ann and bob. */
+/** Starts an HTTP server that checks credentials and permissions. It has a manual clock and three users: root (an admin), ann and bob. */
 import { createHmac } from "node:crypto";
 import { expect, onTestFinished } from "vitest";
 import type { AccessChange } from "../../../../src/base/access/model.js";

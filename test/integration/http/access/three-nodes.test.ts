@@ -141,7 +141,7 @@ async function writer(name: string) {
 
 const stored = async (topic: string) => (await ask(third, `GET /topics/${topic}`, root)).json.messages;
 
-/** Makes an access change, and has the third node accept the request from `begin` before that node learns of the change. */
+/** Hides an access change from the third node until that node has accepted the request that `begin` sends. */
 async function behindItsBack<Answer>(change: () => Promise<unknown>, begin: () => Promise<Answer>) {
   await network.cut(3, "hearing");
   await change();
