@@ -1,7 +1,8 @@
 /**
- * `npm run bench catch-up -- [--mib 400] [--batch-mib 4] [--only log,snapshot] [--old BUILT_CHECKOUT]
- * [--builds old,this]` restarts a follower that is far behind, while a publisher stays connected to the leader. It
- * fails if this build holds an election or reports no catch-up progress.
+ * Measures how a follower that is far behind catches up after a restart, while a client publishes to the leader. The
+ * benchmark fails if this build holds an election or reports no catch-up progress.
+ *
+ *   npm run bench catch-up -- [--mib 400] [--batch-mib 4] [--only log,snapshot] [--old BUILT_CHECKOUT] [--builds old,this]
  */
 
 import { spawnSync } from "node:child_process";
@@ -18,7 +19,7 @@ import { delay, removeDirectory, runMain, temporaryDirectory } from "../lib/supp
 import { formatMs, renderText } from "../lib/table.js";
 import { LoopbackTestbed } from "../lib/testbed.js";
 
-/** `--snapshot-log-bytes` decides whether the leader still has the missed entries. */
+/** The `--snapshot-log-bytes` of each case. The large value keeps the missed entries in the log, and the small one forces a snapshot. */
 const LOG_KEPT = { log: "64GiB", snapshot: "32MiB" } as const;
 const PUBLISHES_PER_SECOND = 200;
 const RETURN_TIMEOUT_MS = 300_000;

@@ -24,7 +24,7 @@ export type Pen = (typeof PENS)[number];
 export interface Curve {
   readonly name: string;
   readonly pen: Pen;
-  /** A point with `min` and `max` gets a dot and a whisker. */
+  /** The points of the line. A point that has `min` and `max` is drawn as a dot with an error bar. */
   readonly points: readonly (readonly [x: number, value: number, min?: number, max?: number])[];
 }
 
@@ -125,7 +125,7 @@ function drawLines({ xUnit, isLogarithmic, curves }: LinePanel): string[] {
   ];
 }
 
-/** Draws horizontal bars from zero, each with a whisker from `min` to `max`. */
+/** Draws horizontal bars that start at zero, each with an error bar from `min` to `max`. */
 function drawBars({ bars }: BarPanel): string[] {
   const largest = Math.max(...bars.map(({ max }) => max)) || 1;
   const x = (value: number): number => Math.round((value / largest) * PLOT.width);

@@ -1,4 +1,4 @@
-/** Starts the servers that are measured. Each has its default configuration, except where noted. */
+/** Starts the servers that a benchmark compares (the contestants). Each has its default configuration, except where noted. */
 import { mkdirSync, readFileSync, writeFileSync } from "node:fs";
 import { basename, dirname, join } from "node:path";
 import { Child, type SpawnOptions } from "../lib/children.js";

@@ -20,8 +20,8 @@ const MIB = 2 ** 20;
 /** The default of `--retention-bytes`. */
 export const STORE_MIB = 1_024;
 /**
- * The MiB of readings in the newest 64 MiB segment. A minute of fleet traffic fills the rest, so the node compresses
- * that segment and exceeds its retention limit again during the run.
+ * The MiB of readings to put into the newest 64 MiB segment. A minute of the benchmark's load fills the rest. During
+ * the run, the node therefore compresses that segment, and exceeds its retention limit again.
  */
 const READINGS_MIB = 44;
 const DEVICES = 100;
@@ -35,7 +35,7 @@ const storedMib = async (http: Address): Promise<number> =>
 const removed = (http: Address): Promise<number> =>
   metricOf(http, 'jangada_retention_early_messages_total{retention="node"}');
 
-/** Fills most of the store with random bytes, because filling it with readings, which compress well, would take ninety million messages. */
+/** Fills most of the store with random bytes. Sensor readings compress so well that ninety million of them would be needed. */
 async function fillStore(program: string | undefined, limitMib: number): Promise<string> {
   const dataDir = temporaryDirectory("full-store");
   const flags = ["--retention-bytes", `${2 * limitMib}MiB`];

@@ -97,7 +97,7 @@ export async function withLoader<Result>(
   return use(loader).finally(() => loader.stop());
 }
 
-/** Runs a loader's command `run`. */
+/** Starts the named load generator, sends it the command `run`, and resolves with its report. */
 export function runLoader<Report>(
   name: string,
   args: { readonly measureMs: number },

@@ -1,4 +1,4 @@
-/** `npm run campaign`: the programs that inject faults and check the guarantees meanwhile. RELIABILITY.md describes them. */
+/** `npm run campaign` lists and starts the programs that inject faults and check the guarantees. RELIABILITY.md describes them. */
 
 import { accessSync } from "node:fs";
 import { join } from "node:path";

@@ -1,4 +1,4 @@
-/** Users and grants for a load program, made through the HTTP API. */
+/** Creates users and grants for the benchmarks and campaigns, through the HTTP API. */
 import { delay } from "./support.js";
 
 export interface Account {

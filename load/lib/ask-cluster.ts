@@ -1,4 +1,4 @@
-/** Requests to a cluster whose nodes are being killed. */
+/** Sends requests to a cluster whose nodes may be down, and retries them at other nodes. */
 import type { Cluster } from "./cluster.js";
 import { JSON_BODY } from "./consumer-api.js";
 import { type Answer, type HistoryRecord, HttpConnection, readHistory } from "./http-client.js";

@@ -110,7 +110,7 @@ export class Cluster {
     const current = statuses.filter((status) => status.term === term && status.leaderId !== "");
     const leading = current.find(({ nodeId, leaderId }) => nodeId === leaderId);
     if (leading === undefined || current.length * 2 <= this.running.length) return undefined;
-    // A member that has replaced itself is listed under its first id.
+    // A member that rejoined after losing its disk has a new id. The last three digits of that id are its original id, which is the key here.
     return this.#nodes.get(Number(leading.nodeId) % 1_000);
   }
 
@@ -143,8 +143,9 @@ export class Cluster {
   }
 
   /**
-   * Starts an edge, and resolves when it is ready. `members` are the HTTP addresses for `--edge-of`, by default those of all nodes.
-   * It gets `flags` and its place's flags, but not the members' flags, because some of those do not apply to an edge.
+   * Starts an edge, and resolves when it is ready. `members` are the HTTP addresses for `--edge-of`, by default those
+   * of all nodes. The edge gets `flags` and the testbed's flags. It does not get the members' flags, because some of
+   * those do not apply to an edge.
    */
   async addEdge({
     members = this.nodes.map(({ http }) => http) as readonly Address[],

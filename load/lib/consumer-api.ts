@@ -1,4 +1,4 @@
-/** The routes of consumers, as a worker or an operator uses them over plain HTTP. */
+/** Calls the HTTP routes of job consumers, as a worker or an operator would. */
 import type { HistoryRecord, HttpConnection } from "./http-client.js";
 
 export interface PulledJob extends HistoryRecord {

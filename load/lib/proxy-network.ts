@@ -7,9 +7,11 @@ import { TcpProxy } from "./tcp-proxy.js";
 import type { Cut, Place, Testbed } from "./testbed.js";
 
 /**
- * How a proxy learns which member has dialled it.
- * - `address`: each member dials from a loopback address of its own. This needs Linux, and a process for each member.
- * - `hello`: the first frame names the member. A cluster secret encrypts it, and a cut then stops only the links that others dial.
+ * How a proxy learns which member has connected to it.
+ * - `address`: each member connects from its own loopback address. This needs Linux, and a separate process for each
+ * member.
+ * - `hello`: the proxy reads the member's id from the first frame. With a cluster secret, that frame is encrypted, so
+ * cutting a member off blocks only the connections that other members open to it.
  */
 type Identification = "address" | "hello";
 

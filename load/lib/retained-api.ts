@@ -1,4 +1,4 @@
-/** Retained values, their conditions and transactions, as a program uses them over plain HTTP and MQTT 5. */
+/** Helpers that read and write retained values over plain HTTP and MQTT 5, including conditional writes and transactions. */
 import { deepStrictEqual } from "node:assert";
 import type { MqttClient } from "mqtt";
 import type { IPubackPacket, IPubrecPacket, Packet } from "mqtt-packet";

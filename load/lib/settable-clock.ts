@@ -1,4 +1,4 @@
-/** Loaded into a node with `--import`. It shifts `Date.now` by the offset that `WallClocks` writes to the file in `?file=`. */
+/** Shifts a node's `Date.now`. The node loads this file with `--import`, and `?file=` names the file that has the offset (wall-clocks.ts). */
 import { readFileSync } from "node:fs";
 
 const LOOK_MS = 100;

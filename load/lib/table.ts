@@ -1,4 +1,4 @@
-/** Tables for the terminal and for Markdown from the same rows. */
+/** Formats rows as a table, either for the terminal or in Markdown. */
 
 export interface Table {
   readonly title: string;

@@ -8,9 +8,11 @@ const HOST = "127.0.0.1";
 const THROTTLE_MS_MIN = 10;
 
 /**
+ * The state of the link. While it is `open`, all bytes pass.
  * - `closed` resets connections.
- * - `dropping` drops bytes while it lasts. Each end still learns when the other closes.
- * - `silent` drops a connection's bytes for good and tells neither end, like a router that has forgotten it.
+ * - `dropping` drops bytes until the state changes. Each end still learns when the other closes.
+ * - `silent` drops a connection's bytes for good and tells neither end, like a router that has forgotten the
+ * connection.
  */
 export type LinkState = "open" | "closed" | "dropping" | "silent";
 

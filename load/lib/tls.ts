@@ -1,4 +1,4 @@
-/** TLS for load programs: a throwaway certificate for the servers, and connections that verify it. */
+/** TLS helpers for the benchmarks and campaigns. They create a temporary server certificate, and open connections that verify it. */
 import { readFileSync } from "node:fs";
 import { connect, type OnReadOpts, type Socket } from "node:net";
 import { join } from "node:path";

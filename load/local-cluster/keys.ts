@@ -1,4 +1,4 @@
-/** Keyboard commands: a letter, then the node's number. */
+/** Reads the keyboard commands of `npm run cluster`. A command is a letter followed by a node's number. */
 
 export type Deed = "kill" | "stop" | "pause" | "start";
 

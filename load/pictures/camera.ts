@@ -1,4 +1,4 @@
-/** A JPEG for the house's camera. The browser draws it, so the repository needs no photograph. */
+/** Creates the JPEG that the sample house's camera publishes. The browser draws it, so the repository needs no photograph. */
 import type { Page } from "playwright-core";
 
 const SHAPES = [

@@ -1,4 +1,4 @@
-/** A node with the traffic of a house: devices, users, workers, a webhook, a bridge, alarm rules and delayed messages. */
+/** Runs a node with the traffic of a sample house, for screenshots: devices, users, jobs, a webhook, a bridge, alarms and delayed messages. */
 import { once } from "node:events";
 import { createServer } from "node:http";
 import type { AddressInfo } from "node:net";

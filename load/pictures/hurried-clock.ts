@@ -1,4 +1,4 @@
-/** A fake clock for `--import`. It starts `?spanMs=` in the past, and each input line sets its total advance in ms. */
+/** A fake clock that a node loads with `--import`. It starts `?spanMs=` in the past. Each input line says how many ms it has advanced. */
 import { createInterface } from "node:readline";
 
 const spanMs = Number(new URL(import.meta.url).searchParams.get("spanMs"));

@@ -1,6 +1,8 @@
 /**
- * `npm run pictures [-- --all DIRECTORY --only VIEW,VIEW --days 21]`: writes the README's picture of the dashboard, from a
- * node with `--days` of a house's readings. With `--all` it writes screenshots of the views to a directory instead.
+ * Takes the README's screenshot of the dashboard, from a node that has `--days` days of readings from a sample house.
+ * With `--all`, it instead writes screenshots of the dashboard's views to a directory.
+ *
+ *   npm run pictures [-- --all DIRECTORY --only VIEW,VIEW --days 21]
  */
 import { mkdirSync, writeFileSync } from "node:fs";
 import { join, resolve } from "node:path";

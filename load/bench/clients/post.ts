@@ -1,4 +1,4 @@
-/** The text of an HTTP publish, for servers that take the payload as it is or inside an envelope. */
+/** Builds the text of an HTTP publish request. The body is either the payload itself or a template that contains the payload. */
 import type { Address } from "../../lib/server.js";
 
 /** The placeholder for the payload in a route's `body`. */

@@ -1,6 +1,6 @@
 /**
- * Publishes with acknowledgements, over MQTT or to NATS JetStream. Both clients copy a prepared frame, so that load
- * generation takes the same CPU time from either server.
+ * Publishers that wait for acknowledgements, one for MQTT and one for NATS JetStream. Each copies a prepared packet for
+ * every message, so that generating the load costs the same CPU time for both servers.
  */
 import type { Socket } from "node:net";
 import type { Account } from "../../lib/accounts.js";

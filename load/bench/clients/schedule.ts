@@ -1,4 +1,4 @@
-/** Publishing on a schedule that does not wait for acknowledgements. */
+/** Publishes messages at a fixed rate, without waiting for acknowledgements. */
 
 /** Milliseconds of the machine's monotonic clock, which all its processes share. */
 export const machineMs = (): number => Number(process.hrtime.bigint()) / 1e6;

@@ -1,6 +1,6 @@
 /**
- * Builds numbered payloads, and checks their delivery. Each starts with `"seq":` and nine digits, so a reader finds
- * the number without parsing the rest, and all payloads of a run have the same length.
+ * Builds numbered payloads, and checks their delivery. Each payload starts with `"seq":` and nine digits. A reader can
+ * therefore find the number without parsing the rest, and all payloads of a run have the same length.
  */
 
 export const SEQUENCE_DIGITS = 9;

@@ -1,6 +1,6 @@
 /**
- * A small live app: a page that shows each visitor's messages to all visitors at once. Its three versions differ only
- * in how they distribute a message, and share this code. Prints
+ * A small demo app whose page shows each visitor's messages to all visitors at once. This code is shared by the app's
+ * three versions, which differ only in how they distribute a message. When the app is ready, it prints
  * {"msg":"ready","app":"host:port","events":"host:port","path":...}.
  */
 import { createServer, type IncomingMessage, type ServerResponse } from "node:http";

@@ -1,4 +1,4 @@
-/** The live app as a single process, which writes each message to every browser and stores nothing. */
+/** The demo app (live-app.ts) without a broker. A single process writes each message to every browser, and stores nothing. */
 import { Listeners, serveLiveApp } from "./live-app.js";
 
 const listeners = new Listeners();

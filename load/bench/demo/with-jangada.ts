@@ -1,4 +1,4 @@
-/** The live app with Jangada. The app publishes, and browsers stream from the broker, which replays missed messages. */
+/** The demo app (live-app.ts) with Jangada. The app publishes, and browsers stream from the broker, which replays missed messages. */
 import { connectAsync } from "mqtt";
 import { Listeners, serveLiveApp } from "./live-app.js";
 

@@ -1,4 +1,4 @@
-/** The live app with Redis pub/sub, so it can run as several instances. It stores nothing. */
+/** The demo app (live-app.ts) with Redis pub/sub, which lets the app run as several instances. No message is stored. */
 import { createClient } from "@redis/client";
 import { Listeners, serveLiveApp } from "./live-app.js";
 

@@ -13,7 +13,7 @@ export interface Delays {
   readonly syncMs: number;
 }
 
-/** The delays that the probe measured, in milliseconds. Its writes alternate between fsync and O_DSYNC. */
+/** The delays in milliseconds, as measured by a test process (the probe) that alternates between fsync and O_DSYNC writes. */
 export type Probed = Record<"roundTrips" | "syncs", number[]>;
 
 /** Data is kept on tmpfs, where a sync is free. A real disk would add latency that differs between servers. */

@@ -10,7 +10,7 @@ export const topicOf = (device: number): string => `devices/${device}/commands`;
 export const payloadOf = (topic: string, message: number): string =>
   `${message} ${topic}`.padEnd(PAYLOAD_BYTES);
 
-/** Returns whether a client of the killed edge waits for the cluster to drop that edge before it reconnects. Half of the clients wait. */
+/** Returns whether a client of the killed edge reconnects late, after the cluster has dropped that edge. Half of the clients do. */
 export function isLate(device: number, edges: number): boolean {
   return Math.floor(device / edges) % 2 === 1;
 }

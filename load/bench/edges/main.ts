@@ -18,7 +18,7 @@ import type { AwaitArgs, DevicesArgs, DevicesReport } from "../loaders/devices.j
 import { leaderOf, startThree } from "../stores/jangada.js";
 import { COMMON_TOPIC, clientIdOf, isLate, payloadOf, topicOf } from "./devices.js";
 
-/** This stays below a process's limit of 20,000 open files. */
+/** The number of clients in one load generator. It stays below a process's limit of 20,000 open files. */
 const CLIENTS_PER_PROCESS = 17_000;
 const WINDOW = 500;
 /** These timeouts allow for a machine that is busy with other work. */

@@ -2,7 +2,7 @@
 import { sum } from "../../lib/statistics.js";
 import { formatNumber, type Table } from "../../lib/table.js";
 
-/** The CPU microseconds per message in each process. They come from a run in which exactly one edge has no clients. */
+/** The CPU microseconds that each process spends on a message, measured in a run in which exactly one edge has no clients. */
 export interface Spread {
   readonly member: number;
   /** The values of the edges that have clients. */
@@ -15,7 +15,7 @@ export type Costs = Readonly<Record<"log" | "feed" | "apply" | "serve", number>>
 
 const MICROSECONDS = 1e6;
 
-/** Derives the costs from two runs. `feed` is clamped at zero, because noise could make it negative. */
+/** Derives the costs from a run with few edges and a run with many. Noise could make the `feed` cost negative, so it is at least 0. */
 export function costsOf(few: Spread, many: Spread): Costs {
   const feed = Math.max(0, (many.member - few.member) / (many.busy.length - few.busy.length));
   return {

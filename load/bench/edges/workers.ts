@@ -73,7 +73,7 @@ function pairsAtNode(count: number): Promise<Run> {
   });
 }
 
-/** Measures with edges instead of workers, because a worker always gets clients. The last edge has no clients, and only applies entries. */
+/** Runs the load with edges, and leaves the last edge without clients. Workers cannot be used here, because each of them gets clients. */
 function pairsAtEdges(busy: number): Promise<Run> {
   return inGroup(async (group) => {
     const { http } = await group.serve({});

@@ -13,8 +13,9 @@ const PATIENCE_MS = 180_000;
 const PROGRESS_MS = 15_000;
 
 /**
- * Decides the next step of the fill. Uncompressed segments will shrink and leave the store far below its limit, so the
- * fill waits for their compression before it exceeds the limit. A build without compression never waits.
+ * Decides whether to publish more or to wait. Before the store exceeds its retention limit, this waits until the full
+ * segments are compressed. Otherwise they would shrink later, and leave the store far below the limit. A build that has
+ * no compression does not wait for it.
  */
 function nextStep(
   { storeMib, packedMib }: Gauges,

@@ -1,10 +1,10 @@
-/** Pure checks of a recorded run: deliveries, store size, growth in the second half, and the causes of peaks. */
+/** Checks a recorded run of the one-hour benchmark: its deliveries, its store size, its resource growth and its latency peaks. */
 import { describeGrowth, GROWTH_MINUTES_MIN, judgeGrowth, type Limit, type Trend } from "../../lib/growth.js";
 import { sum } from "../../lib/statistics.js";
 import { formatNumber } from "../../lib/table.js";
 import { KIND_NAMES, type Peak, type Run, type Sample, type Span } from "./run.js";
 
-/** The allowed distance from the limit, in segments. Compression and removal each free up to one segment. */
+/** How far the store's size may be from its retention limit, in segments. Compression and removal each free up to one segment. */
 const FILES_OFF_LIMIT = 2;
 /** Retention removes whole segments, and a compressed one can hold about four minutes of the default load. */
 const REMOVAL_MINUTES_MAX = 8;
@@ -103,9 +103,9 @@ export function describeStall({ ms, cause, during }: Run["stalls"][number]): str
 }
 
 /**
- * Describes what overlapped a latency peak. The peak is explained if one kind of event covers half of it: the node's
- * stalls, its full collections, the load generator's pauses or collections, or steal time. The kinds are not summed,
- * because a paused machine shows up in all of them.
+ * Lists the events that happened during a latency peak: the node's stalls, the load generator's pauses, the garbage
+ * collections of either process, and CPU steal time. The peak counts as explained if one kind of event covers half of
+ * it. The kinds are not added up, because a pause of the whole machine shows up in all of them.
  */
 export function explain(peak: Peak, run: Run): { readonly isExplained: boolean; readonly words: string } {
   const during = <One extends Span>(spans: readonly One[]): One[] =>

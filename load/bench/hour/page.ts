@@ -145,7 +145,7 @@ function stallsOf(run: Run): string {
 
 const untitled = (table: Table): string => renderMarkdown(table).replace(/^## .*\n\n/, "");
 
-/** Summarises a run. It shows the latency trends of the MQTT pairs and the event streams, and any other latency that grows. */
+/** Summarises a run. It always shows the latency trends of MQTT pairs and event streams, and other latency trends only if they grow. */
 export function hourSectionOf(run: Run): string {
   const trends = trendsOf(run).filter(({ name, isFlat }) => !isFlat || !/ of (?!pairs|streams)/.test(name));
   return [

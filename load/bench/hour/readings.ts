@@ -1,4 +1,4 @@
-/** The topics and payloads of the one-hour benchmark, shared by the fill and the load. */
+/** The topics and payloads of the one-hour benchmark. They are used both to fill the store beforehand and during the measurement. */
 import { letters } from "../../lib/noise.js";
 import { sequenceIn } from "../clients/sequence.js";
 import type { Kind } from "./run.js";

@@ -17,9 +17,9 @@ export function byKind<Value>(make: (kind: Kind) => Value): Record<Kind, Value> 
 }
 
 export interface Size {
-  /** The number of readers. For the kinds `consumer` and `visitors`, it is the number of topics. */
+  /** The number of subscribers. For the job consumer and the short-lived clients (`visitors`), it is the number of topics. */
   readonly count: number;
-  /** Publishes per second. For `visitors`, each publish comes from a new client. */
+  /** The number of publishes per second. In the `visitors` load, each publish comes from a new, short-lived client. */
   readonly rate: number;
 }
 
@@ -27,7 +27,7 @@ export interface Plan {
   readonly seconds: number;
   readonly warmUpSeconds: number;
   readonly sampleSeconds: number;
-  /** A reconnecting client is offline for half of this time. It is also the visitors' Session Expiry Interval. */
+  /** The length of one disconnect-and-reconnect cycle, half of which is spent offline. Short-lived clients' sessions also last this long. */
   readonly cycleSeconds: number;
   readonly sizes: Readonly<Record<Kind, Size>>;
   readonly retentionMib: number;

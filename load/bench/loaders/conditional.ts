@@ -1,6 +1,7 @@
 /**
- * Writers that each update one value repeatedly with compare-and-swap. All three protocols are encoded by hand, so
- * that no server loses more CPU time to a client library than another.
+ * A load generator whose clients each update one value repeatedly with compare-and-swap. It encodes MQTT, HTTP and NATS
+ * by hand, because different client libraries would take different amounts of CPU time from the servers. It takes this
+ * command:
  *
  *   run ConditionalArgs -> ConditionalReport
  */

@@ -1,5 +1,6 @@
 /**
- * Workers that empty a backlog in batches, from Jangada over HTTP or from NATS JetStream through its client for Node.
+ * A load generator whose workers pull and acknowledge a backlog of jobs in batches. They use HTTP for Jangada, and the
+ * NATS client library for JetStream. It takes these commands:
  *
  *   fill FillArgs -> null
  *   work WorkArgs -> WorkReport

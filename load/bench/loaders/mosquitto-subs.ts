@@ -49,7 +49,7 @@ async function connectPublisher({ host, port }: Address): Promise<MqttSocket> {
 async function addSubscriber({ host, port }: Address): Promise<void> {
   const index = subscribers++;
   const command = ["mosquitto_sub", "-h", host, "-p", String(port), "-t", TOPIC];
-  // This process is ended with SIGKILL, so setpriv must end its subscribers. Otherwise they would keep reconnecting for ever.
+  // setpriv kills the subscriber when this process dies, even by SIGKILL. Otherwise mosquitto_sub would keep reconnecting for ever.
   const child = await Child.start("setpriv", ["--pdeathsig", "KILL", ...command]);
   await child.waitForLine((line) => line === READY || undefined, SUBSCRIBE_TIMEOUT_MS, "it subscribed");
   child.onLine((line) => {

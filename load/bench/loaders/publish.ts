@@ -1,6 +1,7 @@
 /**
- * A publisher with a window for each channel, over MQTT or to NATS JetStream. Each acknowledged publish frees its slot for the next,
- * and all slots that one read has freed go out together.
+ * A load generator that keeps a fixed number of publishes in flight on each MQTT topic or NATS subject. Each
+ * acknowledgement allows one more publish. The publishes that one socket read allows are sent in a single write. It
+ * takes this command:
  *
  *   run PublishArgs -> PublishReport
  */

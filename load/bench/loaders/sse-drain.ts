@@ -140,7 +140,7 @@ async function openSampledHttp2(args: ConnectArgs): Promise<void> {
   const tally = new SequenceTally();
   tallies.push(tally);
   readStream(stream, tally);
-  // The events are ASCII, and a failure shows as a closed stream.
+  // Ignore errors, because a failed stream is also counted as closed. The events contain only ASCII.
   stream
     .on("error", () => undefined)
     .on("data", (text: string) => {

@@ -37,7 +37,7 @@ function publishing(settings: Settings, payloadBytes: number, window: number): M
   };
 }
 
-/** Warms up mostly with one message in flight, because V8 optimises the commit path only after thousands of commits. */
+/** Warms a cluster up, mostly with one message in flight. That makes many small commits, and V8 needs thousands to optimise their code. */
 const warmingUp =
   (settings: Settings): Measure<Store> =>
   async (store, group) => {

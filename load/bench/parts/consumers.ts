@@ -19,7 +19,7 @@ import type { Queue } from "../stores/store.js";
 
 /** The rate that sizes the first backlog, in jobs a second. */
 const ASSUMED_RATE = 4_000;
-/** Each backlog is larger by this factor than the last rate requires, so that a single backlog usually lasts the whole run. */
+/** Each backlog is this much larger than the previous rate suggests, so that a single backlog usually lasts the whole run. */
 const HEADROOM = 1.1;
 /** The timeout for each job of a backlog. */
 const JOB_MS_MAX = 5;

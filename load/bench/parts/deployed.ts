@@ -1,4 +1,4 @@
-/** Three nodes as they are deployed: with a network between them, and on disks that take time to sync. */
+/** Measures three nodes under realistic conditions, with network latency between them and with disks that take time to sync. */
 import { percentile } from "../../lib/statistics.js";
 import { formatNumber } from "../../lib/table.js";
 import type { Contestant, Group } from "../contestants.js";

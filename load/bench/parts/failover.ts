@@ -1,4 +1,4 @@
-/** How long a cluster of three nodes acknowledges no writes after its leader is killed. */
+/** Measures how long a cluster of three nodes acknowledges no writes after its leader is killed. */
 import { delay } from "../../lib/support.js";
 import { follow, machineMs } from "../clients/schedule.js";
 import { numberedPayload, WARM_UP_BASE } from "../clients/sequence.js";

@@ -33,7 +33,7 @@ const WARM_UP_SECONDS = 10;
 const WARM_UP_RATE_MIN = 1_000;
 const SECONDS = 10;
 const MINUTE = 60;
-/** The duration of a run. It lets the large fleet fill a message file, because compressing that file affects the p99 latency. */
+/** The duration of a run. It is long enough for the large fleet to fill a segment file, whose compression affects the p99 latency. */
 const FLEET_SECONDS = 70;
 const SHARE_MEMBERS = 10;
 const BROADCASTERS = 5;

@@ -1,4 +1,4 @@
-/** The disk writes, CPU usage and memory of a broker for the devices of one house. */
+/** Measures the disk writes, CPU usage and memory of a broker that serves the devices of one house. */
 import { groupBy } from "../../lib/support.js";
 import { type Broker, type Contestant, mosquitto } from "../contestants.js";
 import type { Columns, Row } from "../report.js";

@@ -76,9 +76,9 @@ async function settle(drain: Loader): Promise<SseDrainReport> {
 }
 
 /**
- * Checks the parsed streams. A stream with gaps has lost messages, while one that ends early has fallen behind. A
- * stream that ends early may have up to `inFlight` gaps without any loss, because concurrent publishes can overtake
- * each other.
+ * Checks the event streams whose messages were parsed. Gaps in a stream's numbers mean loss, while missing messages at
+ * the end mean that the stream has fallen behind. Such a stream may also have up to `inFlight` gaps, because concurrent
+ * publishes can overtake each other.
  */
 export function judgeSamples(report: SseDrainReport, answered: number, inFlight = CONNECTIONS): string {
   const { samples, closed } = report;

@@ -86,7 +86,7 @@ export const http2: Part = {
     }),
 };
 
-/** The publisher has a process of its own, so that reading the streams does not hold up its schedule. */
+/** Publishes at a fixed rate to `count` streams. The publisher has its own process, so that reading the streams does not delay it. */
 export function atFixedRate(count: number, rate: number, warmUpMs: number, measureMs: number): Measure<Site> {
   const [unmeasured = 0, measured = 0] = [warmUpMs, measureMs].map((ms) => Math.ceil((rate * ms) / 1000));
   return (site, group) =>

@@ -72,7 +72,7 @@ const WRITE_LOADS: readonly WriteLoad[] = [
   { name: "50/s, QoS 1", plan: pairsOf(50, 50) },
   { name: "one every 3 s, QoS 0", plan: { ...pairsOf(1, 1 / 3), isQos0: true } },
 ];
-/** The size of the file `reserve`, which a new node writes once to set disk space aside. */
+/** The size of the file named `reserve`. A new node writes that file once, to set disk space aside for when the disk is full. */
 export const RESERVE_BYTES = 48 * 1024 * 1024;
 const RESERVE_MS_MAX = 60_000;
 
@@ -84,7 +84,7 @@ function hasAcked({ program }: Build): boolean {
   return /--durability \S*acked/.test(help);
 }
 
-/** Returns nodes whose log and reserve file are already at full size, so that those one-time writes are not measured. */
+/** Returns nodes that have already preallocated their log and their spare disk space, so that those writes are not measured. */
 export function preallocatedNodes(
   settings: Settings,
   variant: string,

@@ -26,7 +26,7 @@ const RSSI_MIN = -68;
 const LINES_PER_WRITE = 5_000;
 const PUBLISHES_PER_WRITE = 1_000;
 const AUTOMATIC_STEPS_MAX = 500;
-/** InfluxDB records no storage times, so it gets a second copy of the readings whose timestamps are this far apart. */
+/** The spacing of the timestamps in InfluxDB's second copy of the readings. They stand in for storage times, which InfluxDB lacks. */
 const STORED_INTERVAL_MICROSECONDS = 16;
 /** Summaries count as complete once they have not grown for this long, which is more than two maintenance rounds. */
 const SUMMARY_PAUSE_MS = 25_000;
@@ -229,7 +229,7 @@ function expectedPoints(range: Range, { stepSeconds, zone, hasCondition }: Quest
   return Array.from(steps.values(), pointOf);
 }
 
-/** Returns the correct points for a chart whose step the server chose. The steps are derived from each point's count of readings. */
+/** Computes the correct points for a chart whose step the server chose. Each point's count of readings shows where its step ends. */
 function expectedForCounts(range: Range, points: readonly Point[]): Point[] {
   const values = Array.from(readingsIn(range), ({ temperature }) => temperature);
   const steps = points.slice(0, AUTOMATIC_STEPS_MAX).map(({ count }) => values.splice(0, count));

@@ -1,4 +1,4 @@
-/** A server's CPU usage, memory and network traffic over time, as mosquitto_sub processes subscribe. */
+/** Measures a server's CPU usage, memory and network traffic over time, while more and more mosquitto_sub processes subscribe. */
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { missingPrograms, runCommand } from "../../lib/commands.js";
@@ -84,7 +84,7 @@ function measureWith(count: number, seconds: number): Measure<LoadedBroker> {
 function contestantsOf(settings: Settings): Contestant<LoadedBroker>[] {
   const lacking = missingPrograms("mosquitto_sub", "setpriv", "ss");
   const nodes = builds<Broker>(settings, "", (group, build) => {
-    // Create the reserve file, which a new node would otherwise write during its second minute.
+    // A new node sets disk space aside in this file during its second minute. Write the file now, so that this is not measured.
     writeFileSync(join(group.directory(0), "reserve"), Buffer.alloc(RESERVE_BYTES), { flush: true });
     return group.serve(build);
   });

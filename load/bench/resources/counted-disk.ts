@@ -7,7 +7,7 @@ import { tmpdir } from "node:os";
 import { basename, join } from "node:path";
 import { isRoot, missingPrograms, runCommand, type UndoList } from "../../lib/commands.js";
 
-/** On a larger disk, a node would take minutes to fill its reserve file. */
+/** The size of the disk. A node sets some disk space aside in a file, and on a larger disk it would take minutes to write that file. */
 const DISK_BYTES = 2 * 1024 ** 3;
 const SECTOR_BYTES = 512;
 /** The indexes of the fields in /sys/block/DEVICE/stat. */

@@ -3,7 +3,7 @@ import { existsSync, mkdirSync, readFileSync, renameSync, writeFileSync } from "
 import { join } from "node:path";
 import type { Row } from "../report.js";
 
-/** The directory of the samples and charts. It is in docs/, where a change does not count as a change of code. */
+/** The directory of the samples and charts. It is under docs/, so that saving results does not count as a change to the measured code. */
 export const RESULTS_DIRECTORY = "docs/results";
 export const SAMPLES_FILE = `${RESULTS_DIRECTORY}/samples.json`;
 const SIGNIFICANT_DIGITS = 4;

@@ -83,7 +83,7 @@ export function remarksOf(rows: readonly Row[]): string[] {
   });
 }
 
-/** Returns the best other server that syncs to disk. If a different server is best overall, that server follows. */
+/** Returns the servers to compare Jangada with: the best one that syncs to disk, and then the best one overall if that is another. */
 function bestPeers(rows: readonly Row[], figure: Figure): (Row | undefined)[] {
   const peers = rows.filter((row) => !isOurs(row));
   const best = bestOf(peers, figure) ?? peers[0];

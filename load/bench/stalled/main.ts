@@ -1,8 +1,10 @@
 /**
- * `npm run bench stalled -- [--sse 1000] [--mqtt 1000] [--stalled 20] [--seconds 60] [--baseline 15] [--rate 10]
- * [--bytes 16384]` fails if subscribers that stop reading fill the node's memory or slow down the others. First all
- * subscribers read, then more join without reading, and finally those resume. The sampled and the stalled subscribers
- * run in this process. The rest only count bytes, in separate processes.
+ * Checks that subscribers that stop reading neither fill the node's memory nor slow down the other subscribers. At
+ * first all subscribers read. Then more subscribers join without reading, and finally those start to read too. This
+ * process runs the stalled subscribers and a timed sample of the others. The rest run in separate processes, and only
+ * count bytes.
+ *
+ *   npm run bench stalled -- [--sse 1000] [--mqtt 1000] [--stalled 20] [--seconds 60] [--baseline 15] [--rate 10] [--bytes 16384]
  */
 import { canPin } from "../../lib/children.js";
 import { JSON_BODY } from "../../lib/consumer-api.js";

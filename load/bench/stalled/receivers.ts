@@ -124,7 +124,7 @@ export function latencyOf(sampled: readonly Stallable[], kind: string): PhaseLat
   };
 }
 
-/** Returns the largest fraction of `due` bytes that the kernel buffers for any stalled subscriber. */
+/** Returns the most data that waits in the kernel's socket buffers for one stalled subscriber, as a fraction of `due` bytes. */
 export function kernelHeldShare(stallers: readonly Stallable[], due: number): number {
   const byServerPort = new Map<number, ReadonlyMap<number, number>>();
   let most = 0;

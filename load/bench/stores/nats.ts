@@ -150,8 +150,8 @@ function contestantOf<Ends>(
 }
 
 /**
- * A single server with its MQTT listener. It stores sessions, and the QoS 1 messages that have a QoS 1
- * subscriber. It does not store QoS 0 messages.
+ * Returns a single NATS server with its MQTT listener. That server stores sessions, and it stores a QoS 1 message if
+ * the message has a QoS 1 subscriber. It does not store QoS 0 messages.
  */
 export function natsMqtt({ pinned = true }: Setup = {}): Contestant<Broker> {
   return natsContestant(async (group) => {
@@ -207,8 +207,8 @@ export function natsMembers(siteOf: (group: Group) => Site): Contestant<Members>
 }
 
 /**
- * Returns a cluster of three nodes with a key-value bucket. By default a bucket removes a key's old value at each
- * write, which Jangada does not have to do, so `keepsAll` measures it without that work.
+ * Returns a cluster of three nodes with a key-value bucket. By default, NATS removes a key's old value at each write,
+ * which Jangada does not do. With `keepsAll`, NATS keeps the old values too.
  */
 export function natsBuckets(keepsAll: boolean): Contestant<Buckets> {
   const configOfBucket = (bucket: string): Partial<StreamConfig> => ({

@@ -1,4 +1,4 @@
-/** Checks alarms after a restore. A raised alarm must not be raised again, and the downtime must not count as a sensor's silence. */
+/** Checks alarms after a restore. A raised alarm must not be raised again, and a sensor must not count as silent during the downtime. */
 import { strict as assert } from "node:assert";
 import { askJson, publishBatch, recordsOf, withJson } from "../../lib/ask-cluster.js";
 import type { Cluster } from "../../lib/cluster.js";

@@ -155,7 +155,7 @@ async function check(
 
 async function flipBits(path: string): Promise<void> {
   const file = await open(path, "r+");
-  // The contents of a backup differ from run to run, so a fixed seed still hits other fields each time.
+  // A fixed seed still damages different fields in each run, because the contents of the backup differ.
   const random = seededRandom(1);
   for (let flip = 0; flip < FLIPS; flip++) {
     const at = Math.floor(random() * (await file.stat()).size);

@@ -38,7 +38,7 @@ const KEPT = repeatable(
     publish: [{ topic: VALUE, payload: '{"a":1}', retain: true }],
   }),
 );
-/** A transaction that the restore loses. It makes so many versions that a write after the restore reuses the position of one. */
+/** A transaction that is made after the backup. It takes so many positions that a write after the restore is sure to reuse one of them. */
 const LOST = repeatable(
   committing({ publish: Array(1_000).fill({ topic: VALUE, payload: "{}", retain: true }) }),
 );
@@ -107,7 +107,7 @@ export class Transactions {
     return `; the lost ${twin} does not match ${version}`;
   }
 
-  /** Checks the old receipts. It first leases the job again that was pulled after the backup, so that an old receipt could match the new lease. */
+  /** Checks that job receipts from before the restore are refused, even while the same job is leased again. */
   async #checkReceipts(ask: Ask, cluster: Cluster): Promise<void> {
     const fresh = await takeJob(ask, CONSUMER);
     for (const held of this.#receipts) {

@@ -1,4 +1,4 @@
-/** Compares what the local and remote brokers of the two bridges saw in each step. It does no I/O. */
+/** Compares the messages that mosquitto's bridge and Jangada's bridge delivered at each end in each step. It does no I/O. */
 import { isDeepStrictEqual } from "node:util";
 import { ENDS, type End, type LineSet, NOTICES, type Protocol } from "./lines.js";
 import type { Publish, Step } from "./script.js";
@@ -15,7 +15,7 @@ export interface Seen {
   readonly retained: Readonly<Record<string, string>>;
 }
 
-/** The only differences that pass. docs/devices/mosquitto.md has a row for each. */
+/** The ways in which Jangada's bridge may differ from mosquitto's. docs/devices/mosquitto.md has a row for each. */
 export const BETTER = {
   repeats: "mosquitto repeats a retained message that the end already has",
   outdated: "mosquitto leaves or brings back a retained value that was replaced or deleted",

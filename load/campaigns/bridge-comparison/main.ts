@@ -1,8 +1,10 @@
 /**
- * `npm run campaign bridge-comparison -- [--only kept,clean,...] [--protocols 3.1.1,5.0] [--faults cut,...] [--rounds
- * 2] [--seed N] [--old DIR]`: compares mosquitto's bridge with Jangada's. Both get the same configuration and events,
- * and each has its own remote mosquitto. The delivered and retained messages must be the same, except where `judge.ts`
- * lists Jangada's behaviour as better.
+ * Compares mosquitto's bridge with Jangada's. Both get the same configuration and the same events, and each connects to
+ * its own remote mosquitto. The delivered and retained messages must be the same, except where `judge.ts` lists
+ * Jangada's behaviour as better.
+ *
+ *   npm run campaign bridge-comparison -- [--only kept,clean,...] [--protocols 3.1.1,5.0] [--faults cut,...] [--rounds 2] [--seed N]
+ *     [--old DIR]
  */
 import { Options } from "../../lib/options.js";
 import { builtFile } from "../../lib/paths.js";

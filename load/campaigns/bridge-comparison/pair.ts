@@ -1,4 +1,4 @@
-/** A broker with a bridge, and its own remote mosquitto. It performs the steps of a script, and records what each broker receives. */
+/** Runs one bridge between a local broker and a remote mosquitto. It performs the test's steps, and records what each broker receives. */
 import mqtt, { type MqttClient } from "mqtt";
 import { delay, waitUntil } from "../../lib/support.js";
 import type { TcpProxy } from "../../lib/tcp-proxy.js";
@@ -72,7 +72,7 @@ export class Pair {
     return { near: await seen("near"), far: await seen("far") };
   }
 
-  /** Cuts the link. Each client then sends itself a message, so that its broker has noticed the closed connection by the time it returns. */
+  /** Cuts the link. It then waits for a round trip to each broker, which gives the broker time to notice the closed connection. */
   async #cut(): Promise<void> {
     this.#link.set("closed");
     for (const client of this.#clients.values())

@@ -1,4 +1,4 @@
-/** Gives a program the nodes and clients of one build, and closes them when the program has ended. */
+/** Gives a compatibility program the nodes and clients of one build, and closes them when the program has ended. */
 
 import { join } from "node:path";
 import { pathToFileURL } from "node:url";

@@ -28,7 +28,7 @@ export function run(
   });
 }
 
-/** Returns a script for `node --eval` in a container. It fetches `url`, and prints the expression `print`, which may use `answer` and `await`. */
+/** Returns a script for `node --eval` that fetches `url` and prints the expression `print`. In that expression, `answer` is the response. */
 export function askScript(url: string, print: string, options: RequestInit = {}): string {
   const asked = `fetch(${JSON.stringify(url)}, ${JSON.stringify(options)})`;
   return `${asked}.then(async (answer) => console.log(${print}))`;

@@ -1,8 +1,12 @@
 /**
- * `npm run campaign compose`: brings docker-compose.cluster.yml up with a running container engine, lets clients write and read through
- * the load balancer while the leader and a follower are killed, cut off and paused, and compares deliveries with acknowledgements. `--
- * --only TEXT` selects faults by name, `--keep` leaves the containers. Images come from the same variables as the compose file's
- * (BASE_IMAGE, LB_IMAGE, BROKER_IMAGE); ports are free ones.
+ * Starts docker-compose.cluster.yml, and lets clients write and read through its load balancer. Meanwhile the leader
+ * and a follower are killed, cut off and paused. At the end, the deliveries are compared with the acknowledgements.
+ *
+ *   npm run campaign compose -- [--only TEXT] [--keep]
+ *
+ * `--only` selects faults by name, and `--keep` leaves the containers in place. The campaign needs a running container
+ * engine, and uses free ports. As in the compose file, the variables BASE_IMAGE, LB_IMAGE and BROKER_IMAGE name the
+ * images.
  */
 
 import { Options } from "../../lib/options.js";

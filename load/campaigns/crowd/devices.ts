@@ -1,12 +1,13 @@
 /**
- * A fleet in one process. Each device has a persistent session, subscribes to its own topic and publishes to it at QoS 1. All dial at once, and
- * again as soon as their connection ends; only a failed attempt is followed by a pause.
+ * A load generator that runs many MQTT devices in one process. Each device has a persistent session, subscribes to its
+ * own topic, and publishes to that topic at QoS 1. All devices connect at once. A device reconnects as soon as it loses
+ * its connection, and pauses only after a failed attempt. The process takes these commands:
  *
  *   start {count, perSecond}
- *   aim {host, port, caFile}             where the devices dial from now on
- *   enter -> FleetReport                 once all are in and each has had a message back; counts since the last `aim`
- *   silent SilentArgs -> SilentReport    connections that send nothing; with `caFile`, nothing after the handshake
- *   streams {host, port, count}          opens event streams with a topic each
+ *   aim {host, port, caFile}             sets the address that the devices connect to from now on
+ *   enter -> FleetReport                 waits until every device has connected and received a message; reports since the last `aim`
+ *   silent SilentArgs -> SilentReport    opens connections that send nothing, or with `caFile` only the TLS handshake
+ *   streams {host, port, count}          opens event streams, each on its own topic
  */
 import { connect, type Socket } from "node:net";
 import { serveCommands } from "../../lib/loader.js";

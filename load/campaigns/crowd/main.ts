@@ -1,8 +1,11 @@
 /**
- * `npm run campaign crowd -- [--only plain,tls,silent,streams,kills] [--nodes 3] [--plain 18000] [--tls 5000] [--rate
- * 2000] [--silent 1000] [--streams 15000] [--kills 12]` connects, moves and disconnects thousands of clients on nodes
- * with default settings. `--rate` is the total number of messages a second. It exits with 1 after a wrong outcome, a
- * needless election or a failover of more than 2 s. Other times are only reported.
+ * Connects, moves and disconnects thousands of clients on nodes with default settings. It exits with 1 after a wrong
+ * outcome, a needless election or a failover of more than 2 s. Other times are only reported.
+ *
+ *   npm run campaign crowd -- [--only plain,tls,silent,streams,kills] [--nodes 3] [--plain 18000] [--tls 5000] [--rate 2000]
+ *     [--silent 1000] [--streams 15000] [--kills 12]
+ *
+ * `--rate` is the total number of messages a second.
  */
 
 import { Cluster } from "../../lib/cluster.js";

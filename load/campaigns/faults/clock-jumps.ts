@@ -1,6 +1,7 @@
 /**
- * One node's wall clock jumps forward or back by more than a session's expiry or an idempotency key's lifetime, and is then
- * corrected. No session or key may expire early, and later deadlines must still fire.
+ * A scenario in which one node's wall clock jumps forward or back, and is then corrected. The jump is longer than the
+ * lifetime of a session or of an idempotency key. No session or key may expire early, and those with later deadlines
+ * must still expire.
  */
 
 import { existsSync, readdirSync, writeFileSync } from "node:fs";

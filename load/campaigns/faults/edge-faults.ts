@@ -1,4 +1,4 @@
-/** All clients are at edges, while an edge or the member that feeds it is killed, paused or cut off. */
+/** Scenarios in which all clients connect to edges, while an edge or the member that feeds it is killed, paused or cut off. */
 
 import type { ClusterNode } from "../../lib/cluster-node.js";
 import { delay, waitUntil } from "../../lib/support.js";
@@ -36,11 +36,11 @@ const EDGES = 3;
 const JITTER_MS = 300;
 const TIMEOUT_MS = 60_000;
 
-/** Members with these flags have compacted their log after `BULK_BYTES`. */
+/** These flags keep the log short, so that the members have compacted it once `BULK_BYTES` have been published. */
 export const SHORT_LOG_FLAGS = ["--snapshot-log-bytes", "1MiB", "--log-segment-bytes", "17MiB"];
 export const BULK_BYTES = 40 * 1024 * 1024;
 
-/** How often the members have sent the state to an edge that was behind their log. */
+/** Counts how often the members have sent their whole state to an edge, because the entries that the edge needed were compacted. */
 export function statesSentAgain(members: readonly ClusterNode[]): number {
   return countInLogs(members, "gets the whole state again");
 }
@@ -88,7 +88,7 @@ export function runEdgePaused(conditions: Conditions): Promise<ScenarioReport> {
   });
 }
 
-/** The log is compacted while the edge is paused, so it has to reload the whole state while it keeps its clients. */
+/** Pauses an edge until the members have compacted their log. The edge must then reload the whole state without dropping its clients. */
 export function runEdgeBehind(conditions: Conditions): Promise<ScenarioReport> {
   const inject: Inject = async ({ cluster, trial }, edge, round) => {
     const before = statesSentAgain(cluster.nodes);

@@ -1,6 +1,7 @@
 /**
- * Failing, slow, hung and full disks. An LD_PRELOAD library makes every sync and durable write fail or wait, as a flag file says.
- * A full disk is a small tmpfs with a filler file.
+ * Scenarios with failing, slow, hung and full disks. A library that is loaded with LD_PRELOAD makes a node's syncs and
+ * durable writes fail or wait, depending on the content of a flag file. To simulate a full disk, the node runs on a
+ * small tmpfs, and a large file takes up the free space.
  */
 
 import { existsSync, mkdirSync, renameSync, rmSync, writeFileSync } from "node:fs";
@@ -15,7 +16,7 @@ import { startScript, ToolTestbed, withVariables } from "./tool-testbed.js";
 
 const ENDED_WITHIN_MS = 30_000;
 const DISK_MIB = 600;
-/** With segments this small, a node's files fit on the small disk, and only the filler file fills it. */
+/** These flags keep a node's files small, so that its disk becomes full only when the scenario fills it. */
 const SMALL_FILES = [
   ...["--log-segment-bytes", "17MiB", "--message-segment-bytes", "17MiB"],
   ...["--snapshot-log-bytes", "34MiB"],

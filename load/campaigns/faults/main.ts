@@ -56,7 +56,7 @@ function row({ name, report }: Result): readonly string[] {
   ];
 }
 
-/** The longest write stall allowed for each fault. The median has to be a second lower. A silent leader costs up to two election timeouts. */
+/** The longest write stall that each fault may cause. The median stall must be a second shorter. Replacing a silent leader takes longer. */
 const STALL_MS_MAX: Partial<Record<ScenarioName, number>> = {
   "kill-leader": 2_000,
   "kill-follower": 2_000,

@@ -8,7 +8,7 @@ import { isRoot, missingPrograms, runCommand, UndoList } from "../../lib/command
 import type { Cut, Place, Testbed } from "../../lib/testbed.js";
 
 const PORTS = { http: 8080, mqtt: 1883, peer: 7000 } as const;
-/** Nodes are .1 to .127 of a /24, and this process is .254, so a /25 rule matches all nodes but not this process. */
+/** The last number of this process's IP address. The nodes have .1 to .127, so a firewall rule for the /25 matches only them. */
 const OUR_HOST = 254;
 const NODES_PREFIX_BITS = 25;
 const ID_MAX = 127;

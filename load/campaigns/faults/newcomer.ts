@@ -1,6 +1,7 @@
 /**
- * A node joins a large, busy cluster. During its snapshot transfer, the log grows by more than is normally kept for a lagging
- * member. The entries after the snapshot have to be kept, or the node would never catch up.
+ * A scenario in which a node joins a large, busy cluster. While the node receives its snapshot, the log grows by more
+ * than the leader normally keeps for a lagging member. The leader must still keep the entries that follow the snapshot,
+ * or the node would never catch up.
  */
 
 import { type Conditions, type Course, runCourse, type ScenarioReport } from "../harness/scenario.js";

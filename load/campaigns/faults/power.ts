@@ -134,8 +134,8 @@ async function unmount(mountedAt: string): Promise<void> {
   }
 }
 
-// The scenarios: all nodes lose power at once, under load, and come back with their synced data. Where power cannot be cut, all
-// their processes are killed at once.
+// These scenarios cut the power of all nodes at once under load, and restart the nodes with their synced data. On a
+// machine that cannot simulate power loss, they kill all processes at once instead.
 
 const JITTER_MS = 3_000;
 /** Random pauses up to this length are sometimes shorter and sometimes longer than an election. */

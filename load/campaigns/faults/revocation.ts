@@ -1,6 +1,7 @@
 /**
- * A permission is revoked while the reader's edge is up to date, lags, or changes its member. No message that is published after
- * the revocation may reach the reader, over MQTT or SSE, at that edge or after it reconnects at another.
+ * A scenario that revokes a reader's permission while the reader's edge is up to date, lags behind, or switches to
+ * another member. The reader must get no message that is published after the revocation. This holds for MQTT and SSE,
+ * and also after the reader reconnects to another edge.
  */
 
 import { type Account, Administrator, basic, post } from "../../lib/accounts.js";

@@ -1,4 +1,4 @@
-/** Each node in turn gets a SIGTERM and restarts under load. A publish that is retried at a second node has to succeed. */
+/** A scenario that restarts each node in turn with SIGTERM, under load. A failed publish must succeed when it is retried at another node. */
 
 import { delay } from "../../lib/support.js";
 import { payloadOf } from "../harness/history.js";

@@ -1,7 +1,7 @@
 /**
- * Subscribers stop reading while snapshots and retention continue. If any subscriber has a persistent session, all of
- * them must eventually get every message. Otherwise each must get the remaining messages in order, and a gap event for
- * the removed messages.
+ * A scenario in which a topic's subscribers stop reading, while the nodes take snapshots and apply retention. If one
+ * subscriber has a persistent session, the messages are kept, so every subscriber must eventually get them all.
+ * Otherwise each subscriber must get a gap event for the removed messages, and then the remaining messages in order.
  */
 
 import { askJson, withJson } from "../../lib/ask-cluster.js";

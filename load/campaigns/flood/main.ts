@@ -50,7 +50,7 @@ async function flood(node: Server, topics: number, readings: number): Promise<st
   return `${readings} readings acknowledged`;
 }
 
-/** Waits until the store is compressed. The newest file never is; it is under a quarter of a large store, but may be most of a small store. */
+/** Waits until the store is compressed, except for its newest file. Up to a quarter of a large store may also remain uncompressed. */
 async function awaitPacking({ http }: Server, dataDir: string): Promise<string> {
   const folder = join(dataDir, "groups/0/messages");
   const newest = readdirSync(folder)

@@ -1,4 +1,4 @@
-/** The clients of the mixed flood. They record what was acknowledged, and count what was refused. */
+/** The clients of the mixed flood (mixed.ts). They record which messages were acknowledged, and count the refused requests. */
 import { strict as assert } from "node:assert";
 import { once } from "node:events";
 import { type ClientRequest, get, type IncomingMessage } from "node:http";

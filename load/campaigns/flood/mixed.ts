@@ -1,8 +1,8 @@
 /**
- * Three members, each under the kernel's memory limit, get a mixed load that doubles until it is refused:
- * `latest` streams with a different filter set each, large batches, pictures and imports. In each round, one
- * member catches up on 60 MB. No member may die or lose an acknowledged message, and all must accept work
- * afterwards.
+ * Floods three members that each run under a kernel memory limit. The load mixes large batches, pictures, imports and
+ * latest-value streams that all have different filters. It doubles in each round, until the members refuse some of it.
+ * In each round, one member also has to catch up on 60 MB. No member may die or lose an acknowledged message, and all
+ * must accept work afterwards.
  */
 import { strict as assert } from "node:assert";
 import { Cluster } from "../../lib/cluster.js";
@@ -14,7 +14,7 @@ import { Campaign, PATIENCE_MS, runCases, until } from "../harness/campaign.js";
 import { MemoryGroups } from "../harness/memory-groups.js";
 import { MixedLoad } from "./mixed-load.js";
 
-/** The round in which one member gets `--streams` streams and `BATCHES` concurrent batches. The campaign always reaches this round. */
+/** The round in which the load reaches `--streams` streams and `BATCHES` concurrent batches. The campaign never stops before this round. */
 const FULL_ROUND = 2;
 const ROUNDS_MAX = 6;
 const BATCHES = 40;

@@ -21,9 +21,9 @@ interface Case {
   /** The nodes up to this id have a small disk. */
   readonly small: number;
   readonly leader: number;
-  /** Another program takes the last byte of node 1's disk, while the node runs or while it is down. */
+  /** If set, another program fills node 1's disk completely. The value says whether the node is running or down at that time. */
   readonly filler?: "running" | "down";
-  /** Whether space is freed by lowering the retention of 12 topics on the running node, instead of by deleting 19 topics after restarts. */
+  /** If true, the case frees space by shortening the retention of 12 topics. Otherwise it restarts the nodes, and deletes 19 topics. */
   readonly byRetention?: boolean;
 }
 
@@ -65,7 +65,7 @@ class Round {
     if (filler === "down") await cluster.node(1).kill();
     if (filler !== undefined) await testbed.fill(1);
     if (filler === "down") await cluster.node(1).start();
-    // Fill the disk again, because the node may have freed space by deleting its reserve file and compacting its log.
+    // Fill the disk again, because the node may have released the space that it had set aside, and compacted its log.
     if (filler !== undefined) await this.#bulk.fill(this.#serving, diskBytes);
     const { acknowledgedBytes, refusals } = this.#bulk;
     if (this.#pauses && refusals > 0) throw new Error(`members with room refused ${refusals} publishes`);

@@ -1,7 +1,9 @@
 /**
- * `npm run campaign greedy -- [--only TRIES] [--memory-mib 512] [--disk-mib 300] [--old PATH]` lets one user send the
- * most expensive form of each command (tries.ts) to three members. No member may crash, a second user must still be
- * served, and all members must restart after `kill -9`.
+ * Checks that one greedy user cannot harm a cluster of three members. That user sends the most expensive form of each
+ * command (tries.ts). No member may crash, a second user must still be served, and all members must restart after `kill
+ * -9`.
+ *
+ *   npm run campaign greedy -- [--only TRIES] [--memory-mib 512] [--disk-mib 300] [--old PATH]
  */
 
 import { readFileSync } from "node:fs";

@@ -24,7 +24,7 @@ export interface Try {
   run(scene: Scene): Promise<void>;
 }
 
-/** Only an administrator can cause these commands or choose their size. A test requires every other kind to be in `TRIES`. */
+/** The commands that an ordinary user can neither cause nor make larger. A test checks that `TRIES` covers all other commands. */
 export const OUT_OF_REACH: readonly string[] = [
   ...[
     "genesis",
@@ -78,7 +78,7 @@ async function missPatches({ cluster, greedy }: Scene): Promise<void> {
 
 async function fillBeforeDue({ cluster, greedy, manage }: Scene): Promise<void> {
   await manage("PUT", "/retention?filter=greedy/%23", { ageMs: 3_600_000, bytes: 2 ** 30 });
-  // Create this topic now, because the user cannot once it has reached its memory quota.
+  // Create this topic now, because the user can create no more topics after reaching the memory quota.
   await greedy.ask(...publish("greedy/filler", "x"));
   const dueMs = Date.now() + 1_000 * DUE_SECONDS;
   const at = new Date(dueMs).toISOString();
@@ -166,7 +166,7 @@ async function buryJobs({ greedy, manage }: Scene): Promise<void> {
   });
 }
 
-/** An administrator sets the rules, but the user decides how many topics they watch, and how often an alarm changes. */
+/** Raises and clears many alarms. An administrator sets the rules, but the user creates the topics and values that trigger them. */
 async function raiseAlarms({ greedy, manage }: Scene): Promise<void> {
   const topics = (nth: number): Request =>
     transaction((at) => ({ topic: `greedy/${nth}/${at}/${"aaaaaaa/".repeat(110)}`, payload: "1" }));

@@ -1,6 +1,7 @@
 /**
- * Clients that retry every message until it is acknowledged: MQTT subscribers and publishers with persistent sessions, at QoS 1
- * and 2 in both protocol versions, and an HTTP publisher with idempotency keys. They stay at given nodes, or move at random.
+ * A group of clients for the campaigns. It has MQTT subscribers and publishers with persistent sessions, at QoS 1 and 2
+ * and in both protocol versions, and an HTTP publisher with idempotency keys. The publishers retry every message until
+ * it is acknowledged. The clients either stay at given nodes, or move between nodes at random.
  */
 
 import type { Account } from "../../lib/accounts.js";
@@ -31,7 +32,7 @@ export interface CrewOptions {
 }
 
 const TOPIC = "sessions/load/a";
-/** A message that matches both filters is still delivered once. */
+/** Two filters that overlap. A message that matches both must still be delivered only once. */
 const OVERLAPPING = ["sessions/#", "sessions/+/a"];
 const KINDS = [
   { name: "311-qos1", level: 4, qos: 1, filters: ["sessions/load/+"] },

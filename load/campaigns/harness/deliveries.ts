@@ -1,4 +1,4 @@
-/** Checks messages as they arrive, for subscribers that have no event ids or receive too much to keep. It does no I/O. */
+/** Checks messages as they arrive, without storing them. This suits subscribers that have no event ids or receive a lot of data. */
 
 import type { Report } from "./campaign.js";
 import { PublisherOrder } from "./checker.js";

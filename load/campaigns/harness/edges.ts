@@ -11,7 +11,7 @@ import { until } from "./campaign.js";
 
 export type Role = "leader" | "follower";
 
-/** After this much silence, the cluster has dropped an edge: its member waits 5 s, and the leader at most 6.5 s more. */
+/** The cluster has dropped an edge that is silent for this long. The edge's member waits 5 s, and the leader then waits up to 6.5 s. */
 export const GIVEN_UP_MS = 13_000;
 /** An edge keeps its clients if it is silent for at most this long. */
 export const FORGIVEN_MS = 3_000;

@@ -1,6 +1,6 @@
 /**
- * One connection of an MQTT client that follows the standard strictly and reports a server's protocol errors. Its store outlives the
- * connection.
+ * An MQTT client that follows the standard strictly, and reports the server's protocol errors. Each `StrictClient` is
+ * one connection. The session state is in a `ClientStore`, which can be passed on to the next connection.
  */
 import { connect, type Socket } from "node:net";
 import {

@@ -1,4 +1,4 @@
-/** A campaign on a cluster: publishers and event streams on all nodes, and a complete check of every node while the load is stopped. */
+/** Runs publishers and event streams on all nodes of a cluster during a campaign. When the load is stopped, it checks every node. */
 
 import { monitorEventLoopDelay } from "node:perf_hooks";
 import type { Cluster } from "../../lib/cluster.js";

@@ -1,4 +1,4 @@
-/** The lasting faults: how each is injected and repaired, and what the members have to report meanwhile. */
+/** The scenarios of the health campaign. Each injects a lasting fault, states what the members must report, and repairs the fault. */
 
 import { cp, rm } from "node:fs/promises";
 import { connect, type Socket } from "node:net";
@@ -69,7 +69,7 @@ const disks = FailingDiskTestbed.create;
 const without = ({ all }: Roles, victim: ClusterNode): ClusterNode[] => all.filter((node) => node !== victim);
 const NO_QUORUM: Expected = { kinds: ["no_leader"], isCritical: true, failures: -1 };
 
-/** Returns the expected diagnosis for a lost member: the other two name that member, and report that they tolerate no further failure. */
+/** Returns what the other two members must report when `victim` is lost: a problem that names it, and that no further member may fail. */
 function lost(roles: Roles, victim: ClusterNode, ...kinds: string[]): Group {
   return { at: without(roles, victim), kinds, about: [victim.id], failures: 0 };
 }
@@ -329,7 +329,7 @@ export const CATALOGUE = {
     return { groups, unready: follower, repair: () => testbed.heal() };
   }),
   "version-held": (directory, healthyMs) => {
-    // A node reads this array of flags at each start, so emptying the array removes the setting.
+    // A node reads this array at each start, so the repair can remove the flag by emptying the array.
     const flags = ["--max-cluster-version", "9"];
     const inject: Inject<Testbed> = async ({ all }) => ({
       groups: [{ at: all, kinds: ["cluster_version_held"], failures: 1 }],

@@ -110,7 +110,7 @@ export function metricComplaint(metrics: string, problems: readonly Problem[]): 
   return found === wanted ? null : `jangada_problems has ${found}, but the overview has ${wanted}`;
 }
 
-/** Checks that `doctor` prints every problem. It must exit with 1 if a problem is critical or the node is starting, and only then. */
+/** Checks that `jangada doctor` prints every problem, and exits with 1 exactly if a problem is critical or the node is starting. */
 export function doctorComplaint(code: number, output: string, diagnosis: Diagnosis): string | null {
   const problems = problemsOf(diagnosis);
   const wanted = Number("starting" in diagnosis || problems.some(({ severity }) => severity === "critical"));

@@ -1,4 +1,4 @@
-/** Runs one scenario: injects a fault, waits until every member reports it, checks `doctor`, the metrics and the alerts, and repairs it. */
+/** Runs one health scenario. It injects a fault, checks that the members, `jangada doctor`, metrics and alerts report it, and repairs it. */
 
 import { execFile } from "node:child_process";
 import type { ClusterNode } from "../../lib/cluster-node.js";
@@ -41,7 +41,7 @@ export interface Rules {
   readonly lastsMs?: number;
   /** The alert that has to fire, and to end after the repair. */
   readonly alert?: string;
-  /** The allowed numbers of leader changes that a slow disk causes. By default, none is allowed. */
+  /** How many times the leader may step down because of a slow disk, as a list of the allowed counts. By default it must not step down. */
   readonly handovers?: readonly number[];
 }
 

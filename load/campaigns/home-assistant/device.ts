@@ -7,7 +7,7 @@ export const STATUS_TOPIC = "homeassistant/status";
 
 export class Device {
   readonly name: string;
-  /** Whether the device retains all its messages. One in ten retains only its availability, and resends the rest when Home Assistant starts. */
+  /** Whether the device retains all its messages. Otherwise it retains only its availability, and resends the rest when Home Assistant starts. */
   readonly retains: boolean;
   /** The number of commands that the device has received. */
   commands = 0;

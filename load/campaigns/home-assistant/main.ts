@@ -1,7 +1,8 @@
 /**
- * `npm run campaign home-assistant -- [--python python3] [--devices 200] [--protocols 5,3.1.1] [--only restart,kill-leader,...]`:
- * the real core of Home Assistant at three nodes, set up by the commands and settings of docs/devices/home.md. After each step,
- * every entity must show the true state of its device.
+ * Runs the real Home Assistant against three nodes, which are set up with the commands and settings in
+ * docs/devices/home.md. After each step, every entity in Home Assistant must show the true state of its device.
+ *
+ *   npm run campaign home-assistant -- [--python python3] [--devices 200] [--protocols 5,3.1.1] [--only restart,kill-leader,...]
  */
 import type { ClusterNode } from "../../lib/cluster-node.js";
 import { Options } from "../../lib/options.js";

@@ -1,4 +1,4 @@
-/** docs/devices/home.md as a reader uses it: its commands in a shell, the fields of its form, and its YAML. */
+/** Follows docs/devices/home.md as a reader would. It runs that page's shell commands, and extracts its form values and its YAML. */
 import { execFile } from "node:child_process";
 import { readFileSync } from "node:fs";
 import { join } from "node:path";

@@ -1,9 +1,12 @@
 /**
- * `npm run campaign linearizable -- [--rounds 1] [--only FAULTS] [--stale-reads] [--check-seconds 60] [--seed N]`:
- * clients of three members and an edge race for a few retained values. In a round, each fault strikes the leader, a
- * follower and the edge. It exits with 1 unless the checker (Porcupine) finds every history linearizable, and detects
- * each stale read that is inserted to test it. With `--stale-reads`, a member is also read with `consistency=local`
- * while it is cut off, and Porcupine has to object to those reads.
+ * Checks that reads and writes of retained values are linearizable. Clients of three members and an edge compete for a
+ * few values. In each round, every kind of fault hits the leader, a follower and the edge. The checker (Porcupine) must
+ * accept every recorded history, and must detect each stale read that is inserted to test it.
+ *
+ *   npm run campaign linearizable -- [--rounds 1] [--only FAULTS] [--stale-reads] [--check-seconds 60] [--seed N]
+ *
+ * With `--stale-reads`, a member is also read with `consistency=local` while it is cut off. The checker must reject
+ * those reads.
  */
 
 import type { ClusterNode } from "../../lib/cluster-node.js";

@@ -1,4 +1,4 @@
-/** Builds and runs checker/, which gives our model and histories to Porcupine. Go fetches the version that go.mod and go.sum name. */
+/** Builds and runs the Go program in checker/, which checks the recorded operations with the linearizability checker Porcupine. */
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { runCommand } from "../../lib/commands.js";

@@ -7,7 +7,7 @@ import { type Report, until } from "../harness/campaign.js";
 import { KeptSession } from "../harness/kept-session.js";
 
 const TOPIC = "readings";
-/** The fraction of messages that is acknowledged. It is small, so that most cuts find unsynced messages. */
+/** The fraction of publishes that ask for an acknowledgement. It is small, so that most power cuts hit while some messages are unsynced. */
 const ACKNOWLEDGED_RATIO = 0.05;
 const PAUSE_MS = 5;
 

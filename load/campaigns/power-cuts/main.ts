@@ -1,6 +1,8 @@
 /**
- * `npm run campaign power-cuts -- [--rounds 200] [--seed N]`: cuts the power of a single node with
- * `--durability acked` and a worker process, during appends, checkpoints and compression.
+ * Repeatedly cuts the power of a single node while the node appends to its log, takes a checkpoint or compresses
+ * messages. The node runs with `--durability acked`, and has a worker process.
+ *
+ *   npm run campaign power-cuts -- [--rounds 200] [--seed N]
  */
 import { watch } from "node:fs/promises";
 import { join } from "node:path";
@@ -28,7 +30,7 @@ const JOBS = {
 } as const;
 const FILLER = "21.5 °C".repeat(32 * 1024);
 
-/** Writes every other page of the newest log segment to disk, so that a cut leaves holes between frames. */
+/** A script that writes every second page of the newest log segment to disk, so that a power cut leaves holes in that file. */
 const WRITE_BACK = `
 import ctypes, glob, os, sys
 file = os.open(max(glob.glob(sys.argv[1] + "/*.seg")), os.O_RDONLY)

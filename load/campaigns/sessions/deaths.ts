@@ -1,4 +1,4 @@
-/** The ways in which the process that has a client's connection dies: a node, an edge, or the workers of a node. */
+/** The faults of the will scenarios. Each kills or pauses the process that clients are connected to: a node, an edge or a worker. */
 
 import type { Cluster, ClusterOptions } from "../../lib/cluster.js";
 import type { ClusterNode } from "../../lib/cluster-node.js";

@@ -1,6 +1,8 @@
 /**
- * `npm run campaign sessions -- [--rounds 10] [--only kill-leader,kill-edge,wills,...] [--seed N] [--clients 1000] [--json FILE]`:
- * the node, edge or worker that serves MQTT sessions fails. Exits with 1 if a message is lost, duplicated at QoS 2, reordered or late.
+ * Checks MQTT sessions while the node, edge or worker that serves them fails. It exits with 1 if a message is lost,
+ * reordered, late, or duplicated at QoS 2.
+ *
+ *   npm run campaign sessions -- [--rounds 10] [--only kill-leader,kill-edge,wills,...] [--seed N] [--clients 1000] [--json FILE]
  */
 
 import { writeFileSync } from "node:fs";

@@ -1,6 +1,7 @@
 /**
- * Rounds with sessions at a member, an edge or a node's workers. If their process ends, they resume elsewhere. If the member behind
- * their edge fails, they stay connected. No message may be lost, duplicated or reordered.
+ * Scenarios in which clients with persistent sessions are connected to a member, an edge or a worker process. If that
+ * process ends, the clients resume their sessions elsewhere. If only the member that feeds their edge fails, they stay
+ * connected. No message may be lost, duplicated or reordered.
  */
 
 import { Cluster } from "../../lib/cluster.js";

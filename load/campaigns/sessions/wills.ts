@@ -1,7 +1,7 @@
 /**
- * A node, an edge or a node's workers die with many clients that have a will and no keep-alive. Each will has to be
- * published once, and soon. A client that sent DISCONNECT before the fault must cause no will. Each event stream at the
- * dead process must be reported offline exactly once.
+ * Checks the wills of many clients whose node, edge or worker process dies. The clients have no keep-alive. Each will
+ * must be published once and soon, unless its client sent DISCONNECT before the fault. The presence of each event
+ * stream at the dead process must go offline exactly once.
  */
 
 import { Cluster } from "../../lib/cluster.js";

@@ -24,7 +24,7 @@ export const KINDS = [
 export type Kind = (typeof KINDS)[number];
 const SURVIVED: readonly Kind[] = ["pause", "cut", "one-way"];
 export const ROLES = ["leader", "follower", "edge"] as const;
-/** The durations of pauses and cuts: shorter than a command's deadline, longer, and long enough for a node to disconnect its clients. */
+/** The durations of pauses and link cuts. The second exceeds a command's deadline, and the third makes a node disconnect its clients. */
 const DURATIONS_MS = [4_000, 12_000, 18_000] as const;
 /** The longest time that a node stays down. Some restarts are so quick that the other nodes do not notice them. */
 const DOWN_MS_MAX = 8_000;
@@ -134,7 +134,7 @@ export class Faults {
     }
   }
 
-  /** Deletes a member's oldest compressed file, whose messages retention rules still keep. The features check that the file is repaired. */
+  /** Deletes a member's oldest compressed segment file, which holds messages that must be kept. The member has to repair that file. */
   async #loseFile(victim: ClusterNode): Promise<void> {
     const { report, log } = this.#options;
     await stopCleanly(victim, report);

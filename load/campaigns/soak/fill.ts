@@ -1,7 +1,7 @@
 /**
- * Before the measured time begins, this fills every bounded structure that an hour of load would barely fill: the stored messages,
- * the cache of the newest messages, the idempotency keys, the replies and the client events. Any growth after that
- * is a leak.
+ * Fills a node's bounded stores and caches before the soak test starts to measure, so that any later growth is a leak.
+ * The normal load would take about an hour to fill them. They hold the stored messages, the newest messages, the
+ * idempotency keys, the replies to requests, and the events of client connections.
  */
 
 import { HttpConnection, topicPath } from "../../lib/http-client.js";
@@ -20,7 +20,7 @@ const KEYS = 150_000;
 const KEYS_PER_TOPIC = 100;
 /** The number of replies to send. It exceeds the 15,000 that fit into a node's 4 MiB cache of replies. */
 const REPLIES = 16_000;
-/** The number of clients to connect. It exceeds the 20,000 whose events fit into a node's 18 MiB for client events. */
+/** The number of clients to connect. A node keeps 18 MiB of connection events, which is enough for only 20,000 clients. */
 const CLIENTS = 22_000;
 const ASKERS = 192;
 const BATCHES = 88;

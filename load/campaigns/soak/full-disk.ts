@@ -1,6 +1,7 @@
 /**
- * The soak test's last scenario: delayed messages become due while every disk is full, and the leader is killed. Each has to be
- * published once when there is free space. It runs after the load, whose features would take a refused write for a violation.
+ * The soak test's last scenario. Delayed messages become due while every disk is full, and the leader is then killed.
+ * Each message must be published once when there is free space again. This scenario runs after the main load has
+ * stopped, because a full disk refuses writes, and the other checks would report those refusals as failures.
  */
 
 import { rmSync, writeFileSync } from "node:fs";

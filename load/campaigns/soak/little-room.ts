@@ -1,4 +1,4 @@
-/** Loaded into a node before the product (`--import little-room.js?while=FILE`). While that file exists, the node finds its disk full. */
+/** Simulates a full disk. A node loads this file with `--import little-room.js?while=FILE`, and sees a full disk while FILE exists. */
 import fs from "node:fs";
 import { syncBuiltinESMExports } from "node:module";
 

@@ -1,8 +1,13 @@
 /**
- * `npm run campaign soak -- [--minutes 60] [--features NAMES] [--fault-seconds 15] [--only FAULTS] [--no-closing] [--old PATH] [--seed N]
- * [--json FILE]`: the features (features/) run at once on members, workers and an edge (site.ts), under one fault after another (faults.ts).
- * Each checks its own guarantees, and has to work again after every fault. Then their closing scenarios run, one at a time. In a long run of
- * all features, memory, descriptors and disk usage must not grow. `--old` tests another build. Exit code 1 for a violation or growth.
+ * The soak test. It tests many features at once (features/) on members, workers and an edge (site.ts), while it injects
+ * one fault after another (faults.ts). Each feature checks its own guarantees, and must work again after every fault.
+ * After the load, the features run their final ("closing") scenarios one at a time. In a long run of all features, the
+ * nodes' memory, file descriptors and disk usage must not grow. It exits with 1 after a violation or such growth.
+ *
+ *   npm run campaign soak -- [--minutes 60] [--features NAMES] [--fault-seconds 15] [--only FAULTS] [--no-closing] [--old PATH]
+ *     [--seed N] [--json FILE]
+ *
+ * `--old` tests another build.
  */
 
 import { readdirSync, readFileSync, writeFileSync } from "node:fs";
@@ -133,7 +138,7 @@ class Soak {
       const { begin } = (await import(new URL(`${name}.js`, FEATURES).href)) as { begin: Begin };
       this.#features.push({ name, stage, feature: await begin(stage) });
     }
-    // A node loads the code of bridges and webhooks when it first leads, which would later look like growth.
+    // Make this node the leader now. A first-time leader loads the code for bridges and webhooks, which would later look like a leak.
     if (isLong)
       await this.#features[0]?.stage.manage("POST", "/cluster/leader", { id: String(LASTING_NODE) });
   }

@@ -1,6 +1,6 @@
 /**
- * Loaded into a node before the product (`node --expose-gc --import`). At SIGUSR2 it collects garbage and prints the live memory, so
- * the figure does not depend on V8's timing.
+ * Reports a node's live memory. The node loads this file with `node --expose-gc --import`. On SIGUSR2, it collects
+ * garbage and then prints its memory usage, so that the result does not depend on when V8 last collected.
  */
 import { readFileSync } from "node:fs";
 import { getHeapSpaceStatistics } from "node:v8";

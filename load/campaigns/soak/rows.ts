@@ -1,13 +1,14 @@
 /**
- * The soak test's stream check, in bounded memory. Each publisher numbers its messages in one sequence (a row). Every subscriber
- * has to see each sequence complete and in order, and an event id has to name the same message for all subscribers.
+ * Checks the soak test's event streams in bounded memory. Each publisher numbers its messages in one sequence, called a
+ * row. Every subscriber must see each sequence complete and in order. An event id must name the same message for all
+ * subscribers.
  */
 
 import { letters } from "../../lib/noise.js";
 import type { Report } from "../harness/campaign.js";
 import { Numbering } from "../harness/deliveries.js";
 
-/** A payload is `row:number pad`. */
+/** Matches the start of a payload: the name of its sequence, a colon, its number and a space. */
 const KEY = /^([\w-]+):(\d+) /;
 /** The number of event ids that are remembered to compare the subscribers. */
 const AGREED_IDS = 200_000;

@@ -7,7 +7,7 @@ import { askAt } from "../harness/probes.js";
 import { expectPending, type Feature, lacks, putting } from "./feature.js";
 
 const RULE = { filter: "fridges/+", when: "t > 8" };
-/** These settings involve alarms, so an older process would either crash on them or apply them differently. */
+/** The requests that use alarms, by path. An older process would either crash on these settings or apply them differently. */
 const SETTINGS = {
   "/alarms/warm": RULE,
   "/consumers/alarms": { filters: ["$alarms/#"], from: "earliest" },
@@ -44,7 +44,7 @@ export async function alarms(cluster: Cluster): Promise<Feature> {
     async check() {
       const { nodes, edges } = cluster;
       const ask = askAt(await cluster.follower());
-      // The first reading would raise the alarm a second time if a restart had lost the alarm's state.
+      // Fridge "a" is still too warm here. If a restart had lost the alarm's state, the first reading would raise the alarm again.
       for (const request of [reading("a", 10), reading("a", 3), reading("b", 9)])
         bodyOf(await ask(request), 201);
       const changes = ["a raised", "a cleared", "b raised"].map((change) => `$alarms/warm/fridges/${change}`);

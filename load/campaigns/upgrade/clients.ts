@@ -1,6 +1,6 @@
 /**
- * The clients of the upgrade, which know the addresses of all nodes. They report each failed attempt and each lost
- * connection to `Doors`, which checks that the upgrade refuses no client.
+ * The clients of the upgrade campaign, which know the addresses of all nodes. They report each failed attempt and each
+ * lost connection to the checker in doors.ts, which verifies that the upgrade refuses no client.
  */
 
 import { EventSource } from "eventsource";

@@ -1,6 +1,6 @@
 /**
- * Checks that an upgrade refuses no client. A connection may end, or an attempt fail, at a node that is being replaced, but the next
- * attempt, at another node, has to succeed. Any other failure is a violation.
+ * Checks that an upgrade refuses no client. A node that is being replaced may close or refuse a connection, but the
+ * client's next attempt, at another node, must then succeed. Any other failure is a violation.
  */
 
 /** Records how an attempt ended: null for success, or else the reason for its failure. */

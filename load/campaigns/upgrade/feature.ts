@@ -1,4 +1,4 @@
-/** A feature's checks in an upgrade. A feature begins while all nodes run the older build. Each step rejects if a guarantee is violated. */
+/** Defines how the upgrade campaign checks a feature. The checks start on the older build, and each step rejects if a guarantee is broken. */
 import { strict as assert } from "node:assert";
 import type { Cluster } from "../../lib/cluster.js";
 import type { ClusterNode } from "../../lib/cluster-node.js";

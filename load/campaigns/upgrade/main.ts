@@ -1,7 +1,9 @@
 /**
- * `npm run campaign upgrade -- [--old REF_OR_PATH] [--rounds 1] [--only ORDERS] [--seed N]`: three nodes of the last
- * release under load are replaced by this build, one after the other, in some orders with edges and workers. It exits
- * with 1 if a message was lost, duplicated or reordered, or if a client was refused.
+ * Upgrades three nodes from the last release to this build, one after another and under load. `--only` selects the
+ * orders in which the nodes are upgraded, some of which include edges and workers. It exits with 1 if a message was
+ * lost, duplicated or reordered, or if a client was refused.
+ *
+ *   npm run campaign upgrade -- [--old REF_OR_PATH] [--rounds 1] [--only ORDERS] [--seed N]
  */
 import { runCommand } from "../../lib/commands.js";
 import { Options } from "../../lib/options.js";

@@ -7,7 +7,7 @@ import { Receiver } from "../harness/webhook-receiver.js";
 import type { Feature } from "./feature.js";
 
 const TOPICS = 100;
-/** The number of jobs in each topic. All topics together have more jobs than the older build's job table holds. */
+/** The number of jobs in each topic. In total, that is more jobs than the older build can hold in its replicated state at once. */
 const EACH = 60;
 const REST_SECONDS = 45;
 const PATIENCE_MS = 180_000;
@@ -161,5 +161,5 @@ async function bridge(cluster: Cluster): Promise<Feature> {
   return { use, check, close: () => far.close() };
 }
 
-/** The endpoint and the other broker return when all nodes are replaced. */
+/** The features that have unfinished work during the upgrade. The webhook's endpoint and the remote broker stay down until it is over. */
 export const OPEN_JOBS = [webhook, bridge, queue];

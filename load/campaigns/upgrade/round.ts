@@ -1,4 +1,4 @@
-/** One upgrade: three nodes of one build under load, replaced by another build one after the other on the same directories and ports. */
+/** Runs one upgrade under load. It restarts three nodes one after another with another build, on the same directories and ports. */
 
 import { execFile } from "node:child_process";
 import { readFileSync, writeFileSync } from "node:fs";

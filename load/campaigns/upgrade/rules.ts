@@ -1,4 +1,4 @@
-/** Tests retention rules during an upgrade. They must be refused while an older process runs, and then also apply to the older build's messages. */
+/** Tests retention rules during an upgrade. A rule is refused while an older process runs. Afterwards it must also cover old messages. */
 
 import { strict as assert } from "node:assert";
 import type { Cluster } from "../../lib/cluster.js";

@@ -33,7 +33,7 @@ import { expectPending, type Feature, lacks } from "./feature.js";
 
 const OLD = '{"old":1}';
 const NEW = '{"new":2}';
-/** The expected payloads after the changes. Each way of changing a value has its own topic, whose first value the older build stores. */
+/** The expected payload after each way of changing a value. Each way has its own topic, which the older build has already written to. */
 const CHANGED = { write: NEW, patch: '{"old":1,"new":2}', transaction: NEW, mqtt: NEW } as const;
 type Way = keyof typeof CHANGED;
 const WAYS = Object.keys(CHANGED) as Way[];
@@ -55,7 +55,7 @@ export async function transactions(cluster: Cluster): Promise<Feature> {
     done.push(await takeJob(ask, CONSUMER));
   }
   const topic = topicOf("transaction");
-  // Each is always sent with the same Idempotency-Key, which a refusal must not use up.
+  // Each request keeps its Idempotency-Key when it is sent again, which checks that a refusal does not use the key up.
   const changes = [
     writing(topicOf("write"), NEW, old("write")),
     patching(topicOf("patch"), NEW, old("patch")),

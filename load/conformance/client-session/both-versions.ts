@@ -1,4 +1,4 @@
-/** Guarantees for an MQTT.js client in both 3.1.1 and 5.0. */
+/** Tests the guarantees that an MQTT.js client gets in both MQTT 3.1.1 and 5.0. */
 import { deepEqual, equal } from "node:assert/strict";
 import type { IClientOptions } from "mqtt";
 import type { Specification } from "./clients.js";

@@ -1,4 +1,4 @@
-/** Further guarantees for an MQTT.js client in 5.0. */
+/** Tests the guarantees that an MQTT.js client gets only in MQTT 5.0. */
 import { deepEqual, equal, match, ok } from "node:assert/strict";
 import type { IDisconnectPacket, IPublishPacket, Packet } from "mqtt";
 import type { Specification } from "./clients.js";

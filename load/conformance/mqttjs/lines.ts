@@ -1,4 +1,4 @@
-/** The gateway's output: one line for each event of a test. */
+/** Parses the output of gateway.ts, which prints one line for each event in an MQTT.js test. */
 import { z } from "zod";
 
 const LINE = z.object({

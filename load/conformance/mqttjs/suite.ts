@@ -1,6 +1,6 @@
 /**
- * Runs MQTT.js's client tests against a broker, from a checkout with its dependencies installed. The tests use a mock
- * server, and the gateway substitutes the broker wherever that mock acts like an ordinary one.
+ * Runs MQTT.js's client tests against a broker, from a checkout with its dependencies installed. The tests normally use
+ * a mock server. Wherever that mock only acts like an ordinary broker, gateway.ts replaces it with the real broker.
  */
 import { existsSync } from "node:fs";
 import { join } from "node:path";

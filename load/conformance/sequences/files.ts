@@ -42,8 +42,9 @@ function word(text: string): Buffer {
 }
 
 /**
- * The bytes of a packet. A word is a letter with a decimal number (`i` one byte; `H`, `k`, `m`, `s` two; `L` four; `v`, `r` a variable
- * byte integer), a text in single quotes, or hex. Throws for anything else.
+ * Converts a packet from the notation of the sequence files to bytes. Each word is hex, text in single quotes, or a
+ * letter followed by a decimal number. The letter gives the number's size: one byte for `i`, two for `H`, `k`, `m` and
+ * `s`, four for `L`, and a variable byte integer for `v` and `r`. Throws for any other word.
  */
 export function packetOf(script: string): Buffer {
   const words = script.match(/'[^']*'(?= |$)|\S+/g) ?? [];

@@ -43,9 +43,9 @@ export class Flow {
   }
 
   /**
-   * Adds a reader that must get message `first` and every later one of its topic below `end`. Call the returned
-   * function for each delivery. After a reconnect, pass its scheduled time as `backMs`, so that the time offline does
-   * not count as latency.
+   * Adds a reader that expects message `first`, and every later message of the same topic whose number is below `end`.
+   * Call the returned function for each delivery. If the reader has reconnected, pass the time at which the reconnect
+   * was due as `backMs`, so that the time offline does not count as latency.
    */
   reader(first: number, end = this.messages): (message: number, backMs?: number) => void {
     let next = first;

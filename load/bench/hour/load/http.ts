@@ -93,7 +93,7 @@ export const resumers: Begin = async (stage) => {
   return backEnd(stage);
 };
 
-/** Starts a worker on a consumer with `order: "topic"`, without which the order of jobs is not guaranteed. */
+/** Creates a job consumer and starts its worker. The consumer has `order: "topic"`, because jobs could otherwise arrive out of order. */
 export const consumer: Begin = async (stage) => {
   const { kind, flow, http } = stage;
   const connection = new HttpConnection(http);

@@ -1,4 +1,4 @@
-/** The context that every kind of client gets, and the schedule for clients that disconnect and reconnect. */
+/** Defines the context (`Stage`) that the one-hour benchmark gives to each kind of load, and makes clients disconnect and reconnect. */
 import type { Address } from "../../../lib/server.js";
 import { delay, inParallel } from "../../../lib/support.js";
 import type { Kind, Plan } from "../run.js";

@@ -1,13 +1,14 @@
-/** A fleet's load: many clients that each send little. Message number n is due n / rate seconds after the start. */
+/** Describes the load of a fleet, in which many clients each send little. Message n is due n / rate seconds after the start. */
 
 import type { Address } from "../../../lib/server.js";
 import { WARM_UP_BASE } from "../../clients/sequence.js";
 
 /**
+ * The ways in which a fleet's publishers and subscribers are matched:
  * - pairs: each publisher has a subscriber of its own.
  * - share: the subscribers form one shared subscription to all topics.
  * - broadcast: every subscriber gets every message.
- * - streams: as pairs, with HTTP publishes and event streams. `publishers` counts the topics.
+ * - streams: like pairs, but with HTTP publishes and event streams. `publishers` is then the number of topics.
  */
 export type Shape = "pairs" | "share" | "broadcast" | "streams";
 
@@ -35,8 +36,8 @@ const CLIENTS_PER_ADDRESS = 1_000;
 let dialled = 0;
 
 /**
- * Picks a node round-robin. Connections come from several loopback addresses, which differ in each run, because Linux
- * takes milliseconds to find a free port once an address has used half of them.
+ * Picks a node round-robin, and a loopback address to connect from. Several addresses are used, and different ones in
+ * each run, because Linux takes milliseconds to find a free port once half of an address's ports are in use.
  */
 export function nodeAt(nodes: readonly Address[], place: number): Address {
   const node = nodes[place % nodes.length];

@@ -1,4 +1,4 @@
-/** A fleet of event streams with a topic each, spread over the nodes, and a back end that publishes over a pool of HTTP connections. */
+/** The HTTP clients of a fleet: event streams that each read their own topic, and one publisher with a pool of connections. */
 import { createHmac } from "node:crypto";
 import type { Socket } from "node:net";
 import { drainSocket } from "../../../lib/drain-socket.js";

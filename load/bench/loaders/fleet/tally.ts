@@ -68,7 +68,7 @@ export class FleetTally {
     return gaps;
   }
 
-  /** The result of the check. If only the last messages are missing, the server fell behind and did not lose them. */
+  /** "ok", or a list of the faults. Messages that are missing only at the end count as overload and not as loss. */
   get proof(): string {
     const unacknowledged = this.#acknowledgementsDue - this.#acknowledged;
     const counts = {

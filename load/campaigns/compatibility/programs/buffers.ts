@@ -1,4 +1,4 @@
-/** Healthy clients that together transfer more than a small node's limit on connection buffers. */
+/** Compatibility programs with well-behaved clients, which together transfer more data than a small node's connection buffers hold. */
 
 import { randomBytes } from "node:crypto";
 import { generate } from "mqtt-packet";

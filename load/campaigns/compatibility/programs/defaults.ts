@@ -53,7 +53,7 @@ async function joiningMember(stage: Stage): Promise<Count[]> {
   ];
 }
 
-/** Several dashboards refresh a chart that summaries cannot serve, while readings arrive. */
+/** Several dashboards refresh a chart while readings arrive. The chart has a filter, so the node cannot use its stored summaries. */
 async function filteredChart(stage: Stage): Promise<Count[]> {
   const client = stage.client((await stage.node()).http);
   let correct = 0;

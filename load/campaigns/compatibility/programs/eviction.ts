@@ -1,4 +1,4 @@
-/** Workloads that exceed a budget or `--retention-bytes`. Random payloads keep their size on disk. */
+/** Compatibility programs that exceed the size limit of a retention rule or of the node. Payloads are random, so they do not compress. */
 
 import { randomBytes } from "node:crypto";
 import { readFileSync } from "node:fs";

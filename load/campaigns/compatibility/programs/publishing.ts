@@ -47,7 +47,7 @@ async function rateLimitedUser(stage: Stage): Promise<Count[]> {
   ];
 }
 
-/** Twenty users publish while the link blocks all responses. A publish that waits for another user's response is then never stored. */
+/** Twenty users publish while all responses are held back. Every message must be stored, so no publish may wait for another's response. */
 async function twentyUsers(stage: Stage): Promise<Count[]> {
   const { http, admin } = await startChat(stage);
   const link = await stage.link(http);
@@ -87,7 +87,7 @@ async function unawaitedOrder(stage: Stage): Promise<Count[]> {
   ];
 }
 
-/** A link of 100 ms whose first connection stalls, as after a lost packet, so concurrent requests overtake it. */
+/** Returns a link with 100 ms of latency. Its first connection stalls, as after a lost packet, so that later requests overtake the first. */
 async function unevenLink(stage: Stage, to: Address): Promise<TcpProxy> {
   let connections = 0;
   const link = await stage.link(() => {

@@ -1,4 +1,4 @@
-/** Programs that run the JavaScript client outside Node, where a caller's context can end at any time. */
+/** Compatibility programs that run the JavaScript client in a browser or a Cloudflare Worker, where the caller can be ended at any time. */
 
 import { join } from "node:path";
 import { build } from "esbuild";
@@ -14,7 +14,7 @@ export const RUNTIMES: Readonly<Record<string, Program>> = {
   pagehide,
 };
 
-/** A Worker has one module-level client, and each of its overlapping requests awaits one publish. */
+/** A Cloudflare Worker shares one client between overlapping requests, and each request awaits one publish. */
 async function cloudflareWorker(stage: Stage): Promise<Count[]> {
   const { http } = await stage.node();
   const link = await stage.link(http, 50);

@@ -23,7 +23,7 @@ const RULES = {
 } as const;
 const PASSING = { filter: "alarms/passing/+", when: "t > -15" } as const;
 
-/** The wait of the alarm rules in the closing scenario. That scenario's outages last longer than this. */
+/** How long the alarm rules wait in this feature's final scenario. The outages in that scenario last longer than this. */
 const LONG_WAIT_MS = 10_000;
 const OUTAGE_MS = LONG_WAIT_MS + 1_000;
 /** How long a leader may keep writing entries before it notices that it is cut off. */

@@ -153,7 +153,7 @@ async function bridge(stage: Stage, name: string, start: Start, protocol: string
     work: () => ({ [`${title}, out`]: crossed.near.size, [`${title}, in`]: crossed.far.size }),
     figures: () => ({ [`${title}, repeats`]: verdicts().reduce((sum, { repeats }) => sum + repeats, 0) }),
     check,
-    // Builds up a backlog at both ends, so that the member that runs the bridge is killed with many messages in flight.
+    // The final scenario builds a backlog at both ends, and then kills the member that runs the bridge while many messages are in flight.
     async close() {
       link.set("closed");
       for (const side of SIDES) {

@@ -10,7 +10,7 @@ import { expectWaited } from "../timetable.js";
 
 const DAY_MS = 86_400_000;
 const READINGS = 200;
-/** The clock error that a node corrects gradually, plus a margin. */
+/** How far a timestamp may be off. This covers the clock error that a node corrects only gradually, plus a margin. */
 const SLACK_MS = 3_000;
 const DELAY_SECONDS = 25;
 /** How long the clocks stay wrong. This is longer than the interval between two retention rounds. */

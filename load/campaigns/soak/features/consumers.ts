@@ -1,4 +1,4 @@
-/** Workers pull jobs at any node. Each job must be finished or become one dead letter. Acknowledgements are final, and no lease ends early. */
+/** Tests job consumers. Each job must be finished or become one dead letter. No acknowledged job may return, and no lease may end early. */
 
 import {
   type Acknowledged,
@@ -20,7 +20,7 @@ const SETTINGS = { ackWaitSeconds: 3, maxAttempts: 10, backoffSeconds: [1] } as 
 const WORKERS = 3;
 /** The fraction of first attempts that a worker abandons without an acknowledgement, as if it had been killed. */
 const DROPPED = 0.03;
-/** The size of the backlog. It exceeds the replicated job table, so a new leader has to refill that table from the store. */
+/** The size of the backlog. The replicated state cannot hold this many jobs, so a new leader has to load the rest from the store. */
 const BACKLOG = { batches: 12, jobs: 1_000 } as const;
 
 export async function begin(stage: Stage): Promise<Feature> {

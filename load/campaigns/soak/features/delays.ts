@@ -1,4 +1,4 @@
-/** Delayed messages over HTTP, and over MQTT at QoS 2. Each comes once and not early, and a cancelled one never comes. */
+/** Tests delayed messages over HTTP and over MQTT at QoS 2. Each must arrive once and not early, and a cancelled one must never arrive. */
 
 import { repeatable } from "../../../lib/retained-api.js";
 import { delay, inParallel } from "../../../lib/support.js";
@@ -82,7 +82,7 @@ async function killAllWhileWaiting(stage: Stage): Promise<void> {
   if (timetable.isComplete) throw new Error("no message waited when all members were killed");
   await delay(DOWN_MS);
   await Promise.all(nodes.map((node) => node.start()));
-  // The log's time now has to catch up with the downtime, which must not shorten new delays.
+  // Log time is now catching up with the downtime. That must not shorten the delays of new messages.
   await send("last", BURST.messages, DOWN_MS);
   await timetable.check().then(compareMembers);
   for (const [payload, ms] of stampedMs)

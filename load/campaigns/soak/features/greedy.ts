@@ -8,7 +8,7 @@ import type { Feature, Request, Stage } from "../stage.js";
 
 const MODEST = "modest";
 const DOCUMENT = "/topic/retained?topic=greedy/document";
-/** Matches the refusals that are caused by a shared limit. Of these, a fault can explain only a timeout in the queue for costly requests. */
+/** Matches the errors for a limit that all users share. A fault excuses only one of them: a timeout in the queue for costly requests. */
 const NO_ROOM = /"code":"(overloaded|memory_full|\w+_full|too_many_\w+)"/;
 const NO_TURN = "costly requests";
 

@@ -18,7 +18,7 @@ const PAUSE_MS = 500;
 const ACK_TIMEOUT_MS = 1_000;
 /** How long a device stays at another node before it tries its own again. */
 const AWAY_MS = 4_000;
-/** After a 504 this late, the write cannot take effect. Other unknown outcomes need `SETTLED_MS` (docs/protocols/guarantees.md). */
+/** A write that gets a 504 after this long can no longer take effect. Other failures take `SETTLED_MS` (docs/protocols/guarantees.md). */
 const DEADLINE_MS = 10_000;
 const SETTLED_MS = 12_000;
 

@@ -1,6 +1,7 @@
 /**
- * Persistent sessions that subscribe with `jangada-last` at QoS 2, drop their connection every few messages, and subscribe again at
- * any node. They have to get the stored and then the live messages, without a gap or a duplicate.
+ * Tests the MQTT user property `jangada-last`, with which a subscriber asks for stored messages. The subscribers have
+ * persistent sessions at QoS 2. They drop their connection every few messages, and subscribe again at any node. They
+ * must get the stored messages and then the live ones, without a gap or a duplicate.
  */
 import type { IPublishPacket } from "mqtt-packet";
 import { waitUntil } from "../../../lib/support.js";

@@ -1,7 +1,7 @@
 /**
- * Sends requests at every node to a responder that moves between nodes and has no permission for `$reply/`. Each caller
- * must get the reply to its own request. A request that is retried with its idempotency key must be published only
- * once.
+ * Tests request-reply. Callers send requests at every node. The responder moves between nodes, and has no permission
+ * for the `$reply/` topics. Each caller must get the reply to its own request. A request that is retried with its
+ * idempotency key must be published only once.
  */
 
 import { deepStrictEqual } from "node:assert";

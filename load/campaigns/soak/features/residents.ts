@@ -1,6 +1,7 @@
 /**
- * Clients that know only one node and never disconnect by themselves: a publisher, a stream, an MQTT subscriber and a pull at each member
- * and at the edge. After a fault, the node has to serve each of them again, or disconnect it so that it reconnects.
+ * Tests clients that know only one node and never disconnect by themselves. Each member and the edge has four of them:
+ * a publisher, an event stream, an MQTT subscriber and a worker that pulls jobs. After a fault, the node must either
+ * serve each client again, or disconnect it so that it reconnects.
  */
 
 import { JSON_BODY, type Pulled } from "../../../lib/consumer-api.js";
@@ -10,7 +11,7 @@ import { Numbering } from "../../harness/deliveries.js";
 import { SLOTS } from "../site.js";
 import { counterIn, type Feature, isPassing, jsonOf, RETRY_MS, type Request, type Stage } from "../stage.js";
 
-/** How long a pull waits. This exceeds the test's timeout, so that a stuck pull cannot be rescued by timing out and retrying. */
+/** How long a request for a job waits. This exceeds the test's timeout, so that a retry cannot hide a request that is stuck. */
 const WAIT_MS = 2 * PATIENCE_MS;
 
 export async function begin(stage: Stage): Promise<Feature> {

@@ -1,7 +1,7 @@
 /**
- * Tests retention rules while the other features' traffic exceeds the node's limit. Audit topics repeatedly fill their
- * size limit, and must lose nothing. Position topics must keep their last few messages, and telemetry must stay within
- * its size limit.
+ * Tests retention rules, while the rest of the soak test's traffic exceeds the node's retention limit. There are three
+ * kinds of topic. Audit topics repeatedly reach their size limit, and must lose nothing. Position topics must keep
+ * their last few messages. Telemetry topics must stay within their size limit.
  */
 
 import { randomBytes } from "node:crypto";
@@ -17,7 +17,7 @@ import { type Feature, jsonOf, type Request, type Stage } from "../stage.js";
 const LAST = 10;
 const NOISE_BYTES = 3_000;
 const BUDGET_BYTES = 128 * 1024;
-/** The range of how many messages fit into a rule's size limit. A message takes between 1 and 1.5 times its random bytes on disk. */
+/** The fewest and most messages that fit into a rule's size limit. On disk, a message takes 1 to 1.5 times the size of its random data. */
 const FIT = {
   min: Math.floor(BUDGET_BYTES / (1.5 * NOISE_BYTES)),
   max: Math.ceil(BUDGET_BYTES / NOISE_BYTES) + 2,
@@ -124,8 +124,8 @@ export async function begin(stage: Stage): Promise<Feature> {
 }
 
 /**
- * Floods the node with twice its limit, into files shared with a topic that has its own retention. That topic must lose
- * nothing, and the flood's space must be freed.
+ * Publishes twice the node's retention limit to one topic. A second topic shares the same segment files, and has its
+ * own retention setting. The second topic must lose nothing, and the first topic's disk space must still be freed.
  */
 async function floodBesideOwnRetention(stage: Stage): Promise<void> {
   const { nodes } = stage.site.cluster;

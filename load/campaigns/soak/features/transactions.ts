@@ -1,4 +1,4 @@
-/** Clients at any node compete for a counter, for a lock that expires, for patches to one document, and for jobs with short leases. */
+/** Tests transactions. Clients at any node compete for a counter, an expiring lock, the fields of one document, and short job leases. */
 
 import type { Pulled, PulledJob } from "../../../lib/consumer-api.js";
 import {

@@ -1,6 +1,7 @@
 /**
- * Creates and removes many short-lived things, so that a small leak in each adds up: expiring sessions, QoS 0 messages, members of a
- * shared subscription, and topics. A QoS 0 message comes at most once and in order, and a deleted topic keeps no retained message.
+ * Creates and removes many short-lived things, so that even a small leak adds up: expiring sessions, QoS 0 messages,
+ * members of a shared subscription, and topics. It also checks that QoS 0 messages arrive at most once and in order,
+ * and that a deleted topic keeps no retained message.
  */
 import { topicPath } from "../../../lib/http-client.js";
 import { type Feature, RETRY_MS, type Stage } from "../stage.js";
@@ -24,7 +25,7 @@ export async function begin(stage: Stage): Promise<Feature> {
       let last = -1;
       const onMessage = (payload: string): void => {
         const number = Number(payload);
-        // A shared subscription reassigns the messages that a departing member was not sent.
+        // Skip the order check for a shared subscription, because it hands the unsent messages of a departing client to another client.
         if (number <= last && !isShared) stage.report("reordered", `${clientId} got ${number} after ${last}`);
         last = number;
         work.deliveries += 1;

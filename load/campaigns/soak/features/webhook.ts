@@ -10,7 +10,7 @@ const PATH = "/consumers/webhook";
 const TOPICS = 3;
 const OUTAGE = { everyMs: 40_000, lastsMs: 1_000 } as const;
 
-/** The sizes of the closing scenario, which runs after the main load. */
+/** The sizes of this feature's final scenario, which runs after the main load. */
 const SIZES = { backlog: 50_000, batch: 5_000, refused: 50, flowing: 200 } as const;
 /** The statuses with which the endpoint refuses a message. A node could mistake each of them for an outage of the endpoint. */
 const REFUSALS = [400, 401, 403, 404, 500, 504] as const;

@@ -11,9 +11,9 @@ export async function begin(stage: Stage): Promise<Feature> {
   await stage.follow(TOPIC, (payload) => timetable.take(payload));
   for (const slot of SLOTS) {
     stage.repeat(500, async (number) => {
-      // The delay counts from the CONNECT here, because the cluster may lose the node at any time after it.
+      // Measure the will's delay from before the CONNECT, because the client's node may fail at any time after that.
       const entry = timetable.add(`mortal-${slot}-${number}`, DELAY_SECONDS * 1000);
-      // Every second will has a delay longer than its session's expiry. Such a will is published at the expiry, and so reveals its time.
+      // Every other will has a delay that outlasts its session. It is published when the session expires, which tests the expiry time.
       const [willDelayInterval, expirySeconds] =
         number % 2 === 0 ? [DELAY_SECONDS, 2 * DELAY_SECONDS] : [3_600, DELAY_SECONDS];
       const will = {
