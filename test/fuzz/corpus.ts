@@ -64,7 +64,7 @@ export interface Reached {
 export function minimised(all: readonly Reached[]): Buffer[] {
   const missing = new Set(all.flatMap(({ features }) => features));
   const chosen: Buffer[] = [];
-  // The new coverage that an input adds can only shrink, so one that still ranks first after rescoring is the best of all.
+  // Scores only fall as inputs are chosen. So if the top candidate still leads after it is rescored, no other needs rescoring.
   const candidates = all.map((one) => ({ ...one, worth: worthOf(one, one.features.length) }));
   candidates.sort((a, b) => a.worth - b.worth);
   for (let best = candidates.pop(); best !== undefined && missing.size > 0; best = candidates.pop()) {

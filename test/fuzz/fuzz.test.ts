@@ -1,6 +1,6 @@
 /**
- * A short, deterministic fuzz run: the saved corpus and some mutations of it, with the same checks as a full campaign. The corpus
- * includes the inputs of past findings.
+ * Runs the fuzzer briefly and deterministically, on the saved inputs and some mutations of them. The saved inputs
+ * include those that once exposed a bug.
  */
 
 import { fileURLToPath } from "node:url";

@@ -135,7 +135,7 @@ class Instrumenter {
 
   #if(node: SyntaxNode): void {
     const { consequent, alternate } = node;
-    // Instrument the else branch first. Later closing text goes before earlier text, so the if branch's brace precedes the else.
+    // Do the else branch first. Text inserted later at the same position comes first, so the if branch's `}` lands before `else`.
     if (isNode(alternate)) this.#statement(alternate);
     else this.insertions.close(node.end, ` else {${this.#counter()};}`);
     this.#statement(consequent);

@@ -21,7 +21,7 @@ const TURNS_MAX = 2_000;
 /** The event loop turns that a delivery takes: commit, apply, flush and write. */
 const DELIVERY_TURNS = 4;
 
-/** A timer of up to this many milliseconds fires at the end of the event loop turn. A longer one never fires during an input. */
+/** Timers up to this long fire at the end of the event loop turn, so that the fuzzer need not wait. Longer ones run in real time. */
 const SHORT_MS = 250;
 
 const QUICK_CLOCK: Clock = {

@@ -23,7 +23,7 @@ export const WORK_WORDS: readonly string[] = [
   "hall",
 ];
 
-/** The ids of the four consumers. They go up by two, because each consumer's revision is taken from the same counter. */
+/** The ids of the four consumers. They go up by two, because creating a consumer takes an id and a revision from one counter. */
 const JOBS = 1;
 const HOOK = 3;
 const IDLE = 5;

@@ -36,7 +36,7 @@ export abstract class ArrayBroker extends LocalBroker {
   readonly store: ArrayMessageStore;
   readonly brokers: TopicBrokers;
   readonly retention: RuleKeeper;
-  /** A test sets this field and `ready` to control what `otherNode` and `readiness` return. */
+  /** The value that `otherNode` returns. A test can set it, and can likewise set `ready` to control `readiness`. */
   elsewhere: string | null = null;
   ready: Readiness = { ready: true };
   readonly #accessEvents: AccessEvents;

@@ -11,7 +11,7 @@ import {
   type StateView,
 } from "../../src/store/state/state-store.js";
 
-/** A number of entries that is larger than one chunk can hold. */
+/** How many entries are passed to `firstChunk` at a time. This is more than fit in a chunk, so it does not shorten any chunk. */
 const SLICE = 1_000;
 
 interface Entry {

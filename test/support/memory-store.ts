@@ -213,7 +213,7 @@ export class MemoryMessageStore implements MemberStore {
       (position > consent.holdAbove(topic.id, "consumers") ||
         (qos > 0 && position > consent.holdAbove(topic.id, "sessions")));
     const readable = this.#messages.filter(({ topic }) => !this.#forgotten.has(topic.id));
-    // Removal stops at a topic's first message that a reader needs. Later ones stay too, but only needed ones count toward the limit.
+    // Find each topic's first message that a reader still needs. Retention keeps that message and all later ones.
     const heldFrom = new Map(
       readable
         .filter(isNeeded)
@@ -281,7 +281,7 @@ export class MemoryMessageStore implements MemberStore {
     return () => undefined;
   }
 
-  /** Returns the contents of a file listed by `files`, which encodes them in the file's path. */
+  /** Returns the contents of a file that `files` listed. There are no real files, so the path itself holds the contents. */
   static source(path: string): Uint8Array {
     return Buffer.from(path);
   }

@@ -1,4 +1,4 @@
-/** Builds commands that store a large retained document, and a small merge patch that makes the node store all of it again. */
+/** Builds a large retained JSON document and a small merge patch for it. The patch makes the node store the whole document again. */
 import {
   immediateWrite,
   type PublishCommand,

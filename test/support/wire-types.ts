@@ -7,7 +7,7 @@ export const WIRE_COMMAND = "npm run suite snippets -- wire --update";
 /** Where the generator's part of the file begins. */
 export const TYPES_START = "export interface components";
 
-/** Turns descriptions into summaries and drops formats, because an editor shows only a summary as plain text. */
+/** Renames a schema's `description` to `summary`, which editors show as plain text, and removes its `format`. */
 function forEditors(_key: string, value: { description?: unknown; format?: unknown } | null): unknown {
   if (typeof value?.description !== "string" && typeof value?.format !== "string") return value;
   const { description, format: _, ...schema } = value;

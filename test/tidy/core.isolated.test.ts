@@ -1,6 +1,7 @@
 /**
- * `State` and `Machine` hold the data of every feature, so the core could use an extra without importing it.
- * dependency-cruiser cannot see that, so this test looks for the names, in the files that its rule covers.
+ * Checks that the core does not read the state of an extra, such as alarms. The core could do that without an import,
+ * because `State` and `Machine` hold the data of every feature. dependency-cruiser sees only imports, so this test
+ * searches the core's files for the extras' field names.
  */
 import { createRequire } from "node:module";
 import { expect, it } from "vitest";

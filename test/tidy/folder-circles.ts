@@ -1,11 +1,11 @@
 /**
- * Finds import cycles between folders. dependency-cruiser counts a subfolder as part of its parent, so it would miss a cycle
- * between the two, and would treat the two layers of a replicated feature as one.
+ * Finds import cycles between folders, treating each subfolder as separate from its parent. dependency-cruiser merges
+ * the two, so it would miss a cycle between a feature's folder and its `rules/` subfolder, for example.
  */
 import { dirname } from "node:path";
 import type { SourceFile } from "./source.js";
 
-/** In these folders, each file counts as its own unit in the cycle check, because it either wires subfolders or is shared by them. */
+/** Files directly in these folders are checked one by one, because some import the subfolders and others are imported by them. */
 const AREAS = /^src\/(base|cli|protocols\/http|services|state-machine|store)$/;
 
 const groupOf = (path: string): string => (AREAS.test(dirname(path)) ? path : dirname(path));

@@ -1,4 +1,4 @@
-/** The source uses nothing that Node 20.15, the oldest supported version, lacks. */
+/** Checks that the source code uses no feature that is missing from Node 20.15, the oldest supported version. */
 import { spawnSync } from "node:child_process";
 import { readdirSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";

@@ -10,11 +10,11 @@ const TEST_FILE = /\.(?:test|spec|recipe|snippet)\.[cm]?[jt]sx?$/;
 
 interface Run {
   readonly suite: string;
-  /** Parts of paths. A run without any takes all files of its suite. */
+  /** The substrings by which this run selects test files. If there are none, it runs all files of its suite. */
   readonly filters: readonly string[];
 }
 
-/** Returns the suites that a script runs in the parts which it lists as its default. */
+/** Returns the test suites that a CI script runs by default. */
 function runsOf(script: string): Run[] {
   const text = readText(script);
   const listed = /^(?:all_parts=\(([^)]*)\)|run_parts (\w.*))$/m.exec(text);
@@ -26,7 +26,7 @@ function runsOf(script: string): Run[] {
   const { scripts } = JSON.parse(readText("package.json"));
   const ofNpmTest = [...scripts.test.matchAll(/--project (\w+)/g)].map(([, suite]) => `suite ${suite}`);
   const commands = bodies.join("\n").replaceAll(/npm test --$/gm, ofNpmTest.join("\n"));
-  // A run that selects no test by name only reports that its files were skipped.
+  // Ignore commands with the test name pattern '^$'. They run no test, and only report their files as skipped.
   return [...commands.matchAll(/^[^#\n]*\bsuite (\w+)(?!.*'\^\$')(.*)$/gm)].map(
     ([, suite = "", rest = ""]) => ({
       suite,

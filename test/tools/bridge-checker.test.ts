@@ -1,8 +1,8 @@
-/** The soak test's bridge checker finds each planted fault, and accepts the duplicates of at-least-once delivery. */
+/** Tests the soak test's checker of bridged messages. It must find each planted fault, but accept at-least-once duplicates. */
 import { expect, it } from "vitest";
 import { judge, type Taken, violationsOf } from "../../load/campaigns/soak/bridge-checker.js";
 
-/** Parses a list of messages. "a1" is serial 1 on topic a from the local broker, and "A1" is from the remote one. */
+/** Parses a list of messages. "a1" is message 1 on topic a from the local broker. An upper-case "A1" comes from the remote broker. */
 function taken(text: string): Taken[] {
   return text.split(" ").map(([letter = "", serial]) => ({
     topic: letter.toLowerCase(),

@@ -1,4 +1,4 @@
-/** The checker of `npm run campaign bridge-comparison` finds each kind of difference, and allows only listed ones. */
+/** Tests the checker that compares our bridge with mosquitto's. It must find every difference, and allow only the listed ones. */
 import { readFileSync } from "node:fs";
 import { expect, it } from "vitest";
 import { BETTER, Judge, type Seen } from "../../load/campaigns/bridge-comparison/judge.js";
@@ -13,7 +13,7 @@ const PUBLISHES: readonly Publish[] = [
   { serial: 4, end: "near", topic, qos: 1, kind: "retained" },
 ];
 
-/** Parses the serials that the remote broker received and, after a slash, the serial that it retains. */
+/** Parses a result such as "124/4", which means that the remote broker received messages 1, 2 and 4, and retains message 4. */
 function seen(text: string): { near: Seen; far: Seen } {
   const [serials = "", value] = text.split("/");
   const heard = [...serials].map((payload) => ({ topic, payload, retain: "14".includes(payload), qos: 1 }));

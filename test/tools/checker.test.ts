@@ -1,4 +1,4 @@
-/** The checker of all campaigns passes a correct history and finds every kind of planted fault. */
+/** Tests the checker that all fault-injection campaigns use. It must pass a correct run, and find every kind of planted fault. */
 
 import { describe, expect, it } from "vitest";
 import { Campaign, type ViolationKind } from "../../load/campaigns/harness/campaign.js";

@@ -1,4 +1,4 @@
-/** Tests the rule by which the compatibility check compares a measurement with those of earlier releases. */
+/** Tests how the compatibility campaign decides whether this build measures worse than earlier releases. */
 import { expect, it } from "vitest";
 import { bad, good, judge } from "../../load/campaigns/compatibility/verdict.js";
 

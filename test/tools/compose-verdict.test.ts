@@ -1,4 +1,4 @@
-/** Plants each kind of fault for the Compose check to find, and runs its clients without containers. */
+/** Tests the fault-injection campaign for Docker Compose without containers. Its checks must find each planted fault. */
 
 import { describe, expect, it, onTestFinished } from "vitest";
 import { Clients } from "../../load/campaigns/compose/clients.js";

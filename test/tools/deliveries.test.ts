@@ -1,4 +1,4 @@
-/** The checks on arriving messages pass a correct sequence and find every kind of planted fault. */
+/** Tests the campaigns' checks of delivered messages. They must pass a correct sequence, and find every kind of planted fault. */
 
 import { expect, it } from "vitest";
 import type { ViolationKind } from "../../load/campaigns/harness/campaign.js";

@@ -1,4 +1,4 @@
-/** Plants faults for the fleet benchmark's correctness check, and runs its clients against real servers. */
+/** Tests that the fleet benchmark detects planted delivery faults, and that its clients work against real servers. */
 
 import { once } from "node:events";
 import { type AddressInfo, createServer } from "node:net";

@@ -1,4 +1,4 @@
-/** Plants faults for the one-hour benchmark's checks, and tests how it attributes latency peaks to their causes. */
+/** Tests that the one-hour benchmark detects planted faults, and attributes latency peaks to the right causes. */
 
 import { existsSync, readFileSync } from "node:fs";
 import { join } from "node:path";

@@ -1,4 +1,4 @@
-/** Plants lost, duplicated and reordered messages for the benchmarks' delivery checks. */
+/** Tests that the benchmarks detect lost, duplicated and reordered messages. */
 import { describe, expect, it } from "vitest";
 import { MEASURED_BASE, SequenceTally } from "../../load/bench/clients/sequence.js";
 import { judgePublishes, judgeSamples } from "../../load/bench/parts/http.js";

@@ -1,4 +1,4 @@
-/** Tests the benchmarks' check that a store is at its retention limit, and the fixed-rate fan-out. */
+/** Tests two parts of the benchmarks: the check that a store is at its retention limit, and the fan-out workload with a fixed rate. */
 
 import { readFileSync } from "node:fs";
 import { beforeEach, describe, expect, it, onTestFinished } from "vitest";

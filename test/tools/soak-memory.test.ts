@@ -1,4 +1,4 @@
-/** The soak test's memory probe must count all live memory of a process, and no garbage. */
+/** Tests that the soak test's memory probe counts all live memory of a process, and no garbage. */
 import { afterEach, beforeEach, describe, expect, it } from "vitest";
 import { memoryOf, probeArgs } from "../../load/campaigns/soak/memory.js";
 import { Child } from "../../load/lib/children.js";

@@ -1,4 +1,4 @@
-/** The soak test's checkers find planted gaps, duplicates, reordering and growth, and pass a correct run. */
+/** Tests the soak test's checkers. They must pass a correct run, and find gaps, duplicates, reordering and memory growth. */
 
 import { beforeEach, describe, expect, it } from "vitest";
 import type { Sample } from "../../load/campaigns/soak/figures.js";

@@ -1,4 +1,4 @@
-/** Tests the checks of `npm run bench stalled`: ordered delivery or an explicit gap, and unchanged latency. */
+/** Tests what `npm run bench stalled` verifies: messages arrive in order or a gap is reported, and latency does not rise. */
 
 import { describe, expect, it } from "vitest";
 import { isAsFast, Receiver } from "../../load/bench/stalled/receivers.js";

@@ -1,4 +1,4 @@
-/** Tests that the soak test's audit of transfers finds each way in which a transaction could fail. */
+/** The soak test moves money between accounts in transactions. This tests that its audit finds each way a transfer can go wrong. */
 import { expect, it } from "vitest";
 import {
   audit,
@@ -64,10 +64,10 @@ it.each<[string, Partial<Books>, string[]]>([
     { balances: balancesAfter(2, 2) },
     ["wrong_answer", "wrong_answer"],
   ],
-])("the audit of transfers reports the expected violations for %s", (_, change, kinds) => {
+])("the soak test's audit of money transfers reports the expected violations for %s", (_, change, kinds) => {
   expect(audit({ ...SOUND, ...change }).map(({ kind }) => kind)).toEqual(kinds);
 });
 
-it("the audit does not count a worker as locked out when only its retry of its own commit was refused", () => {
+it("when two workers' commits for a job are refused, the audit counts only the worker that lost the job to the other", () => {
   expect(countFenced(SOUND.journal, [told(1, false), told(2, false, false)])).toBe(1);
 });

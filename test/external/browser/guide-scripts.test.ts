@@ -15,7 +15,7 @@ it("the guides' scripts for presence, named events, streamed responses and histo
     fetch(`${url}/topic/messages?${query}`, { method: "POST", body });
   const seen = (expression: string) =>
     expect.poll(() => page.evaluate(`look(${JSON.stringify(expression)})`), PATIENCE);
-  /** Runs the script under a heading. `seen` can then read its variables, and `heard` holds its stream's data. */
+  /** Runs the manual's script below `heading` in the page. Tests read its variables with `seen`, and its stream's data in `heard`. */
   const run = async (heading: string): Promise<void> => {
     const [, code] = new RegExp(`^#+ ${heading}$.*?^\`\`\`js$(.*?)^\`\`\`$`, "ms").exec(
       readText("docs/web/live-pages.md"),

@@ -74,8 +74,8 @@ export function pixelsTooWide(page: Page): Promise<number> {
 }
 
 /**
- * The elements that scroll sideways, cut off their content or stick out of their card. Names and one-line previews may
- * end in an ellipsis unless `isWhole`, because a click shows them in full.
+ * Returns the elements that scroll sideways, cut off their content or stick out of their card. Names and one-line
+ * previews may end in an ellipsis, because a click shows them in full. With `isWhole`, only previews may.
  */
 export function clippedParts(page: Page, isWhole = false): Promise<readonly string[]> {
   const shortened = isWhole ? ".brief" : ".brief, .name, .tree-label, .tree-value, .account";

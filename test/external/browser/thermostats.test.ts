@@ -134,7 +134,7 @@ it("a thermostat that reboots raises no alarm, but one that stays offline does",
   await text(spa, ".said").toBe("The thermostat does not answer.");
   await text(spa, ".alarm", ALARM).toMatch(/^Offline since /);
   expect(await brokenRules(page)).toEqual([]);
-  // Only the spa has an alarm. If the lobby's reboot had raised one, it would have been published first.
+  // Only the spa's thermostat raised an alarm. An alarm from the earlier reboot of the lobby's would be first in this list.
   expect(await history("$alarms/#", "json().topic")()).toEqual(["customers/hotel/spa/status"]);
   app.write("hotel/spa");
   await text(spa, ".alarm").toBe("");

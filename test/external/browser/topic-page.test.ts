@@ -462,7 +462,7 @@ it("a reading that arrives late is not shown as the topic's current value", asyn
   await shows(".now .value", "77.5");
   await shows("figcaption", "4 values");
   await shows("figcaption > :first-child", "77.5");
-  // Send more late readings than the chart searches through. It must still find the newest reading.
+  // Send more old readings than the chart searches for its newest value. The chart must still show the newest one.
   await sendLate(150);
   await shows("figcaption", "154 values");
   await shows("figcaption > :first-child", "77.5");

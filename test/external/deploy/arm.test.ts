@@ -1,6 +1,6 @@
 /**
- * The built program on Debian 13's Node for Arm, under qemu-user, with LMDB's real binaries. It needs Debian, qemu-user-static and the
- * registries, and installs nothing on this machine.
+ * Tests the built program on Arm, using qemu-user, Debian 13's Node and LMDB's real binaries. The test needs Debian,
+ * qemu-user-static and access to the package registries. It installs nothing on this machine.
  */
 import { execFile } from "node:child_process";
 import { cpSync, mkdirSync, readdirSync, writeFileSync } from "node:fs";

@@ -1,6 +1,7 @@
 /**
- * Runs the Compose commands of docker/README.md and docs/operations/monitoring.md, with a project name and ports of their own. It reads the Compose
- * file's image variables. Without a Grafana image, set GRAFANA_IMAGE to any other image, and set WITHOUT_GRAFANA.
+ * Runs the Compose commands of docker/README.md and docs/operations/monitoring.md, with a separate project name and
+ * ports. Environment variables such as BASE_IMAGE choose the images, as in the Compose file. If no Grafana image is
+ * available, set WITHOUT_GRAFANA, and set GRAFANA_IMAGE to any other image.
  */
 import { afterAll, afterEach, beforeAll, beforeEach, expect, it } from "vitest";
 import { run } from "../../../load/campaigns/compose/engine.js";

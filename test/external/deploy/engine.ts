@@ -37,7 +37,7 @@ export function watching(program: string): readonly string[] {
   return commands.filter((command) => command.startsWith(`${program} `));
 }
 
-/** Resolves with whether the output of `askForAll` for `/readyz` has status 200. A failed request counts as not ready. */
+/** Whether a node is ready. `said` is its printed response to `/readyz`, which starts with the status. A failure means not ready. */
 export function isServing(said: Promise<string>): Promise<boolean> {
   return said.then(
     (text) => text.startsWith("200"),

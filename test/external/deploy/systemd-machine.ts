@@ -1,4 +1,4 @@
-/** A machine for one test: a copy of a Debian tree under systemd-nspawn, with an isolated network. It needs root. */
+/** Runs a test machine under systemd-nspawn, with a copy of a Debian root file system and an isolated network. This needs root. */
 import { execFile, spawn } from "node:child_process";
 import { once } from "node:events";
 import { existsSync, mkdirSync, readFileSync, writeFileSync } from "node:fs";
@@ -7,7 +7,7 @@ import { promisify } from "node:util";
 import { removeDirectory, temporaryDirectory } from "../../../load/lib/support.js";
 import { until } from "../../support/until.js";
 
-/** The machine's address other than loopback. The manual uses it for the first member. */
+/** The machine's external IP address. It is the address that the manual uses for the first member. */
 export const ADDRESS = "10.0.0.1";
 const PATH = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin";
 
@@ -69,7 +69,7 @@ export class Machine {
       let pid = "";
       await until(() => {
         [pid = ""] = readFileSync(`/proc/${nspawn.pid}/task/${nspawn.pid}/children`, "utf8").split(" ");
-        // The first child only prepares the namespaces.
+        // Check the process's name, because systemd-nspawn first starts a helper that only prepares the namespaces.
         const name = pid && existsSync(`/proc/${pid}`) ? readFileSync(`/proc/${pid}/comm`, "utf8") : "";
         return boots
           ? name === "systemd\n" && existsSync(`/proc/${pid}/root/run/systemd/private`)
@@ -103,7 +103,7 @@ export class Machine {
     return onHost("nsenter", "--target", this.#pid, ...spaces, ...shell, command);
   }
 
-  /** Runs a program of the host as a client, so that the tree needs none. */
+  /** Runs one of the host's programs in the machine's network, so that the machine needs no client tools of its own. */
   inNetwork(program: string, ...args: readonly string[]): Promise<string> {
     return onHost("nsenter", "--target", this.#pid, "--net", program, ...args);
   }

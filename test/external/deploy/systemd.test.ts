@@ -1,7 +1,12 @@
 /**
- * The .deb and the manual's commands for systemd, as they are written, in fresh trees of Debian. It needs root, debootstrap, systemd-nspawn,
- * lintian, curl and mosquitto's clients. To save time, `DEB` can name a built package, `DEBIAN_TREE` a tree of `debootstrap --variant=minbase`,
- * `SYSTEMD_TREE` one that also has `WITH_SYSTEMD`, and `OLD_BUILD` a built checkout of the last release.
+ * Tests the .deb and the manual's systemd commands in fresh Debian installations. The tests need root, debootstrap,
+ * systemd-nspawn, lintian, curl and mosquitto's clients.
+ *
+ * These optional environment variables save time:
+ * - `DEB`: a package that is already built.
+ * - `DEBIAN_TREE`: a root file system made by `debootstrap --variant=minbase`.
+ * - `SYSTEMD_TREE`: the same, plus the packages listed in `WITH_SYSTEMD` below.
+ * - `OLD_BUILD`: a built checkout of the last release.
  */
 import { cpSync, existsSync, mkdirSync, readdirSync, symlinkSync, writeFileSync } from "node:fs";
 import { basename, join, resolve } from "node:path";

@@ -1,4 +1,4 @@
-/** Runs one round of the upgrade campaign, from the last release to this build, and checks that its checkers find planted faults. */
+/** Tests the upgrade campaign: it upgrades the last release to this build once, and its checkers must find planted faults. */
 
 import { describe, expect, it } from "vitest";
 import { run } from "../../../load/campaigns/compose/engine.js";

@@ -1,4 +1,4 @@
-/** Clients are generated from a node's /openapi.json by the commands of docs/web/clients.md. Only the port is changed. */
+/** Tests API clients that are generated from a node's /openapi.json with the commands of docs/web/clients.md. */
 import { cp, readdir, writeFile } from "node:fs/promises";
 import { join } from "node:path";
 import { expect, it, type TestContext } from "vitest";
@@ -10,8 +10,8 @@ import { scratch, shell } from "../snippets/shell.js";
 const LOGIN = { user: "ana", password: "a long password" };
 
 /**
- * Runs the page's example against a node without users. Then it adds a user, and runs the `tour` program with the
- * node's URL and credentials. That program is in the folder `tour`, and fails on any unexpected response.
+ * Generates a client, and runs the manual's example for it against a node without users. Then adds a user, and runs a
+ * longer test program from the folder `tour` as that user. The program fails on any unexpected response.
  */
 async function generateAndRun(language: string, tour: string, context: TestContext) {
   const node = await startTestNode();

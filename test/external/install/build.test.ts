@@ -57,7 +57,7 @@ it("a failed build names the error and leaves the program as it was", async () =
 it("after a rebuild, a running or starting node still uses the code and pages of its own build", async () => {
   const running = await serve(checkout, "npm start --");
   utimesSync(at(`dist/program/${programs()[0]}`), LONG_AGO, LONG_AGO);
-  // The copy simulates a process that has loaded only the entry file so far.
+  // Keep a copy of the old entry file, to imitate a node that had loaded only that file when the rebuild began.
   copyFileSync(at("dist/jangada.js"), at("dist/.starting.js"));
   appendFileSync(at("clients/dashboard/dashboard.css"), NEW_RULE);
   appendFileSync(at("src/cli/serve/run-node.ts"), 'process.title = "rebuilt";');

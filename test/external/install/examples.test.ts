@@ -208,7 +208,7 @@ describe("the chat example", () => {
 
   it("shows each message once while rooms change, across a deploy and a killed node", async () => {
     const { site, run, redeploy, killEachNode } = await deploy(project, "chat");
-    // Bia writes through a second instance, which stays up while Ana's is deployed.
+    // Bia uses a second instance of the app, which stays up while Ana's instance is redeployed.
     const PORT = String(await freePort());
     const second = `http://localhost:${PORT}`;
     await run("server.js", { PORT });
@@ -263,7 +263,7 @@ describe("the chat example", () => {
       await write("i");
     });
     await expectShown("bcde012ghi", "i", "");
-    // Ana rejoined the room after the stream's last position, so the stream reported a gap and the page reloaded.
+    // Ana left and rejoined the room while her stream was down. The stream therefore reported a gap, and the page reloaded.
     expect(await firstMessage!.isVisible()).toBe(false);
     await page.reload();
     await expectShown("bcde012ghi", "i", "");

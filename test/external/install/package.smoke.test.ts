@@ -1,4 +1,4 @@
-/** The only install test that runs on every change. packages.test.ts covers the other ways to install. */
+/** Tests that the package installs and runs. This quick test runs on every change; packages.test.ts covers other ways to install. */
 import { join } from "node:path";
 import { it } from "vitest";
 import { repositoryRoot } from "../../../load/lib/paths.js";

@@ -117,7 +117,7 @@ describe("the release script", () => {
   });
 });
 
-// An install from a git URL first fetches all development tools, and the server's test already covers that.
+// Only the thorough run installs from a git URL, because that fetches all development tools, and the server's test covers it.
 it.each(sample(["its package"], ["its package", "a git address"]))(
   "the client from %s has types, and runs in Node, esbuild and Vite",
   async (source) => {

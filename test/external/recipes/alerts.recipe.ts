@@ -37,7 +37,7 @@ const gone = (node: Series): Series =>
 const down = (node: Series): Series => ({ ...gone(node), up: `1 1 0x${MINUTES_MAX}` });
 const withFirst = (changes: Series): Series[] => [{ ...NODE, ...changes }, NODE, NODE];
 const withAll = (changes: Series): Series[] => HEALTHY.map((node) => ({ ...node, ...changes }));
-/** Returns the series of `gauge` that reports a problem such as "critical disk_full". */
+/** Builds the Prometheus series with which the metric `gauge` reports a problem, given as severity and kind: "critical disk_full". */
 function counted(gauge: string, problem: string, values: Series[string] = 1): Series {
   const [severity, kind] = problem.split(" ");
   return { [`jangada_${gauge}{kind="${kind}",severity="${severity}"}`]: values };
@@ -53,7 +53,7 @@ const withNodeProblem = (problem: string): Series[] =>
 const LEADERLESS = { jangada_raft_has_leader: 0, ...counted("problems", "critical no_leader") };
 /** The values during a rolling restart: each of three members misses one scrape, with a healthy scrape in between. */
 const RESTARTS = "_x14 1 stale 1 stale 1 stale";
-/** The members are away in minutes 14, 15 and 16, and the quorum is at risk from then on. */
+/** Metrics of a rolling restart: one member is down in each of minutes 14, 15 and 16, and the quorum is at risk from minute 14. */
 const SLOW_RESTARTS = withClusterProblem("critical quorum_at_risk", "_x14 1x9").map((node, at) => ({
   ...node,
   up: `1x${13 + at} 0 1x9`,
@@ -152,7 +152,7 @@ const CASES: readonly Case[] = [
 
 interface Job {
   readonly labels: Labels;
-  /** Other targets of the job, which must neither raise an alert nor hide one. */
+  /** Other programs that the same Prometheus job scrapes. They must neither raise an alert nor hide one. */
   readonly others: readonly (readonly [Labels, Series])[];
 }
 

@@ -26,7 +26,7 @@ let otherSite: { readonly server: Server; readonly origin: string };
 
 beforeAll(async () => {
   const { server, origin } = await servePage();
-  // Use `localhost`, because `placed` rewrites every address of 127.0.0.1 in a recipe.
+  // Use `localhost`, because the test setup replaces the port of every 127.0.0.1 address in a proxy's configuration.
   otherSite = { server, origin: origin.replace("127.0.0.1", "localhost") };
   const flags = ["--cors-origins", otherSite.origin];
   cluster = await Cluster.start({ size: 3, testbed: new LoopbackTestbed(stage.directory), flags });

@@ -9,7 +9,7 @@ import type { ProxyKind } from "./proxies.js";
 import { type Ports, placed } from "./recipe-text.js";
 
 const PATIENCE_MS = 30_000;
-/** Traefik responds with 404 until it has loaded its routes. The wait is limited, because a mock node may respond with 404 too. */
+/** How long to wait for Traefik to load its routes and stop responding with 404. A mock node's own 404 would never stop. */
 const ROUTES_MS = 3_000;
 
 /** The error for a proxy that is not installed. */

@@ -119,7 +119,7 @@ it.for(["http", "https"])(
   (scheme) => expectDashboardToWork(balancerUrl(scheme)),
 );
 
-// Apache cannot give one node two health checks in one balancer, as docs/operations/deploying.md says.
+// Apache is left out, because its balancer cannot run two health checks on one node (see docs/operations/deploying.md).
 it.for(["haproxy", "nginx", "caddy", "traefik"] as const)(
   "%s sends the dashboard, logins and local reads to the running node",
   (name, context) => expectDashboardToWork(`http://${stage.front(name, "plain", context).address}`),

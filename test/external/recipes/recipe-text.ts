@@ -31,7 +31,7 @@ export function placed(recipe: string, ports: Ports): string {
   });
 }
 
-/** Removes the lines of all nodes after the first `count`. From a line that also names the first node, it removes only their addresses. */
+/** Removes all but the first `count` nodes from a proxy's configuration, whether it lists them on separate lines or on one. */
 function withoutNodesFrom(recipe: string, count: number): string {
   const gone = [0, 1, 2].slice(count).flatMap((index) => [FIRST_HTTP + index, FIRST_MQTT + index]);
   if (gone.length === 0) return recipe;

@@ -193,7 +193,7 @@ it("apache does not close keep-alive connections when it has many idle threads",
   const sockets = Array.from({ length: 40 }, () => connect(Number(front.address.split(":")[1]), "127.0.0.1"));
   for (const socket of sockets) socket.resume().write("GET /healthz HTTP/1.1\r\nHost: localhost\r\n\r\n");
   await Promise.all(sockets.map((socket) => once(socket, "data")));
-  // Apache counts its idle threads once a second.
+  // Apache looks for idle threads once a second, so wait long enough for it to do that twice.
   await sleep(2_500);
   const closed = sockets.filter((socket) => socket.closed).length;
   for (const socket of sockets) socket.destroy();

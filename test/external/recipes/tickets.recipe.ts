@@ -1,4 +1,4 @@
-/** A ticket that is issued through a proxy has the proxy's address and path prefix, and does not appear in its log. */
+/** Tests a signed stream URL (a ticket) issued through a proxy. It must have the proxy's address and prefix, and must not be logged. */
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { afterAll, beforeAll, expect, it } from "vitest";

@@ -24,7 +24,7 @@ const SENT_TYPES: ReadonlySet<number> = new Set([2, 3, 4, 5, 6, 7, 9, 11, 13, 14
 const TURNS = 4;
 /** If an input's second byte has this bit, no other client publishes. That halves the time of inputs that do not subscribe. */
 const SILENT = 0x80;
-/** In an input, this byte followed by a byte n is replaced with the packet id of the nth message that the client received. */
+/** An escape byte. In an input, the pair (0xfa, n) stands for the packet id of the nth message that the client received. */
 const IDS = 0xfa;
 
 const GREETINGS: readonly Buffer[] = [

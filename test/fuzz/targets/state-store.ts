@@ -117,7 +117,7 @@ export const target: Target = {
     // Only some inputs get a second commit and a reopen, because those are slow.
     const isWritten = input.length % 4 === 0;
     const found = await read(isWritten ? MORE : []);
-    // The "summed" file says that a checksum must exist. If it was deleted too, the store cannot be expected to notice damage.
+    // The marker file "summed" tells the store to expect a checksum. If the input deleted that file, damage may go unnoticed.
     if (found === null || !spoilt.files.has("summed")) return;
     must(states.has(found), "the state is none that was committed");
     if (isWritten) must((await read()) === after(found, MORE), "what was committed on it is not there");

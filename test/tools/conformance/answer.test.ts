@@ -1,9 +1,9 @@
-/** Two MQTT responses count as equivalent only if they differ where the specification lets the server choose. */
+/** Tests how two MQTT responses are compared. They may differ only where the specification lets the server choose. */
 import { describe, expect, it } from "vitest";
 import { type Answer, ChosenIds, isSameAnswer } from "../../../load/conformance/sequences/answer.js";
 import { packetOf } from "../../../load/conformance/sequences/files.js";
 
-/** Builds a response from a packet script without the Remaining Length, which the packet reader strips. */
+/** Builds an MQTT response from a text such as "90 m1 01". The text gives the first byte and the body, but no Remaining Length. */
 function answer(script: string): Answer {
   const bytes = packetOf(script);
   return { first: bytes[0]!, body: bytes.subarray(1) };

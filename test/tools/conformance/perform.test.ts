@@ -7,7 +7,7 @@ import { perform } from "../../../load/conformance/sequences/perform.js";
 let server: Server | undefined;
 afterEach(() => server?.close());
 
-/** Starts a broker that sends the next response for each read, and then PINGRESP. `end` closes the connection. */
+/** Starts a fake broker that replies with `answers` in order, and then with PINGRESP. The word "end" makes it disconnect. */
 async function brokerOf(answers: readonly string[]): Promise<number> {
   const left = [...answers];
   const started = createServer((socket) => {

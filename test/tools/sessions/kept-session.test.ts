@@ -1,4 +1,4 @@
-/** Tests the disconnect of the campaigns' client with a persistent session. */
+/** Tests that the MQTT client of the fault-injection campaigns can disconnect while it is still waiting for CONNACK. */
 import { createServer, type Server, type Socket } from "node:net";
 import { afterEach, expect, test } from "vitest";
 import { KeptSession } from "../../../load/campaigns/harness/kept-session.js";

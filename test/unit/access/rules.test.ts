@@ -1,4 +1,4 @@
-/** Authorization decisions, given users and grants. */
+/** Tests what the access rules allow for a given set of users and grants. */
 import fc from "fast-check";
 import { expect, it } from "vitest";
 import { covers, expand, overlap } from "../../../src/base/access/filters.js";

@@ -1,4 +1,4 @@
-/** How a bridge connects, and what it reports. */
+/** Tests how a bridge connects, and what it reports. */
 import { expect, it } from "vitest";
 import { limits } from "../../../src/base/limits/limits.js";
 import { destination, dialing, linked, local } from "./played-bridge.js";

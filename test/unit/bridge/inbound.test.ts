@@ -1,4 +1,4 @@
-/** How a bridge stores the messages that it receives. */
+/** Tests how a bridge stores the messages that it receives. */
 import { describe, expect, it } from "vitest";
 import { limits } from "../../../src/base/limits/limits.js";
 import type { LinkTerms } from "../../../src/services/consumers/bridge/link.js";

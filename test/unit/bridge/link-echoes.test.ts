@@ -1,4 +1,4 @@
-/** Detection of echoes: a bridge's own messages, sent back by a broker that does not support No Local. */
+/** Tests how a bridge recognizes its own messages when a remote broker without MQTT's No Local option sends them back. */
 import { expect, it } from "vitest";
 import { Echoes } from "../../../src/protocols/bridge/link-echoes.js";
 import { ManualClock } from "../../support/manual-clock.js";

@@ -1,4 +1,4 @@
-/** A bridge's PUBLISH encoder, compared with mqtt-packet. */
+/** Compares a bridge's PUBLISH encoder with the mqtt-packet library. */
 import { generate } from "mqtt-packet";
 import { expect, it } from "vitest";
 import { encodeClientPublish } from "../../../src/protocols/mqtt-client/publish.js";

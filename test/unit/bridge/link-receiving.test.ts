@@ -1,4 +1,4 @@
-/** How a bridge decodes the packets that it receives. */
+/** Tests how a bridge decodes the packets that it receives. */
 import fc from "fast-check";
 import { generate, type IPublishPacket } from "mqtt-packet";
 import { expect, it } from "vitest";

@@ -1,4 +1,4 @@
-/** A broker sends a session's backlog before it reads the SUBSCRIBE, so the SUBACK can be late on a healthy connection. */
+/** Tests a bridge's SUBACK timeout. A healthy broker can be late with the SUBACK, because it first sends the session's backlog. */
 import { once } from "node:events";
 import { type AddressInfo, createServer, type Socket } from "node:net";
 import { generate } from "mqtt-packet";

@@ -1,4 +1,4 @@
-/** Bridges in the state machine, and the encodings of their commands and record, which later builds must still read. */
+/** Tests bridges in the state machine, and the stored format of their commands and records, which later builds must still read. */
 import { expect, it } from "vitest";
 import { decodeEnvelope } from "../../../src/commands/decode.js";
 import {

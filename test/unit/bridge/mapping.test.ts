@@ -1,4 +1,4 @@
-/** The mapping between local topics and the remote broker's topics. */
+/** Tests the mapping between local topics and the remote broker's topics. */
 import { expect, it } from "vitest";
 import {
   type Mapping,

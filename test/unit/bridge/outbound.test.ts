@@ -1,4 +1,4 @@
-/** What a bridge sends. */
+/** Tests how a bridge sends messages to the remote broker. */
 import { expect, it } from "vitest";
 import { limits } from "../../../src/base/limits/limits.js";
 import { publish } from "../state-machine/fleet-commands.js";

@@ -1,4 +1,4 @@
-/** A bridge dead-letters a message only if the remote broker rejects that message, and not during an outage. */
+/** Tests that a bridge turns a message into a dead letter only if the remote broker rejects it, and never because of an outage. */
 import { describe, expect, it } from "vitest";
 import { limits } from "../../../src/base/limits/limits.js";
 import { publish } from "../state-machine/fleet-commands.js";
@@ -118,7 +118,7 @@ it("a message is dead-lettered immediately if its rejection cannot be due to an 
   expect(node.consumer.counts.dead).toBe(1);
 });
 
-/** Returns a disconnected bridge whose retained message "new" is queued behind a rejected message in a long backoff. */
+/** Returns a disconnected bridge with two unsent messages: a rejected one that awaits a retry, and the retained "new" behind it. */
 async function withWaitingValue(): Promise<BridgeNode> {
   const node = await linked({ maxOpen: 1, maxAttempts: 100 });
   await node.run(local("bad"), local("new", { retain: true }));
@@ -151,7 +151,7 @@ describe.each([
   ["in the table", 0],
   ["behind a bookmark", limits.laneJobsMax],
 ])("a retained message queued %s behind a rejected message", (_, between) => {
-  /** Returns a reconnecting bridge whose unsent messages are recorded only in their topic's queue, not as open jobs or backlog. */
+  /** Returns a bridge that is reconnecting. Its unsent messages wait in their topic's queue, behind a message that was rejected. */
   async function redialing(): Promise<BridgeNode> {
     const node = await linked();
     await node.run(publish("jobs/b", { payload: Buffer.from("sent"), retain: true }), local("bad"));

@@ -1,4 +1,4 @@
-/** The early parsing of `--memory` agrees with the full configuration loader. */
+/** Tests that the small parser which reads `--memory` at startup agrees with the full configuration loader. */
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";

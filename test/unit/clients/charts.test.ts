@@ -1,4 +1,4 @@
-/** Chart logic in the dashboard: the default field, the series request, the line, pinned charts, and image detection. */
+/** Tests the dashboard's charts: choosing the default field, requesting and drawing a series, pinning, and detecting images. */
 import { describe, expect, it } from "vitest";
 import { PINS_MAX, parsePin, pinOf, unitOf } from "../../../clients/dashboard/src/pins.js";
 import { POINTS_MAX, RANGES, sharedTimeAxis } from "../../../clients/dashboard/src/ranges.js";

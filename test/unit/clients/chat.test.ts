@@ -1,4 +1,4 @@
-/** Client-side chat logic: tracking who is present, and filtering duplicate messages. */
+/** Tests how the chat client tracks who is present, and filters out duplicate messages. */
 import { afterEach, beforeEach, expect, it, vi } from "vitest";
 import { DuplicateFilter, People } from "../../../clients/chat/protocol.js";
 

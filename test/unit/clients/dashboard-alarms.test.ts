@@ -1,4 +1,4 @@
-/** The dashboard's handling of alarm rules, checked against the node's own parser. */
+/** Tests how the dashboard reads and creates alarm rules. The results are checked with the node's own parser. */
 import fc from "fast-check";
 import { expect, it } from "vitest";
 import { settingsOf, suggestRuleName, thresholdsOf } from "../../../clients/dashboard/src/alarms/rules.js";

@@ -1,4 +1,4 @@
-/** The dashboard offers a button only where the node would allow its action. */
+/** Tests that the dashboard offers a button only where the node would allow its action. */
 import fc from "fast-check";
 import { expect, it } from "vitest";
 import { mayReadTopic, mayWriteTopic } from "../../../clients/dashboard/src/permissions.js";

@@ -1,4 +1,4 @@
-/** The dashboard's pure logic: URL routes, commands to copy, payload display, metrics and number formatting. */
+/** Tests the dashboard's logic without a browser: URL routes, commands to copy, payload display, metrics and number formatting. */
 import fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import { groupsIn, keysIn } from "../../../clients/dashboard/src/access/input.js";

@@ -1,4 +1,4 @@
-/** The dashboard's device types, compared with the manual. */
+/** Tests the types of device that the dashboard offers, and checks that their permissions match the manual. */
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { expect, it } from "vitest";

@@ -1,4 +1,4 @@
-/** The dashboard's summary of which notifications cover an alarm rule. */
+/** Tests the dashboard's summary of which notifications cover an alarm rule. */
 import { expect, it } from "vitest";
 import { coverageOf, isNotification } from "../../../clients/dashboard/src/consumers/coverage.js";
 import type { Consumer } from "../../../clients/js/src/wire.js";

@@ -1,4 +1,4 @@
-/** The periods of the dashboard's charts: the calendar, the labels, reloading and the CSV file. */
+/** Tests the time periods of the dashboard's charts: date arithmetic, labels, reloading and the CSV download. */
 import { afterEach, beforeEach, expect, it, vi } from "vitest";
 import { parsePeriod, periodText, roundPeriod, shiftPeriod } from "../../../clients/dashboard/src/periods.js";
 import { conditionsOf, parsePin, pinOf } from "../../../clients/dashboard/src/pins.js";

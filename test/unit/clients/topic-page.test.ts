@@ -1,4 +1,4 @@
-/** Logic of the dashboard's topic page: fields, payload diffs, permissions and history paging. */
+/** Tests the logic of the dashboard's topic page: fields, payload diffs, permissions and history paging. */
 import fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import { overlaps } from "../../../clients/dashboard/src/permissions.js";

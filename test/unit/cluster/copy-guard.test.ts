@@ -1,4 +1,4 @@
-/** Members of an in-memory Raft group restart on older copies of their logs. */
+/** Tests that no committed entry is lost when members of an in-memory Raft group restart from older copies of their logs. */
 import { afterEach, beforeEach, expect, test, vi } from "vitest";
 import { ClusterError } from "../../../cluster/base/errors.js";
 import { command, leads, type Member, MemoryGroup } from "../../support/memory-group.js";

@@ -1,4 +1,4 @@
-/** How log writes are classified as slow or hung. */
+/** Tests how log writes are classified as slow or hung. */
 import { beforeEach, expect, it } from "vitest";
 import { DiskHealth } from "../../../cluster/disk-health.js";
 import { ManualClock } from "../../support/manual-clock.js";

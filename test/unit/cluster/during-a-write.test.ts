@@ -130,7 +130,7 @@ test("a new leader applies entries of older terms only after its own first entry
   await group.until(() => followers.some(leads), "another one leads");
   await settle();
   const next = followers.find(leads)!;
-  // The old entry must wait: if this leader crashed now, it could still be overwritten (Raft thesis, figure 3.7).
+  // The previous term's entry must not be applied yet. If this leader crashed now, it could be overwritten (Raft thesis, figure 3.7).
   expect(next.node.status().commit).toBe(next.log.lastIndex() + 1);
   expect(next.machine.applied).toEqual(["first"]);
   await next.disk.finishOne();

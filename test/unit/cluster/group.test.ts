@@ -105,7 +105,7 @@ describe("a group of three", () => {
     full.snapshots.create = () => Promise.reject(new ClusterError("disk_full", "no room for a snapshot"));
     const newest = await grow(members, "4");
     await write([...members, newest], "before");
-    // Make one member lag so that it cannot win. Any other candidate then needs the vote of every remaining member.
+    // Make one member lag so that it cannot win the election. Once the leader stops, the winner needs all three remaining votes.
     group.isolate(short.id, ["1", "2", "3", "4"]);
     await write([leader, full, newest], "after");
     await leader.node.stop();

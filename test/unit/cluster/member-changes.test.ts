@@ -85,7 +85,7 @@ describe.each([
     expect(leader.membership.current.voters).toEqual(["1", "2"]);
     expect(leader.membership.roster.removed).toEqual(["9", "3"]);
     expect(await outcome(changes.remove("3"))).toBeUndefined();
-    // Each removal request waits for one more entry to be committed, which explains the two "update" entries.
+    // Each of the two requests confirms the removal by committing one more entry, of kind "update".
     expect(leader.proposed.map(({ kind }) => kind)).toEqual(["remove", "update", "update"]);
     expect(await outcome(changes.remove("8"))).toBe("member_unknown");
   });

@@ -1,4 +1,4 @@
-/** Tests linearizable reads on the leader and on followers, with timeouts and elections. A read never uses an earlier confirmation. */
+/** Tests linearizable reads (Raft's ReadIndex) on the leader and on followers, including timeouts and elections. */
 import { beforeEach, describe, expect, test } from "vitest";
 import type { ClusterError } from "../../../cluster/base/errors.js";
 import type { CoreStatus } from "../../../cluster/engine/raft-core.js";

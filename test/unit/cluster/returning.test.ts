@@ -19,7 +19,7 @@ beforeEach(() => {
 
 afterEach(() => group.stop());
 
-/** A slow log that caches only two entries. Other reads take two ticks if asynchronous, and are counted if synchronous. */
+/** A log that caches only its last two entries. An asynchronous read of older ones takes two ticks, and blocking reads are counted. */
 class SlowLog extends MemoryLog {
   blockingReads = 0;
 

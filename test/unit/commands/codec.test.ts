@@ -1,4 +1,4 @@
-/** The command codec: every envelope round-trips, and bad bytes give one clear error. golden-envelopes.test.ts has the exact bytes. */
+/** Tests that command envelopes round-trip, and that invalid bytes give one clear error. golden-envelopes.test.ts checks exact bytes. */
 import fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import { decodeEnvelope } from "../../../src/commands/decode.js";

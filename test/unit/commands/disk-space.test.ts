@@ -1,4 +1,4 @@
-/** Which commands are accepted while the disk is full: those that free space or end something. */
+/** Tests that a full disk does not block the commands that free space or end something. */
 import { describe, expect, test } from "vitest";
 import type { Command, PublishCommand } from "../../../src/state-machine/command.js";
 import { needsDiskSpace } from "../../../src/state-machine/disk-space.js";

@@ -1,6 +1,6 @@
 /**
- * The exact bytes of envelopes. Version 1 exists in old logs and is only read. Version 2 is written by default, and
- * version 3 once no node runs the first release.
+ * Compares encoded command envelopes with the bytes saved in golden files. Format version 1 is only read, from old
+ * logs. Version 2 is written by default. Version 3 is written once no node runs the first release.
  */
 
 import { describe, expect, it } from "vitest";

@@ -1,4 +1,4 @@
-/** Cluster settings: the initial members, joining, the peer listener, and the cluster secret. */
+/** Tests the cluster settings: the initial members, joining, the peer listener, and the cluster secret. */
 import { chmodSync, mkdirSync, mkdtempSync, readFileSync, rmSync, symlinkSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";

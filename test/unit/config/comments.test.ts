@@ -1,4 +1,4 @@
-/** `#` is both an MQTT wildcard and a YAML comment. A deny-subscribe rule must not be silently dropped as a comment. */
+/** Tests that a deny-subscribe rule with the MQTT wildcard `#` is not silently lost, although `#` starts a comment in YAML. */
 import { expect, it, test } from "vitest";
 import { loadConfig, type ServeConfig } from "../../../src/config/config.js";
 

@@ -1,4 +1,4 @@
-/** Loading the configuration. Flags override environment variables, which override the file. Each error is a single line. */
+/** Tests loading the configuration. Flags override environment variables, which override the file. Each error is a single line. */
 
 import { describe, expect, it, test } from "vitest";
 import { ConfigError } from "../../../src/base/errors.js";

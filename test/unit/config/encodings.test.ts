@@ -1,4 +1,4 @@
-/** Settings files and secret files as Windows and old Macs save them. */
+/** Tests reading settings files and secret files in the text encodings and line endings of Windows and old Macs. */
 import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";

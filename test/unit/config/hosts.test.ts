@@ -1,4 +1,4 @@
-/** The allowed Host names, as derived from the listen address and --http-hosts. */
+/** Tests which Host names are allowed for a given listen address and --http-hosts setting. */
 import { expect, test } from "vitest";
 import { loadConfig } from "../../../src/config/config.js";
 

@@ -1,4 +1,4 @@
-/** `--cors-origins` normalizes each origin to the form that browsers send, because origins are compared in that form. */
+/** Tests that `--cors-origins` converts each origin to the form that browsers send, so that the two can be compared. */
 import { expect, test } from "vitest";
 import { loadConfig } from "../../../src/config/config.js";
 

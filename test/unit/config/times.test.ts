@@ -1,4 +1,4 @@
-/** Settings that become timers. If one exceeded the maximum delay of Node's timers, it would fire every millisecond. */
+/** Tests the upper limits of interval settings. In Node, a timer with too long a delay would fire every millisecond. */
 import { expect, it } from "vitest";
 import { loadConfig } from "../../../src/config/config.js";
 

@@ -1,4 +1,4 @@
-/** Settings as people type them. Each is either understood, rejected, or accepted with a warning about how it was read. */
+/** Tests settings in the forms that people type. Each must be understood, rejected, or accepted with a warning. */
 import { mkdirSync, writeFileSync } from "node:fs";
 import { expect, it, onTestFinished, vi } from "vitest";
 import { nodeConfig } from "../../../src/cli/serve/serve.js";

@@ -1,4 +1,4 @@
-/** The bytes of consumers' commands and records, which later builds must still read. */
+/** Tests the stored format of consumers' commands and records, which later builds must still read. */
 import { expect, it } from "vitest";
 import { decodeEnvelope } from "../../../src/commands/decode.js";
 import { ACK_OUTCOMES, type Command, SEEK_LATEST } from "../../../src/state-machine/command.js";

@@ -1,4 +1,4 @@
-/** Consumers in the state machine. */
+/** Tests consumers in the state machine. */
 import { describe, expect, it } from "vitest";
 import { limits } from "../../../src/base/limits/limits.js";
 import type { Command, ConsumerSettings, JobAcknowledgement } from "../../../src/state-machine/command.js";

@@ -1,4 +1,4 @@
-/** Tests with random consumer commands that restarting the state machine from its stored records never changes a result. */
+/** Applies random consumer commands, and checks that restarting the state machine from its stored records changes no result. */
 import { expect, it } from "vitest";
 import { decodeEnvelope } from "../../../src/commands/decode.js";
 import { ACK_OUTCOMES, type Command } from "../../../src/state-machine/command.js";

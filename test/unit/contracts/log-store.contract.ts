@@ -1,5 +1,5 @@
 /**
- * The contract of every Raft log store. It runs against the on-disk log and the in-memory one.
+ * Defines the tests that every Raft log store must pass. They run against the on-disk log and the in-memory one.
  */
 import fc from "fast-check";
 import { afterEach, describe, expect, it } from "vitest";

@@ -1,4 +1,4 @@
-/** The contract of every message store. */
+/** Defines the tests that every message store must pass. */
 import { describe, expect, it } from "vitest";
 import type { MemberStore } from "../../../src/store/member-store.js";
 import type { HistoryStartQuery } from "../../../src/store/message-store.js";

@@ -1,4 +1,4 @@
-/** The contract of every snapshot store. It runs against the on-disk store and the in-memory one. */
+/** Defines the tests that every snapshot store must pass. They run against the on-disk store and the in-memory one. */
 import { crc32 } from "node:zlib";
 import { afterEach, describe, expect, it } from "vitest";
 import type { SnapshotSource, SnapshotStore } from "../../../cluster/log/snapshot-store.js";

@@ -1,6 +1,6 @@
 /**
- * The contract that replication relies on for every StateMachine: ordering, recovery after a restart, stable pins, and
- * restores. Snapshots go through a real snapshot store, in memory or on disk.
+ * Defines the tests that every StateMachine must pass. It must apply commands in order, recover after a restart, write
+ * consistent snapshots, and restore them. The tests use a real snapshot store, in memory or on disk.
  */
 import { describe, expect, it } from "vitest";
 import { EMPTY_CONF_STATE } from "../../../cluster/base/types.js";

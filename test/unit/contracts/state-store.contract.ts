@@ -1,4 +1,4 @@
-/** The contract of every state store. */
+/** Defines the tests that every state store must pass. */
 import { describe, expect, it } from "vitest";
 import type { StateStore, StateStoreChange, StateView } from "../../../src/store/state/state-store.js";
 

@@ -1,4 +1,4 @@
-/** The state store's contract, on memory and on LMDB. */
+/** Runs the shared state store tests against the in-memory store and the LMDB store. */
 import { mkdtemp, rm } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";

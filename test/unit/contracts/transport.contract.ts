@@ -1,4 +1,4 @@
-/** The contract of every Transport. It runs against the in-memory transport and TCP. */
+/** Defines the tests that every peer transport must pass. They run against the in-memory transport and TCP. */
 import { describe, expect, test, vi } from "vitest";
 import type { PeerMessage } from "../../../cluster/base/types.js";
 import {

@@ -1,4 +1,4 @@
-/** The options of `startBroker`, checked against the settings table. */
+/** Checks the options of `startBroker` against the table of node settings. */
 import { expect, it } from "vitest";
 import type { SettingKind } from "../../../src/config/kinds.js";
 import { SETTINGS, settingKeys } from "../../../src/config/settings.js";

@@ -1,4 +1,4 @@
-/** Tests history reads on a lagging edge, which can learn that retention removed messages before it has received them. */
+/** Tests history reads on a lagging edge. Retention on the member may remove messages that the edge has not received yet. */
 import { expect, it, vi } from "vitest";
 import { MirrorStore } from "../../../src/replica/feed/mirror-store.js";
 import { encodeFeedPage } from "../../../src/replica/feed/protocol.js";

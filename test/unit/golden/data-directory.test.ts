@@ -1,6 +1,6 @@
 /**
- * A data directory that a node of an earlier release left when it was killed, with version 1 commands in its log. The
- * current build must start on it with everything that was acknowledged, and must reject a later release's directory.
+ * Tests starting on a saved data directory of an earlier release. That node was killed, and its log has commands in
+ * format version 1. Every acknowledged message must still be there. A later release's directory must be rejected.
  */
 import { mkdirSync, readFileSync, writeFileSync } from "node:fs";
 import { dirname, join } from "node:path";

@@ -1,4 +1,4 @@
-/** The stored formats of cluster version 9, which every later build must read. */
+/** Tests the stored formats of cluster version 9, which every later build must read. */
 import { describe, expect, it } from "vitest";
 import { PRESETS } from "../../../common/notification-presets.js";
 import { ByteWriter } from "../../../src/base/codec/byte-writer.js";

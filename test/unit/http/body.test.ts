@@ -1,4 +1,4 @@
-/** `BodyReader`, which assembles a request body from its chunks. */
+/** Tests `BodyReader`, which assembles a request body from its chunks. */
 import { IncomingMessage } from "node:http";
 import { Socket } from "node:net";
 import fc from "fast-check";

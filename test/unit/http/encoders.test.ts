@@ -1,4 +1,4 @@
-/** The encoding of a batch in each stream format, its chunked framing, and the underlying buffer. */
+/** Tests how a batch of messages is encoded in each HTTP stream format, including the chunked framing and the output buffer. */
 
 import fc from "fast-check";
 import { describe, expect, it } from "vitest";

@@ -1,4 +1,4 @@
-/** The Server-Sent Events encoding, checked with eventsource-parser. */
+/** Tests the Server-Sent Events encoding by parsing its output with the eventsource-parser library. */
 import { createParser, type EventSourceMessage } from "eventsource-parser";
 import fc from "fast-check";
 import { describe, expect, it } from "vitest";

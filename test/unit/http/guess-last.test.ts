@@ -1,4 +1,4 @@
-/** `guessLast` finds a topic's last N messages by estimating their spacing from the newest few. */
+/** Tests `guessLast`, which finds a topic's last N messages quickly by estimating how far apart they are in the store. */
 import fc from "fast-check";
 import { expect, it } from "vitest";
 import { guessLast } from "../../../src/protocols/http/history/guess-last.js";

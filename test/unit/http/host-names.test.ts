@@ -1,4 +1,4 @@
-/** Which `Host` headers a node accepts. */
+/** Tests which `Host` headers a node accepts. */
 import { describe, expect, it } from "vitest";
 import { limits } from "../../../src/base/limits/limits.js";
 import { HostNames } from "../../../src/protocols/http/request/origins.js";

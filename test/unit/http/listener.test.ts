@@ -1,4 +1,4 @@
-/** The HTTP listener's default timeout for unauthenticated clients. */
+/** Tests the HTTP listener's default timeout for unauthenticated clients. */
 import { expect, it } from "vitest";
 import { systemClock } from "../../../src/base/runtime/clock.js";
 import { createMetrics } from "../../../src/base/runtime/metrics.js";

@@ -1,4 +1,4 @@
-/** Splitting NDJSON request bodies, and encoding NDJSON notices. */
+/** Tests splitting NDJSON request bodies, and encoding NDJSON notices. */
 import fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import { deletedLine, gapLine, splitLines } from "../../../src/protocols/http/message/ndjson.js";

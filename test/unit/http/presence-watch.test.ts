@@ -1,4 +1,4 @@
-/** Detection of dead HTTP/1.1 clients from Linux's TCP tables, in their little-endian format. */
+/** Tests how a node detects dead HTTP/1.1 clients by reading Linux's tables of TCP sockets. The samples are little-endian. */
 import type { IncomingMessage, ServerResponse } from "node:http";
 import { setImmediate as nextTurn } from "node:timers/promises";
 import { expect, it, vi } from "vitest";

@@ -1,4 +1,4 @@
-/** Problem documents for errors, and CORS headers. */
+/** Tests HTTP error responses (RFC 9457 problem documents) and CORS headers. */
 import type { IncomingMessage } from "node:http";
 import { describe, expect, it } from "vitest";
 import { ERROR_CODES, type ErrorCode, JangadaError } from "../../../src/base/errors.js";

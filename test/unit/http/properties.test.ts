@@ -1,4 +1,4 @@
-/** MQTT 5 properties over HTTP: parsed from request headers, and written to JSON records and response headers. */
+/** Tests how MQTT 5 properties are parsed from HTTP request headers, and written to JSON records and response headers. */
 import type { IncomingMessage } from "node:http";
 import fc from "fast-check";
 import { describe, expect, it } from "vitest";

@@ -1,4 +1,4 @@
-/** Request parsing: content negotiation, the query, the topic in the path, and the publish target. */
+/** Tests request parsing: content negotiation, the query, the topic in the path, and the publish target. */
 import fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import { PublishTargets, publishTargetOf } from "../../../src/protocols/http/publish/publish-target.js";

@@ -1,4 +1,4 @@
-/** The topic tree over a sorted list, compared with a naive implementation, and the caching of large selections. */
+/** Compares the topic tree, which is built from a sorted list, with a naive implementation. Also tests the caching of large selections. */
 import fc from "fast-check";
 import { expect, it } from "vitest";
 import { ALL_PERMISSIONS, Permissions } from "../../../src/base/access/permissions.js";

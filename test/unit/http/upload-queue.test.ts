@@ -1,4 +1,4 @@
-/** Large uploads wait for memory and for commits, instead of being buffered or refused. */
+/** Tests that large uploads wait for memory and for commits, instead of being buffered or refused. */
 import { IncomingMessage } from "node:http";
 import { Socket } from "node:net";
 import { expect, it } from "vitest";

@@ -1,4 +1,4 @@
-/** Limits on reading from an unauthenticated WebSocket client. A client counts as authenticated once the server writes to it. */
+/** Tests the limits on reading from a WebSocket client before it is authenticated, which is until the server first writes to it. */
 import { once } from "node:events";
 import { createServer, type Server } from "node:http";
 import { connect, type Socket } from "node:net";

@@ -1,4 +1,4 @@
-/** The CONNECT timeout. It is long while few connections are pending, and is extended while bytes keep arriving. */
+/** Tests the timeout for CONNECT. It is long while few connections are pending, and is extended while bytes keep arriving. */
 import { PassThrough } from "node:stream";
 import { beforeEach, expect, it } from "vitest";
 import { limits } from "../../../src/base/limits/limits.js";

@@ -1,4 +1,4 @@
-/** Splitting a byte stream into MQTT packets. Chunk boundaries do not matter, and a rejected header buffers nothing. */
+/** Tests splitting a byte stream into MQTT packets. Chunk boundaries must not matter, and a rejected packet must not be buffered. */
 import fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import { Framer } from "../../../src/protocols/mqtt/packets/framer.js";

@@ -1,4 +1,4 @@
-/** The MQTT keep-alive timeout. */
+/** Tests the MQTT keep-alive timeout. */
 import { expect, it, vi } from "vitest";
 import { KeepAlive, KeepAliveTimer } from "../../../src/protocols/mqtt/keep-alive.js";
 import { ManualClock } from "../../support/manual-clock.js";

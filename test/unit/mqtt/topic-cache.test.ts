@@ -1,4 +1,4 @@
-/** The cache of decoded topic names, which must not change any result. */
+/** Tests that caching decoded topic names does not change any result. */
 import fc from "fast-check";
 import { expect, it } from "vitest";
 import { PacketRefused } from "../../../src/protocols/mqtt/packets/refusal.js";

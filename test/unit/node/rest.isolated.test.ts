@@ -1,4 +1,4 @@
-/** Counts the timers of an idle node on a manual clock. */
+/** Tests that an idle node fires only a few timers a second. The node runs on a manual clock. */
 
 import { performance } from "node:perf_hooks";
 import { expect, onTestFinished, test, vi } from "vitest";

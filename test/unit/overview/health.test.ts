@@ -1,4 +1,4 @@
-/** The thresholds at which measurements become problems, and when those problems clear. */
+/** Tests when a node's measurements are reported as problems in the cluster overview, and when those problems clear. */
 import { describe, expect, it } from "vitest";
 import { createMetrics } from "../../../src/base/runtime/metrics.js";
 import { StallSensor } from "../../../src/base/runtime/stall-sensor.js";

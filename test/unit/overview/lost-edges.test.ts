@@ -1,4 +1,4 @@
-/** Tests how long a dead edge is reported. */
+/** Tests how long the cluster overview lists a dead edge as a problem. */
 import { beforeEach, expect, it } from "vitest";
 import { LostEdges } from "../../../src/services/lost-edges.js";
 import { ManualClock } from "../../support/manual-clock.js";
@@ -28,7 +28,7 @@ function lose(name: string): void {
 
 const listed = () => edges.problems().map(({ node }) => node);
 
-it("the cluster overview lists a dead edge for an hour", () => {
+it("the cluster overview lists a dead edge as a problem for an hour", () => {
   lose("edge-a");
   clock.advance(3_599_000);
   expect(listed()).toEqual(["edge-a"]);
@@ -36,7 +36,7 @@ it("the cluster overview lists a dead edge for an hour", () => {
   expect(listed()).toEqual([]);
 });
 
-it("each newly connected edge removes one dead edge from the overview", () => {
+it("each newly connected edge removes one dead edge from the overview's list of problems", () => {
   lose("edge-a");
   lose("edge-b");
   connect("edge-c");
@@ -45,21 +45,21 @@ it("each newly connected edge removes one dead edge from the overview", () => {
   expect(listed()).toEqual([]);
 });
 
-it("an edge that was restarted before its death was noticed is not listed", () => {
+it("an edge that was restarted before its death was noticed is not listed as a problem", () => {
   connect("edge-c");
   clock.advance(6_000);
   lose("edge-a");
   expect(listed()).toEqual([]);
 });
 
-it("an edge that connected long before another died does not count as its replacement", () => {
+it("a dead edge is still listed as a problem if the only new edge connected long before it died", () => {
   connect("edge-c");
   clock.advance(60_000);
   lose("edge-a");
   expect(listed()).toEqual(["edge-a"]);
 });
 
-it("dead members and worker processes are not listed as dead edges", () => {
+it("a dead member or worker process is not listed as an edge problem", () => {
   lose("1");
   lose("worker-1-1-x");
   expect(listed()).toEqual([]);

@@ -1,4 +1,4 @@
-/** Rate limiting of connect and disconnect log lines. test/integration/mqtt/connection-lines.test.ts tests their content. */
+/** Tests the rate limit on connect and disconnect log lines. test/integration/mqtt/connection-lines.test.ts tests their content. */
 import { expect, it } from "vitest";
 import { createLogger } from "../../../src/base/runtime/logger.js";
 import {

@@ -1,4 +1,4 @@
-/** The queue of accepted connections that wait to be read, tested with a manual clock. */
+/** Tests the queue in which accepted connections wait until the server starts to read from them. */
 import { expect, it } from "vitest";
 import { Intake } from "../../../src/protocols/listen/ports.js";
 import { ManualClock } from "../../support/manual-clock.js";

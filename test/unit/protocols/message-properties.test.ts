@@ -1,4 +1,4 @@
-/** Encoding and decoding a message's stored properties, and rejecting invalid ones. */
+/** Tests encoding and decoding a message's stored properties, and rejecting invalid ones. */
 import fc from "fast-check";
 import { expect, it } from "vitest";
 import { JangadaError } from "../../../src/base/errors.js";

@@ -1,4 +1,4 @@
-/** Admission control through the broker interface that the protocol servers use, on a real state machine. */
+/** Tests admission control on a real state machine, by submitting commands as the protocol servers do. */
 import { describe, expect, it } from "vitest";
 import type { Identity } from "../../../src/base/access/model.js";
 import { canHold, chargedBytesOf, memoryLimitOf } from "../../../src/base/limits/limits.js";

@@ -1,4 +1,4 @@
-/** A node's own log messages about its catch-up progress. */
+/** Tests the progress messages that a node logs while it catches up with the cluster. */
 import { expect, test, vi } from "vitest";
 import type { MemberCatchUp } from "../../../cluster/catch-ups.js";
 import { CatchUpWatch } from "../../../src/replica/catch-up-watch.js";

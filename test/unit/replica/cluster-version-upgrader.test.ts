@@ -1,4 +1,4 @@
-/** The leader proposes a new cluster version once, when every member and edge supports it. */
+/** Tests that the leader proposes a new cluster version exactly once, when every member and edge supports it. */
 import { beforeEach, expect, it, vi } from "vitest";
 import { type Logger, silentLogger } from "../../../src/base/runtime/logger.js";
 import { ClusterVersionUpgrader } from "../../../src/replica/cluster-version-upgrader.js";

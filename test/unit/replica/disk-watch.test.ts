@@ -1,4 +1,4 @@
-/** Writes are rejected before the disk is full, and accepted again once there is clearly enough free space. */
+/** Tests that writes are rejected before the disk is full, and accepted again once there is clearly enough free space. */
 import { tmpdir } from "node:os";
 import { describe, expect, it, vi } from "vitest";
 import { silentLogger } from "../../../src/base/runtime/logger.js";

@@ -1,4 +1,4 @@
-/** Formatting and parsing of event ids, which are opaque to users. */
+/** Tests formatting and parsing of event ids, which are opaque to users. */
 import { describe, expect, test } from "vitest";
 import { EventIds } from "../../../src/replica/event-id.js";
 

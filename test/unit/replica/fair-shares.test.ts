@@ -153,7 +153,7 @@ it("a user who has reached its quotas can still resume a session and slightly en
 });
 
 describe("when undelivered messages must be dropped for space", () => {
-  /** Ranks backlogs for eviction. A reader is [user, filter], and each topic has [older bytes, newer bytes]. */
+  /** Ranks undelivered messages for eviction. Each reader is [user, filter], and `bytes` gives each topic's [older, newer] sizes. */
   async function ranked(
     readers: readonly (readonly [string, string])[],
     bytes: Record<string, number[]>,

@@ -1,4 +1,4 @@
-/** Tests that silence alarms are paused while a full disk makes the node reject a user's writes. */
+/** Tests that alarms for silent topics are paused while the node rejects a user's writes because its disk is full. */
 import { expect, it } from "vitest";
 import { silentLogger } from "../../../src/base/runtime/logger.js";
 import { decodeEnvelope } from "../../../src/commands/decode.js";

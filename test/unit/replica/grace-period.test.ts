@@ -213,7 +213,7 @@ describe.each([
       home.correct(-YEAR);
       await home.run(10_000);
       expect([home.kept, home.notice]).toEqual([21, null]);
-      // Log time has already jumped, so this wrong clock changes only the dates.
+      // Set the clock a year ahead again. Log time cannot go back and has already made this jump, so now only the dates change.
       await home.run(DAY);
       home.correct(YEAR);
       await home.run(10_000);
@@ -237,7 +237,7 @@ it("retention rules and per-topic retention take effect immediately, even during
 });
 
 it.each(["with", "without"])(
-  "a weekend of downtime or a slightly lower retention age starts no grace period, %s saved settings",
+  "a weekend of downtime or a slightly lower retention age starts no grace period, %s a saved copy of the old settings",
   async (note) => {
     for (const [before, after, kept] of [
       [{}, {}, 0],

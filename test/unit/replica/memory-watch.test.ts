@@ -1,4 +1,4 @@
-/** Which commands a member rejects when its memory is full, and the limits that follow from a process's memory. */
+/** Tests which commands a member rejects when its memory is full, and how its limits are derived from the available memory. */
 import { describe, expect, it } from "vitest";
 import type { MemberMemory } from "../../../cluster/disk-pressure.js";
 import {

@@ -1,4 +1,4 @@
-/** A snapshot keeps files on disk after retention has removed them. These tests cover when a new one is taken to free them. */
+/** Tests when a snapshot is replaced to free disk space. An old snapshot keeps files on disk that retention has already removed. */
 import { mkdir, mkdtemp, rm } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";

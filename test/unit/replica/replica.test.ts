@@ -1,4 +1,4 @@
-/** If applying an entry fails halfway, the replica makes none of it durable, so that the next start applies it completely. */
+/** Tests that the replica saves no part of an entry that fails halfway, so that the next start can apply the whole entry. */
 import { beforeEach, expect, it } from "vitest";
 import { EnvelopeEncoder } from "../../../src/commands/encode.js";
 import { Replica } from "../../../src/replica/replica.js";

@@ -1,4 +1,4 @@
-/** The reserve file sets disk space aside, and frees it for a write that finds the disk full. */
+/** Tests the reserve file: a placeholder that occupies disk space, and is given up when a write finds the disk full. */
 import { existsSync, mkdtempSync, rmSync, statSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";

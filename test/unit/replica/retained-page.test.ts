@@ -1,4 +1,4 @@
-/** A page of retained messages shows one consistent state, although other work runs while it is collected. */
+/** Tests that a page of retained messages shows one consistent state, although other work runs while it is collected. */
 import fc from "fast-check";
 import { expect, it } from "vitest";
 import { MessageReader, type MessageReaderOptions } from "../../../src/replica/message-reader.js";

@@ -1,4 +1,4 @@
-/** Retention rules on a member: the state machine, retention rounds and the segment store together, on an in-memory disk. */
+/** Tests retention rules on a member, with the real state machine and message store on an in-memory disk. */
 import { createHash } from "node:crypto";
 import { describe, expect, it, vi } from "vitest";
 import { systemClock } from "../../../src/base/runtime/clock.js";
@@ -274,7 +274,7 @@ it("a retention preview warns about rules that cannot be honoured or that have s
   await expect(warnings(removeRule("t"))).rejects.toMatchObject({ code: "rule_not_found" });
 });
 
-describe("the preview of a rule for a few of many topics", () => {
+describe("previewing a retention rule that matches only a small share of the topics", () => {
   const fleet = (sites: number): string[] =>
     Array.from({ length: 4 * sites }, (_, n) => `site${n % sites}/${n}`);
 

@@ -1,4 +1,4 @@
-/** The metrics of sessions and shared subscriptions in GET /metrics. */
+/** Tests the metrics of sessions and shared subscriptions in GET /metrics. */
 
 import { expect, it } from "vitest";
 import { createMetrics } from "../../../src/base/runtime/metrics.js";

@@ -1,4 +1,4 @@
-/** Which messages sessions and shared subscriptions protect from retention, on a real state machine. */
+/** Tests which messages retention must keep because a session or a shared subscription still needs them. */
 
 import { describe, expect, it } from "vitest";
 import { Scheduler, systemScheduler } from "../../../common/scheduler.js";

@@ -1,4 +1,4 @@
-/** The submitter batches commands while a batch is in flight, returns results in order, and rejects overload. */
+/** Tests that the submitter collects commands while a batch is in flight, returns results in order, and rejects commands under overload. */
 
 import { beforeEach, describe, expect, test } from "vitest";
 import { Scheduler } from "../../../common/scheduler.js";

@@ -1,4 +1,4 @@
-/** Members poll the voters' clocks, and the leader advances log time with ticks while the log is idle. */
+/** Tests how members poll the voters' clocks, and how the leader advances log time while no commands arrive. */
 import { beforeEach, expect, it } from "vitest";
 import { silentLogger } from "../../../src/base/runtime/logger.js";
 import { LogClock } from "../../../src/commands/log-clock.js";

@@ -1,4 +1,4 @@
-/** The topic limit counts the topics that commands in flight will create. */
+/** Tests that the limit on topics also counts the topics that uncommitted commands will create. */
 import { expect, it } from "vitest";
 import { clientTopicOf } from "../../../src/base/topic-names/topic-name.js";
 import type { Reservation } from "../../../src/replica/admission/ledger.js";

@@ -1,4 +1,4 @@
-/** The requests that wait for a reply share one scan of each message. */
+/** Tests that each message is scanned only once, however many requests are waiting for a reply. */
 import { expect, it } from "vitest";
 import { fieldValueAt } from "../../../src/base/fields/scanner.js";
 import { parseFieldPath } from "../../../src/base/fields/syntax.js";

@@ -1,4 +1,4 @@
-/** Text from clients in a log line cannot inject terminal escapes, forge a line, or reverse the text direction. */
+/** Tests that a client's text in a log line cannot inject terminal escapes, forge a line, or reverse the text direction. */
 import { prettyFactory } from "pino-pretty";
 import { expect, it } from "vitest";
 import { createLogger, keepingEscapes } from "../../../src/base/runtime/logger.js";

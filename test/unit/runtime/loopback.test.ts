@@ -1,4 +1,4 @@
-/** Listening on the second loopback address (IPv4 or IPv6), which a machine may not have. */
+/** Tests listening on both the IPv4 and the IPv6 loopback address, also on a machine that has only one of them. */
 import { expect, it } from "vitest";
 import { type Listening, listenOnSecondLoopback } from "../../../src/base/runtime/loopback.js";
 

@@ -1,4 +1,4 @@
-/** The number of sockets that a process may open, after reserving descriptors for its own files. */
+/** Tests how many sockets a process may open, after it has reserved file descriptors for its own files. */
 import { describe, expect, it } from "vitest";
 import { openFilesMax, socketsWithin } from "../../../src/base/runtime/open-files.js";
 

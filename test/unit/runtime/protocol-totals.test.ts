@@ -1,4 +1,4 @@
-/** `$SYS` reads a protocol's totals from the counters that GET /metrics exposes. */
+/** Tests that the per-protocol totals in `$SYS` match the counters in GET /metrics. */
 import { expect, it } from "vitest";
 import { createMetrics } from "../../../src/base/runtime/metrics.js";
 

@@ -1,4 +1,4 @@
-/** A repeated warning is logged once a minute, with a count of the suppressed ones. */
+/** Tests that a repeated warning is logged once a minute, with a count of the suppressed ones. */
 import { beforeEach, expect, it } from "vitest";
 import { RateLimitedLog } from "../../../common/rate-limited-log.js";
 import { silentLogger } from "../../../src/base/runtime/logger.js";

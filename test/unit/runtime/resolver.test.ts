@@ -1,4 +1,4 @@
-/** DNS lookups that hang occupy only one thread, and delay as few other lookups as possible. */
+/** Tests that hanging DNS lookups occupy only one thread, and delay as few other lookups as possible. */
 import { setImmediate as turn } from "node:timers/promises";
 import { expect, it } from "vitest";
 import { oneAtATime } from "../../../src/base/runtime/resolver.js";

@@ -1,4 +1,4 @@
-/** Cooperative scheduling of long-running work, and queues that are fair between users. */
+/** Tests the cooperative scheduler for long-running work, and its queues, which share the time fairly between users. */
 
 import { setImmediate as settled } from "node:timers/promises";
 import { expect, it } from "vitest";

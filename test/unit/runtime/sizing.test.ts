@@ -1,4 +1,4 @@
-/** Fitting a process into its memory limit, through startup options and garbage collections near the limit. */
+/** Tests how a process stays within its memory limit, by choosing startup options and by collecting garbage near the limit. */
 import { expect, it } from "vitest";
 import { memoryBounds, memoryLimitOf } from "../../../src/base/limits/limits.js";
 import { collectWhenIdle, guardMemory } from "../../../src/base/runtime/memory-guard.js";

@@ -1,4 +1,4 @@
-/** An imported ACL never allows more than mosquitto does, and the import reports wherever it allows less. */
+/** Tests that an imported mosquitto ACL never allows more than mosquitto does, and that the import reports where it allows less. */
 import fc from "fast-check";
 import { expect, it } from "vitest";
 import { expand } from "../../../src/base/access/filters.js";

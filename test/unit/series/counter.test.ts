@@ -1,4 +1,4 @@
-/** For each kind of meter, the total is correct, or a reported jump explains why it may not be. */
+/** Tests totals computed from meter readings. Each total must be correct, or come with a warning that the readings jumped. */
 import fc from "fast-check";
 import { expect, it } from "vitest";
 import { CONTEXT_CHANGES, Counter, EVENTS_MAX, lastChangeOf } from "../../../src/store/series/counter.js";

@@ -1,4 +1,4 @@
-/** The fast ways to decode fields and timestamps give the same results as the general ones. */
+/** Tests that the fast decoders for fields and timestamps give the same results as the general decoders. */
 import fc from "fast-check";
 import { expect, it } from "vitest";
 import { parseDeviceTime } from "../../../common/device-time.js";

@@ -1,4 +1,4 @@
-/** Every kind of series, on a real store, is the same with and without summaries, and equals a naive model. */
+/** Tests that every kind of time series equals a naive computation, both with and without the store's precomputed summaries. */
 import fc from "fast-check";
 import { expect, it } from "vitest";
 import { parseCondition } from "../../../src/base/fields/syntax.js";
@@ -193,7 +193,7 @@ const backlog = fc.record({
   everyMs: fc.constantFrom(20_000, MINUTE_MS, 7 * MINUTE_MS),
   // The device records nothing for a while, which starts this many minutes after the change.
   gap: fc.record({ from: fc.integer({ min: -70, max: 50 }), minutes: fc.constantFrom(0, 20, 70, 200) }),
-  // Another device's messages interrupt the upload. 100 or more of them make it count as two separate uploads.
+  // Another device's messages arrive in the middle of the upload. With 100 or more, the two halves count as separate uploads.
   others: fc.record({ at: fc.nat(), count: fc.constantFrom(0, 30, 99, 100, 130) }),
   isPacked: fc.boolean(),
   stepMs: fc.constantFrom(10 * MINUTE_MS, HOUR_MS, DAY_MS),

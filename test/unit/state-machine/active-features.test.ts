@@ -1,4 +1,4 @@
-/** Skipping unused features must change nothing, compared with a state machine that polls all of them. */
+/** Tests that the state machine gives the same results whether it skips unused features or calls them all. */
 import { afterEach, expect, it, vi } from "vitest";
 import { ActiveFeatures } from "../../../src/state-machine/active-features.js";
 import type { Command } from "../../../src/state-machine/command.js";

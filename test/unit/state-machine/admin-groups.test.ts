@@ -62,7 +62,7 @@ it("the admin group applies only to an unblocked user whose token from that issu
   expect(isAdmin({})).toBe(false);
 });
 
-it("setting a token issuer's admin group makes the cluster count as having several users, even without any grant", () => {
+it("when a token issuer has an admin group, per-user quotas apply even if no permission has been granted", () => {
   expect(mapped().machine.access.hasSeveralUsers).toBe(true);
 });
 

@@ -153,7 +153,7 @@ it.each([3_000, 10 * MINUTE])(
   "earlier message dates are restored after a clock correction, even if the clock was %i ms fast when they were stored",
   (fastMs) => {
     const node = new Computer(fastMs).run(WEEK).run(HOUR).boot(0, -YEAR).run(MINUTE).set(0).run(HOUR);
-    // A date is never later than the start of the next run.
+    // The second message is only 1 ms off, because its date cannot be later than the start of the node's next run.
     expect(node.errors).toEqual([fastMs, 1, 0, 0]);
   },
 );

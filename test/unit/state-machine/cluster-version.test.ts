@@ -1,4 +1,4 @@
-/** The cluster version changes for all nodes at the same log entry, and a node that does not support it stops. */
+/** Tests that the cluster version changes for all nodes at the same log entry, and a node that does not support it stops. */
 import { expect, it } from "vitest";
 import { limits } from "../../../src/base/limits/limits.js";
 import { NEWEST_CLUSTER_VERSION } from "../../../src/state-machine/cluster-version.js";

@@ -165,7 +165,7 @@ it("downtime that log time missed brings forward the expiry of the sessions, wil
   ]);
 });
 
-/** Proposes the only schedule's occurrence, and returns how many messages that publishes. */
+/** Fires the only schedule once, and returns the number of messages that were published. */
 function occur(driver: Driver, nextMs: number): number {
   const { number, dueMs } = [...driver.machine.delayed()][0]!;
   return appended(driver.apply({ kind: "recur", occurrences: [{ number, dueMs, nextMs }] })).length;

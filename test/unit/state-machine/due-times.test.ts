@@ -1,4 +1,4 @@
-/** DueTimes returns due items in time order, after any additions, changes and removals. */
+/** Tests that the `DueTimes` queue returns due items in time order, after any additions, changes and removals. */
 import fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import { DueTimes } from "../../../src/state-machine/due-times.js";

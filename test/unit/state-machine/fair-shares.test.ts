@@ -134,7 +134,7 @@ it("a restart at any point changes no result, and the per-user totals match the 
   );
   const sums = ({ holdings }: Machine) =>
     ["greedy", "ana", "rui"].map((user) => {
-      // Skip the totals that may differ after a restart. A topic counts for the first user who waits for it, which is not stored.
+      // Skip the totals that a restart may change. For example, the state does not store which user a new topic is charged to.
       const { user: _, items, topics, delayMemory, ...exact } = holdings.of(user);
       return exact;
     });

@@ -158,7 +158,7 @@ describe.each(Object.entries(LOADS))("the counted memory of %s", (title, load) =
     for (const { name: rule } of [...driver.machine.alarms.all()])
       driver.apply({ kind: "remove-alarm", name: rule });
     for (let hold = 1; hold <= 50; hold += 1) driver.apply({ kind: "release-presence", hold });
-    // Displaced connections are remembered briefly, for their last publishes. A transaction's key has no topic, and expires by age.
+    // Let the rest expire: replaced connections are remembered for up to a minute, and transactions' idempotency keys for a day.
     driver.timeMs += title === "keys of transactions" ? 25 * 3_600_000 : 60_000;
     driver.apply({ kind: "tick" });
     for (const { name: topic } of [...driver.machine.topics.all()])

@@ -1,4 +1,4 @@
-/** Tests the commands that store imported readings, and those that protect the disk quota for imports. */
+/** Tests the commands that store imported readings, and that a retention rule change cannot remove such readings. */
 import { expect, it } from "vitest";
 import { importedTopicOf } from "../../../src/base/topic-names/imported-topic.js";
 import { isTopicFilter } from "../../../src/base/topic-names/topic-name.js";

@@ -1,4 +1,4 @@
-/** Alarms ignore late readings, and keep working when a device's clock is wrong. */
+/** Tests that alarms ignore readings that arrive out of order, and keep working when a device's clock is wrong. */
 import { describe, expect, it } from "vitest";
 import { LATE_READINGS_SINCE } from "../../../src/state-machine/cluster-version.js";
 import type { Command } from "../../../src/state-machine/command.js";
@@ -20,7 +20,7 @@ function taken(value: unknown, time: number | string, properties = timeProperty(
   return { ...command, messages: [{ ...command.messages[0]!, properties }] };
 }
 
-/** Returns the command that gives the rule "hot" its verdict on the message at `position`. */
+/** Builds the command that tells the alarm rule "hot" whether the stored message at `position` meets its condition. */
 function lastReading(cluster: Cluster, position: number, verdict: "holds" | "ends"): Command {
   const { revision } = cluster.machine.alarms.get("hot")!;
   const readings = [
@@ -136,7 +136,7 @@ describe.each([false, true])(
       it.each([
         ["a current reading", reports(9)],
         ["a will message", close(1, 1, { withWill: true })],
-      ])("is not cleared by a late reading after %s has confirmed it", (_, confirmation) => {
+      ])("is not cleared by a late reading once %s has also met the alarm's condition", (_, confirmation) => {
         const cluster = leaking();
         expect(send(cluster, confirmation)).toEqual([]);
         expect(send(cluster, taken(1, LEAK_MS + HOUR))).toEqual([]);

@@ -1,6 +1,6 @@
 /**
- * Properties of every history: the state machine agrees with a naive model, with another node, and with itself after
- * restarts at any point. A duplicate or out-of-order proposal changes nothing.
+ * Tests the state machine with random command sequences. Its results must match those of a naive model and of another
+ * node, even if it is restarted at any point. A duplicate or out-of-order proposal must change nothing.
  */
 import fc from "fast-check";
 import { describe, expect, it } from "vitest";

@@ -1,4 +1,4 @@
-/** A field that goes missing while its device keeps reporting is listed as a problem, and can raise an alarm. */
+/** Tests that a field which disappears from a device's messages is listed as a problem, and can raise an alarm. */
 import { describe, expect, it } from "vitest";
 import { missingFieldProblems } from "../../../src/services/overview/missing-fields.js";
 import { MISSING_FIELDS_SINCE } from "../../../src/state-machine/cluster-version.js";

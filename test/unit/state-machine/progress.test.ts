@@ -117,7 +117,7 @@ describe("a session's delivery progress in live messages", () => {
 });
 
 describe("a session's progress in receiving the retained messages for one SUBSCRIBE", () => {
-  /** Returns a session with two unfinished deliveries of retained messages (sources 1 and 2), both started at position 2. */
+  /** Returns a session that has subscribed twice, and has yet to receive the retained messages of either SUBSCRIBE (sources 1 and 2). */
   function withPasses(): Driver {
     const driver = new Driver();
     driver.apply(publishOf("t", "x", {}, { retain: true }), publishOf("u", "x", {}, { retain: true }));

@@ -149,7 +149,7 @@ it.each([
   [7, 1_013],
   [8, 1_000],
 ])(
-  "in cluster version %i, a schedule whose first run passes before it is committed is due at %i ms, and is published",
+  "in cluster version %i, a schedule that is created just after its first run time is due at %i ms, and still publishes that run",
   (clusterVersion, dueMs) => {
     const driver = started({ kind: "adopt-behaviour", clusterVersion });
     expect([at(driver, 1_013, cron(1_000)), dueOf(driver)]).toEqual([[], [dueMs]]);

@@ -1,4 +1,4 @@
-/** Everything that a client can add to the replicated state has a limit. */
+/** Tests that everything that a client can add to the replicated state has a limit. */
 import { describe, expect, it } from "vitest";
 import { limits } from "../../../src/base/limits/limits.js";
 import { publishOf } from "../commands/arbitrary-command.js";

@@ -1,6 +1,6 @@
 /**
- * Properties of every client history: cursors over the stream deliver the same as a queue per session would, on every
- * node, and across restarts at any point.
+ * Tests sessions with random client actions. A session stores only a cursor, but must get the same messages as it would
+ * from a queue of its own. This must hold on every node, and after a restart at any point.
  */
 
 import fc from "fast-check";

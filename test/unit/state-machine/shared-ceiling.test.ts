@@ -1,6 +1,6 @@
 /**
- * At the limit on held messages across all shared subscriptions, the next assignment depends only on the stored state,
- * so that a restarted node decides the same as one that kept running.
+ * Tests the limit on unacknowledged messages across all shared subscriptions. At the limit, a restarted node must
+ * assign messages exactly like a node that kept running, so the choice may depend only on the stored state.
  */
 
 import fc from "fast-check";

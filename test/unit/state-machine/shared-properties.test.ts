@@ -1,6 +1,9 @@
 /**
- * Shared subscriptions under random client actions: each message is with one member at a time, a sent QoS 2 message
- * stays with its member, no message is lost uncounted, and a restarted machine behaves like one that kept running.
+ * Tests shared subscriptions with random client actions, and checks that:
+ * - Each message is assigned to one member at a time.
+ * - A QoS 2 message that was sent to a member is never reassigned.
+ * - Every lost message is counted.
+ * - A restarted state machine behaves like one that kept running.
  */
 
 import fc from "fast-check";

@@ -1,4 +1,4 @@
-/** Tests the cluster version and the stored bytes of a shared subscription member's capacity and of the messages it gives back. */
+/** Tests how a member of a shared subscription reports its capacity and returns unsent messages, and how both are stored. */
 import { expect, test } from "vitest";
 import { ByteWriter } from "../../../src/base/codec/byte-writer.js";
 import { decodeEnvelope } from "../../../src/commands/decode.js";

@@ -1,4 +1,4 @@
-/** The topic tree finds the same names as `filterMatches`, after any additions and removals. */
+/** Tests that the topic tree finds the same names as `filterMatches`, after any additions and removals. */
 import fc from "fast-check";
 import { expect, it } from "vitest";
 import { filterMatches, isTopicFilter } from "../../../src/base/topic-names/topic-name.js";

@@ -1,4 +1,4 @@
-/** Damage is found before a store file goes into a snapshot, and only the new part of the file is read. */
+/** Tests the check for damage that runs before a store file goes into a snapshot. The check reads only the file's new part. */
 import { describe, expect, it } from "vitest";
 import { filled, opened, path } from "./store-on-disk.js";
 

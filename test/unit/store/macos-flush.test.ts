@@ -1,4 +1,4 @@
-/** On macOS, a durable write waits for a flush of the drive, and fails if that fails. Only the platform's name is faked. */
+/** Tests that on macOS a durable write waits for the drive's flush, and fails if the flush fails. Only the platform's name is faked. */
 import fs from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";

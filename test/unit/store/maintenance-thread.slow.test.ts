@@ -79,7 +79,7 @@ async function indexed(before?: (dir: string) => string, harm?: (path: string) =
   const [deaths, kinds] = [[] as Error[], [] as string[]];
   const program = `${before?.(dir)};${threadProgram("maintenance")}`;
   const thread = new MaintenanceThread({ program, onDied: (error) => deaths.push(error) });
-  // Without `before`, each job returns nothing, so the store writes the index that it has in memory.
+  // If the test passes no `before`, no thread runs and each job returns null. The store then writes the index from memory.
   const chores: MaintenanceRunner = (kind, job) => {
     kinds.push(kind);
     return before ? thread.run(kind, job) : Promise.resolve(null as never);

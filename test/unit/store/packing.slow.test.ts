@@ -1,4 +1,4 @@
-/** Compression changes the files, but nothing that a reader can see. */
+/** Tests that compressing the store's files does not change the result of any read. */
 import { describe, expect, it } from "vitest";
 import type { MemberStore } from "../../../src/store/member-store.js";
 import type { TopicSelection } from "../../../src/store/message-store.js";
@@ -60,7 +60,7 @@ async function answers(
     const last = chance.pick([1, 20, Number.POSITIVE_INFINITY]);
     const start = await store.startOfHistory({ topics, through, last, sinceMs, nowMs: stream.timeMs });
     const past = await readAll(store, { topics, after: start, through });
-    // Compare the start only if nothing was removed. A timestamp may point to a removed message that a rewritten file lacks.
+    // Compare `start` only if retention removed nothing. Otherwise it may point to a message that only the uncompressed file has.
     found.push(page, all.gaps, isWhole && start, store.trimmedThrough(topics, after));
     found.push(...[messages, all.messages, past.messages].map((it) => it.map(show).join("\n")));
   }

@@ -1,4 +1,4 @@
-/** The cost of reading a few topics depends on their own messages, and not on the rest of the store. */
+/** Tests that reading a few quiet topics does not get more expensive as other topics fill the store. */
 import { describe, expect, test } from "vitest";
 import { TopicBitmap } from "../../../src/store/messages/segment-catalog.js";
 import { SimulatedDisk } from "../../support/simulated-disk.js";

@@ -1,4 +1,4 @@
-/** Stores that have the same messages in different files repair each other. */
+/** Tests how a message store repairs a damaged file from another member's store, whose files may be split differently. */
 import { describe, expect, it, onTestFinished } from "vitest";
 import type { StoredMessage } from "../../../src/state-machine/message.js";
 import type { StoreMark } from "../../../src/store/message-store.js";

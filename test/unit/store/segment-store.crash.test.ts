@@ -211,7 +211,7 @@ describe("an installed snapshot", () => {
       const disk = new SimulatedDisk(unit);
       const target = await take(disk, "target", [4, 4, 1]);
       disk.fault = { call: disk.calls + failAt, kind: "freeze" };
-      // The checkpoint decides whether the old or the snapshot's files apply. It switches between the two calls below.
+      // `current` is the checkpoint that a restart would use: the old one until `replace` has finished, and then the snapshot's.
       let current = target;
       let isDone = false;
       try {

@@ -1,7 +1,7 @@
 /**
- * Random runs of the segment store beside the in-memory store, with 200 topics: every read gives the same result.
- * Retention is checked separately, because the segment store removes whole blocks and the in-memory store single
- * messages.
+ * Runs the same random operations on the segment store and the in-memory store, with 200 topics. Every read must give
+ * the same result in both. Retention is checked separately, because the segment store removes whole blocks, while the
+ * in-memory store removes single messages.
  */
 
 import { describe, expect, it } from "vitest";

@@ -1,4 +1,4 @@
-/** A snapshot replaces the store's messages while reads, writes and retention are in progress. */
+/** Tests replacing the store's messages with a snapshot while reads, writes and retention are in progress. */
 import { crc32 } from "node:zlib";
 import { describe, expect, it } from "vitest";
 import type { SegmentStore } from "../../../src/store/segment-store.js";

@@ -86,7 +86,7 @@ describe("retention", () => {
     await store.retain(policy({ bytesMax: 0 }));
     await store.close();
     const old = marks[3]!;
-    // Segments are larger this time, so the store reuses fewer numbers than were dropped.
+    // Reopen with larger segments, so that the store needs only some of the dropped segments' numbers again.
     const again = await opened(disk, old, { segmentBytes: 100_000 });
     again.append(stream.from(old.position));
     await again.sync();

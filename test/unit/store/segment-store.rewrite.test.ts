@@ -1,4 +1,4 @@
-/** Tests rewriting segments without their removed messages, and the byte limit with protected topics. */
+/** Tests rewriting segment files to free the space of removed messages, and which topics lose messages at the byte limit. */
 import { describe, expect, it } from "vitest";
 import type { EarlyRemoval, RetentionPolicy, RewritePolicy } from "../../../src/store/retention-store.js";
 import type { SegmentStore } from "../../../src/store/segment-store.js";

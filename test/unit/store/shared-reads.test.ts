@@ -1,4 +1,4 @@
-/** Concurrent reads are merged into fewer disk calls, and each gets its own bytes. */
+/** Tests that concurrent reads of a file are merged into fewer disk calls, and that each read still gets the right bytes. */
 import { describe, expect, test } from "vitest";
 import type { DiskFile } from "../../../common/disk.js";
 import { SharedReads } from "../../../src/store/messages/shared-reads.js";

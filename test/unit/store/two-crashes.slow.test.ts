@@ -1,7 +1,7 @@
 /**
- * The process crashes, and the next start is interrupted by a power loss. That start must not have removed a file
- * because of a directory entry that was not synced yet. Tries every disk call of the first run with a sample of the
- * second's.
+ * Tests a process crash that is followed by a power loss during the next start. No data may be lost, so that start must
+ * not delete a file while relying on a directory change that is not synced yet. The crash is tried at every disk call,
+ * and the power loss at a sample of the calls.
  */
 
 import { describe, expect, it } from "vitest";
@@ -91,9 +91,9 @@ async function check(
 }
 
 /**
- * Crashes `task` at every disk call, and cuts the power at every `stride`th call of the next start, with a varying
- * offset. `task` reports each checkpoint through `tell`. A start that finishes appends more messages, and its checkpoint
- * becomes current.
+ * Runs `task` many times, crashing it at each disk call in turn. After each crash, the next start loses power at a disk
+ * call; every `stride`th call is tried. `task` must pass each checkpoint that it takes to `tell`. If a start succeeds,
+ * it appends more messages and takes a new checkpoint.
  */
 async function everyPair(
   seed: number,

@@ -1,4 +1,4 @@
-/** Table tests of topic names and filters, with the standard's examples where it has them. */
+/** Tests topic names and filters, using the MQTT standard's examples where it has them. */
 import { describe, expect, test } from "vitest";
 import { limits } from "../../../src/base/limits/limits.js";
 import {

@@ -1,4 +1,4 @@
-/** A subscriber that changes its filters gets each range of the stream by the filters that applied to that range. */
+/** Tests that when a subscriber changes its filters, each message is matched against the filters in effect when it was published. */
 import { describe, expect, test } from "vitest";
 import { Bench, filterSet, subscribe } from "./fan-out-bench.js";
 

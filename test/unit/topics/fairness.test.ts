@@ -1,4 +1,4 @@
-/** Lagging subscribers catch up in short time slices, so that live subscribers get their messages meanwhile. */
+/** Tests that lagging subscribers catch up in short time slices, so that live subscribers get their messages meanwhile. */
 import { expect, test } from "vitest";
 import { Bench, RecordingSink, subscribe } from "./fan-out-bench.js";
 

@@ -1,4 +1,4 @@
-/** Table tests for `FilterSet`: its key, its matching and its combined options. */
+/** Tests `FilterSet`: the key that identifies a set of filters, topic matching, and how the options of several filters combine. */
 
 import fc from "fast-check";
 import { describe, expect, test } from "vitest";

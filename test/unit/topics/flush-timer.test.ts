@@ -141,7 +141,7 @@ describe("socket writes that Node performs after a flush", () => {
   test.each([
     [1_000, 4, 28],
     [1_000, 30, 50],
-    // Ten writes cannot have taken 30 ms, so only a small part of that time counts toward the wait.
+    // Ten writes are too few to explain 30 ms, so most of that time is not counted as the flush's cost.
     [10, 30, 7],
   ])(
     "delay the next flush: %i writes that block the event loop for %i ms cause a wait of %i ms",

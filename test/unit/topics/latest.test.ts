@@ -64,7 +64,7 @@ it.each(["publish", "snapshot", "stall", "close"])(
   async (kind) => {
     const bench = new Bench();
     bench.publish(cars(10_000), 0);
-    // This subscriber stops reading after the first step of its search.
+    // This subscriber stops accepting messages as soon as the scan for its topics has begun.
     const first = latest(
       bench,
       { after: 0 },

@@ -1,8 +1,10 @@
 /**
- * Many short seeded runs with publishes, flushes, stalls, resumes, closes, filter changes, slow reads, retention,
- * deleted topics, and sinks that re-enter or throw. A checker that knows only what was published and what the sinks saw
- * verifies that each sink got every match once and in order, or a gap notice, and nothing from topics deleted before it
- * subscribed.
+ * Tests that each subscriber gets every matching message once and in order, or is told about the gap. It must get
+ * nothing from topics that were deleted before it subscribed.
+ *
+ * Many short random runs mix publishes, flushes, stalled and closed subscribers, filter changes, slow reads, retention
+ * and deleted topics. Subscribers' callbacks may also throw, or call back into the broker. The checker knows only what
+ * was published and what each subscriber received.
  */
 
 import { expect, test } from "vitest";

@@ -1,4 +1,4 @@
-/** However many and however slow the subscribers are, each batch is encoded once per format, and each page is read once. */
+/** Tests that subscribers share work, however many or slow they are: a batch is encoded once per format, and a page is read once. */
 import { describe, expect, test } from "vitest";
 import { Bench, CountingEncoder, RecordingSink, subscribe } from "./fan-out-bench.js";
 

@@ -1,4 +1,4 @@
-/** The sorted index of topic names finds the same matches as testing each name, with few comparisons. */
+/** Tests that the sorted index of topic names finds the same matches as a scan of all names, with few comparisons. */
 import fc from "fast-check";
 import { describe, expect, test } from "vitest";
 import { filterMatches, isWildcard } from "../../../src/base/topic-names/topic-name.js";

@@ -206,7 +206,7 @@ it("once a transaction has passed its checks, none of its writes can be rejected
   const { driver } = setUp();
   driver.apply(when([], set("a", "1"), set("b", "2")));
   driver.checkpoint();
-  // Put the state over its limit, which no real node does. The transaction's checks pass, so its writes must succeed too.
+  // Restart with a limit that the state already exceeds. The transaction still passes its checks, so both writes must succeed.
   driver.restart({ retainedMessagesMax: 1 });
   expect(driver.result(when([], set("a", ""), set("a", "3")))).toMatchObject({
     kind: "published",

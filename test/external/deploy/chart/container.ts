@@ -1,6 +1,7 @@
 /**
- * Runs a container with bubblewrap, so that the tests need no container engine. It has the layout and variables
- * of the Dockerfile's image, a read-only root, and the pod's user without capabilities. It has no resource limits.
+ * Runs a pod's container with bubblewrap, so that the tests need no container engine. The container has the same files
+ * and environment variables as the Dockerfile's image. Its root is read-only, and it runs as the pod's user without
+ * capabilities. Resource limits are not applied.
  */
 import { spawn } from "node:child_process";
 import { once } from "node:events";

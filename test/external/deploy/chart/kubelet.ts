@@ -26,7 +26,7 @@ export class Kubelet {
   machines = 5;
   /** The address of the Service `jangada`. */
   serviceIp = "";
-  /** The Service whose pods get the connections to that address. */
+  /** The name of the Service whose pods receive the connections to `serviceIp`. */
   serviceName = "jangada";
   readonly api: ControlPlane;
   readonly directory: string;
@@ -54,7 +54,7 @@ export class Kubelet {
     this.serviceIp = await this.api.network.addHostAddress(this.family);
     for (const port of CLIENT_PORTS) await this.#listen(this.#proxy(port), port, this.serviceIp);
     await this.#listen(this.api.proxy(), this.api.port, this.serviceIp);
-    // The API server gets /containerLogs/NAMESPACE/POD/CONTAINER from here.
+    // This server gives pod logs to the API server, which requests /containerLogs/NAMESPACE/POD/CONTAINER.
     const logs = https.createServer(this.api.certificate(), ({ url = "" }, response) =>
       response.end(this.logOf(url.split("/")[3]!)),
     );
@@ -163,7 +163,7 @@ export class Kubelet {
     const { name, uid } = running.pod.metadata;
     running.isDeleted = true;
     await running.ended;
-    // The API server removes a finished pod by itself.
+    // Ignore a failure, because the API server may already have removed the finished pod.
     await this.call("DELETE", `pods/${name}`, { gracePeriodSeconds: 0, preconditions: { uid } }).catch(
       () => undefined,
     );

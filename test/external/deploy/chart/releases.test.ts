@@ -1,7 +1,7 @@
 /**
- * Installs and operates the chart with the commands of docs/operations/kubernetes.md. Helm, the API server and the
- * controllers are real, and kubelet.ts runs the pods. The releases run side by side, and within one of them each
- * test continues from the one before. kubernetes.test.ts has the commands from "Without Helm" on.
+ * Installs and operates the Helm chart with the commands of docs/operations/kubernetes.md. Helm, the API server and the
+ * controllers are real, and kubelet.ts runs the pods. Each `describe` block has its own Helm release, and its tests
+ * build on each other. kubernetes.test.ts covers the rest of that page, from the section "Without Helm".
  */
 import { statSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
@@ -204,7 +204,7 @@ describe.concurrent("three members", () => {
 
   step("keep their volumes and secrets for a new release, also one without autoReplace", async () => {
     const password = await release.type(SHOW_PASSWORD);
-    // A finalizer keeps one pod, and thus the StatefulSet, as if the pod were slow to stop.
+    // Imitate a pod that is slow to stop: a finalizer delays the deletion of the pod, and so of its StatefulSet.
     const setFinalizers = (list: string) =>
       `kubectl patch pod jangada-0 --type merge --patch '{"metadata":{"finalizers":${list}}}'`;
     await release.type(setFinalizers('["example.com/slow"]'), "helm uninstall jangada --cascade foreground");

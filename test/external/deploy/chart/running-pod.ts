@@ -29,7 +29,7 @@ const RESTART_MS = 10_000;
 /** A pod's readiness is backdated by this much, so that the tests do not wait for `minReadySeconds`. */
 const BACKDATED_MS = 60_000;
 
-/** Kubernetes turns $$ into $. */
+/** Replaces each `$$` with `$`, as Kubernetes does. */
 const unescaped = (text: string): string => text.replaceAll("$$", () => "$");
 
 export class RunningPod {

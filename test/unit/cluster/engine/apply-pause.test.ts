@@ -1,4 +1,4 @@
-/** Pauses of the state machine within a batch of committed entries. */
+/** Tests what happens when the state machine pauses in the middle of a batch of committed entries. */
 import { expect, test, vi } from "vitest";
 import { EMPTY_CONF_STATE } from "../../../../cluster/base/types.js";
 import { pb } from "../../../../cluster/engine/patches/engine.js";

@@ -13,7 +13,7 @@ import { type CoreOptions, type CoreReady, RaftCore } from "../../../../cluster/
 import { emptyLogImage, MemoryLog } from "../../../support/memory-log.js";
 
 export const MIB = 1024 * 1024;
-/** This is the smallest possible entry. Older releases, which do not limit the count, fit FULL_APPEND of these in a 1 MiB append. */
+/** The smallest possible entry. Older releases limit an append only by size (1 MiB), so one append can hold FULL_APPEND of these. */
 export const SMALL = new Uint8Array(33);
 export const FULL_APPEND = Math.floor(MIB / SMALL.length);
 

@@ -51,7 +51,7 @@ it("in a reused segment file, entries that followed a damaged unsynced entry nev
   const first = await opened(disk);
   await append(first, ...Array<SyncTiming>(20).fill("now"));
   await first.close();
-  // After a restart, the preallocated file counts as reused.
+  // Reopen the log, because after a restart it treats a preallocated segment file as a reused one.
   await append(await opened(disk), ...Array<SyncTiming>(15).fill("deferred"));
   const cut = damaged(disk, 32);
   const log = await opened(cut);

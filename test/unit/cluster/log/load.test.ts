@@ -1,4 +1,4 @@
-/** Asynchronous reads of old entries, on the real disk. */
+/** Tests asynchronous reads of old entries, on the real disk. */
 import { mkdtemp, readFile, rm, writeFile } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";

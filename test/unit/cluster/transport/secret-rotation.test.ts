@@ -1,4 +1,4 @@
-/** The peer handshake between nodes at different steps of a secret rotation. */
+/** Tests the peer handshake between nodes at different steps of a secret rotation. */
 import { expect, it } from "vitest";
 import {
   AcceptorHandshake,

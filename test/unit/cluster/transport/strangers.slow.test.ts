@@ -174,7 +174,7 @@ describe("an authenticated peer", () => {
     const guest = await intruder();
     guest.socket.write(encodeLinkFrame(WireKind.Ping, new Uint8Array(0)));
     await until(() => framesOf(guest).length >= 3);
-    // A partial frame also gets a pong, although it is not a ping.
+    // The node responds to any incoming data with a pong, even to the first bytes of a frame that is not a ping.
     guest.socket.write(proposal().subarray(0, 15));
     await until(() => framesOf(guest).length >= 4);
     expect(

@@ -1,4 +1,4 @@
-/** `$SYS` messages are not stored, so each is either sent immediately or dropped. */
+/** Tests the delivery of `$SYS` messages. They are not stored, so each is either sent immediately or dropped. */
 import { beforeEach, expect, it } from "vitest";
 import { limits } from "../../../../src/base/limits/limits.js";
 import { NO_PROPERTIES } from "../../../../src/state-machine/command.js";

@@ -1,8 +1,9 @@
 /**
- * A randomized test of delivery guarantees. Clients that remember their QoS 2 packet ids lose connections at random, and nodes
- * crash with uncommitted commands. An independent checker compares what was published, subscribed and received: QoS 1 arrives at
- * least once, with first deliveries in order; QoS 2 arrives exactly once; and no packet id ever refers to two messages. The id
- * space is tiny, so that ids derived from positions collide often.
+ * Tests the MQTT delivery guarantees while clients lose connections and nodes crash at random. An independent checker
+ * verifies that:
+ * - QoS 1 messages arrive at least once, and their first deliveries are in order.
+ * - QoS 2 messages arrive exactly once.
+ * - No packet id refers to two messages at once. The runs have very few packet ids, so that collisions are frequent.
  */
 
 import { expect, test, vi } from "vitest";

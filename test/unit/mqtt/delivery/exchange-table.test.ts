@@ -1,4 +1,4 @@
-/** The table of open QoS 1 and 2 exchanges, compared with a `Map` as its model. */
+/** Compares the table of in-flight QoS 1 and 2 messages with a plain `Map`. */
 import fc from "fast-check";
 import { expect, it } from "vitest";
 import { ExchangeTable, LIVE, Stage } from "../../../../src/protocols/mqtt/delivery/exchange-table.js";

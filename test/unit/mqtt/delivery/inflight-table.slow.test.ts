@@ -227,7 +227,7 @@ describe("overlapping subscriptions with the same subscription identifier", () =
   test("resend a message as one packet with the same id, if an older release sent it as one packet", () => {
     const peer = nodes.connect();
     peer.subscribe(...both);
-    // Fill the socket so that the session stores no in-flight entry, as when an older release sent a single PUBLISH.
+    // Fill the socket, so that the session records nothing as in flight. An older release left the same state after one PUBLISH.
     peer.wire.backlogBytes = 1_000_000;
     nodes.node.publish("x/a", { qos: 2 });
     nodes.die();

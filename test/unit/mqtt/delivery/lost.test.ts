@@ -1,4 +1,4 @@
-/** The number of lost messages that is reported when a session resumes. */
+/** Tests how many messages are reported as lost when a session resumes. */
 import { expect, test } from "vitest";
 import { createDeliveryContext } from "../../../../src/protocols/mqtt/delivery/context.js";
 import { MqttDelivery } from "../../../../src/protocols/mqtt/delivery/delivery.js";

@@ -1,4 +1,4 @@
-/** Packet ids derived from message positions. */
+/** Tests how a packet id is derived from a message's position. */
 import { expect, test } from "vitest";
 import { PACKET_IDS, packetIdOf } from "../../../../src/protocols/mqtt/delivery/packet-id.js";
 

@@ -1,4 +1,4 @@
-/** The encoding of batches as PUBLISH packets, checked against expected bytes and against mqtt-packet. */
+/** Tests how batches of messages are encoded as PUBLISH packets, against expected bytes and the mqtt-packet library. */
 import fc from "fast-check";
 import { parser as createParser, type IPublishPacket } from "mqtt-packet";
 import { describe, expect, it } from "vitest";

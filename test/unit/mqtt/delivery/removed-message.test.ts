@@ -1,4 +1,4 @@
-/** A QoS 2 exchange is completed even if its message is removed while the client is offline. */
+/** Tests that a QoS 2 exchange is completed even if its message is removed while the client is offline. */
 import { describe, expect, test } from "vitest";
 import type { Peer } from "./support/peer.js";
 import { options } from "./support/session.js";

@@ -1,4 +1,4 @@
-/** The packets that a persistent session receives when it reconnects, to the same node or after a failover. */
+/** Tests the packets that a persistent session receives when it reconnects, to the same node or after a failover. */
 
 import { beforeEach, describe, expect, test } from "vitest";
 import { limits } from "../../../../src/base/limits/limits.js";

@@ -1,4 +1,4 @@
-/** The packets that members of a shared subscription receive, once the state machine has assigned them messages. */
+/** Tests the packets that members of a shared subscription receive, once the state machine has assigned them messages. */
 import { beforeEach, expect, test } from "vitest";
 import { limits } from "../../../../src/base/limits/limits.js";
 import { Replicated, TestNode } from "./support/node.js";

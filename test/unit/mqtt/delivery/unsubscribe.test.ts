@@ -1,6 +1,6 @@
 /**
- * When a lagging client unsubscribes, messages not yet in flight are dropped (MQTT 5.0, 3.10.4), and its other subscriptions
- * continue. A client that repeats a SUBSCRIBE misses nothing (MQTT-3.8.4-4).
+ * Tests subscription changes by a lagging client. An UNSUBSCRIBE drops that filter's unsent messages, and leaves other
+ * subscriptions alone (MQTT 5.0, 3.10.4). A repeated SUBSCRIBE loses no message (MQTT-3.8.4-4).
  */
 import { beforeEach, describe, expect, test } from "vitest";
 import type { Peer } from "./support/peer.js";

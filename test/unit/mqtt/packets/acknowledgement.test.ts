@@ -1,4 +1,4 @@
-/** Encoding and decoding PUBACK, PUBREC, PUBREL and PUBCOMP (MQTT 3.1.1 and 5.0, 3.4 to 3.7). */
+/** Tests encoding and decoding PUBACK, PUBREC, PUBREL and PUBCOMP (MQTT 3.1.1 and 5.0, 3.4 to 3.7). */
 import { describe, expect, it } from "vitest";
 import {
   ACK_BYTES_MAX,

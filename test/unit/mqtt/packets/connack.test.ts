@@ -1,4 +1,4 @@
-/** Encoding CONNACK (MQTT 3.1.1 and 5.0, 3.2). */
+/** Tests encoding CONNACK (MQTT 3.1.1 and 5.0, 3.2). */
 import { describe, expect, it } from "vitest";
 import {
   type Connack,

@@ -1,4 +1,4 @@
-/** Decoding CONNECT (MQTT 3.1.1 and 5.0, 3.1). test/integration/mqtt/ tests the responses of a running server. */
+/** Tests decoding CONNECT (MQTT 3.1.1 and 5.0, 3.1). test/integration/mqtt/ tests the responses of a running server. */
 import { describe, expect, it } from "vitest";
 import { limits } from "../../../../src/base/limits/limits.js";
 import { decodeConnect, readLevel } from "../../../../src/protocols/mqtt/packets/connect.js";

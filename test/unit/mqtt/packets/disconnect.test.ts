@@ -1,4 +1,4 @@
-/** Encoding and decoding DISCONNECT (MQTT 5.0, 3.14). */
+/** Tests encoding and decoding DISCONNECT (MQTT 5.0, 3.14). */
 import { describe, expect, it } from "vitest";
 import { decodeDisconnect, encodeDisconnect } from "../../../../src/protocols/mqtt/packets/disconnect.js";
 import { Reason } from "../../../../src/protocols/mqtt/packets/reason-codes.js";

@@ -1,4 +1,4 @@
-/** SUBSCRIBE, SUBACK, UNSUBSCRIBE and UNSUBACK (MQTT 3.1.1 and 5.0, 3.8 to 3.11). */
+/** Tests the SUBSCRIBE, SUBACK, UNSUBSCRIBE and UNSUBACK packets (MQTT 3.1.1 and 5.0, 3.8 to 3.11). */
 import { describe, expect, it } from "vitest";
 import { limits } from "../../../../src/base/limits/limits.js";
 import { Reason } from "../../../../src/protocols/mqtt/packets/reason-codes.js";

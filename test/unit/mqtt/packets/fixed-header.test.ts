@@ -1,4 +1,4 @@
-/** Validation of fixed headers (MQTT 3.1.1, 2.2; 5.0, 2.1): every possible first byte, and the Remaining Length. */
+/** Tests validation of fixed headers (MQTT 3.1.1, 2.2; 5.0, 2.1): every possible first byte, and the Remaining Length. */
 import { describe, expect, it } from "vitest";
 import { limits } from "../../../../src/base/limits/limits.js";
 import {
@@ -101,7 +101,7 @@ describe("the Remaining Length", () => {
 
   it("allowed for PUBLISH is the sum of the limits for the topic, packet id, properties and payload", () => {
     const longest = PAYLOAD_MAX + 2 + limits.topicBytesMax + 2;
-    // Add the content type, expiry and alias, which do not count as forwarded properties. The property length takes four more bytes.
+    // The content type, expiry and topic alias are allowed on top of the limit on properties. The 4 below is the property length.
     const own = 3 + limits.contentTypeBytesMax + 5 + 3;
     expect(publishBytesMax(4, PAYLOAD_MAX)).toBe(longest);
     expect(publishBytesMax(5, PAYLOAD_MAX)).toBe(longest + 4 + own + limits.messagePropertiesBytesMax);

@@ -1,4 +1,4 @@
-/** The independent mqtt-packet codec decodes the packets that we encode. */
+/** Tests that the independent mqtt-packet library can decode the packets that we encode. */
 import { type Packet, parser } from "mqtt-packet";
 import { expect, it } from "vitest";
 import { encodeAck } from "../../../../src/protocols/mqtt/packets/acknowledgement.js";

@@ -1,4 +1,4 @@
-/** We decode the packets that the independent mqtt-packet codec encodes. */
+/** Tests that we can decode the packets that the independent mqtt-packet library encodes. */
 import fc from "fast-check";
 import { generate, type Packet } from "mqtt-packet";
 import { expect, it } from "vitest";

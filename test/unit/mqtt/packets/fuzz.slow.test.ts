@@ -1,4 +1,4 @@
-/** Fuzzing of the packet decoders. Any input is either decoded or rejected with `PacketRefused`, and bytes after a packet do not affect it. */
+/** Fuzzes the packet decoders. Any input must be decoded or rejected with `PacketRefused`, whatever bytes follow the packet. */
 import fc from "fast-check";
 import { expect, it } from "vitest";
 import { limits } from "../../../../src/base/limits/limits.js";

@@ -1,4 +1,4 @@
-/** Properties (MQTT 5.0, 2.2.2): every identifier in every packet that a client sends, and the ways that one can be invalid. */
+/** Tests every MQTT 5.0 property (2.2.2) in every packet that a client can send, with valid and invalid values. */
 import { describe, expect, it } from "vitest";
 import { decodeAck } from "../../../../src/protocols/mqtt/packets/acknowledgement.js";
 import { checkAuth } from "../../../../src/protocols/mqtt/packets/auth.js";

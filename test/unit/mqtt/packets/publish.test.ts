@@ -1,4 +1,4 @@
-/** Decoding PUBLISH (MQTT 3.1.1 and 5.0, 3.3). */
+/** Tests decoding PUBLISH (MQTT 3.1.1 and 5.0, 3.3). */
 import { describe, expect, it } from "vitest";
 import { limits } from "../../../../src/base/limits/limits.js";
 import { type PublishPacket, readPublish } from "../../../../src/protocols/mqtt/packets/publish.js";

@@ -1,4 +1,4 @@
-/** Reason codes (MQTT 5.0, 2.4), and the mapping from our error codes to them. */
+/** Tests reason codes (MQTT 5.0, 2.4), and the mapping from our error codes to them. */
 import { describe, expect, it } from "vitest";
 import { ERROR_CODES, type ErrorCode } from "../../../../src/base/errors.js";
 import { ALLOWED_REASONS, Reason } from "../../../../src/protocols/mqtt/packets/reason-codes.js";

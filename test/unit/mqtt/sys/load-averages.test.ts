@@ -1,4 +1,4 @@
-/** Moving averages of events per minute. */
+/** Tests the load averages in `$SYS`, which are moving averages of events per minute. */
 import { expect, it } from "vitest";
 import { LoadAverages } from "../../../../src/protocols/mqtt/sys/sys-topics.js";
 

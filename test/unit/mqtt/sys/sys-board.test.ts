@@ -1,4 +1,4 @@
-/** Which `$SYS` values are sent to which subscribers, and when. */
+/** Tests which `$SYS` values are sent to which subscribers, and when. */
 import { beforeEach, describe, expect, it, test } from "vitest";
 import { isSysFilter, SysBoard, type SysWatcher } from "../../../../src/protocols/mqtt/sys/sys-board.js";
 import type { SubscriptionOptions } from "../../../../src/state-machine/command.js";

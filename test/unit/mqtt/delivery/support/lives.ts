@@ -16,7 +16,7 @@ import { REAL, scale } from "./scale.js";
 import { options } from "./session.js";
 
 const RETAINED = ["r/1", "r/2", "r/3", "r/4"];
-/** These topics' retained messages get replaced, deleted or expire. A run uses the first three, or all of them with `isNarrow`. */
+/** Topics whose retained messages are replaced, deleted or left to expire. A run with low limits uses all, and others use three. */
 export const REPLACED = Array.from({ length: 20 }, (_, index) => `q/${index + 1}`);
 /** Subscription identifiers. They distinguish the copies of a message, so overlapping filters have different ones. */
 export const OWN = [1, 2, 3];
@@ -25,7 +25,7 @@ const SHARED = 9;
 /** The payload size that exceeds some connections' Maximum Packet Size. */
 const LARGE = 100;
 
-/** Low limits for `isNarrow` runs. The in-flight limit must not exceed the limit on messages tracked until acknowledgement. */
+/** Low limits on a session's unacknowledged messages, for some of the runs. `inflightMax` must not exceed `unsettledMax`. */
 const NARROW = { inflightMax: 4, unsettledMax: 8 };
 
 const NOTHING = { contentType: "", expiresAtMs: 0, properties: new Uint8Array(0) };
@@ -52,7 +52,7 @@ export class World {
   /** The topics of `REPLACED` that this run uses. */
   readonly replaced: readonly string[];
 
-  /** With `isNarrow`, the limits are so low that a session cannot track all the replaced retained messages at once. */
+  /** `isNarrow` selects the low limits in `NARROW`, with which a session cannot track all the retained messages of `REPLACED`. */
   constructor(seed: number, isNarrow: boolean) {
     this.unit = seededRandom(seed).unit;
     Object.assign(scale, REAL, isNarrow ? NARROW : {});
