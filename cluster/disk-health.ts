@@ -24,6 +24,8 @@ export interface DiskCondition {
   readonly typicalMs: number | null;
 }
 
+type Warn = (facts: object, text: string) => void;
+
 interface SlowWrite {
   readonly atMs: number;
   readonly durationMs: number;
@@ -34,6 +36,7 @@ interface SlowWrite {
 export class DiskHealth {
   readonly #ticker: Pick<Ticker, "every" | "monotonicMs">;
   readonly #tickMs: number;
+  readonly #onWarning: Warn;
   /** The durations of the latest writes, as a ring buffer. */
   readonly #latestMs: number[] = [];
   #slowWrites: SlowWrite[] = [];
@@ -43,7 +46,9 @@ export class DiskHealth {
   /** The times of the first and the last write of the current period in which the typical write is slow. */
   #slowPeriod: { readonly fromMs: number; readonly toMs: number } | null = null;
 
-  constructor(ticker: Pick<Ticker, "every" | "monotonicMs">, tickMs: number) {
+  /** `onWarning` is called when the disk hangs, and when it continues. */
+  constructor(ticker: Pick<Ticker, "every" | "monotonicMs">, tickMs: number, onWarning: Warn) {
+    this.#onWarning = onWarning;
     this.#ticker = ticker;
     this.#tickMs = tickMs;
   }
@@ -60,6 +65,8 @@ export class DiskHealth {
     const durationMs = this.#pendingMs(atMs);
     this.#pending?.cancelTicks();
     this.#pending = null;
+    if (durationMs >= HUNG_MS)
+      this.#onWarning({ ms: Math.round(durationMs) }, "the disk has completed the write on which it hung");
     const isSlow = durationMs > SLOW_WRITE_MS;
     if (isSlow)
       this.#slowWrites = [...this.#recentSlowWrites(atMs), { atMs, durationMs, sequence: this.#writes }];
@@ -91,6 +98,11 @@ export class DiskHealth {
 
   readonly #tick = (): void => {
     this.#ticks += 1;
+    if (this.#ticks === Math.ceil(HUNG_MS / this.#tickMs))
+      this.#onWarning(
+        { ms: HUNG_MS },
+        "the disk hangs: a write to the log does not complete; check the disk and the kernel's log",
+      );
   };
 
   #pendingMs(nowMs: number): number {

@@ -109,7 +109,7 @@ export class RaftNode {
     const send = (to: NodeId, frame: PeerFrame): void => transport.send(to, frame);
     this.calls = new Calls({ group, send, after, lastCall: Math.floor(options.random() * FIRST_CALL_MAX) });
     this.relayedCalls = new RelayedCalls(this.calls, () => this.peers());
-    this.diskHealth = new DiskHealth(ticker, limits.tickMs);
+    this.diskHealth = new DiskHealth(ticker, limits.tickMs, onWarning);
     const shared = { id, calls: this.calls, snapshots, status, isAlive, after, monotonicMs, onWarning };
     const electionMs = limits.electionTicks * limits.tickMs;
     this.#reads = new Reads({ ...shared, electionMs, readIndex: (context) => this.#core.readIndex(context) });

@@ -60,7 +60,7 @@ async function status(base: URL, _args: readonly string[], given: ClusterOptions
   // Only the leader knows the other members' progress.
   const knowsAll = !isLocal || group.nodeId === group.leaderId;
   const tables = `${memberTable(group, knowsAll)}${edgeTable(group)}`;
-  const tolerance = group.tolerance === undefined ? "" : `\n${textOf(group.tolerance.summary)}\n`;
+  const tolerance = group.tolerance === undefined ? "" : `\n${toleranceLine(group, group.tolerance)}\n`;
   await report(given, group, `${leaderLine(group)}\n${tables}${tolerance}`);
 }
 
@@ -72,6 +72,13 @@ export function leaderLine({ nodeId, leaderId, term, commitIndex, appliedIndex }
   const leader = leaderId === "" ? "no leader" : `leader ${textOf(leaderId)}`;
   const places = `term ${textOf(term)}, commit ${textOf(commitIndex)}, applied here ${textOf(appliedIndex)}`;
   return `node ${textOf(nodeId)} answers: ${leader}, ${places}`;
+}
+
+/** Formats the fault tolerance, and points to the cause if it is lower than the number of voters allows. */
+function toleranceLine({ members }: Wire.Cluster, { failures, summary }: Wire.Tolerance): string {
+  const voters = members.filter(({ role }) => role !== "learner").length;
+  const isDegraded = failures < Math.floor((voters - 1) / 2);
+  return `${textOf(summary)}${isDegraded ? " jangada doctor names the cause." : ""}`;
 }
 
 const COLUMNS = ["id", "role", "peer", "alive", "match", "lag"];

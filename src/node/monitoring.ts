@@ -51,7 +51,7 @@ import { expiresSoon } from "../services/security/served-certificate.js";
 import type { LoginService } from "../services/security/service/login-service.js";
 import type { UsageTracker } from "../services/security/usage.js";
 import type { MemberService } from "../services/service.js";
-import { nodeOfProcess } from "../state-machine/effects.js";
+import { isEdge, nodeOfProcess } from "../state-machine/effects.js";
 import type { Core } from "./core.js";
 import type { EdgeCore } from "./edge-core.js";
 import { edgeLinks, memberLinks } from "./links.js";
@@ -269,9 +269,8 @@ function* ownProblems(
   const { connectionsMax } = config;
   const nodeId = nodeOfProcess(config.nodeId);
   const [mqtt, http] = front.servers;
-  // The diagnosis of the members reports this too, but it does not cover edges and workers. Without a leader,
-  // `no_leader` says the same.
-  if (lifecycle.isCutOff && lifecycle.knowsLeader) yield cutOffProblem(nodeId);
+  // The diagnosis reports this for members. Without a leader, `no_leader` says the same.
+  if (isEdge(nodeId) && lifecycle.isCutOff && lifecycle.knowsLeader) yield cutOffProblem(nodeId);
   for (const service of services) yield* service.problems?.(history) ?? [];
   if (serving.fullSignal.usersAtQuota > 0) yield diskQuotaProblem(nodeId);
   if (config.additionalClusterSecretFile !== null) yield secretRotationProblem(nodeId);

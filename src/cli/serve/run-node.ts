@@ -16,6 +16,7 @@ import { loadAndStart, logConfigWarnings } from "../../node/launch.js";
 import { StoppedEarly } from "../../node/lifecycle.js";
 import type { RunningNode, StartOptions } from "../../node/node.js";
 import type { ServedCertificate } from "../../services/security/served-certificate.js";
+import { forceExit } from "./forced-exit.js";
 import { greeting } from "./greeting.js";
 import { startUnderSystemd } from "./systemd.js";
 
@@ -110,7 +111,7 @@ function firstStopSignal(loud: Logger, reload: () => void): Promise<NodeJS.Signa
     const onSignal = (signal: NodeJS.Signals): void => {
       const nowMs = systemClock.monotonicMs();
       if (askedAtMs !== undefined) {
-        if (signal !== "SIGHUP" && nowMs - askedAtMs > SAME_SIGNAL_MS) process.exit(1);
+        if (signal !== "SIGHUP" && nowMs - askedAtMs > SAME_SIGNAL_MS) void forceExit(1);
         return;
       }
       askedAtMs = nowMs;
@@ -125,7 +126,7 @@ function firstStopSignal(loud: Logger, reload: () => void): Promise<NodeJS.Signa
 
 function dieLate(loud: Logger): void {
   const late = new FatalError("stop_timeout", `not stopped after ${limits.shutdownMs} ms`);
-  process.exit(fatal(loud, late, "the node exits without finishing its shutdown"));
+  void forceExit(fatal(loud, late, "the node exits without finishing its shutdown"));
 }
 
 /**

@@ -24,21 +24,24 @@ export function diagnose(status: NodeStatus, views: ViewsByMember = heardIn(stat
   const tolerance = toleranceOf(voters, views);
   const isAtRisk = tolerance.failures <= 0;
   const responding = voters.filter((voter) => views.has(voter)).length;
-  const isMinority = 2 * responding <= voters.length;
   const hasLeader = [status, ...views.values()].some((view) => view !== null && view.leaderId !== "");
   const problems: OverviewProblem[] = [];
   if (!hasLeader) problems.push(noLeaderProblem(status.nodeId, responding, voters.length));
   for (const [at, member] of members.entries()) {
     const view = views.get(member.id);
     const isVital = isAtRisk && isVoter(member);
-    if (view === undefined) problems.push(downProblem(member.id, isVital, isMinority));
+    if (view === undefined) problems.push(downProblem(member.id, isVital, hasLeader));
     else if (view !== null) problems.push(...ownProblems(member.id, view, isVital));
     for (const other of members.slice(at + 1))
       problems.push(...linkProblems(views, member, other, isVital && isVoter(other)));
   }
   // Without a leader every member is cut off and the quorum is gone, which `no_leader` already says.
   if (!hasLeader) return { tolerance, problems };
-  for (const { id } of members) if (views.get(id)?.isCutOff) problems.push(cutOffProblem(id));
+  for (const { id } of members) {
+    const view = views.get(id);
+    // A hung disk cuts a member off too, and the advice to check the network would mislead.
+    if (view?.isCutOff && view.disk.hungMs === null) problems.push(cutOffProblem(id));
+  }
   // One or two voters never tolerate a failure, so that is not a fault.
   if (tolerance.failures < (voters.length >= 3 ? 1 : 0)) problems.push(quorumProblem(tolerance));
   return { tolerance, problems };
@@ -56,17 +59,20 @@ function noLeaderProblem(node: string, responding: number, voters: number): Over
   return problem("no_leader", true, {
     cause: `Node ${node} knows no leader and refuses writes. It reaches ${responding} of ${voters} voters.`,
     remedy:
-      "Start the missing nodes and check the network. If most are lost for good, see `jangada recover --help`.",
+      2 * responding > voters
+        ? "Resolve the other problems of the members. An election takes a few seconds. Restart no member that is still running."
+        : "Start the missing nodes and check the network, but restart no member that is still running. If most are lost for good, see `jangada recover --help`.",
   });
 }
 
-function downProblem(node: string, isVital: boolean, isMinority: boolean): OverviewProblem {
+function downProblem(node: string, isVital: boolean, hasLeader: boolean): OverviewProblem {
   return problem("member_down", isVital, {
     node,
     cause: `Node ${node} does not respond.`,
-    remedy: isMinority
-      ? "This node may be the one that is cut off, so ask the others too. If the member is down, read its log and start it again."
-      : `Read its log and start it again. If it is lost for good, run \`jangada cluster remove ${node}\` and add a new node.`,
+    // Removing a member needs a leader, and a node without one may itself be the one that is cut off.
+    remedy: hasLeader
+      ? `Read its log and start it again. If it is lost for good, run \`jangada cluster remove ${node}\` and add a new node.`
+      : "If it is down, read its log and start it again. If it is running, check the network between the two.",
   });
 }
 
@@ -85,7 +91,9 @@ function* ownProblems(node: string, view: MemberView, isVital: boolean): Iterabl
       cause: `The disk of node ${node} is slow: some of its writes take about ${formatSpan(Math.round(slowMs))}.`,
       remedy: "Look for other programs that write to it, for I/O throttling, and for a failing disk.",
     });
-  if (isStuckStarting(view))
+  // A member that waits without replicating may be what keeps the cluster leaderless, so it is named sooner.
+  const isBlocked = view.starting !== null && !view.mayReplicate && view.runningMs >= REDIAL_MS;
+  if (isBlocked || isStuckStarting(view))
     yield problem("member_starting", isVital, {
       node,
       cause: `Node ${node} has not finished starting, and serves no clients. It is ${view.starting}.`,

@@ -97,7 +97,7 @@ it("every member and the doctor command report a follower's hung disk, until the
   await allSay(nodes, "tolerates 0, disk_hung 3, quorum_at_risk");
   const status = await run(["cluster", "status", "--url", nodes[1].url]);
   expect(String(status.stdout).trimEnd().split("\n").at(-1)).toBe(
-    "No more members may fail: 2 of 3 voters can store writes. Writes stop if node 1 or 2 fails.",
+    "No more members may fail: 2 of 3 voters can store writes. Writes stop if node 1 or 2 fails. jangada doctor names the cause.",
   );
   for (const { url } of nodes) {
     const { code, stdout } = await run(["doctor", "--url", url]);

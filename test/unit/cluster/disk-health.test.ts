@@ -5,14 +5,18 @@ import { ManualClock } from "../../support/manual-clock.js";
 
 let clock: ManualClock;
 let health: DiskHealth;
+let warnings: string[];
 /** Time that has passed without any timer firing, as when the event loop is blocked. */
 let blockedMs: number;
 
 beforeEach(() => {
   clock = new ManualClock();
   blockedMs = 0;
+  warnings = [];
   const monotonicMs = () => clock.monotonicMs() + blockedMs;
-  health = new DiskHealth({ every: (ms, task) => clock.every(ms, task), monotonicMs }, 50);
+  health = new DiskHealth({ every: (ms, task) => clock.every(ms, task), monotonicMs }, 50, (_facts, text) =>
+    warnings.push(text),
+  );
 });
 
 function write(count: number, ms: number): void {
@@ -31,6 +35,7 @@ it("the disk counts as hung from when a write has been pending for ten seconds u
   expect(health.condition().hungMs).toBe(10_000);
   health.end();
   expect(health.condition()).toMatchObject({ hungMs: null, slowMs: null });
+  expect(warnings).toEqual([expect.stringContaining("the disk hangs"), expect.stringContaining("completed")]);
 });
 
 it("after three slow writes, the disk counts as slow for 30 seconds", () => {

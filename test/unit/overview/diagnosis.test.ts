@@ -124,11 +124,25 @@ it("a learner does not affect the cluster's fault tolerance, whether it is up or
   expect(listed(4, { down: ["4"] }, ["4"])).toBe("tolerates 1, warning member_down 4");
 });
 
-it("a node that cannot reach a majority does not advise removing the unreachable members", () => {
-  const remedies = (down: string[]) =>
-    diagnose(statusOf(3), viewsOf(3, { down })).problems.map(({ remedy }) => remedy);
-  expect(remedies(["2"]).join()).toContain("cluster remove 2");
-  expect(remedies(["2", "3"]).join()).not.toContain("cluster remove");
+it("without a leader, removing a member is not advised, and recovery only if most do not respond", () => {
+  const remedies = (faults: Faults) =>
+    diagnose(statusOf(3), viewsOf(3, faults))
+      .problems.map(({ remedy }) => remedy)
+      .join();
+  const views = { 1: LEADERLESS, 3: { ...LEADERLESS, ...HUNG } };
+  expect(remedies({ down: ["2"] })).toContain("cluster remove 2");
+  expect(remedies({ down: ["2"], views })).not.toMatch(/cluster remove|recover/);
+  expect(remedies({ down: ["2", "3"], views })).toContain("jangada recover");
+  expect(remedies({ down: ["2", "3"], views })).not.toContain("cluster remove");
+});
+
+it("a member that a hung disk has cut off is not also told to check its network", () => {
+  expect(listed(3, { views: { 3: { ...HUNG, isCutOff: true } } })).not.toContain("cut_off");
+});
+
+it("a starting member that withholds its vote is named after five seconds", () => {
+  const views = { 2: { ...starting(5_000), mayReplicate: false } };
+  expect(listed(3, { views })).toContain("critical member_starting 2");
 });
 
 it("a member that is catching up is shown with its progress", () => {
