@@ -99,7 +99,7 @@ describe("a failure to connect is an outage", () => {
   });
 
   it.each([
-    ["the name server gave no response within 10 s", { resolve: () => new Promise<never>(() => undefined) }],
+    ["the name server did not respond within 10 s", { resolve: () => new Promise<never>(() => undefined) }],
     ["there was no connection within 10 s", {}],
   ])("when %s", async (cause, parts) => {
     const clock = new ManualClock();
