@@ -59,6 +59,7 @@ export function readMessageAfterFlags(
   const properties = (flags & PROPERTIES) !== 0 ? reader.blob() : NO_PROPERTIES;
   beforePayload?.();
   const payload = reader.blob();
+  // All fields are required here, so that a new one cannot be left out of the encoding by accident.
   return createMessage({
     payload,
     contentType,
@@ -66,7 +67,7 @@ export function readMessageAfterFlags(
     retain: (flags & RETAIN) !== 0,
     expiresAtMs,
     properties,
-  });
+  } satisfies OutgoingMessage);
 }
 
 /** Returns the flags of a stored record that always has all other fields. */

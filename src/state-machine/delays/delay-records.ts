@@ -144,7 +144,11 @@ export function identityLengthIn(body: Uint8Array): number {
 }
 
 function readMessage(reader: ByteReader, expiresAtMs: number): OutgoingMessage {
-  return createMessage({ ...readDelivery(reader), ...readContent(reader), expiresAtMs });
+  return createMessage({
+    ...readDelivery(reader),
+    ...readContent(reader),
+    expiresAtMs,
+  } satisfies OutgoingMessage);
 }
 
 export function encodeDelay(writer: ByteWriter, record: DelayRecord): void {
