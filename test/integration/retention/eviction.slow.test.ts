@@ -76,11 +76,11 @@ async function reconnect(): Promise<{ received: number; lost: unknown }> {
 }
 
 it.each([
-  ["--retention-bytes", "other/#", "removed_early"],
-  ["a budget", "#", "rule_cut_short"],
+  ["--retention-bytes", "other/#", "removed_early", "warning"],
+  ["a budget", "#", "rule_cut_short", "bad"],
 ])(
   "a camera that fills %s loses only its own pictures, and is named in the warnings",
-  async (_, filter, kind) => {
+  async (_, filter, kind, verdict) => {
     const warnings: unknown[] = [];
     const logger: Logger = Object.assign(Object.create(silentLogger), {
       warn: (fields: unknown) => warnings.push(fields),
@@ -97,7 +97,7 @@ it.each([
       .poll(async () => (await get<{ problems: unknown[] }>("overview")).problems)
       .toContainEqual(expect.objectContaining({ kind, topics: ["camera"] }));
     expect(await examineNode(new URL(node.url))).toContainEqual({
-      verdict: "warning",
+      verdict,
       text: expect.stringContaining("Topics: camera."),
     });
   },
