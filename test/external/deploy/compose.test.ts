@@ -36,8 +36,9 @@ beforeEach(async () => {
   ]);
 });
 afterEach(async () => {
-  await terminal.close();
+  // Removing the containers ends `up`. A signal would not, because Docker 20 does not pass it on to its Compose plugin.
   await compose("--profile monitoring down --volumes");
+  await terminal.close();
 });
 afterAll(() => run("docker", ["rmi", NAME], {}, COMMAND_MS_MAX));
 
