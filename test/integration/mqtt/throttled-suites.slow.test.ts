@@ -11,7 +11,15 @@ import { Client } from "../../../src/protocols/mqtt/client.js";
 import { Gate } from "../../../src/services/security/gate.js";
 import { bytes } from "./support/raw-client.js";
 
-const SUITES = ["will", "v5-will", "persistent-session", "v5-session", "session-backlog", "displaced", "time"];
+const SUITES = [
+  "will",
+  "v5-will",
+  "persistent-session",
+  "v5-session",
+  "session-backlog",
+  "displaced",
+  "time",
+];
 const LIMITED = new Permissions(["#"], ["#"], { ...NO_LIMITS, publishesPerSecond: 500 }, true);
 /** The body of a filler publish. Its last byte is an empty property list in MQTT 5, and the payload in MQTT 3.1.1. */
 const FILLER = bytes("00 07 '$filler' 00");
