@@ -3,7 +3,6 @@ import { execFileSync, spawnSync } from "node:child_process";
 import { join } from "node:path";
 import { expect, it } from "vitest";
 import { builtFile } from "../../../load/lib/paths.js";
-import { needsLinux } from "../../support/linux.js";
 import { PATIENCE_MS } from "../../support/until.js";
 import { emptyFolder } from "./pseudo-terminal.js";
 
@@ -24,7 +23,7 @@ it("a process whose file operations complete exits with the given code", () => {
 });
 
 it("a process with a file operation that never completes kills itself", (context) => {
-  needsLinux(context);
+  context.skip(process.platform === "win32", "Windows has no mkfifo");
   // Opening a named pipe blocks until another process opens its other end, like a call to a hung disk.
   const pipe = join(emptyFolder(), "pipe");
   execFileSync("mkfifo", [pipe]);
