@@ -197,10 +197,12 @@ it("a customer's markup is shown as text, and an invalid target stops neither th
       page,
       `jangada.publish(...${JSON.stringify([`customers/bakery/${room}/target`, payload, { retain: true }])})`,
     );
+  // A card also shows "–" before its first target arrives, so wait for the valid target before replacing it.
+  const store = cardOf(page, "store");
+  await text(store, ".target").toBe("20.0 °C");
   await put(MARKUP, JSON.stringify({ celsius: MARKUP }));
   await put("store", MARKUP);
   await rooms(page).toEqual([MARKUP, "shop", "store"]);
-  const store = cardOf(page, "store");
   await text(store, ".target").toBe("–");
   expect([await page.locator("img").count(), await page.title()]).toEqual([0, "Thermostats"]);
   await setTarget(store, "5");
