@@ -36,9 +36,8 @@ beforeEach(async () => {
   ]);
 });
 afterEach(async () => {
-  // Removing the containers ends `up`. A signal would not, because Docker 20 does not pass it on to its Compose plugin.
-  await compose("--profile monitoring down --volumes");
   await terminal.close();
+  await compose("--profile monitoring down --volumes");
 });
 afterAll(() => run("docker", ["rmi", NAME], {}, COMMAND_MS_MAX));
 

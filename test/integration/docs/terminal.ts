@@ -26,6 +26,8 @@ const GOES_ON =
   /^(npx jangada (serve|sub)|npm (start|run cluster)|docker compose .* up|curl -N|mosquitto_sub|mosquitto -c|nginx(?!.* -s stop)|caddy)\b/;
 /** Commands that have child processes, and stop them on SIGTERM. */
 const ENDS_OTHERS = /^(npm run cluster|docker compose|nginx)\b/;
+/** Commands whose whole process group gets the signal, because Docker 20 does not pass it on to its Compose plugin. */
+const STOPS_AS_GROUP = /^docker compose\b/;
 const STARTS_NODES = /^(npx jangada serve|npm (start|run cluster)|docker compose .* up)\b/;
 
 /** The topics used in the docs that get background messages. */
@@ -94,14 +96,20 @@ export class Terminal {
   }
 
   async close(): Promise<void> {
-    await Promise.all(this.#others.map(({ child, signal }) => child.stop(signal)));
+    const stopped = this.#others.map(({ command, child, signal }) => {
+      if (!STOPS_AS_GROUP.test(command) || child.ended) return child.stop(signal);
+      process.kill(-child.pid, signal);
+      return child.exited;
+    });
+    await Promise.all(stopped);
     removeDirectory(this.#directory);
   }
 
   async #leaveRunning(command: string): Promise<void> {
     const isNode = STARTS_NODES.test(command);
     if (!isNode) await this.#nodesServe();
-    const child = await Child.start("sh", ["-c", `exec ${this.#translated(command)}`], this.#place());
+    const options = { ...this.#place(), ownGroup: STOPS_AS_GROUP.test(command) };
+    const child = await Child.start("sh", ["-c", `exec ${this.#translated(command)}`], options);
     this.#others.push({ command, child, signal: ENDS_OTHERS.test(command) ? "SIGTERM" : "SIGKILL" });
     this.#hasNodes ||= isNode;
     const isOver = new AbortController();
