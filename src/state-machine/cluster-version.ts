@@ -31,7 +31,9 @@
  *    letters of removed empty topics. The tag of event ids changes after a crash with unsynced entries.
  *    Alarms ignore late readings. Readings can be imported. Webhooks can have a preset.
  *    Alarms detect missing fields.
- * 10. Wildcard schedules keep running after the clocks are set back.
+ * 10. Wildcard schedules keep running after the clocks are set back. Messages record their publisher, which
+ *    a new permission reveals. A token can carry its own grants. A session records the messages that it
+ *    dropped.
  */
 import { FatalError } from "../base/errors.js";
 
