@@ -21,6 +21,6 @@ export function areDeferrable(machine: Machine, entries: readonly { readonly dat
 
 function isDeferrable(machine: Machine, command: Command): boolean {
   // A publish without a session comes over HTTP, and gets a response whatever its QoS.
-  if (command.kind !== "publish" || command.publisher === 0) return false;
+  if (command.kind !== "publish" || command.sessionNumber === 0) return false;
   return command.messages.every((message) => message.qos === 0) && !machine.reactionNeedsSync(command);
 }

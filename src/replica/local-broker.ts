@@ -209,10 +209,10 @@ export function withActor(machine: Machine, command: Command, identity: Identity
   if (command.kind !== "publish") return { ...command, actor: { revision, identity } };
   // Copy the fields explicitly: an object spread that adds a field takes microseconds, as long as the rest of
   // a publish.
-  const { kind, topic, messages, autoCreate, idempotency, publisher, epoch, receipt } = command;
+  const { kind, topic, messages, autoCreate, idempotency, sessionNumber, epoch, receipt } = command;
   // To save space, omit the publisher's identity if the state machine can look it up in the publisher's
   // session. An identity with many groups takes kilobytes. Never omit an anonymous identity: if a logged-in
   // user took over the session first, the lookup would attribute the publish to that user.
-  const actor = { revision, identity: publisher !== 0 && identity.user !== "" ? null : identity };
-  return { kind, topic, messages, autoCreate, idempotency, publisher, epoch, receipt, actor };
+  const actor = { revision, identity: sessionNumber !== 0 && identity.user !== "" ? null : identity };
+  return { kind, topic, messages, autoCreate, idempotency, sessionNumber, epoch, receipt, actor };
 }

@@ -44,11 +44,11 @@ function reauthorizeActor(
 ): CommandResult | null {
   const { access } = state;
   if (actor.revision === access.revision) return null;
-  if (command.kind !== "publish" || command.publisher === 0) {
+  if (command.kind !== "publish" || command.sessionNumber === 0) {
     if (actor.identity === null) return { kind: "failed", code: "not_authorized" };
     return mayAct(state, command, actor.identity, "") ? null : authorizationFailure(state, actor.identity);
   }
-  const session = state.sessions.byNumber(command.publisher);
+  const session = state.sessions.byNumber(command.sessionNumber);
   // Reject the publish if its MQTT connection has closed. The publisher's identity is then no longer known,
   // so its permission cannot be checked. No delivery guarantee is broken, because the publish was never
   // acknowledged.

@@ -57,7 +57,7 @@ export interface Hooks<State> {
   /** Runs when an explicit deletion is complete, and may remove further topics. */
   readonly topicDeleted: (state: State, name: string, effects: EffectList) => void;
   /** Returns the user behind a publisher id above `SESSION_PUBLISHERS_MAX`, if the id is the feature's. */
-  readonly userOfPublisher: (state: State, publisher: number) => string | undefined;
+  readonly userOfPublisher: (state: State, sessionNumber: number) => string | undefined;
   /** Runs after a node has lost all its connections, because it restarted or was declared dead. */
   readonly connectionsLost: (state: State) => void;
   /** Returns true if the feature holds requests of a node's clients. The node is told when they are void. */

@@ -6,6 +6,7 @@
  * the store's decoders write out a `StoredMessage` themselves, because they run for every message read.
  */
 import { NO_PROPERTIES } from "./message-properties.js";
+import type { Publisher } from "./publisher.js";
 
 /** Identifies a topic. `id` is never reused, even after the topic is deleted. */
 export interface TopicRef {
@@ -52,7 +53,9 @@ export interface Placement {
    * The number of the publishing session, or 0 if there is none. MQTT's No Local option uses it. A retained
    * message may outlive the session, so it holds a hash of the client id instead (`clientNumberOf`).
    */
-  readonly publisher: number;
+  readonly sessionNumber: number;
+  /** Who published the message, or null if that was not recorded. */
+  readonly publisher: Publisher | null;
 }
 
 /** A committed message. The same object goes to the store and to every live subscriber. */
@@ -82,6 +85,7 @@ export function storedMessage(message: OutgoingMessage, placement: Placement): S
     retain: message.retain,
     expiresAtMs: message.expiresAtMs,
     properties: message.properties,
+    sessionNumber: placement.sessionNumber,
     publisher: placement.publisher,
   };
 }
@@ -97,7 +101,14 @@ export function transientMessage(
   timestampMs: number,
   message: OutgoingMessage,
 ): StoredMessage {
-  const placement = { position: 0, offset: 0, topic: { id: 0, name: topic }, timestampMs, publisher: 0 };
+  const placement = {
+    position: 0,
+    offset: 0,
+    topic: { id: 0, name: topic },
+    timestampMs,
+    sessionNumber: 0,
+    publisher: null,
+  };
   return storedMessage(message, placement);
 }
 

@@ -171,8 +171,8 @@ export class FilterSet {
    * Returns the delivery options for a message on `topic` from `publisher` (0 for none), or `null` if no
    * filter matches.
    */
-  matchFor(topic: string, publisher = 0): Match | null {
-    const isOwn = publisher !== 0 && publisher === this.excluding;
+  matchFor(topic: string, sessionNumber = 0): Match | null {
+    const isOwn = sessionNumber !== 0 && sessionNumber === this.excluding;
     const key = isOwn ? `\0${topic}` : topic;
     cachedMatches ??= new BoundedCaches(fanoutShares(givenBounds().fanoutBytes).cacheBytes);
     const byTopic = cachedMatches.get(this) ?? new Map<string, Match | null>();
@@ -190,9 +190,9 @@ export class FilterSet {
    * No Local excludes it. Unlike `matchFor`, it skips the matching when the options cannot depend on the
    * topic.
    */
-  knownMatchOf(topic: string, publisher: number): Match | null {
-    if (this.#uniform === null) return this.matchFor(topic, publisher);
-    if (this.#isUniformlyNoLocal && publisher !== 0 && publisher === this.excluding) return null;
+  knownMatchOf(topic: string, sessionNumber: number): Match | null {
+    if (this.#uniform === null) return this.matchFor(topic, sessionNumber);
+    if (this.#isUniformlyNoLocal && sessionNumber !== 0 && sessionNumber === this.excluding) return null;
     return this.#uniform;
   }
 }

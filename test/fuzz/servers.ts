@@ -115,7 +115,15 @@ export async function publishToAll({ broker }: FuzzNode): Promise<void> {
   ] as const) {
     const messages = [message(qos, qos === 1)];
     broker.submit(
-      { kind: "publish", topic, messages, autoCreate: true, idempotency: null, publisher: 0, receipt: null },
+      {
+        kind: "publish",
+        topic,
+        messages,
+        autoCreate: true,
+        idempotency: null,
+        sessionNumber: 0,
+        receipt: null,
+      },
       () => undefined,
     );
   }

@@ -37,7 +37,7 @@ const PUBLISH: PublishCommand = {
   messages: [MESSAGE, MESSAGE],
   autoCreate: true,
   idempotency: null,
-  publisher: 0,
+  sessionNumber: 0,
   receipt: null,
 };
 

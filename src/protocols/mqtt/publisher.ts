@@ -377,7 +377,7 @@ export class MqttPublisher implements PublishWindowOwner {
       messages: [message],
       autoCreate: context.autoCreate,
       idempotency: null,
-      publisher: session.number,
+      sessionNumber: session.number,
       epoch: session.epoch,
       receipt: qos === 2 && session.isPersistent ? { epoch: session.epoch, packetId } : null,
     };

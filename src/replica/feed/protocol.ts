@@ -204,7 +204,7 @@ export function encodeFeedPage(messages: readonly StoredMessage[]): Uint8Array {
     writer.varint(message.offset);
     writer.varint(message.topic.id);
     writer.varint(message.timestampMs);
-    writer.varint(message.publisher);
+    writer.varint(message.sessionNumber);
     encodeOutgoingMessage(writer, message);
   }
   return writer.take();
@@ -225,10 +225,12 @@ export function decodeFeedPage(
     const offset = reader.varint();
     const topic = resolve(reader.varint());
     const timestampMs = reader.varint();
-    const publisher = reader.varint();
+    const sessionNumber = reader.varint();
     const message = decodeOutgoingMessage(reader);
     if (topic !== undefined)
-      messages.push(storedMessage(message, { position, offset, topic, timestampMs, publisher }));
+      messages.push(
+        storedMessage(message, { position, offset, topic, timestampMs, sessionNumber, publisher: null }),
+      );
   }
   return messages;
 }

@@ -146,7 +146,7 @@ function jobOf(
   const original = isRedrive ? originalOf(message, parts.broker.state.calendar).message : message;
   const { name } = original.topic;
   if (hasExpired(parts, original) || !consumer.reads(name)) return null;
-  if (message.publisher === publisherOf(consumer)) return null;
+  if (message.sessionNumber === publisherOf(consumer)) return null;
   const lane = isRedrive ? (parts.machine().topics.byName(name) ?? topic).id : topic.id;
   return { position, topicId: topic.id, lane, bytes: bodyBytes(message) };
 }

@@ -315,7 +315,7 @@ export class ConsumerState implements Consumer {
    */
   take(message: StoredMessage): boolean {
     const { position, topic } = message;
-    if (message.publisher === publisherOf(this)) return false;
+    if (message.sessionNumber === publisherOf(this)) return false;
     if (!this.isUnauthorized && !this.#mayRead(topic.name)) return false;
     if (this.cursor >= this.newest) {
       // Handle the new message now if the consumer's job queue has room. No room is needed for a topic in

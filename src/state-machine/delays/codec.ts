@@ -107,11 +107,11 @@ function encodeDelay(writer: ByteWriter, command: DelayCommand, { hasDeadline }:
   }
   // Build a plain publish object, so that the publish codec sees only one object shape and V8 keeps it
   // optimized.
-  const { topic, messages, autoCreate, idempotency, publisher, epoch, receipt } = command;
+  const { topic, messages, autoCreate, idempotency, sessionNumber, epoch, receipt } = command;
   writer.byte(PUBLISH_CODEC.code[0]);
   PUBLISH_CODEC.write(
     writer,
-    { kind: "publish", topic, messages, autoCreate, idempotency, publisher, epoch, receipt },
+    { kind: "publish", topic, messages, autoCreate, idempotency, sessionNumber, epoch, receipt },
     { lastTopic: null, hasDeadline },
   );
 }
@@ -129,7 +129,7 @@ function decodeDelay(reader: ByteReader): DelayCommand {
   const flags = schedule === undefined ? next : reader.byte();
   if ((flags & ~(PUBLISH_CODEC.flagBits ?? 0)) !== PUBLISH_CODEC.code[0])
     throw reader.malformed("a delay without a publish");
-  const { topic, messages, autoCreate, idempotency, publisher, epoch, receipt } = PUBLISH_CODEC.read(
+  const { topic, messages, autoCreate, idempotency, sessionNumber, epoch, receipt } = PUBLISH_CODEC.read(
     reader,
     flags,
     null,
@@ -140,7 +140,7 @@ function decodeDelay(reader: ByteReader): DelayCommand {
     messages,
     autoCreate,
     idempotency,
-    publisher,
+    sessionNumber,
     epoch,
     receipt,
     key,

@@ -27,7 +27,7 @@ import type { DelayCommand, Schedule } from "./commands.js";
 
 /** The part of a delayed publish that is needed only when it is due. */
 export interface DelayBody
-  extends Pick<DelayCommand, "clientId" | "publisher" | "autoCreate" | "expirySeconds" | "messages"> {
+  extends Pick<DelayCommand, "clientId" | "sessionNumber" | "autoCreate" | "expirySeconds" | "messages"> {
   readonly identity: Identity;
 }
 
@@ -103,7 +103,7 @@ export function identityLengthOf(identity: Identity): number {
 
 function writeAfterIdentity(body: DelayBody, contentWriter: Pick<ByteWriter, "text" | "blob">): void {
   scratch.text(body.clientId);
-  scratch.varint(body.publisher);
+  scratch.varint(body.sessionNumber);
   scratch.byte(Number(body.autoCreate));
   scratch.varint(body.expirySeconds === null ? 0 : body.expirySeconds + 1);
   scratch.varint(body.messages.length);
@@ -121,7 +121,7 @@ export function decodeBody(bytes: Uint8Array, nowMs: number): DelayBody {
   const reader = new ByteReader(bytes, "store_corrupt");
   const identity = readIdentity(reader);
   const clientId = reader.text();
-  const publisher = reader.varint();
+  const sessionNumber = reader.varint();
   const autoCreate = reader.byte() !== 0;
   const expiry = reader.varint();
   const expirySeconds = expiry === 0 ? null : expiry - 1;
@@ -129,7 +129,7 @@ export function decodeBody(bytes: Uint8Array, nowMs: number): DelayBody {
   const messages = reader.list(() => readMessage(reader, expiresAtMs));
   if (messages.length === 0) throw reader.malformed("no message");
   reader.end();
-  return { identity, clientId, publisher, autoCreate, expirySeconds, messages };
+  return { identity, clientId, sessionNumber, autoCreate, expirySeconds, messages };
 }
 
 /** Returns the publisher's identity from the start of an encoded body, without decoding the rest. */

@@ -142,12 +142,15 @@ function forgetBeyond({ passes }: SessionState): PassProgress | null {
   return last ?? null;
 }
 
-function isSentAtTwo({ session, pass }: OpenPass, { position, topic, publisher }: StoredMessage): boolean {
+function isSentAtTwo(
+  { session, pass }: OpenPass,
+  { position, topic, sessionNumber }: StoredMessage,
+): boolean {
   if (position <= pass.through) return false;
   return pass.subscriptions.some(
     ({ filter, qos, noLocal, within = [filter] }) =>
       qos === 2 &&
       within.some((part) => filterMatches(part, topic.name)) &&
-      !(noLocal && publisher === clientNumberOf(session.clientId)),
+      !(noLocal && sessionNumber === clientNumberOf(session.clientId)),
   );
 }

@@ -109,7 +109,7 @@ export const END_TOPICS_CODEC: CommandCodec<EndTopicsCommand> = {
 
 function encodePublish(writer: ByteWriter, command: PublishCommand, envelope: EnvelopeSoFar): void {
   const sameTopic = command.topic === envelope.lastTopic;
-  const { messages, idempotency, publisher, receipt } = command;
+  const { messages, idempotency, sessionNumber, receipt } = command;
   const first = messages[0];
   if (first === undefined) throw new FatalError("invalid_command", "a publish has at least one message");
   let flags = 0;
@@ -117,7 +117,7 @@ function encodePublish(writer: ByteWriter, command: PublishCommand, envelope: En
   if (command.autoCreate) flags |= PUBLISH_AUTO_CREATE;
   if (idempotency !== null) flags |= PUBLISH_IDEMPOTENT;
   if (messages.length > 1) flags |= PUBLISH_SEVERAL;
-  if (publisher !== 0 || receipt !== null) flags |= PUBLISH_SESSION;
+  if (sessionNumber !== 0 || receipt !== null) flags |= PUBLISH_SESSION;
   writer.addFlags(flags);
   if (!sameTopic) writer.text(command.topic);
   if (idempotency !== null) {
@@ -134,10 +134,11 @@ function encodePublish(writer: ByteWriter, command: PublishCommand, envelope: En
 }
 
 function encodePublisher(writer: ByteWriter, command: PublishCommand, withEpoch: boolean): void {
-  const { publisher, receipt } = command;
+  const { sessionNumber, receipt } = command;
   const epoch = receipt?.epoch ?? (withEpoch ? command.epoch : undefined);
-  if (!Number.isSafeInteger(publisher)) throw new FatalError("invalid_command", `no session: ${publisher}`);
-  writer.varint(2 * publisher + (epoch === undefined ? 0 : 1));
+  if (!Number.isSafeInteger(sessionNumber))
+    throw new FatalError("invalid_command", `no session: ${sessionNumber}`);
+  writer.varint(2 * sessionNumber + (epoch === undefined ? 0 : 1));
   if (epoch === undefined) return;
   writer.varint(epoch);
   if (receipt === null) writer.byte(0);
@@ -150,22 +151,22 @@ function decodePublish(reader: ByteReader, flags: number, lastTopic: string | nu
   const autoCreate = (flags & PUBLISH_AUTO_CREATE) !== 0;
   const idempotency =
     (flags & PUBLISH_IDEMPOTENT) !== 0 ? { key: reader.text(), digest: reader.text() } : null;
-  let publisher = 0;
+  let sessionNumber = 0;
   let epoch: number | undefined;
   let receipt: PublishCommand["receipt"] = null;
   if ((flags & PUBLISH_SESSION) !== 0) {
     const doubled = reader.varint();
-    publisher = Math.floor(doubled / 2);
+    sessionNumber = Math.floor(doubled / 2);
     if (doubled % 2 === 1) {
       const given = reader.varint();
       const packetId = readPacketId(reader, 0);
       if (packetId === 0) epoch = given;
       else receipt = { epoch: given, packetId };
     }
-    if (publisher === 0 && receipt === null) throw reader.malformed("no publisher");
+    if (sessionNumber === 0 && receipt === null) throw reader.malformed("no publisher");
   }
   const messages = (flags & PUBLISH_SEVERAL) !== 0 ? decodeMessages(reader) : [decodeOutgoingMessage(reader)];
-  return { kind: "publish", topic, messages, autoCreate, idempotency, publisher, epoch, receipt };
+  return { kind: "publish", topic, messages, autoCreate, idempotency, sessionNumber, epoch, receipt };
 }
 
 function decodeMessages(reader: ByteReader): OutgoingMessage[] {

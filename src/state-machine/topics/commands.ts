@@ -23,7 +23,7 @@ export interface PublishCommand {
    */
   readonly idempotency: { readonly key: string; readonly digest: string } | null;
   /** Number of the session that publishes, for No Local (MQTT 5.0, 3.8.3.1); 0 without a session. */
-  readonly publisher: number;
+  readonly sessionNumber: number;
   /**
    * Says which of the MQTT session's successive connections sent this publish. If the client has since
    * reconnected and published again, this publish is rejected, so that the client's messages stay in order.

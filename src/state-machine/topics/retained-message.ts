@@ -7,6 +7,7 @@ import { fromLatin1, ownedCopy, toLatin1 } from "../../base/codec/owned-copy.js"
 import { INLINE_BYTES_MAX, type Sized } from "../footprint.js";
 import type { StoredMessage, TopicRef } from "../message.js";
 import { copyMessage } from "../message.js";
+import type { Publisher } from "../publisher.js";
 import { NO_PROPERTIES } from "./commands.js";
 import type { RetainedRecord } from "./topic-records.js";
 
@@ -22,7 +23,8 @@ export class RetainedMessage implements StoredMessage {
   readonly qos: 0 | 1 | 2;
   expiresAtMs: number;
   readonly properties: Uint8Array;
-  readonly publisher: number;
+  readonly sessionNumber: number;
+  readonly publisher: Publisher | null;
   /** The user who is charged for this message. See holdings.ts. */
   readonly user: string;
   readonly #payload: string | Uint8Array;
@@ -31,7 +33,7 @@ export class RetainedMessage implements StoredMessage {
     topic: TopicRef,
     record: Omit<RetainedRecord, "user">,
     user: string,
-    publisher = record.publisher,
+    sessionNumber = record.sessionNumber,
   ) {
     const { payload, properties } = record;
     this.topic = topic;
@@ -42,7 +44,8 @@ export class RetainedMessage implements StoredMessage {
     this.qos = record.qos;
     this.expiresAtMs = record.expiresAtMs;
     this.properties = properties.byteLength === 0 ? NO_PROPERTIES : ownedCopy(properties);
-    this.publisher = publisher;
+    this.sessionNumber = sessionNumber;
+    this.publisher = record.publisher;
     this.user = user;
     this.#payload = payload.byteLength > INLINE_BYTES_MAX ? ownedCopy(payload) : toLatin1(payload);
   }

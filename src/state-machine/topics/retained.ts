@@ -204,14 +204,14 @@ export class RetainedMessages {
    * Replaces a topic's retained message, or deletes it if the payload is empty. The payload and properties
    * are copied. `publisher` is the publishing client's number (`clientNumberOf`), or 0.
    */
-  set(message: StoredMessage, publisher: number, user: string): void {
+  set(message: StoredMessage, sessionNumber: number, user: string): void {
     const { id } = message.topic;
     if (message.payload.byteLength === 0) {
       this.delete(id);
       return;
     }
     if (this.#drop(id) === undefined) this.#topics.add(message.topic);
-    this.#add(new RetainedMessage(message.topic, message, user, publisher));
+    this.#add(new RetainedMessage(message.topic, message, user, sessionNumber));
     this.#changed.add(id);
   }
 

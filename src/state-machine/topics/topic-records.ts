@@ -107,7 +107,7 @@ export function encodeRetained(writer: ByteWriter, message: RetainedRecord): voi
   writer.text(message.contentType);
   writer.blob(message.payload);
   writer.blob(message.properties);
-  writer.varint(message.publisher);
+  writer.varint(message.sessionNumber);
   if (message.user !== "") writer.text(message.user);
 }
 
@@ -125,7 +125,8 @@ export function decodeRetained(value: Uint8Array): RetainedRecord {
     contentType: reader.sharedText(),
     payload: reader.blob(),
     properties: isFirstVersion(value) ? NO_PROPERTIES : propertiesOf(reader.blob()),
-    publisher: isFirstVersion(value) ? 0 : reader.varint(),
+    sessionNumber: isFirstVersion(value) ? 0 : reader.varint(),
+    publisher: null,
     user: readUser(reader, value),
   };
   reader.end();

@@ -84,7 +84,7 @@ export interface TransactionCommand {
  * adds fields takes as long as the rest of a publish.
  */
 export function immediateWrite(
-  { kind, topic, messages, autoCreate, publisher, epoch, receipt }: PublishCommand,
+  { kind, topic, messages, autoCreate, sessionNumber, epoch, receipt }: PublishCommand,
   expirySeconds: number | null,
   patchedBytesMax = 0,
 ): ImmediateWrite {
@@ -95,7 +95,7 @@ export function immediateWrite(
     messages,
     autoCreate,
     idempotency,
-    publisher,
+    sessionNumber,
     epoch,
     receipt,
     expirySeconds,

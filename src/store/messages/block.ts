@@ -109,8 +109,13 @@ export function diskBytesOf(
 }
 
 /** Returns an upper bound on the encoded size of a message's record, in bytes. */
-export function encodedBytesMaxOf({ payload, contentType, publisher, properties }: StoredMessage): number {
-  const extra = publisher !== 0 || properties.length > 0 ? properties.length + RECORD_EXTRA_BYTES_MAX : 0;
+export function encodedBytesMaxOf({
+  payload,
+  contentType,
+  sessionNumber,
+  properties,
+}: StoredMessage): number {
+  const extra = sessionNumber !== 0 || properties.length > 0 ? properties.length + RECORD_EXTRA_BYTES_MAX : 0;
   return payload.length + contentType.length * UTF8_BYTES_PER_UNIT + RECORD_BYTES_MAX + extra;
 }
 
@@ -220,7 +225,7 @@ export function encodeBlock(
   let position = head.position;
   let timestampMs = head.timestampMs;
   let contentType = "";
-  let publisher = 0;
+  let sessionNumber = 0;
   for (let index = first; index !== -1; index = next[index] ?? -1) {
     const message = index === first ? head : messageAt(index);
     const payload = message.payload;
@@ -231,7 +236,7 @@ export function encodeBlock(
     if (message.expiresAtMs !== 0) flags |= FLAG_EXPIRY;
     if (message.timestampMs !== timestampMs) flags |= FLAG_TIME;
     if (message.contentType !== contentType) flags |= FLAG_CONTENT_TYPE;
-    if (message.publisher !== publisher) flags |= FLAG_PUBLISHER;
+    if (message.sessionNumber !== sessionNumber) flags |= FLAG_PUBLISHER;
     if (message.properties.length > 0) flags |= FLAG_PROPERTIES;
     at = writeVarint(bytes, at, message.position - position);
     bytes[at++] = flags;
@@ -245,13 +250,13 @@ export function encodeBlock(
         at += bytes.write(message.contentType, at, "utf8");
         contentType = message.contentType;
       }
-      if ((flags & FLAG_PUBLISHER) !== 0) at = writeVarint(bytes, at, message.publisher);
+      if ((flags & FLAG_PUBLISHER) !== 0) at = writeVarint(bytes, at, message.sessionNumber);
       if ((flags & FLAG_PROPERTIES) !== 0) {
         at = writeVarint(bytes, at, message.properties.length);
         bytes.set(message.properties, at);
         at += message.properties.length;
       }
-      publisher = message.publisher;
+      sessionNumber = message.sessionNumber;
     }
     bytes.set(payload, at);
     at += payload.length;
@@ -377,7 +382,7 @@ export function decodeBlock(
   let position = view.getFloat64(start + 24, true);
   let timestampMs = view.getFloat64(start + 40, true);
   let contentType = "";
-  let publisher = 0;
+  let sessionNumber = 0;
   for (let i = 0; i < count; i += 1) {
     position += reader.varint();
     if (position > through) return;
@@ -393,7 +398,7 @@ export function decodeBlock(
         const typeStart = reader.skip(typeLength);
         contentType = bytes.toString("utf8", typeStart, typeStart + typeLength);
       }
-      if ((flags & FLAG_PUBLISHER) !== 0) publisher = reader.varint();
+      if ((flags & FLAG_PUBLISHER) !== 0) sessionNumber = reader.varint();
       if ((flags & FLAG_PROPERTIES) !== 0) {
         const propertyBytes = reader.varint();
         const propertiesStart = reader.skip(propertyBytes);
@@ -413,7 +418,8 @@ export function decodeBlock(
       retain: (flags & FLAG_RETAIN) !== 0,
       expiresAtMs,
       properties,
-      publisher,
+      sessionNumber,
+      publisher: null,
     });
   }
 }

@@ -105,7 +105,7 @@ export class MessagePage {
     if (properties.length > 0) this.#bytes.set(properties, start + payload.length);
     numbers[at + OFFSET] = message.offset;
     numbers[at + EXPIRY] = message.expiresAtMs;
-    numbers[at + PUBLISHER] = message.publisher;
+    numbers[at + PUBLISHER] = message.sessionNumber;
     numbers[at + RETAIN] = message.retain ? 1 : 0;
     numbers[at + START] = start;
   }
@@ -131,7 +131,8 @@ export class MessagePage {
       retain: this.field(slot, RETAIN) === 1,
       expiresAtMs: this.field(slot, EXPIRY),
       properties: this.#part(middle, start + this.field(slot, BODY_BYTES), isCopy),
-      publisher: this.field(slot, PUBLISHER),
+      sessionNumber: this.field(slot, PUBLISHER),
+      publisher: null,
     };
   }
 

@@ -251,7 +251,7 @@ export class PieceCursor implements EncodedRecord {
  * as `encodedBytesMaxOf` returns for the message.
  */
 export function encodePieceRecord(bytes: Buffer, start: number, message: StoredMessage): number {
-  const { expiresAtMs, contentType, publisher, properties, payload } = message;
+  const { expiresAtMs, contentType, sessionNumber, properties, payload } = message;
   let flags = message.qos | (message.retain ? FLAG_RETAIN : 0);
   let at = start + 1;
   if (expiresAtMs !== 0) {
@@ -263,9 +263,9 @@ export function encodePieceRecord(bytes: Buffer, start: number, message: StoredM
     at = writeVarint(bytes, at, Buffer.byteLength(contentType));
     at += bytes.write(contentType, at, "utf8");
   }
-  if (publisher !== 0) {
+  if (sessionNumber !== 0) {
     flags |= FLAG_PUBLISHER;
-    at = writeVarint(bytes, at, publisher);
+    at = writeVarint(bytes, at, sessionNumber);
   }
   if (properties.length > 0) {
     flags |= FLAG_PROPERTIES;
@@ -305,7 +305,7 @@ function messageOf(record: EncodedRecord, topic: TopicRef, partOf: typeof copyOf
   const expiresAtMs = (flags & FLAG_EXPIRY) === 0 ? 0 : reader.varint();
   const contentType =
     (flags & FLAG_CONTENT_TYPE) === 0 ? "" : bytes.toString("utf8", reader.skip(reader.varint()), reader.at);
-  const publisher = (flags & FLAG_PUBLISHER) === 0 ? 0 : reader.varint();
+  const sessionNumber = (flags & FLAG_PUBLISHER) === 0 ? 0 : reader.varint();
   const properties =
     (flags & FLAG_PROPERTIES) === 0 ? NO_PROPERTIES : partOf(bytes, reader.skip(reader.varint()), reader.at);
   return {
@@ -319,7 +319,8 @@ function messageOf(record: EncodedRecord, topic: TopicRef, partOf: typeof copyOf
     retain: (flags & FLAG_RETAIN) !== 0,
     expiresAtMs,
     properties,
-    publisher,
+    sessionNumber,
+    publisher: null,
   };
 }
 

@@ -59,7 +59,7 @@ async function written(mayPack = true): Promise<Original> {
       ...stream.batch(1, 2, 1 + (i % 5)),
       stream.message(3, {
         contentType: "text/plain",
-        publisher: i,
+        sessionNumber: i,
         properties: Buffer.from([0x26, 0, 1, 97, 0, 0]),
         expiresAtMs: 1e12 + i,
       }),

@@ -19,7 +19,8 @@ it("after a restore, a new QoS 2 message is stored even if it reuses a packet id
   const publish = (): string => {
     driver.apply(open("device"));
     const { number, epoch } = driver.machine.sessions.byClientId("device")!;
-    return driver.result({ ...publishCommand("x"), publisher: number, receipt: { epoch, packetId: 1 } }).kind;
+    return driver.result({ ...publishCommand("x"), sessionNumber: number, receipt: { epoch, packetId: 1 } })
+      .kind;
   };
   expect([publish(), publish()]).toEqual(["published", "done"]);
   leave(driver);

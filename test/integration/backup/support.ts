@@ -45,7 +45,7 @@ export function publishCommand(text: string): PublishCommand {
     messages: [message],
     autoCreate: true,
     idempotency: null,
-    publisher: 0,
+    sessionNumber: 0,
     receipt: null,
   };
 }

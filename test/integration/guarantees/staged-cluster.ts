@@ -181,7 +181,7 @@ export function retained(topic: string, text: string, expiresAtMs = 0): PublishC
     messages,
     autoCreate: true,
     idempotency: null,
-    publisher: 0,
+    sessionNumber: 0,
     receipt: null,
   };
 }

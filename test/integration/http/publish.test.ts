@@ -109,7 +109,7 @@ describe("a single publish", () => {
       topic: "options",
       autoCreate: true,
       idempotency: null,
-      publisher: 0,
+      sessionNumber: 0,
       receipt: null,
       messages: [{ qos: 2, retain: true, expiresAtMs: host.broker.nowMs() + 60_000 }],
     });

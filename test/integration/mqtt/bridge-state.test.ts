@@ -113,7 +113,11 @@ it("the state machine rechecks the permission for a bridge's state topic if the 
   driver.apply({ kind: "adopt-behaviour", clusterVersion: 6 }, change(user("a"), grant("a", "write", "#")));
   driver.apply(open("site", { identity: loginOf("a") }), change(user("b")));
   const publish = (id: string) =>
-    driver.result({ ...publishOf(stateOf(id), "1"), publisher: 1, actor: { revision: 1, identity: null } });
+    driver.result({
+      ...publishOf(stateOf(id), "1"),
+      sessionNumber: 1,
+      actor: { revision: 1, identity: null },
+    });
   expect(publish("site").kind).toBe("published");
   expect(publish("other")).toMatchObject({ code: "not_authorized" });
   driver.apply(change(revoke("a", "write", "#")));

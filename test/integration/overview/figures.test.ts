@@ -23,7 +23,7 @@ const MESSAGE = {
 } as const;
 
 function publish(broker: FakeBroker, topic: string, count = 1): void {
-  const rest = { autoCreate: true, idempotency: null, publisher: 0, receipt: null };
+  const rest = { autoCreate: true, idempotency: null, sessionNumber: 0, receipt: null };
   broker.performElsewhere("2", { kind: "publish", topic, messages: Array(count).fill(MESSAGE), ...rest });
 }
 

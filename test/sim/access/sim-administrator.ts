@@ -123,7 +123,7 @@ export class SimAdministrator {
         messages: [message],
         autoCreate: true,
         idempotency: null,
-        publisher: 0,
+        sessionNumber: 0,
         receipt: null,
       },
       () => undefined,

@@ -139,7 +139,7 @@ export class SimUser {
     } as const;
     const publish = { topic: PASSING, messages: [message], autoCreate: true, idempotency: null };
     connection.life.submit(
-      { kind: "publish", ...publish, publisher: 0, receipt: null },
+      { kind: "publish", ...publish, sessionNumber: 0, receipt: null },
       () => undefined,
       identity,
     );

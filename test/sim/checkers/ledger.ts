@@ -23,7 +23,7 @@ export interface Fact {
   readonly bytes: number;
   readonly expiresAtMs: number;
   /** The number of the session that published the message, or 0 for none. */
-  readonly publisher: number;
+  readonly sessionNumber: number;
 }
 
 const ID_PREFIX = "sim/";
@@ -64,8 +64,8 @@ export function isFromDeleted(message: StoredMessage, deleted: ReadonlyMap<strin
   return originsOf(message).some(([topic, position]) => position <= (deleted.get(topic) ?? 0));
 }
 
-export function isFromBridge({ publisher }: Pick<Fact, "publisher">): boolean {
-  return publisher > BRIDGE_PUBLISHERS;
+export function isFromBridge({ sessionNumber }: Pick<Fact, "sessionNumber">): boolean {
+  return sessionNumber > BRIDGE_PUBLISHERS;
 }
 
 /** Returns whether the state machine itself wrote the message, as it does for presence, alarms and `$clients/`. */
@@ -83,11 +83,11 @@ function nameOf(message: StoredMessage): string {
 }
 
 function factOf(message: StoredMessage): Fact {
-  const { position, offset, topic, timestampMs, qos, retain, payload, expiresAtMs, publisher } = message;
+  const { position, offset, topic, timestampMs, qos, retain, payload, expiresAtMs, sessionNumber } = message;
   const id = nameOf(message);
   const bytes = payload.byteLength;
   const named = { topicId: topic.id, topic: topic.name };
-  return { id, position, offset, ...named, timestampMs, qos, retain, bytes, expiresAtMs, publisher };
+  return { id, position, offset, ...named, timestampMs, qos, retain, bytes, expiresAtMs, sessionNumber };
 }
 
 /** Returns the payload of a message, which is derived from its id. */
@@ -106,7 +106,7 @@ function isSame(a: Fact, b: Fact, downtime: Downtime): boolean {
     a.retain === b.retain &&
     a.bytes === b.bytes &&
     downtime.expiriesOf(a).includes(b.expiresAtMs) &&
-    a.publisher === b.publisher
+    a.sessionNumber === b.sessionNumber
   );
 }
 

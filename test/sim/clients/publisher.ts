@@ -171,7 +171,15 @@ export class Publisher {
     const messages = isReply ? made.map((message) => ({ ...message, retain: false })) : made;
     this.#send(
       life,
-      { kind: "publish", topic, messages, autoCreate: true, idempotency: null, publisher: 0, receipt: null },
+      {
+        kind: "publish",
+        topic,
+        messages,
+        autoCreate: true,
+        idempotency: null,
+        sessionNumber: 0,
+        receipt: null,
+      },
       ids,
     );
   }
@@ -187,7 +195,7 @@ export class Publisher {
     const idempotency = { key, digest: `digest of ${ids[0]}` };
     this.#send(
       life,
-      { kind: "publish", topic, messages, autoCreate: true, idempotency, publisher: 0, receipt: null },
+      { kind: "publish", topic, messages, autoCreate: true, idempotency, sessionNumber: 0, receipt: null },
       ids,
       keyed,
     );
@@ -201,7 +209,7 @@ export class Publisher {
     const idempotency = { key, digest: `digest of ${ids[0]}` };
     this.#send(
       life,
-      { kind: "publish", topic, messages, autoCreate: true, idempotency, publisher: 0, receipt: null },
+      { kind: "publish", topic, messages, autoCreate: true, idempotency, sessionNumber: 0, receipt: null },
       ids,
       null,
       true,

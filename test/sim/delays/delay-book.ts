@@ -312,7 +312,7 @@ export class DelayBook {
     const count = others.reduce((sum, [, it]) => sum + it.command.messages.length, command.messages.length);
     const isFull = count > this.#messagesMax;
     // Skip a publish from a connection that has ended, because `OrderBook` checks those.
-    if (said === "session_displaced" && command.publisher !== 0) return;
+    if (said === "session_displaced" && command.sessionNumber !== 0) return;
     if (result.kind !== "delayed") {
       const isTrue =
         said === "delayed_full" ? isFull : said === "not_authorized" && command.actor !== undefined;

@@ -87,7 +87,7 @@ export class SimDelayer {
       idempotency: chance.of(0.2) ? { key: name, digest: name } : null,
       autoCreate: true,
       clientId: "",
-      publisher: 0,
+      sessionNumber: 0,
       receipt: null,
     };
   }

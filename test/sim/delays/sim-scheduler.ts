@@ -104,7 +104,7 @@ export class SimScheduler {
       idempotency: null,
       autoCreate: true,
       clientId: "",
-      publisher: 0,
+      sessionNumber: 0,
       receipt: null,
     };
   }

@@ -17,7 +17,7 @@ const BUGS: readonly Pick<Mutant, "name" | "edits" | "shows">[] = [
   },
   {
     name: "an HTTP publish at QoS 0 is not synced",
-    edits: edit(DEFERRABLE, " || command.publisher === 0", ""),
+    edits: edit(DEFERRABLE, " || command.sessionNumber === 0", ""),
     shows: /HTTP response/,
   },
   {

@@ -25,7 +25,7 @@ export function publishOf(topic: string, id: string): Extract<Command, { kind: "
     messages,
     autoCreate: true,
     idempotency: null,
-    publisher: 0,
+    sessionNumber: 0,
     receipt: null,
   };
 }

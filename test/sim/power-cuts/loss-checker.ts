@@ -75,9 +75,9 @@ export class LossChecker {
   }
 }
 
-function guaranteeOf({ topic, qos, publisher }: StoredMessage, durability: Durability): string | null {
+function guaranteeOf({ topic, qos, sessionNumber }: StoredMessage, durability: Durability): string | null {
   if (durability !== "acked") return durability === "fsync" ? "every message was to be synced" : null;
   if (qos > 0) return `it has QoS ${qos} (${topic.name})`;
-  if (publisher === 0) return "it got an HTTP response";
+  if (sessionNumber === 0) return "it got an HTTP response";
   return topic.name === JOBS ? "it became a job" : null;
 }

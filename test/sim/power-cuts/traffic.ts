@@ -22,7 +22,7 @@ export function setUpCommands(machine: Machine, chance: Chance): Command[] {
 
 /** Returns a command whose payload contains `serial`. With probability `mix`, it is not a plain reading. */
 export function nextCommand(chance: Chance, serial: number, mix: number): Command {
-  const publish = (topic: string, qos: 0 | 1 | 2, publisher = SESSION): PublishCommand => {
+  const publish = (topic: string, qos: 0 | 1 | 2, sessionNumber = SESSION): PublishCommand => {
     const padding = "x".repeat(chance.pick([0, 0, 0, 700]));
     const payload = Buffer.from(JSON.stringify({ serial, t: chance.pick([1, 9]), padding }));
     const retain = chance.of(0.1);
@@ -31,7 +31,7 @@ export function nextCommand(chance: Chance, serial: number, mix: number): Comman
       kind: "publish",
       topic,
       messages,
-      publisher,
+      sessionNumber,
       autoCreate: true,
       idempotency: null,
       receipt: null,

@@ -31,7 +31,15 @@ function publish({ profile, ledger }: Setting, life: Life, id: string, chance: C
   const messages = [{ ...body, qos, retain: false, expiresAtMs: 0, properties: new Uint8Array(0) }];
   const topic = isEvent ? chance.pick(EVENTS) : PICTURES;
   life.submit(
-    { kind: "publish", topic, messages, autoCreate: true, idempotency: null, publisher: 0, receipt: null },
+    {
+      kind: "publish",
+      topic,
+      messages,
+      autoCreate: true,
+      idempotency: null,
+      sessionNumber: 0,
+      receipt: null,
+    },
     (result) => {
       if (result.kind === "published") ledger.acknowledged([id], result);
     },

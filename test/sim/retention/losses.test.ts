@@ -71,7 +71,7 @@ async function withShortRetentionLeader(retentionAgeMs: number) {
     const messages = [
       { ...body, qos: 1, retain: false, expiresAtMs: 0, properties: new Uint8Array(0) } as const,
     ];
-    const options = { autoCreate: true, idempotency: null, publisher: 0, receipt: null };
+    const options = { autoCreate: true, idempotency: null, sessionNumber: 0, receipt: null };
     group.door()?.submit({ kind: "publish", topic, messages, ...options }, () => undefined);
   };
   publish("quiet", "reading");

@@ -79,7 +79,15 @@ export class RuleOperator {
     ];
     const topic = this.#chance.pick(["audit/a", "audit/b"]);
     life.submit(
-      { kind: "publish", topic, messages, autoCreate: true, idempotency: null, publisher: 0, receipt: null },
+      {
+        kind: "publish",
+        topic,
+        messages,
+        autoCreate: true,
+        idempotency: null,
+        sessionNumber: 0,
+        receipt: null,
+      },
       (result) => {
         if (result.kind === "published") ledger.acknowledged([id], result);
         else if (result.kind === "failed" && result.code === "retention_full") {

@@ -167,5 +167,5 @@ it("a bridge's stored record matches the golden bytes, and its status survives a
     link: { protocol: "5.0", sinceMs: START_MS },
     counts: { received: 2, refused: 1 },
   });
-  expect(driver.machine.retainedOf("jobs/a", 0)?.publisher).toBe(publisherOf(view()));
+  expect(driver.machine.retainedOf("jobs/a", 0)?.sessionNumber).toBe(publisherOf(view()));
 });

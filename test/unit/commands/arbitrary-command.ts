@@ -57,7 +57,7 @@ const publish: fc.Arbitrary<PublishCommand> = fc.record({
   messages: fc.array(outgoingMessage, { minLength: 1, maxLength: 4 }),
   autoCreate: fc.boolean(),
   idempotency: fc.option(fc.record({ key: text, digest: text })),
-  publisher: sessionNumber,
+  sessionNumber: sessionNumber,
   receipt: fc.option(fc.record({ epoch: safeNumber, packetId })),
 });
 
@@ -519,7 +519,7 @@ export function publishOf(
     ],
     autoCreate: true,
     idempotency: null,
-    publisher: 0,
+    sessionNumber: 0,
     receipt: null,
     ...changes,
   };

@@ -55,8 +55,8 @@ describe("encoding and decoding", () => {
   });
 
   it("adds two bytes to a publish that names its publisher", () => {
-    const bytesOf = (publisher: number): number =>
-      encodeEnvelope(envelopeOf(publishOf("a", "1", { publisher }))).length;
+    const bytesOf = (sessionNumber: number): number =>
+      encodeEnvelope(envelopeOf(publishOf("a", "1", { sessionNumber }))).length;
     expect(bytesOf(8000) - bytesOf(0)).toBe(2);
   });
 
@@ -110,8 +110,8 @@ describe("EnvelopeEncoder", () => {
       publishOf("b", "1", {}, { expiresAtMs: -1 }),
       publishOf("b", "1", {}, { expiresAtMs: 2 ** 53 }),
       publishOf("b", "1", {}, { expiresAtMs: Number.NaN }),
-      publishOf("b", "1", { publisher: 0.5 }),
-      publishOf("b", "1", { publisher: 2 ** 52 }),
+      publishOf("b", "1", { sessionNumber: 0.5 }),
+      publishOf("b", "1", { sessionNumber: 2 ** 52 }),
       publishOf("b", "1", { receipt: { epoch: 1, packetId: 0 } }),
       publishOf("b", "1", { receipt: { epoch: 1, packetId: 65_536 } }),
       { kind: "release", session: 1, epoch: 1, packetId: 0 },

@@ -94,14 +94,14 @@ const PROGRESS: SessionProgress = {
 /** Each case has a line in test/unit/golden/envelopes-v2.txt, after those above. */
 const SINCE_2: Record<string, Envelope> = {
   "publish-properties": envelopeOf(publishOf("a", "x", {}, { properties: BYTES })),
-  "publish-publisher": envelopeOf(publishOf("a", "x", { publisher: 70 })),
+  "publish-publisher": envelopeOf(publishOf("a", "x", { sessionNumber: 70 })),
   "publish-receipt": envelopeOf(
-    publishOf("a", "x", { publisher: 7, receipt: { epoch: 300, packetId: 65_535 } }, { qos: 2 }),
+    publishOf("a", "x", { sessionNumber: 7, receipt: { epoch: 300, packetId: 65_535 } }, { qos: 2 }),
   ),
   "publish-everything": envelopeOf({
     ...publishOf("a", ""),
     idempotency: { key: "k", digest: "d" },
-    publisher: 1,
+    sessionNumber: 1,
     receipt: { epoch: 1, packetId: 1 },
     messages: [
       ...publishOf("a", "1", {}, { contentType: "t", expiresAtMs: 9, properties: BYTES }).messages,
@@ -282,7 +282,7 @@ const SINCE_6: Record<string, Envelope> = {
     delayOf("a", "k", { delayMs: 600_000 }),
     {
       ...delayOf("a", "l", { delayMs: 0, atMs: 1_790_000_000_000, expirySeconds: 0, clientId: "c" }),
-      publisher: 3,
+      sessionNumber: 3,
       receipt: { epoch: 2, packetId: 7 },
       actor: { revision: 7, identity: TOKEN },
     },
@@ -295,7 +295,7 @@ const SINCE_6: Record<string, Envelope> = {
 const SINCE_7: Record<string, Envelope> = {
   deadline: {
     ...envelopeOf(
-      publishOf("a", "x", { publisher: 3, epoch: 2 }),
+      publishOf("a", "x", { sessionNumber: 3, epoch: 2 }),
       open("c", { arrivedMs: 1_790_000_000_000 }),
     ),
     deadline: { atMs: 1_790_000_009_000, follows: true },
@@ -305,7 +305,7 @@ const SINCE_7: Record<string, Envelope> = {
 
 it("an envelope without a deadline omits the epoch, so that older members can read it", () => {
   const bytesOf = (epoch?: number) =>
-    encodeEnvelope(envelopeOf(publishOf("a", "x", { publisher: 3, epoch })));
+    encodeEnvelope(envelopeOf(publishOf("a", "x", { sessionNumber: 3, epoch })));
   expect(bytesOf(2)).toEqual(bytesOf());
 });
 

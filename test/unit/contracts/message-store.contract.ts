@@ -55,8 +55,8 @@ export function describeMessageStore(name: string, start: () => Promise<MessageS
       stream.message(2, { contentType: "application/vnd.praça+json" });
       stream.timeMs -= 1;
       stream.message(2, { contentType: "", expiresAtMs: 1 });
-      stream.message(2, { publisher: 2 ** 40, properties: Uint8Array.from([0x01, 0x01]) });
-      stream.message(2, { publisher: 2 ** 40, contentType: "a/b" });
+      stream.message(2, { sessionNumber: 2 ** 40, properties: Uint8Array.from([0x01, 0x01]) });
+      stream.message(2, { sessionNumber: 2 ** 40, contentType: "a/b" });
       stream.message(2, { properties: new Uint8Array(70_000).fill(0x26) });
       store.append(stream.all);
       const expected = stream.all.map(show);

@@ -13,7 +13,7 @@ export interface Detail {
   readonly payload?: string | Uint8Array;
   readonly contentType?: string;
   readonly properties?: Uint8Array;
-  readonly publisher?: number;
+  readonly sessionNumber?: number;
   readonly qos?: 0 | 1 | 2;
   readonly retain?: boolean;
   readonly expiresAtMs?: number;
@@ -45,7 +45,8 @@ export class Stream {
       retain: detail.retain ?? false,
       expiresAtMs: detail.expiresAtMs ?? 0,
       properties: detail.properties ?? new Uint8Array(0),
-      publisher: detail.publisher ?? 0,
+      sessionNumber: detail.sessionNumber ?? 0,
+      publisher: null,
     };
     this.timeMs += 1;
     this.all.push(message);
@@ -65,7 +66,7 @@ export class Stream {
 /** A message as text, with every field that a reader can see. */
 export function show(message: StoredMessage): string {
   const { position, offset, topic, timestampMs, payload, contentType, qos, retain, expiresAtMs } = message;
-  const more = [Buffer.from(message.properties).toString("latin1"), message.publisher];
+  const more = [Buffer.from(message.properties).toString("latin1"), message.sessionNumber];
   const rest = [
     timestampMs,
     Buffer.from(payload).toString("latin1"),

@@ -8,7 +8,7 @@ const stream = new Stream();
 const FULL = {
   contentType: "a/ü",
   properties: Buffer.from([1, 1]),
-  publisher: 300,
+  sessionNumber: 300,
   qos: 2,
   retain: true,
   expiresAtMs: 2e12,

@@ -31,7 +31,8 @@ function stored(
     retain: false,
     expiresAtMs: 0,
     properties: new Uint8Array(0),
-    publisher: 0,
+    sessionNumber: 0,
+    publisher: null,
     ...change,
   };
 }

@@ -11,7 +11,7 @@ import { delayOf } from "../state-machine/delay-script.js";
 import { Driver } from "../state-machine/driver.js";
 
 const reading = (topic = "room", body = "{}"): Command =>
-  publishOf(topic, body, { publisher: 1 }, { qos: 0 });
+  publishOf(topic, body, { sessionNumber: 1 }, { qos: 0 });
 
 function setUp(durability: Durability = "acked", options: Partial<SyncPolicyOptions> = {}) {
   const driver = new Driver();
@@ -58,8 +58,8 @@ it.each<[string, Partial<SyncPolicyOptions>, string[]]>([
 it("an entry is synced at once if it is acknowledged, creates a job or fires a timer", () => {
   const { driver, timingOf } = setUp();
   driver.apply(put(driver.machine, "worker", { filters: ["jobs/#"] }), delayOf("later", "key"));
-  expect(timingOf(reading(), publishOf("room", "", { publisher: 1 }, { qos: 1 }))).toBe("now");
-  expect(timingOf(publishOf("room", "", { publisher: 0 }, { qos: 0 }))).toBe("now");
+  expect(timingOf(reading(), publishOf("room", "", { sessionNumber: 1 }, { qos: 1 }))).toBe("now");
+  expect(timingOf(publishOf("room", "", { sessionNumber: 0 }, { qos: 0 }))).toBe("now");
   expect(timingOf({ kind: "delete-topic", topic: "room" })).toBe("now");
   expect([timingOf(reading("jobs/1")), timingOf(reading())]).toEqual(["now", "deferred"]);
   driver.timeMs += 1_000;

@@ -97,7 +97,7 @@ const publishing = late(
     return publishOf(
       it.topic,
       "x",
-      { publisher: session, receipt },
+      { sessionNumber: session, receipt },
       { qos: it.qos, retain: it.retain, expiresAtMs },
     );
   },

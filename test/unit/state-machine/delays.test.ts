@@ -45,7 +45,7 @@ function outcome(driver: Driver, command: Command): string {
 it("a delayed message is published once when due, with all its fields and the next position", () => {
   const driver = started();
   const message = { qos: 2, retain: true, contentType: "text/plain", properties: Buffer.of(1, 1) } as const;
-  const result = driver.result(delayOf("t", "k", { expirySeconds: 60, publisher: 9 }, message));
+  const result = driver.result(delayOf("t", "k", { expirySeconds: 60, sessionNumber: 9 }, message));
   const dueMs = START_MS + 1_000;
   expect(result).toEqual({ kind: "delayed", topic: "t", key: "k", dueMs, count: 1, replayed: false });
   expect([driver.machine.nextDueMs(), driver.machine.topics.size]).toEqual([dueMs, 0]);
@@ -58,7 +58,7 @@ it("a delayed message is published once when due, with all its fields and the ne
     {
       ...message,
       position: 2,
-      publisher: 9,
+      sessionNumber: 9,
       payload: Buffer.from("k"),
       timestampMs,
       expiresAtMs: timestampMs + 60_000,
@@ -128,7 +128,7 @@ it("a QoS 2 retransmission from a persistent session stores no second delayed me
   const driver = started();
   driver.apply(open("c"));
   const received = (key: string, epoch = 1) =>
-    delayOf("t", key, { publisher: 1, receipt: { epoch, packetId: 7 } });
+    delayOf("t", key, { sessionNumber: 1, receipt: { epoch, packetId: 7 } });
   const outcomes = [received("a"), received("b"), received("c", 2)].map((command) =>
     outcome(driver, command),
   );

@@ -20,7 +20,7 @@ const MESSAGE: OutgoingMessage = {
 export function publish(topic: string, more: Partial<OutgoingMessage> = {}, key = ""): Command {
   const idempotency = key === "" ? null : { key, digest: key.padEnd(64, "0") };
   const messages = [{ ...MESSAGE, ...more }];
-  return { kind: "publish", topic, messages, autoCreate: true, idempotency, publisher: 0, receipt: null };
+  return { kind: "publish", topic, messages, autoCreate: true, idempotency, sessionNumber: 0, receipt: null };
 }
 
 export function open(n: number, will: Will | null = null): Command {

@@ -46,9 +46,9 @@ export function goldenDriver(): Driver {
     ),
   );
   const properties = Buffer.from([0x26, 0, 1, 97, 0, 1, 98]);
-  driver.apply(publishOf("set", "kept", { publisher: 1 }, { retain: true, properties }));
-  driver.apply(publishOf("set", "a", { publisher: 1, receipt: { epoch: 1, packetId: 700 } }));
-  driver.apply(publishOf("set", "b", { publisher: 1, receipt: { epoch: 1, packetId: 9 } }));
+  driver.apply(publishOf("set", "kept", { sessionNumber: 1 }, { retain: true, properties }));
+  driver.apply(publishOf("set", "a", { sessionNumber: 1, receipt: { epoch: 1, packetId: 700 } }));
+  driver.apply(publishOf("set", "b", { sessionNumber: 1, receipt: { epoch: 1, packetId: 9 } }));
   driver.apply(subscribe(1, 1, { filter: "set", qos: 2, noLocal: true, retainAsPublished: true }));
   driver.apply(progress(1, 1, { through: 2, done: [5], received: [4, 3], sentThrough: 5 }));
   driver.apply(progress(1, 1, { source: 1, received: [1] }));

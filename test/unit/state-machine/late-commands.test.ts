@@ -29,7 +29,7 @@ function step(origin: string, command: Command, header: Partial<Envelope> = {}):
   return result.kind === "failed" ? result.code : result.kind;
 }
 
-const publishBy = (epoch: number, topic = "door") => publishOf(topic, "x", { publisher: 1, epoch });
+const publishBy = (epoch: number, topic = "door") => publishOf(topic, "x", { sessionNumber: 1, epoch });
 const within = (ms: number, follows = false) => ({ deadline: { atMs: driver.timeMs + ms, follows } });
 const endedConnections = () => driver.records().filter(({ key }) => key.startsWith("l/"));
 

@@ -34,7 +34,7 @@ const command: fc.Arbitrary<Command> = fc.oneof(
       idempotency: fc.option(
         fc.record({ key: fc.constantFrom("k", "l", "m"), digest: fc.constantFrom("d", "e") }),
       ),
-      publisher: fc.constant(0),
+      sessionNumber: fc.constant(0),
       receipt: fc.constant(null),
     }),
   },
@@ -87,7 +87,7 @@ const plain = ({ topic, timestampMs, payload, ...it }: StoredMessage): object =>
   position: it.position,
   offset: it.offset,
   qos: it.qos,
-  publisher: it.publisher,
+  sessionNumber: it.sessionNumber,
   expiresAtMs: it.expiresAtMs,
   timeMs: timestampMs,
   body: textOf(payload),

@@ -43,7 +43,7 @@ describe("publish", () => {
   it("preserves every field of a message", () => {
     const fields = { contentType: "text/plain", qos: 2, retain: true, expiresAtMs: START_MS + 1 } as const;
     const message = { ...fields, properties: Buffer.of(1, 1) };
-    const [stored] = appended(new Driver().apply(publishOf("a", "body", { publisher: 7 }, message)));
+    const [stored] = appended(new Driver().apply(publishOf("a", "body", { sessionNumber: 7 }, message)));
     expect(stored).toEqual({
       position: 1,
       offset: 0,
@@ -51,7 +51,8 @@ describe("publish", () => {
       timestampMs: START_MS,
       payload: Buffer.from("body"),
       properties: Buffer.of(1, 1),
-      publisher: 7,
+      sessionNumber: 7,
+      publisher: null,
       ...fields,
     });
   });

@@ -21,7 +21,7 @@ interface NaiveMessage {
   readonly timeMs: number;
   readonly body: string;
   readonly qos: 0 | 1 | 2;
-  readonly publisher: number;
+  readonly sessionNumber: number;
   /** The client id of the session `publisher`. */
   readonly clientId: string | undefined;
   readonly expiresAtMs: number;
@@ -66,10 +66,10 @@ export class NaiveMachine {
     return this.messages.length;
   }
 
-  publishWill(will: Will, publisher: number): void {
+  publishWill(will: Will, sessionNumber: number): void {
     const { topic, payload, contentType, qos, retain, properties } = will;
     const message = { payload, contentType, qos, retain, properties, expiresAtMs: 0 };
-    const rest = { autoCreate: true, idempotency: null, publisher, receipt: null };
+    const rest = { autoCreate: true, idempotency: null, sessionNumber, receipt: null };
     this.#publish({ kind: "publish", topic, messages: [message], ...rest });
   }
 
@@ -117,12 +117,12 @@ export class NaiveMachine {
   }
 
   #receive(command: PublishCommand): string {
-    const { receipt, publisher } = command;
+    const { receipt, sessionNumber } = command;
     if (receipt === null) return this.#publish(command);
-    const refused = this.sessions.refuseReceipt(publisher, receipt);
+    const refused = this.sessions.refuseReceipt(sessionNumber, receipt);
     if (refused !== null) return refused;
     const result = this.#publish(command);
-    if (result.includes("@")) this.sessions.remember(publisher, receipt.packetId);
+    if (result.includes("@")) this.sessions.remember(sessionNumber, receipt.packetId);
     return result;
   }
 
@@ -168,8 +168,8 @@ export class NaiveMachine {
     if (retain !== undefined && retain !== "" && !this.#makeRoom(retain, present?.id)) return "retained_full";
     const topic = present ?? this.#create(command.topic)!;
     const added = command.messages.map((it) => {
-      const message = this.#append(topic, it, command.publisher);
-      this.sessions.publish(message.position, topic.name, it.qos, it.retain, command.publisher);
+      const message = this.#append(topic, it, command.sessionNumber);
+      this.sessions.publish(message.position, topic.name, it.qos, it.retain, command.sessionNumber);
       return message;
     });
     const others = this.retained.filter((it) => it.topicId !== topic.id);
@@ -210,15 +210,15 @@ export class NaiveMachine {
   #append(
     topic: NaiveTopic,
     { payload, qos, expiresAtMs }: OutgoingMessage,
-    publisher: number,
+    sessionNumber: number,
   ): NaiveMessage {
     const message = {
       topicId: topic.id,
       position: this.messages.length + 1,
       offset: topic.nextOffset,
       timeMs: this.timeMs,
-      ...{ body: textOf(payload), qos, publisher, expiresAtMs },
-      clientId: this.sessions.clientIdOf(publisher),
+      ...{ body: textOf(payload), qos, sessionNumber, expiresAtMs },
+      clientId: this.sessions.clientIdOf(sessionNumber),
     };
     topic.nextOffset += 1;
     this.messages.push(message);

@@ -104,18 +104,19 @@ export class NaiveSessions {
   }
 
   /** Adds a newly published message to the queue of every session that subscribes to it. */
-  publish(position: number, topic: string, qos: 0 | 1 | 2, retain: boolean, publisher: number): void {
+  publish(position: number, topic: string, qos: 0 | 1 | 2, retain: boolean, sessionNumber: number): void {
     for (const session of this.all) {
       const matching = session.subscriptions.filter(
-        ({ filter, noLocal }) => filterMatches(filter, topic) && !(noLocal && publisher === session.number),
+        ({ filter, noLocal }) =>
+          filterMatches(filter, topic) && !(noLocal && sessionNumber === session.number),
       );
       if (matching.length > 0) session.queue.push(deliveryOf(position, qos, retain, matching));
     }
   }
 
   /** Returns the result of a QoS 2 publish that is rejected or a duplicate. On `null`, the caller publishes and calls `remember`. */
-  refuseReceipt(publisher: number, receipt: { epoch: number; packetId: number }): string | null {
-    const session = this.#speaker({ session: publisher, epoch: receipt.epoch });
+  refuseReceipt(sessionNumber: number, receipt: { epoch: number; packetId: number }): string | null {
+    const session = this.#speaker({ session: sessionNumber, epoch: receipt.epoch });
     if (session === undefined) return "session_displaced";
     if (!session.isPersistent) return "invalid_request";
     return session.incoming.includes(receipt.packetId) ? "done" : null;
@@ -125,8 +126,8 @@ export class NaiveSessions {
     return this.all.find(({ number }) => number === session)?.clientId;
   }
 
-  remember(publisher: number, packetId: number): void {
-    this.all.find(({ number }) => number === publisher)?.incoming.push(packetId);
+  remember(sessionNumber: number, packetId: number): void {
+    this.all.find(({ number }) => number === sessionNumber)?.incoming.push(packetId);
   }
 
   open(command: Of<"open-session">, node: string, incarnation: number): string {

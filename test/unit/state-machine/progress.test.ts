@@ -163,7 +163,7 @@ describe("a session's progress in receiving the retained messages for one SUBSCR
 
 describe("QoS 2 publishes of a persistent session (MQTT 5.0, 4.3.3, method B)", () => {
   const qos2 = (packetId: number, body = "x", epoch = 1): Command =>
-    publishOf("t", body, { publisher: 1, receipt: { epoch, packetId } }, { qos: 2 });
+    publishOf("t", body, { sessionNumber: 1, receipt: { epoch, packetId } }, { qos: 2 });
   const release = (packetId: number, epoch = 1): Command => ({
     kind: "release",
     session: 1,
@@ -191,7 +191,7 @@ describe("QoS 2 publishes of a persistent session (MQTT 5.0, 4.3.3, method B)", 
     driver.apply(
       qos2(7),
       qos2(65_535),
-      publishOf("t", "x", { publisher: 2, receipt: { epoch: 1, packetId: 7 } }),
+      publishOf("t", "x", { sessionNumber: 2, receipt: { epoch: 1, packetId: 7 } }),
     );
     expect(driver.machine.head).toBe(3);
     driver.apply(release(7));

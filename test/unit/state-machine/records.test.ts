@@ -69,7 +69,7 @@ describe("records of version 2", () => {
   it("keep a session number as a retained message's publisher if an older build wrote one", () => {
     const loaded = Machine.load(recordsIn("state-v2.txt"));
     expect(loaded.stateHash()).toBe("a9a94f7da696495f");
-    expect(loaded.retainedOf("set", START_MS)).toMatchObject({ publisher: 1, position: 3 });
+    expect(loaded.retainedOf("set", START_MS)).toMatchObject({ sessionNumber: 1, position: 3 });
   });
 
   it("load in any order", () => {

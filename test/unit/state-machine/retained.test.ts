@@ -62,12 +62,12 @@ describe("retained messages", () => {
   it("record the publishing client, independently of its session number", () => {
     const driver = new Driver();
     const guest = open("sensor", { expirySeconds: 0, will: willOf("will", { retain: true }) });
-    driver.apply(guest, publishOf("a", "1", { publisher: 1 }, { retain: true }));
-    driver.apply(guest, publishOf("b", "1", { publisher: 2 }, { retain: true }));
-    driver.apply(publishOf("late", "1", { publisher: 1 }, { retain: true }), retain("nobody", "1"));
+    driver.apply(guest, publishOf("a", "1", { sessionNumber: 1 }, { retain: true }));
+    driver.apply(guest, publishOf("b", "1", { sessionNumber: 2 }, { retain: true }));
+    driver.apply(publishOf("late", "1", { sessionNumber: 1 }, { retain: true }), retain("nobody", "1"));
     const publishers = driver.machine.retained
       .matching(["#"], START_MS)
-      .map(({ topic, publisher }) => [topic.name, publisher]);
+      .map(({ topic, sessionNumber }) => [topic.name, sessionNumber]);
     const sensor = clientNumberOf("sensor");
     expect(publishers).toEqual([
       ["a", sensor],

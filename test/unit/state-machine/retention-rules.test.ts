@@ -102,7 +102,7 @@ describe("a retention rule whose disk quota is full", () => {
   it("still returns the first result for a repeated publish, and rejects a new QoS 2 message each time it is sent", () => {
     const keyed = publishOf("audit/a", "x", { idempotency: { key: "k", digest: "d" } });
     const exact = (packetId: number) =>
-      publishOf("audit/a", "x", { publisher: 1, receipt: { epoch: 1, packetId } });
+      publishOf("audit/a", "x", { sessionNumber: 1, receipt: { epoch: 1, packetId } });
     const { driver, outcomes } = setUp(AUDIT, open("c"), keyed, exact(1), FILL);
     expect(
       [keyed, exact(1)].map((it) => driver.machine.predictFailure(driver.machine.needsOf(it)) !== null),

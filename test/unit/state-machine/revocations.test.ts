@@ -30,7 +30,7 @@ const by = (identity: Identity | null, command: Command): Command => ({
   ...command,
   actor: { revision: 1, identity },
 });
-const inSession = (topic: string): Command => by(null, { ...publishOf(topic, "m"), publisher: 1 });
+const inSession = (topic: string): Command => by(null, { ...publishOf(topic, "m"), sessionNumber: 1 });
 const outcome = (driver: Driver, command: Command) => {
   const result = driver.result(command);
   return result.kind === "failed" ? result.code : result.kind;

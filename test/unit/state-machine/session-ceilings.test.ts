@@ -5,7 +5,8 @@ import { publishOf } from "../commands/arbitrary-command.js";
 import { Driver } from "./driver.js";
 import { close, open, optionsOf, willOf } from "./session-script.js";
 
-const publish = (packetId: number) => publishOf("t", "x", { publisher: 1, receipt: { epoch: 1, packetId } });
+const publish = (packetId: number) =>
+  publishOf("t", "x", { sessionNumber: 1, receipt: { epoch: 1, packetId } });
 
 describe("the limit on the total size of wills", () => {
   it("counts their properties as well as their payloads", () => {

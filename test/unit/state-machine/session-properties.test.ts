@@ -50,14 +50,14 @@ function displacedIn(effects: readonly Effect[]): string[] {
 
 /** The pending deliveries, derived from the cursor and the subscriptions as on a node that resumes the session. */
 function pendingOf(session: Session, messages: readonly StoredMessage[]): NaiveDelivery[] {
-  return messages.flatMap(({ position, topic, qos, retain, publisher }) => {
+  return messages.flatMap(({ position, topic, qos, retain, sessionNumber }) => {
     if (position <= session.live.through || session.live.done.includes(position)) return [];
     const matching = session.subscriptions.filter(
       ({ filter, since, until, noLocal }) =>
         since < position &&
         position <= until &&
         filterMatches(filter, topic.name) &&
-        !(noLocal && publisher === session.number),
+        !(noLocal && sessionNumber === session.number),
     );
     return matching.length === 0 ? [] : [deliveryOf(position, qos, retain, matching)];
   });

@@ -114,7 +114,7 @@ describe("one connection per client id (MQTT-3.1.4-3)", () => {
     ["subscribe", subscribe(1, 1, { filter: "t" }), DISPLACED],
     ["unsubscribe", unsubscribe(1, 1, "t"), DISPLACED],
     ["release", { kind: "release", session: 1, epoch: 1, packetId: 1 } as const, DISPLACED],
-    ["publish", publishOf("t", "x", { publisher: 1, receipt: { epoch: 1, packetId: 1 } }), DISPLACED],
+    ["publish", publishOf("t", "x", { sessionNumber: 1, receipt: { epoch: 1, packetId: 1 } }), DISPLACED],
     ["progress", progress(1, 1, { through: 9, done: [10] }), DONE],
   ])("a %s command from the displaced connection changes nothing", (_, command, expected) => {
     const driver = new Driver();

@@ -346,7 +346,7 @@ describe("retained messages at SUBSCRIBE (3.3.1.3, 3.8.3.1)", () => {
       const driver = withThree();
       driver.apply(progress(1, 1, { ...ofPass, done: [2] }), publishOf("r/2", "y", {}, AT_TWO));
       expect(gone(driver)).toEqual([]);
-      driver.apply(publishOf("own", "x", { publisher: 1 }, AT_TWO), publishOf("low", "x", {}, AT_TWO));
+      driver.apply(publishOf("own", "x", { sessionNumber: 1 }, AT_TWO), publishOf("low", "x", {}, AT_TWO));
       driver.apply(subscribe(1, 1, { filter: "own", qos: 2, noLocal: true }, { filter: "low", qos: 1 }));
       driver.apply(publishOf("own", "", {}, AT_TWO), publishOf("low", "", {}, AT_TWO));
       expect(driver.machine.sessions.byNumber(1)?.passes.map((pass) => pass.gone)).toEqual([[], []]);
@@ -354,7 +354,7 @@ describe("retained messages at SUBSCRIBE (3.3.1.3, 3.8.3.1)", () => {
 
     it("excludes, with No Local, messages from an earlier session of the same client id (MQTT-3.8.3-3)", () => {
       const driver = connected();
-      driver.apply(publishOf("own", "x", { publisher: 1 }, AT_TWO), open("a", { cleanStart: true }));
+      driver.apply(publishOf("own", "x", { sessionNumber: 1 }, AT_TWO), open("a", { cleanStart: true }));
       driver.apply(subscribe(2, 1, { filter: "own", qos: 2, noLocal: true }));
       driver.apply(publishOf("own", "", {}, AT_TWO));
       expect(driver.machine.sessions.byNumber(2)?.passes.map((pass) => pass.gone)).toEqual([[]]);

@@ -104,7 +104,8 @@ describe("a will message", () => {
       timestampMs: driver.timeMs,
       payload: Buffer.from("will"),
       expiresAtMs: driver.timeMs + 30_000,
-      publisher: 2,
+      sessionNumber: 2,
+      publisher: null,
     });
     expect(driver.machine.retainedOf("gone", driver.timeMs)?.payload).toEqual(Buffer.from("will"));
   });

@@ -60,7 +60,13 @@ it("a stored block of messages encodes the publisher only where it changes, and 
     stream.timeMs -= 1;
   };
   const sizes: number[] = [];
-  for (const detail of [{}, { publisher: 5 }, { publisher: 5 }, { publisher: 5, properties }, {}]) {
+  for (const detail of [
+    {},
+    { sessionNumber: 5 },
+    { sessionNumber: 5 },
+    { sessionNumber: 5, properties },
+    {},
+  ]) {
     add(detail);
     sizes.push(encoded(stream.all).length);
   }

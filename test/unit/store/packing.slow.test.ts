@@ -19,7 +19,7 @@ function anyMessages(stream: Stream, chance: Chance, ids: readonly number[], cou
       payload: chance.of(0.02) ? noise(chance, 900) : "ä".repeat(chance.whole(0, 30)),
       contentType: chance.pick(["", "", "text/ü"]),
       properties: noise(chance, chance.pick([0, 0, 5])),
-      publisher: chance.pick([0, 3, 2 ** 40]),
+      sessionNumber: chance.pick([0, 3, 2 ** 40]),
       qos: chance.pick([0, 1, 2] as const),
       retain: chance.of(0.2),
       expiresAtMs: chance.of(0.2) ? stream.timeMs + chance.whole(1, 1e7) : 0,

@@ -17,7 +17,8 @@ function messageAt(position: number, payloadBytes: number): StoredMessage {
     retain: position % 5 === 0,
     expiresAtMs: position % 4 === 0 ? 0 : 1_900_000_000_000,
     properties: Buffer.alloc(position % 11 === 0 ? 12 : 0, position + 1),
-    publisher: 2 ** 48 + position,
+    sessionNumber: 2 ** 48 + position,
+    publisher: null,
   };
 }
 

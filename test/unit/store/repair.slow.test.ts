@@ -29,7 +29,7 @@ function newStream(): Stream {
     stream.message(at === LONE ? 4 : 1 + (at % 3), {
       payload: `<${at}>`,
       contentType: "a/b",
-      publisher: at % 2,
+      sessionNumber: at % 2,
     });
   return stream;
 }

@@ -142,7 +142,8 @@ export class Bench {
       retain: false,
       expiresAtMs: 0,
       properties: new Uint8Array(0),
-      publisher: 0,
+      sessionNumber: 0,
+      publisher: null,
     };
   }
 }

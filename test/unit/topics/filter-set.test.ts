@@ -119,12 +119,12 @@ describe("the combined options of matching filters (MQTT 5.0, 3.3.4)", () => {
     [new FilterSet(filters(["n", 1]), PUBLISHER), "n", PUBLISHER, { qos: 1 }],
   ])(
     "depend on the topic and, with No Local, on the publisher (case %#)",
-    (filterSet, topic, publisher, match) => {
+    (filterSet, topic, sessionNumber, match) => {
       const expected = match === null ? null : expect.objectContaining(match);
-      expect(filterSet.matchFor(topic, publisher)).toEqual(expected);
+      expect(filterSet.matchFor(topic, sessionNumber)).toEqual(expected);
       // The second result comes from the cache.
-      expect(filterSet.matchFor(topic, publisher)).toEqual(expected);
-      if (topic !== "other") expect(filterSet.knownMatchOf(topic, publisher)).toEqual(expected);
+      expect(filterSet.matchFor(topic, sessionNumber)).toEqual(expected);
+      if (topic !== "other") expect(filterSet.knownMatchOf(topic, sessionNumber)).toEqual(expected);
     },
   );
 

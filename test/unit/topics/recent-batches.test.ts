@@ -16,7 +16,8 @@ function message(position: number, payload: Uint8Array = new Uint8Array(100)): S
     retain: false,
     expiresAtMs: 0,
     properties: new Uint8Array(0),
-    publisher: 0,
+    sessionNumber: 0,
+    publisher: null,
   } as const;
   return { position, offset: position, topic, payload, ...rest };
 }

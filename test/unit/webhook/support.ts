@@ -16,7 +16,7 @@ import { Calendar } from "../../../src/state-machine/stream/calendar.js";
 export const MESSAGE: StoredMessage = {
   ...{ position: 7, offset: 3, topic: { id: 1, name: "orders/1" }, timestampMs: 1_234 },
   ...{ payload: Buffer.from("olá"), contentType: "", properties: new Uint8Array() },
-  ...{ qos: 1, retain: false, expiresAtMs: 0, publisher: 0 },
+  ...{ qos: 1, retain: false, expiresAtMs: 0, sessionNumber: 0, publisher: null },
 };
 
 export function pushTo(url: string, other: Partial<Push> = {}): Push {

@@ -109,7 +109,7 @@ export function publishCommandOf(
       key === undefined
         ? null
         : { key: storedIdempotencyKey(identity, key), digest: digestOf(optionsOf(head), body) },
-    publisher: 0,
+    sessionNumber: 0,
     receipt: null,
   };
 }

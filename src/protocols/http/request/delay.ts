@@ -123,7 +123,7 @@ export function toDelayCommand(
   delay: Delay,
   nowMs: number,
 ): DelayCommand {
-  const { topic, messages, autoCreate, idempotency, publisher, receipt } = publish;
+  const { topic, messages, autoCreate, idempotency, sessionNumber, receipt } = publish;
   const { key = generateKey(idempotency) } = delay;
   const expirySeconds = expiresSeconds === 0 ? null : expiresSeconds;
   return {
@@ -132,7 +132,7 @@ export function toDelayCommand(
     messages,
     autoCreate,
     idempotency,
-    publisher,
+    sessionNumber,
     receipt,
     key,
     ...timingAt(delay, nowMs),

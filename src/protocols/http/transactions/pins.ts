@@ -60,7 +60,7 @@ export const pinRoutes: readonly Route[] = [
         context,
         {
           ...{ kind: "publish", topic: pinsTopicOf(identity.user), autoCreate: true },
-          ...{ idempotency: null, publisher: 0, receipt: null },
+          ...{ idempotency: null, sessionNumber: 0, receipt: null },
           messages: [message],
         },
         identity,

@@ -113,7 +113,7 @@ function patchCommand(
         key === undefined
           ? null
           : { key: storedIdempotencyKey(identity, key), digest: digestOf(options, payload) },
-      publisher: 0,
+      sessionNumber: 0,
       receipt: null,
     },
     conditions,

@@ -217,7 +217,7 @@ function writeOf(
     messages,
     autoCreate,
     idempotency,
-    publisher: 0,
+    sessionNumber: 0,
     receipt: null,
   };
   const delay = delayIn(given, warn);

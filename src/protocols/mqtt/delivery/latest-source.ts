@@ -198,8 +198,8 @@ class IntervalSink implements SubscriberSink {
   }
 
   #offer(message: StoredMessage, filters: FilterSet): boolean {
-    const { position, topic, publisher } = message;
-    const match = filters.knownMatchOf(topic.name, publisher);
+    const { position, topic, sessionNumber } = message;
+    const match = filters.knownMatchOf(topic.name, sessionNumber);
     if (match === null) return true;
     return this.#options.sender.offer({
       progress: null,

@@ -307,8 +307,8 @@ export class LiveSource implements SubscriberSink {
   }
 
   #offer(message: StoredMessage, filters: FilterSet): boolean {
-    const { position, topic, publisher } = message;
-    const match = filters.knownMatchOf(topic.name, publisher);
+    const { position, topic, sessionNumber } = message;
+    const match = filters.knownMatchOf(topic.name, sessionNumber);
     if (match === null) return true;
     const again = position <= this.resendsThrough;
     const order = this.#orderOf(position);

@@ -67,9 +67,9 @@ export class PassPlan {
     return topic === null || this.#filters.knownMatchOf(topic, 0)?.qos === 2;
   }
 
-  #maySendAtQos2({ qos, topic, publisher }: StoredMessage): boolean {
-    if (qos < 2 || publisher === 0 || publisher !== this.#filters.excluding) return qos === 2;
-    return this.#filters.knownMatchOf(topic.name, publisher)?.qos === 2;
+  #maySendAtQos2({ qos, topic, sessionNumber }: StoredMessage): boolean {
+    if (qos < 2 || sessionNumber === 0 || sessionNumber !== this.#filters.excluding) return qos === 2;
+    return this.#filters.knownMatchOf(topic.name, sessionNumber)?.qos === 2;
   }
 
   #add(topic: string | null, position: number, mayBeQos2: boolean): void {

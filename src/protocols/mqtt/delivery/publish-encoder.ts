@@ -154,8 +154,8 @@ export class PublishEncoder implements BatchEncoder<EncodedPublishes> {
  * Returns the QoS and other options with which to send a message, or `null` if No Local excludes it. The
  * message's topic must already be known to match `filters`.
  */
-function matchOf(filters: FilterSet, { topic, publisher }: StoredMessage): Match | null {
-  return filters.knownMatchOf(topic.name, publisher);
+function matchOf(filters: FilterSet, { topic, sessionNumber }: StoredMessage): Match | null {
+  return filters.knownMatchOf(topic.name, sessionNumber);
 }
 
 /**

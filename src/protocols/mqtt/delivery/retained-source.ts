@@ -353,7 +353,7 @@ export class RetainedSource {
   }
 
   #offerStored(pass: Pass, plan: PassPlan, message: StoredMessage, filters: FilterSet): boolean {
-    const { position, topic, publisher } = message;
+    const { position, topic, sessionNumber } = message;
     const planned = pass.next < plan.size ? plan.positionAt(pass.next) : Number.POSITIVE_INFINITY;
     // Messages go out oldest first, and the next retained message (`planned`) is older than this past
     // message. Wait until `pump` has sent the retained one.
@@ -363,7 +363,7 @@ export class RetainedSource {
     // identifiers, and this message may be waiting for one.
     pass.cursor = position - 1;
     const isRetained = planned === position;
-    const match = filters.knownMatchOf(topic.name, publisher);
+    const match = filters.knownMatchOf(topic.name, sessionNumber);
     if (match !== null && !this.#offerHistory(pass, message, match, isRetained)) return false;
     this.#advance(pass, position, isRetained);
     return true;
@@ -413,7 +413,7 @@ export class RetainedSource {
     // Tell the caller if the skipped message had QoS 2. The client may have received it before a reconnect,
     // and then still needs a PUBREL.
     if (message?.position !== plan.positionAt(next)) return nothingAt(plan.wasQos2(next) ? 2 : 0);
-    const match = filters.knownMatchOf(message.topic.name, message.publisher);
+    const match = filters.knownMatchOf(message.topic.name, message.sessionNumber);
     if (match === null) return nothingAt(0);
     return this.#delivery.isSubscribedTo(message.topic.name)
       ? { message, match }

@@ -56,7 +56,7 @@ export class Notifier {
     this.#isStopped = true;
     if (!isDeleted || this.#last === null) return;
     const { topic } = this.#last;
-    const plain = { autoCreate: true, idempotency: null, publisher: 0, receipt: null };
+    const plain = { autoCreate: true, idempotency: null, sessionNumber: 0, receipt: null };
     this.#parts.clock.soon(
       () => void submit(this.#parts, { kind: "publish", topic, messages: [messageOf(false)], ...plain }),
     );

@@ -116,7 +116,11 @@ export class Replay {
       this.hasKnownCopy = true;
       return "known";
     }
-    if (!goesOut || (position < this.#unsentFrom && !isWaiting) || ours?.publisher === publisherOf(consumer))
+    if (
+      !goesOut ||
+      (position < this.#unsentFrom && !isWaiting) ||
+      ours?.sessionNumber === publisherOf(consumer)
+    )
       return "retained";
     if (this.#isLive && !isWaiting && position <= (consumer.backlog?.after ?? position)) return "retained";
     if (ours === undefined && position > this.#head && !isCopy) return "retained";

@@ -39,10 +39,10 @@ export class Resend {
       .machine()
       .retained.matching(consumer.settings.filters, parts.clock.nowMs())
       .filter(({ topic, position }) => position < consumer.oldestOf(topic.id))
-      .map(({ topic, position, publisher }) => ({
+      .map(({ topic, position, sessionNumber }) => ({
         topic: topic.name,
         position,
-        isIncoming: publisher === publisherOf(consumer),
+        isIncoming: sessionNumber === publisherOf(consumer),
       }))
       .filter(isDue)
       .reverse();

@@ -144,7 +144,7 @@ function send(state: State, { topic: name, user }: UnsentAlarms, text: string, e
       state,
       {
         ...{ kind: "publish", topic: name, autoCreate: false, isBrokerInitiated: true, onBehalfOf: user },
-        ...{ idempotency: null, publisher: 0, receipt: null },
+        ...{ idempotency: null, sessionNumber: 0, receipt: null },
         messages: [createMessage({ payload, contentType: "application/json", retain })],
       },
       effects,

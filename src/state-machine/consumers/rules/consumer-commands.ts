@@ -244,7 +244,7 @@ export function applyBury(
       messages: [createMessage({ ...letter, qos: 1, retain: false, expiresAtMs: 0 })],
       autoCreate: false,
       idempotency: null,
-      publisher: 0,
+      sessionNumber: 0,
       receipt: null,
       isBrokerInitiated: true,
     },
@@ -302,14 +302,14 @@ export function applyReceive(
 }
 
 export function bridgePublishOf({ consumer, topic, message, autoCreate }: ReceiveCommand): PublishCommand {
-  const publisher = publisherOf({ number: consumer });
+  const sessionNumber = publisherOf({ number: consumer });
   return {
     kind: "publish",
     topic,
     messages: [message],
     autoCreate,
     idempotency: null,
-    publisher,
+    sessionNumber,
     receipt: null,
   };
 }

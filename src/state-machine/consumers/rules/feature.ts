@@ -185,8 +185,8 @@ export const CONSUMERS = {
     topicRemoving({ consumers }, { ref }, isDeleted) {
       if (isDeleted) consumers.forgetTopic(ref);
     },
-    userOfPublisher: ({ consumers }, publisher) =>
-      consumers.byNumber(publisher - BRIDGE_PUBLISHERS)?.settings.user,
+    userOfPublisher: ({ consumers }, sessionNumber) =>
+      consumers.byNumber(sessionNumber - BRIDGE_PUBLISHERS)?.settings.user,
     holdsRequestsOf: ({ consumers }, node) =>
       [...consumers.all()].some(({ pulls }) => pulls.some(({ owner }) => owner.node === node)),
     accessChanged: refreshConsumerPermissions,

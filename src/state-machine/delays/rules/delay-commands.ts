@@ -154,7 +154,7 @@ export function publishWaiting(
   dueMs = waiting.dueMs,
 ): keyof State["delays"]["tally"] {
   const { topic, body } = waiting;
-  const { identity, clientId, publisher, autoCreate, messages } = decodeBody(body, state.timeMs);
+  const { identity, clientId, sessionNumber, autoCreate, messages } = decodeBody(body, state.timeMs);
   if (!state.access.permissionsOf(identity, clientId).mayWrite(topic, clientId)) return "unauthorized";
   const saysWhen = state.clusterVersion >= LATE_OCCURRENCES_SINCE && isLate(dueMs, state.timeMs);
   const command: Publishing = {
@@ -172,7 +172,7 @@ export function publishWaiting(
       : messages,
     autoCreate,
     idempotency: null,
-    publisher,
+    sessionNumber,
     receipt: null,
     onBehalfOf: identity.user,
     isBrokerInitiated: true,

@@ -47,11 +47,11 @@ export const RECUR_GROWTH: GrowthRules<RecurCommand> = {
 };
 
 export function delayBodyOf(command: DelayWithActor): DelayBody {
-  const { clientId, publisher, autoCreate, expirySeconds, messages, actor } = command;
+  const { clientId, sessionNumber, autoCreate, expirySeconds, messages, actor } = command;
   return {
     identity: actor?.identity ?? OPEN_IDENTITY,
     clientId,
-    publisher,
+    sessionNumber,
     autoCreate,
     expirySeconds,
     messages,

@@ -55,7 +55,7 @@ export function applyImport(
       messages,
       autoCreate: true,
       idempotency: null,
-      publisher: 0,
+      sessionNumber: 0,
       receipt: null,
       onBehalfOf,
     },

@@ -143,7 +143,7 @@ function retain(
       messages: [message],
       autoCreate,
       idempotency: null,
-      publisher: 0,
+      sessionNumber: 0,
       receipt: null,
       onBehalfOf: user,
       isBrokerInitiated: true,

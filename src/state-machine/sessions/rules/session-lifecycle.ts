@@ -190,11 +190,11 @@ function delayWill(
   { identity, clientId, number }: SessionState,
   will: Will,
 ): void {
-  const { topic, messages, autoCreate, publisher } = willPublishOf(will, number, timeMs);
+  const { topic, messages, autoCreate, sessionNumber } = willPublishOf(will, number, timeMs);
   const body = {
     identity,
     clientId,
-    publisher,
+    sessionNumber,
     autoCreate,
     expirySeconds: will.expirySeconds || null,
     messages,
@@ -211,7 +211,7 @@ function isIdentityRevoked({ access, clusterVersion }: State, { identity }: Sess
   return clusterVersion >= REVOCATIONS_SINCE && identity.user !== "" && !access.admits(identity);
 }
 
-export function willPublishOf(will: Will, publisher: number, nowMs: number): Publishing {
+export function willPublishOf(will: Will, sessionNumber: number, nowMs: number): Publishing {
   const { topic, expirySeconds } = will;
   const expiresAtMs = expirySeconds === 0 ? 0 : nowMs + expirySeconds * 1000;
   return {
@@ -220,7 +220,7 @@ export function willPublishOf(will: Will, publisher: number, nowMs: number): Pub
     messages: [createMessage({ ...will, expiresAtMs })],
     autoCreate: true,
     idempotency: null,
-    publisher,
+    sessionNumber,
     receipt: null,
     isBrokerInitiated: true,
     isWill: true,

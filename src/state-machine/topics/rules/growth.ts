@@ -54,12 +54,12 @@ export function checkPublish(state: State, command: PublishCommand, needs: Needs
  */
 export function isReceived(
   { sessions }: State,
-  { publisher, receipt }: Pick<PublishCommand, "publisher" | "receipt">,
+  { sessionNumber, receipt }: Pick<PublishCommand, "sessionNumber" | "receipt">,
   needs: Needs,
 ): boolean {
   if (receipt === null) return false;
   needs.mayBeRepeat = true;
-  return sessions.byNumber(publisher)?.incoming.has(receipt.packetId) === true;
+  return sessions.byNumber(sessionNumber)?.incoming.has(receipt.packetId) === true;
 }
 
 /**

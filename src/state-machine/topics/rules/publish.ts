@@ -52,8 +52,8 @@ export function applyPublish(state: State, command: Publishing, effects: EffectL
  * may be stale. Publishes from a session are exempt: the state machine itself rejects those that would arrive
  * out of order.
  */
-export function isOfSession({ publisher }: Pick<PublishCommand, "publisher">): boolean {
-  return publisher !== 0;
+export function isOfSession({ sessionNumber }: Pick<PublishCommand, "sessionNumber">): boolean {
+  return sessionNumber !== 0;
 }
 
 /**
@@ -64,12 +64,12 @@ export function acceptInOrder(
   { sessions, endedConnections }: State,
   command: Omit<PublishCommand, "kind">,
 ): boolean {
-  const { publisher, receipt, topic } = command;
+  const { sessionNumber, receipt, topic } = command;
   const epoch = receipt === null ? command.epoch : receipt.epoch;
   if (epoch === undefined) return true;
-  const session = sessions.byNumber(publisher);
+  const session = sessions.byNumber(sessionNumber);
   const isConnected = session?.epoch === epoch && session.owner !== null;
-  const connection = isConnected ? session : endedConnections.latePublisher(publisher, epoch, topic);
+  const connection = isConnected ? session : endedConnections.latePublisher(sessionNumber, epoch, topic);
   if (connection === undefined) return false;
   endedConnections.recordPublish(connection);
   return true;
@@ -79,7 +79,7 @@ export function acceptInOrder(
  * Deduplicates a QoS 2 publish. It runs `apply` unless the session already holds the packet identifier, and
  * stores the identifier if `apply` succeeds.
  */
-export function withReceipt<Received extends Pick<PublishCommand, "publisher" | "receipt">>(
+export function withReceipt<Received extends Pick<PublishCommand, "sessionNumber" | "receipt">>(
   state: State,
   command: Received,
   effects: EffectList,
@@ -87,7 +87,7 @@ export function withReceipt<Received extends Pick<PublishCommand, "publisher" | 
 ): CommandResult {
   const { receipt } = command;
   if (receipt === null) return apply(state, command, effects);
-  const session = connectedSession(state, { session: command.publisher, epoch: receipt.epoch });
+  const session = connectedSession(state, { session: command.sessionNumber, epoch: receipt.epoch });
   if (session === undefined) return DISPLACED;
   if (!session.isPersistent)
     return { kind: "failed", code: "invalid_request", detail: "a receipt needs a persistent session" };
@@ -170,7 +170,7 @@ function append(
   effects: EffectList,
   command: Publishing,
 ): Published {
-  const { publisher } = command;
+  const { sessionNumber } = command;
   assertInvariant(messages.length > 0, "a publish without messages was committed");
   const { timeMs: timestampMs } = state;
   const firstPosition = state.nextPosition;
@@ -180,10 +180,17 @@ function append(
   let bytes = 0;
   for (const message of messages) {
     const timed = message.expiresAtMs === 0 ? message : { ...message, expiresAtMs: expiryOf(state, message) };
-    const stored = storedMessage(timed, { position, offset, topic: topic.ref, timestampMs, publisher });
+    const stored = storedMessage(timed, {
+      position,
+      offset,
+      topic: topic.ref,
+      timestampMs,
+      sessionNumber,
+      publisher: null,
+    });
     effects.append(stored);
     if (message === retained)
-      state.retained.set(stored, clientOf(state, publisher), chargedUser(state, command));
+      state.retained.set(stored, clientOf(state, sessionNumber), chargedUser(state, command));
     for (const appended of state.appendHooks)
       appended(state, stored, effects, topic, command.isWill === true);
     position += 1;

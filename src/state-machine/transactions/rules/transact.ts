@@ -107,7 +107,7 @@ function store(state: State, command: TransactionWithActor, write: Write, effect
   const { actor } = command;
   if (write.kind === "delay")
     return storeDelay(state, actor === undefined ? write : { ...write, actor }).dueMs;
-  const { kind, topic, messages, autoCreate, publisher } = write;
+  const { kind, topic, messages, autoCreate, sessionNumber } = write;
   const onBehalfOf = chargedUser(state, command);
   const publish = {
     kind,
@@ -115,7 +115,7 @@ function store(state: State, command: TransactionWithActor, write: Write, effect
     messages,
     autoCreate,
     idempotency: null,
-    publisher,
+    sessionNumber,
     receipt: null,
     onBehalfOf,
   };

@@ -23,7 +23,8 @@ const message = (name: string, text: string): StoredMessage => ({
   retain: true,
   expiresAtMs: 0,
   properties: NO_PROPERTIES,
-  publisher: 0,
+  sessionNumber: 0,
+  publisher: null,
 });
 const MESSAGES = [message("$SYS/a", "1"), message("$SYS/b", "2")];
 const all = (change: object = {}) => new FilterSet([{ filter: "$SYS/#", qos: 2, ...change }]);

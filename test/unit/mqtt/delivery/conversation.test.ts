@@ -149,8 +149,8 @@ describe.each([{ isPersistent: true }, { isPersistent: false }])(
       peer.subscribe(options("a/+", 1, { subscriptionId: 3, retainAsPublished: true }));
       peer.subscribe(options("a/b", 0, { subscriptionId: 300 }), options("n", 1, { noLocal: true }));
       node.publish("a/b", { retain: true });
-      node.publish("n", { publisher: number });
-      node.publish("n", { publisher: number + 1 });
+      node.publish("n", { sessionNumber: number });
+      node.publish("n", { sessionNumber: number + 1 });
       expect(peer.receive()).toEqual([
         "PUBLISH a/b m1 q1 id=1 retain subscriptionIdentifier=3",
         "PUBLISH a/b m1 q0 subscriptionIdentifier=300",

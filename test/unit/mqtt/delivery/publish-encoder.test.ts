@@ -27,7 +27,8 @@ function messages(parts: readonly Part[], first = 1): StoredMessage[] {
     retain: false,
     expiresAtMs: 0,
     properties: new Uint8Array(0),
-    publisher: 0,
+    sessionNumber: 0,
+    publisher: null,
     ...more,
   }));
 }
@@ -79,7 +80,7 @@ describe("a batch for MQTT 3.1.1", () => {
 
   it("omits the client's own messages under No Local, unless another filter matches", () => {
     const set = filters(["a", 1, { noLocal: true }], ["b/#", 1, { noLocal: true }], ["b/1", 0]);
-    const own = ["a", "b/1", "b/2"].map((topic) => ({ topic, publisher: 7 }));
+    const own = ["a", "b/1", "b/2"].map((topic) => ({ topic, sessionNumber: 7 }));
     const encoded = encoders[4].encode(messages(own), set);
     expect([...encoded.ends]).toEqual([0, 8, 8]);
     expect(encoded.bytes[0]).toBe(0x30);

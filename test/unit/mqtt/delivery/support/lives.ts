@@ -83,7 +83,7 @@ export class World {
   /** Deletes a retained message by publishing an empty payload. */
   deleteRetained(topic: string): void {
     const message = { ...NOTHING, payload: Buffer.alloc(0), qos: 0 as const, retain: true };
-    const rest = { autoCreate: true, idempotency: null, publisher: 0, receipt: null };
+    const rest = { autoCreate: true, idempotency: null, sessionNumber: 0, receipt: null };
     this.node.submit({ kind: "publish", topic, messages: [message], ...rest }, () => undefined);
   }
 
@@ -99,7 +99,7 @@ export class World {
       retain,
       expiresAtMs,
     }));
-    const rest = { autoCreate: true, idempotency: null, publisher: 0, receipt: null };
+    const rest = { autoCreate: true, idempotency: null, sessionNumber: 0, receipt: null };
     this.#publishes += 1;
     this.node.submit({ kind: "publish", topic, messages, ...rest }, () => undefined);
   }

@@ -102,9 +102,9 @@ export class TestNode extends ArrayBroker {
   /** Publishes messages `m<position>`; returns the last position. */
   publish(
     topic: string,
-    more: Partial<OutgoingMessage> & { publisher?: number; count?: number } = {},
+    more: Partial<OutgoingMessage> & { sessionNumber?: number; count?: number } = {},
   ): number {
-    const { publisher = 0, count = 1, ...message } = more;
+    const { sessionNumber = 0, count = 1, ...message } = more;
     const messages = Array.from({ length: count }, (_, index) => ({
       payload: Buffer.from(`m${this.head + 1 + index}`),
       contentType: "",
@@ -114,7 +114,7 @@ export class TestNode extends ArrayBroker {
       properties: new Uint8Array(0),
       ...message,
     }));
-    const options = { autoCreate: true, idempotency: null, publisher, receipt: null };
+    const options = { autoCreate: true, idempotency: null, sessionNumber, receipt: null };
     const result = this.perform({ kind: "publish", topic, messages, ...options });
     if (result.kind !== "published") throw new Error(JSON.stringify(result));
     return result.lastPosition;
