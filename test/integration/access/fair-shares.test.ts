@@ -2,6 +2,7 @@
 import type { IClientOptions } from "mqtt";
 import { expect, it, onTestFinished } from "vitest";
 import { ClusterNode } from "../../../load/lib/cluster-node.js";
+import { noise } from "../../../load/lib/noise.js";
 import { removeDirectory, temporaryDirectory } from "../../../load/lib/support.js";
 import { LoopbackTestbed } from "../../../load/lib/testbed.js";
 import { autoClose } from "../../support/cleanup.js";
@@ -50,7 +51,7 @@ it.each([
     await client.subscribeAsync("#", { qos: 1 });
     await client.endAsync();
     await billing.publish("billing/jobs", ...["1", "2", "3", "4", "5"].map((job) => job.padEnd(5_000)));
-    for (let n = 0; n < 100; n += 1) await greedy.publish(`greedy/${n % topics}`, "x".repeat(15_000));
+    for (let n = 0; n < 100; n += 1) await greedy.publish(`greedy/${n % topics}`, noise(15_000));
 
     // A node runs retention when it starts, so restart it.
     await first.stop();
