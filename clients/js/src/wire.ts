@@ -1,6 +1,6 @@
 /**
  * The named schemas of /openapi.json, by openapi-typescript. `npm run suite snippets -- wire --update` writes this file.
- * Hash of the schemas and these types: a1e4c21e5a82b9174d4693a18ec4e4004a40a1a347eb901bdd9884c752ec5c92
+ * Hash of the schemas and these types: ff09ecc90c1478273bf6ab22c02de072b9eaa33ff6fb749d84a64c30cff36cb1
  */
 export interface components {
     schemas: {
@@ -1717,6 +1717,8 @@ export interface components {
             readonly read: readonly string[];
             /** The topic filters that the caller may write. */
             readonly write: readonly string[];
+            /** The topic filters on which the caller may see publishers. Absent if there are none, and for an administrator, who may see all. */
+            readonly publisher?: readonly string[];
             /** Warns a cross-site page that the browser will not send the login cookie. */
             readonly warning?: string;
         };
@@ -1814,7 +1816,7 @@ export interface components {
         readonly Grant: {
             /** A user name, or a group name starting with `@`. */
             readonly to: string;
-            readonly right: "read" | "write";
+            readonly right: "read" | "write" | "publisher";
             /** A topic filter, in which `%u` is replaced by the user name and `%c` by the MQTT client id. */
             readonly filter: string;
         };
@@ -1883,7 +1885,7 @@ export interface components {
         readonly NewGrant: {
             /** A user name, or a group name starting with `@`. */
             readonly to: string;
-            readonly rights: readonly ("read" | "write")[];
+            readonly rights: readonly ("read" | "write" | "publisher")[];
             /** A topic filter, in which `%u` is replaced by the user name and `%c` by the MQTT client id. */
             readonly filter: string;
         };

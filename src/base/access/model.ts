@@ -32,7 +32,13 @@ export interface User {
   readonly blocked: boolean;
 }
 
-export type Permission = "read" | "write";
+/**
+ * The permissions that a grant can give. Their order is part of the stored format. "publisher" lets a client
+ * see who published the messages that it may read (since cluster version 10).
+ */
+export const PERMISSIONS = ["read", "write", "publisher"] as const;
+
+export type Permission = (typeof PERMISSIONS)[number];
 
 export interface AccessGrant {
   /**
@@ -132,7 +138,15 @@ export const AUTHENTICATION_METHODS = [
  * The topic filters that a login service granted to one client, by permission. The syntax is that of
  * `AccessGrant.filter`.
  */
-export type OwnGrants = Readonly<Record<Permission, readonly string[]>>;
+export interface OwnGrants {
+  readonly read: readonly string[];
+  readonly write: readonly string[];
+  /**
+   * Absent if there are none. These filters are not replicated, because only the MQTT or HTTP server that the
+   * client is connected to checks them.
+   */
+  readonly publisher?: readonly string[];
+}
 export const NO_GRANTS: OwnGrants = Object.freeze({ read: [], write: [] });
 
 /** The authenticated identity of a connection or request. It contains no secrets. */

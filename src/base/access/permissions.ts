@@ -40,7 +40,7 @@ export function narrowedBytes(subscriptions: readonly Narrowed[]): number {
   return bytes;
 }
 
-/** The set of topics to which one permission (read or write) applies, defined by topic filters. */
+/** The set of topics to which one permission applies, defined by topic filters. */
 class Scope {
   /**
    * The topic filters on which the client has this permission. They are sorted, so that every node gets an
@@ -72,17 +72,28 @@ class Scope {
   }
 }
 
+/** Most clients have no `publisher` permission, and share this scope to save memory. */
+const NO_TOPICS = new Scope([]);
+
 export class Permissions {
   readonly isAdmin: boolean;
   readonly limits: UserLimits;
   readonly #read: Scope;
   readonly #write: Scope;
+  readonly #publisher: Scope;
 
-  constructor(read: readonly string[], write: readonly string[], limits = NO_LIMITS, isAdmin = false) {
+  constructor(
+    read: readonly string[],
+    write: readonly string[],
+    limits = NO_LIMITS,
+    isAdmin = false,
+    publisher: readonly string[] = [],
+  ) {
     this.isAdmin = isAdmin;
     this.limits = limits;
     this.#read = new Scope(isAdmin ? ["#", "$SYS/#"] : read);
     this.#write = new Scope(isAdmin ? ["#"] : write);
+    this.#publisher = isAdmin || publisher.length === 0 ? NO_TOPICS : new Scope(publisher);
   }
 
   get read(): readonly string[] {
@@ -91,6 +102,11 @@ export class Permissions {
 
   get write(): readonly string[] {
     return this.#write.filters;
+  }
+
+  /** The filters of the client's `publisher` grants. Empty for an administrator, who needs none. */
+  get publisher(): readonly string[] {
+    return this.#publisher.filters;
   }
 
   /**
@@ -108,6 +124,20 @@ export class Permissions {
   /** Returns whether the client may read the given topic, or every topic that the given filter matches. */
   mayRead(filter: string): boolean {
     return this.isAdmin || this.#read.has(filter);
+  }
+
+  /** Returns whether the client has the `publisher` permission for a topic, or for all that a filter matches. */
+  maySeePublisher(filter: string): boolean {
+    return this.isAdmin || this.#publisher.has(filter);
+  }
+
+  /**
+   * Returns the part of `filter` that the client may read, but for which it lacks the `publisher` permission.
+   * Returns `undefined` if there is none, which is the condition for asking for publishers with this filter.
+   */
+  withoutPublisher(filter: string): string | undefined {
+    if (this.maySeePublisher(filter)) return undefined;
+    return (this.within(filter) ?? [filter]).find((part) => !this.maySeePublisher(part));
   }
 
   /**

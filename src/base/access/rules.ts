@@ -16,6 +16,7 @@ import {
   type Issuer,
   LIMIT_NAMES,
   NO_LIMITS,
+  PERMISSIONS,
   type Permission,
   USERS,
   type User,
@@ -210,7 +211,13 @@ export class AccessRules {
         right === wanted ? (expand(filter, identity.user, clientId) ?? []) : [],
       );
     const limits = this.#limitsOf(identity.user, subjects);
-    const permissions = new Permissions(filters("read"), filters("write"), limits, subjects.includes(ADMINS));
+    const permissions = new Permissions(
+      filters("read"),
+      filters("write"),
+      limits,
+      subjects.includes(ADMINS),
+      filters("publisher"),
+    );
     if (this.#compiled.size === COMPILED_MAX || this.#compiledLength > COMPILED_LENGTH_MAX)
       this.#clearCache();
     this.#compiledLength += key.length;
@@ -347,9 +354,7 @@ export class AccessRules {
  */
 function ownGrantsOf({ user: to, grants }: Identity): AccessGrant[] {
   if (grants === undefined) return [];
-  return (["read", "write"] as const).flatMap((right) =>
-    grants[right].map((filter) => ({ to, right, filter })),
-  );
+  return PERMISSIONS.flatMap((right) => (grants[right] ?? []).map((filter) => ({ to, right, filter })));
 }
 
 /** Returns the user that a change affects, or `null` if it may affect several users. */

@@ -39,7 +39,8 @@ export const grant: CliCommand = {
   details: () => `Arguments:
   WHO      a user or a @group. The built-in groups are @everyone, @users (authenticated clients),
            @anonymous (unauthenticated clients) and @admins.
-  RIGHTS   the permissions: read (subscribe), write (publish) or read,write
+  RIGHTS   the permissions: read (subscribe), write (publish), publisher (see who published a
+           message), or several, such as read,write
   FILTER   a topic filter, in single quotes. Besides + and #, it may have %u for the user's name and
            %c for the client id.
 

@@ -1,5 +1,5 @@
 /** Parses group names and permissions from command-line arguments. */
-import { ANONYMOUS, EVERYONE, type Permission, USERS } from "../../base/access/model.js";
+import { ANONYMOUS, EVERYONE, PERMISSIONS, type Permission, USERS } from "../../base/access/model.js";
 import { ConfigError } from "../../base/errors.js";
 
 export function splitCommaList(text: string): string[] {
@@ -12,15 +12,15 @@ export function groupOf(word: string): string {
 }
 
 /**
- * Parses a comma-separated list of `read` and `write`, or mosquitto's `readwrite`. Throws `ConfigError` for
- * anything else.
+ * Parses a comma-separated list of permissions, in which mosquitto's `readwrite` is accepted too. Throws
+ * `ConfigError` for anything else.
  */
 export function parsePermissions(text: string): readonly Permission[] {
   const words = new Set(splitCommaList(text.toLowerCase().replace("readwrite", "read,write")));
-  const permissions = (["read", "write"] as const).filter((permission) => words.has(permission));
+  const permissions = PERMISSIONS.filter((permission) => words.has(permission));
   if (permissions.length > 0 && permissions.length === words.size) return permissions;
   throw new ConfigError(
-    `${JSON.stringify(text)} is not a permission: after the user or group comes read (to subscribe), write (to publish) or read,write`,
+    `${JSON.stringify(text)} is not a permission: after the user or group comes read (to subscribe), write (to publish), publisher (to see who published) or several, such as read,write`,
   );
 }
 

@@ -91,6 +91,10 @@ export function filterWarnings({ to, rights, filter }: Wire.NewGrant): readonly 
       (to === EVERYONE || to === ANONYMOUS) && rights.includes("write") && !filter.includes("%u"),
       `unauthenticated clients may now publish there; ${USERS} are the authenticated clients`,
     ],
+    [
+      rights.includes("publisher") && rights.length === 1,
+      "publisher only shows who published the messages that a client may read; to let it publish, grant write",
+    ],
   ];
   return mistakes.flatMap(([isMade, text]) => (isMade ? [text] : []));
 }

@@ -31,7 +31,8 @@ export interface LoginQuestion {
 }
 
 export interface LoginGrant {
-  readonly right: "read" | "write";
+  /** `publisher` lets the client see who published the messages that it may read. */
+  readonly right: "read" | "write" | "publisher";
   /**
    * A topic filter, in which `%u` stands for the user, `%c` for the client id and `%%` for a percent sign.
    */

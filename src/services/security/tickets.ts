@@ -26,6 +26,8 @@ export interface TicketScope {
   readonly presence?: string | undefined;
   readonly info?: string | undefined;
   readonly grace?: string | undefined;
+  /** Whether the stream shows each message's publisher. */
+  readonly publisher?: true | undefined;
 }
 
 export interface Ticket {
@@ -62,8 +64,12 @@ export class Tickets {
     const digests = isShort(included) ? undefined : digestsOf(included, rules.key);
     const groups = digests === undefined && included.length > 0 ? included : undefined;
     const used = (right: Permission): readonly string[] | undefined =>
-      identity.grants?.[right].filter((filter) => isUsed({ right, filter }, identity.user, scope));
-    const grants = identity.grants && { read: used("read"), write: used("write") };
+      identity.grants?.[right]?.filter((filter) => isUsed({ right, filter }, identity.user, scope));
+    const grants = identity.grants && {
+      read: used("read"),
+      write: used("write"),
+      publisher: scope.publisher && used("publisher"),
+    };
     const json = JSON.stringify([
       { ...identity, groups, grants, issuer: identity.issuer || undefined, expiresAtMs },
       scope,
@@ -125,9 +131,13 @@ function matters(rules: AccessRules, group: string, { user, issuer }: Identity, 
 function isUsed(
   { right, filter }: { readonly right: Permission; readonly filter: string },
   user: string,
-  { topics, presence }: TicketScope,
+  { topics, presence, publisher }: TicketScope,
 ): boolean {
-  const used = { read: topics, write: presence === undefined ? [] : [presence] };
+  const used = {
+    read: topics,
+    write: presence === undefined ? [] : [presence],
+    publisher: publisher ? topics : [],
+  };
   const granted = expand(filter, user, "");
   return granted !== null && used[right].some((asked) => overlap(granted, asked) !== null);
 }

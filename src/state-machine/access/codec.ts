@@ -15,7 +15,8 @@
  *     actor                revision kind [login [cookie]]
  *
  * - The first two rows are commands. The next six are the kinds of `change`, each of which starts with the
- *   index of its operation in `OPS`. `to` is a user or group, and `right` is read or write.
+ *   index of its operation in `OPS`. `to` is a user or group, and `right` is the index of a permission in
+ *   `PERMISSIONS`.
  * - `login` is a client's identity, and `proof` is its authentication method. The read and write filters are
  *   present only if a login service issued the identity (since version 7).
  * - `actor` is the client on whose behalf a command was submitted.
@@ -27,6 +28,7 @@ import {
   LIMIT_NAMES,
   NO_GRANTS,
   NO_LIMITS,
+  PERMISSIONS,
   type User,
 } from "../../base/access/model.js";
 import type { ByteReader } from "../../base/codec/byte-reader.js";
@@ -47,7 +49,6 @@ const OPS = [
   "set-key",
   "use-login-service",
 ] as const;
-const PERMISSIONS = ["read", "write"] as const;
 
 const HAS_PASSWORD = 1;
 const HAS_GROUPS = 2;
@@ -170,7 +171,7 @@ export function writeIdentity(
   writer.text(issuer);
   writer.varint(revision);
   writer.texts(groups);
-  if (by === "service") for (const permission of PERMISSIONS) writer.texts(grants[permission]);
+  if (by === "service") for (const filters of [grants.read, grants.write]) writer.texts(filters);
 }
 
 export function readIdentity(reader: ByteReader): Identity {

@@ -81,7 +81,8 @@ function FirstUser(): VNode {
   );
 }
 
-function OwnPermissions({ identity: { user, groups, read, write } }: { readonly identity: Identity }): VNode {
+function OwnPermissions({ identity }: { readonly identity: Identity }): VNode {
+  const { user, groups, read, write, publisher } = identity;
   return (
     <section aria-labelledby="access">
       <h2 id="access">Your access</h2>
@@ -103,6 +104,14 @@ function OwnPermissions({ identity: { user, groups, read, write } }: { readonly 
         <dd>
           <Tags names={write} none="nothing" />
         </dd>
+        {publisher !== undefined && (
+          <>
+            <dt>See publishers</dt>
+            <dd>
+              <Tags names={publisher} none="nothing" />
+            </dd>
+          </>
+        )}
       </dl>
     </section>
   );

@@ -29,7 +29,8 @@ export function Grants(): VNode {
     const filter = value("filter").trim();
     const granted = await access.grant(to, value("rights").split(" and "), filter);
     setWarnings(granted.warnings ?? []);
-    await notify(`${to} may ${value("rights")} ${filter}`);
+    const action = value("rights") === "publisher" ? "see the publishers of" : value("rights");
+    await notify(`${to} may ${action} ${filter}`);
   };
   const revoke = (grant: Grant): VNode => {
     const words = `${grant.right} on ${grant.filter} from ${grant.to}`;
@@ -58,6 +59,7 @@ export function Grants(): VNode {
               <option>read</option>
               <option>write</option>
               <option>read and write</option>
+              <option value="publisher">publisher (see who published)</option>
             </select>
           </label>
           <Field

@@ -30,6 +30,7 @@ export function Why(): VNode {
           <select name="right">
             <option>read</option>
             <option>write</option>
+            <option>publisher</option>
           </select>
         </label>
         <Field label="Topic" name="topic" required />

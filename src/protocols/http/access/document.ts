@@ -10,6 +10,7 @@ import {
   type AccessGrant,
   LIMIT_NAMES,
   NO_LIMITS,
+  PERMISSIONS,
   type User,
   type UserLimits,
 } from "../../../base/access/model.js";
@@ -36,7 +37,7 @@ export const grantFilter = z
   .describe("A topic filter, in which `%u` is replaced by the user name and `%c` by the MQTT client id.");
 export const grantPermission = lenient(
   String,
-  z.enum(["read", "write"], "must be read or write; to allow both, write two grants"),
+  z.enum(PERMISSIONS, "must be read, write or publisher; to allow several, write one grant each"),
 );
 export const blockedFlag = lenient(switchOf, z.boolean("must be true or false"));
 const userLimit = lenient(

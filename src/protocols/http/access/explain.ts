@@ -21,7 +21,8 @@ export interface Question {
   readonly user: string;
   readonly right: Permission;
   /**
-   * The topic for which the user's permission is checked. For read permission, it may also be a topic filter.
+   * The topic for which the user's permission is checked. Except for write permission, it may also be a
+   * topic filter.
    */
   readonly topic: string;
   readonly clientId: string;
@@ -83,7 +84,12 @@ export function explain(rules: AccessRules, gate: Gate, question: Question): Exp
     (grant) => grant.right === right,
   );
   const note = noteOn(rules, question);
-  if (right === "write" ? permissions.mayWrite(topic, clientId) : permissions.mayRead(topic)) {
+  const isAllowed = {
+    read: () => permissions.mayRead(topic),
+    write: () => permissions.mayWrite(topic, clientId),
+    publisher: () => permissions.maySeePublisher(topic),
+  }[right];
+  if (isAllowed()) {
     const grants = held.filter(({ filter }) => {
       const expanded = expand(filter, user, clientId);
       const isOfBridge = right === "write" && filter === "#" && bridgeOf(topic) === clientId;

@@ -7,7 +7,7 @@ import type { IncomingMessage } from "node:http";
 import * as z from "zod";
 import { systemScheduler } from "../../../../common/scheduler.js";
 import { placeholderWarnings } from "../../../base/access/filters.js";
-import type { AccessChange, AccessGrant } from "../../../base/access/model.js";
+import { type AccessChange, type AccessGrant, PERMISSIONS } from "../../../base/access/model.js";
 import { JangadaError } from "../../../base/errors.js";
 import { documentEntriesMax, limits } from "../../../base/limits/limits.js";
 import { givenMemory } from "../../../base/runtime/given-memory.js";
@@ -278,8 +278,8 @@ const grantRoutes: readonly Route[] = [
         .string()
         .min(1)
         .transform((list) => list.split(","))
-        .pipe(z.array(z.enum(["read", "write"], "a permission is either read or write")))
-        .describe("The permissions to revoke: `read`, `write` or `read,write`."),
+        .pipe(z.array(z.enum(PERMISSIONS, "a permission is read, write or publisher")))
+        .describe("The permissions to revoke: `read`, `write` or `publisher`, or several with commas."),
       filter: z.string().min(1).describe("The filter, exactly as it was granted."),
     },
     response: NO_CONTENT,
@@ -305,8 +305,11 @@ const grantRoutes: readonly Route[] = [
     requires: "admin",
     query: {
       user: z.string().optional().describe("The user to check. Omit it for an unauthenticated client."),
-      right: z.enum(["read", "write"]).describe("The permission to check."),
-      topic: z.string().min(1).describe("The topic to check. For `read`, it may also be a topic filter."),
+      right: z.enum(PERMISSIONS).describe("The permission to check."),
+      topic: z
+        .string()
+        .min(1)
+        .describe("The topic to check. Except for `write`, it may also be a topic filter."),
       clientId: z.string().optional().describe("The client id to substitute for `%c` in grants."),
       // `?groups=a&groups=b` is accepted as well as `?groups=a,b`.
       groups: z

@@ -33,6 +33,12 @@ const IDENTITY_RESPONSE = {
       admin: z.boolean(),
       read: z.array(z.string()).describe("The topic filters that the caller may read."),
       write: z.array(z.string()).describe("The topic filters that the caller may write."),
+      publisher: z
+        .array(z.string())
+        .optional()
+        .describe(
+          "The topic filters on which the caller may see publishers. Absent if there are none, and for an administrator, who may see all.",
+        ),
       warning: z
         .string()
         .optional()
@@ -59,11 +65,19 @@ function identityJson(
   request: IncomingMessage,
   identity: Identity,
 ): Json<typeof IDENTITY_RESPONSE.body> {
-  const { isAdmin, read, write } = gate.permissionsOf(identity);
+  const { isAdmin, read, write, publisher } = gate.permissionsOf(identity);
   const groups = broker.state.access
     .subjectsOf(identity)
     .filter((subject) => subject !== identity.user && !isImpliedGroup(subject));
-  const json = { open: gate.isOpen, user: identity.user || null, groups, admin: isAdmin, read, write };
+  const json = {
+    open: gate.isOpen,
+    user: identity.user || null,
+    groups,
+    admin: isAdmin,
+    read,
+    write,
+    ...(publisher.length > 0 && { publisher }),
+  };
   return isCrossSite(request) ? { ...json, ...CROSS_SITE } : json;
 }
 

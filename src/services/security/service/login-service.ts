@@ -244,6 +244,6 @@ export class LoginService implements Verdicts {
 function bytesOf({ verdict }: Cached): number {
   if (verdict === null) return ENTRY_BYTES;
   const { user, groups, grants } = verdict;
-  const texts = [user, ...groups, ...grants.read, ...grants.write];
+  const texts = [user, ...groups, ...grants.read, ...grants.write, ...(grants.publisher ?? [])];
   return texts.reduce((bytes, text) => bytes + TEXT_BYTES + 2 * text.length, ENTRY_BYTES);
 }

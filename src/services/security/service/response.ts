@@ -5,7 +5,7 @@
 import * as z from "zod";
 import { isUserName } from "../../../base/access/check.js";
 import { placeholderWarnings } from "../../../base/access/filters.js";
-import type { Identity, OwnGrants, Permission } from "../../../base/access/model.js";
+import { type Identity, type OwnGrants, PERMISSIONS, type Permission } from "../../../base/access/model.js";
 import { authenticationLimits } from "../../../base/limits/limits.js";
 import { isTopicFilter, utf8Bytes } from "../../../base/topic-names/topic-name.js";
 import { conferredGroups } from "../token-claims.js";
@@ -25,7 +25,7 @@ const { responseEntriesMax, responseBytesMax } = authenticationLimits;
  */
 const SECONDS_MAX = 3_650 * 86_400;
 const NAME = "must be a name of 1 to 256 bytes without control characters";
-const PERMISSION = 'must be "read" or "write"; for both, give two grants';
+const PERMISSION = 'must be "read", "write" or "publisher"; for several, give one grant each';
 const FILTER = "must be a topic filter, with # only as the last level and + only as a whole level";
 const SECONDS = "must be a number of seconds, at most ten years";
 const TIME = "must be a Date, or a time with a zone such as 2030-01-31T12:00:00Z; for seconds, use expiresIn";
@@ -34,7 +34,7 @@ const TOO_MANY = `has more than ${responseEntriesMax} entries; use wildcards, or
 /** The schema for a user or group name. Integers are accepted because database ids are often numeric. */
 const name = z.union([z.string(), z.int().transform(String)], NAME);
 const grant = z.strictObject(
-  { right: z.enum(["read", "write"], PERMISSION), filter: z.string(FILTER).refine(isTopicFilter, FILTER) },
+  { right: z.enum(PERMISSIONS, PERMISSION), filter: z.string(FILTER).refine(isTopicFilter, FILTER) },
   "must have only right and filter",
 );
 
@@ -80,6 +80,7 @@ export function parseServiceIdentity(
   const filtersOf = (wanted: Permission): string[] => [
     ...new Set(given.flatMap(({ right, filter }) => (right === wanted ? [filter] : []))),
   ];
+  const publisher = filtersOf("publisher");
   const endMs = Math.min(
     nowMs + 1_000 * (expiresIn ?? Infinity),
     expiresAt ? +new Date(expiresAt) : Infinity,
@@ -87,7 +88,11 @@ export function parseServiceIdentity(
   return {
     user,
     groups: conferredGroups(named),
-    grants: { read: filtersOf("read"), write: filtersOf("write") },
+    grants: {
+      read: filtersOf("read"),
+      write: filtersOf("write"),
+      ...(publisher.length > 0 && { publisher }),
+    },
     // Clamp a real expiry time to at least 1, because 0 means "never expires".
     expiresAtMs: endMs === Infinity ? 0 : Math.max(1, Math.floor(endMs)),
   };

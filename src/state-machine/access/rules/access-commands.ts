@@ -7,7 +7,12 @@ import { addsRule, problemOfChange } from "../../../base/access/check.js";
 import { type AccessChange, adminGroupOf } from "../../../base/access/model.js";
 import type { AccessRules } from "../../../base/access/rules.js";
 import { limits } from "../../../base/limits/limits.js";
-import { ACCESS_SINCE, ADMIN_GROUPS_SINCE, LOGIN_SERVICES_SINCE } from "../../cluster-version.js";
+import {
+  ACCESS_SINCE,
+  ADMIN_GROUPS_SINCE,
+  LOGIN_SERVICES_SINCE,
+  PUBLISHER_PERMISSION_SINCE,
+} from "../../cluster-version.js";
 import { dropDelaysOf } from "../../delays/rules/delay-commands.js";
 import { type CommandResult, DONE, type EffectList, UPGRADE_PENDING } from "../../effects.js";
 import { displace, endSession, loseConnections } from "../../sessions/rules/session-lifecycle.js";
@@ -63,6 +68,8 @@ function mayStayConnected(state: State, session: SessionState): boolean {
 }
 
 export function sinceOfChanges(changes: readonly AccessChange[]): number {
+  if (changes.some((change) => "right" in change && change.right === "publisher"))
+    return PUBLISHER_PERMISSION_SINCE;
   if (changes.some((change) => change.op === "set-issuer" && adminGroupOf(change) !== ""))
     return ADMIN_GROUPS_SINCE;
   return changes.some(({ op }) => op === "use-login-service") ? LOGIN_SERVICES_SINCE : ACCESS_SINCE;
