@@ -8,6 +8,7 @@ import { RESPONSE_MS_MAX } from "./exchange.js";
 import { OpaqueTokens, type QueuedWrite } from "./opaque-tokens.js";
 import { page } from "./page.js";
 import { fullJitterMs, pause } from "./retry.js";
+import { isPermanent } from "./thrown-status.js";
 
 /** The user of a write whose token function is still running. */
 export const PENDING = Symbol("pending");
@@ -50,8 +51,8 @@ export class Callers {
   }
 
   /**
-   * Sets a write's user. A failing token function is retried for `timeoutMs`, and its last failure is left
-   * for the write's request to report. Never rejects.
+   * Sets a write's user. A failing token function is retried for `timeoutMs`, unless its error is
+   * permanent. Its last failure is left for the write's request to report. Never rejects.
    */
   async identify(write: Unidentified, signal: AbortSignal | undefined, timeoutMs: number): Promise<Caller> {
     const credentials = this.#credentials;
@@ -70,7 +71,11 @@ export class Callers {
       const result = callWithTimeout(token, signal);
       const unused = [result];
       const own: Credentials = { ...credentials, token: (last) => unused.pop() ?? token(last) };
-      const text = await result.then(String, () => undefined);
+      let isFinal = false;
+      const text = await result.then(String, (thrown: unknown) => {
+        isFinal = isPermanent(thrown);
+        return undefined;
+      });
       if (text !== undefined) {
         for (const retry of this.#retries) retry(attempt > 1);
         setUser(subjectOf(text) ?? (await this.#userOfOpaque(text, write, token, signal)));
@@ -78,7 +83,7 @@ export class Callers {
       }
       setUser(NOBODY);
       const waitMs = fullJitterMs(attempt, FIRST_WAIT_MS_MAX);
-      const canRetry = performance.now() + waitMs < endsAtMs;
+      const canRetry = !isFinal && performance.now() + waitMs < endsAtMs;
       if (canRetry)
         await this.#backOff(waitMs, signal, wasWoken, () => {
           wasWoken = true;

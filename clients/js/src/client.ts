@@ -100,6 +100,7 @@ import {
   type UpdateOptions,
   update,
 } from "./values.js";
+import { warnOfMisuse } from "./warnings.js";
 import { WriteOrder } from "./write-order.js";
 
 /**
@@ -325,7 +326,8 @@ export class Jangada {
    * job. An unacknowledged job is redelivered. Throws `JangadaError` on a non-retryable error.
    */
   consume(consumer: string, options?: ConsumeOptions): AsyncGenerator<Job, void, void>;
-  consume(consumer: string, options: ConsumeOptions = {}): AsyncGenerator<Job, void, void> {
+  consume(consumer: string, options: ConsumeOptions = {}, extra?: unknown): AsyncGenerator<Job, void, void> {
+    warnOfMisuse("consume", [options, extra]);
     const worker = {
       nodes: this.#nodes,
       credentials: this.#credentials,
@@ -351,7 +353,12 @@ export class Jangada {
    * is deleted. Throws `JangadaError` on a non-retryable error.
    */
   subscribe(filters: Subscribed, options?: SubscribeOptions): PendingSubscription<TopicMessage>;
-  subscribe(filters: Subscribed, options: SubscribeOptions = {}): PendingSubscription<TopicMessage> {
+  subscribe(
+    filters: Subscribed,
+    options: SubscribeOptions = {},
+    extra?: unknown,
+  ): PendingSubscription<TopicMessage> {
+    warnOfMisuse("subscribe", [options, extra]);
     const messages = (all: SubscribeOptions) => onlyValid(this.#messages(filters, all), all);
     return subscription((own) => messages({ ...options, ...own }), options, this.#lifetime);
   }
@@ -362,7 +369,13 @@ export class Jangada {
    * set, awaiting the result also waits until the client's own presence is registered. Throws `JangadaError`
    * on a non-retryable error.
    */
-  presences(filters: Subscribed, options: PresencesOptions = {}): PendingSubscription<readonly Presence[]> {
+  presences(filters: Subscribed, options?: PresencesOptions): PendingSubscription<readonly Presence[]>;
+  presences(
+    filters: Subscribed,
+    options: PresencesOptions = {},
+    extra?: unknown,
+  ): PendingSubscription<readonly Presence[]> {
+    warnOfMisuse("presences", [options, extra]);
     // `await presences()` must not resolve until this client is shown as online. The async generator behind
     // it runs only when it is read, so read two results ahead. The first read fetches who is online. The
     // second opens the connection that shows this client as online.
@@ -412,7 +425,9 @@ export class Jangada {
   history(
     filters: string | readonly string[],
     options: HistoryOptions = {},
+    extra?: unknown,
   ): AsyncGenerator<TopicMessage, void, void> {
+    warnOfMisuse("history", [options, extra]);
     const messages = historyMessages(
       (path, query) => this.#get(path, query, options.signal),
       filters,
@@ -453,7 +468,9 @@ export class Jangada {
   retainedMessages(
     filters: string | readonly string[],
     options: Cancellable = {},
+    extra?: unknown,
   ): AsyncGenerator<TopicMessage, void, void> {
+    warnOfMisuse("retainedMessages", [options, extra]);
     return onlyValid(
       retainedMessages((path, query) => this.#get(path, query, options.signal), filters),
       { ...options, throwsOnAbort: true },

@@ -252,8 +252,8 @@ function sourceOf(
     pull(wait) {
       node = nodes.current;
       const responseMsMax = wait * 1_000 + RESPONSE_MS_MAX;
-      const query = { max, wait };
-      return askAt(node, { method: "POST", path: `${path}/pull`, query, responseMsMax, credentials, signal });
+      const request = { path: `${path}/pull`, query: { max, wait }, responseMsMax, credentials, signal };
+      return askAt(node, { ...request, method: "POST", isLongPoll: true });
     },
     ack: (acks, extension) =>
       ask({

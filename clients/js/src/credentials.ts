@@ -4,6 +4,8 @@ import { JangadaError } from "./errors.js";
 /**
  * A token for `Authorization: Bearer`, or a function that returns one for each request. If the node rejects
  * the token, the function is called once more with `{ isRefused: true }`, so that it can bypass its cache.
+ * If the function throws, it is retried, unless it throws a `Response` or an error with a permanent `status`,
+ * such as 401.
  */
 export type Token = string | ((last?: { readonly isRefused: true }) => string | Promise<string>);
 
@@ -95,6 +97,11 @@ export function basic(user: string, password: string): string {
  */
 export function bearer(token: string): string {
   const text = String(token).trim();
+  if (text.startsWith("[object "))
+    throw new JangadaError(
+      "invalid_request",
+      `the token is ${text}: give its text, as in await response.text()`,
+    );
   if (/[^\t -~\xa0-\xff]/.test(text)) {
     throw new JangadaError(
       "invalid_request",

@@ -3,9 +3,12 @@
  * are all converted to `JangadaError`.
  */
 import { addressAt, type Query } from "./address.js";
+import { connectionLimitHint, countConnection, warnIfQueued } from "./connection-limit.js";
 import { basic, bearer, type Credentials, type Fetch, type FetchResponse } from "./credentials.js";
 import { JangadaError, NEVER_ARRIVED, problemIn, retryAfterMsIn } from "./errors.js";
+import { networkErrorHint, noteResponse, tokenSizeHint } from "./network-errors.js";
 import { isUnloading, KEEPALIVE_BYTES_MAX } from "./page-unload.js";
+import { isPermanent, thrownFailure } from "./thrown-status.js";
 import { WARNING_HEADER, warn } from "./warnings.js";
 
 /** An HTTP request that can be sent to any node. */
@@ -18,6 +21,8 @@ export interface Request {
   readonly body?: string | Uint8Array<ArrayBuffer>;
   /** The response timeout in milliseconds, if it differs from the default. */
   readonly responseMsMax?: number;
+  /** Whether the request is a long poll. Like a stream, it occupies one of a browser's few connections. */
+  readonly isLongPoll?: boolean;
   /** What error messages call the server. Defaults to "node". */
   readonly serverName?: string;
   readonly credentials?: Credentials;
@@ -36,6 +41,7 @@ export class Exchange {
   // browsers the result of `AbortSignal.any` leaks for as long as the caller's signal exists.
   readonly #connection = new AbortController();
   #isSilent = false;
+  #uncount: (() => void) | undefined;
 
   constructor(node: URL, request: Request) {
     this.#node = node;
@@ -49,7 +55,11 @@ export class Exchange {
    * otherwise.
    */
   async begin(): Promise<FetchResponse> {
-    const { token, user, password = "", isTicket } = this.#request.credentials ?? {};
+    const { credentials, headers, isLongPoll } = this.#request;
+    const { token, user, password = "", isTicket } = credentials ?? {};
+    warnIfQueued(this.#node);
+    if (isLongPoll || headers?.["accept"]?.includes("text/event-stream"))
+      this.#uncount = countConnection(this.#node);
     if (user !== undefined) return this.#send(basic(user, password));
     const sendWith = (text: string | undefined): Promise<FetchResponse> =>
       isTicket ? this.#send(undefined, text) : this.#send(text === undefined ? undefined : bearer(text));
@@ -79,10 +89,33 @@ export class Exchange {
       ...(body === undefined ? {} : { body }),
     });
     const { responseMsMax = RESPONSE_MS_MAX } = this.#request;
-    const response = await this.receive(pending, responseMsMax + (body?.length ?? 0) / SENT_BYTES_PER_MS);
+    const timeoutMs = responseMsMax + (body?.length ?? 0) / SENT_BYTES_PER_MS;
+    const sentAuthorization = authorization ?? headers?.["authorization"];
+    const response = await this.receive(pending, timeoutMs).catch(async (failure: JangadaError) => {
+      throw await this.#explained(failure, sentAuthorization);
+    });
+    noteResponse(this.#node);
     warn(response.headers.get(WARNING_HEADER));
     if (response.status >= 200 && response.status < 300) return response;
-    throw problemOf(response, await this.wholeText(response), this.#isWrite, this.#serverName);
+    const problem = problemOf(response, await this.wholeText(response), this.#isWrite, this.#serverName);
+    // A node rejects oversized headers with 431, and nginx with 400.
+    const mayBeOversized = problem.status === 431 || problem.code === "http_400";
+    throw withHint(problem, mayBeOversized ? tokenSizeHint(sentAuthorization) : undefined);
+  }
+
+  /**
+   * Adds the likely cause to the error of a request that got no response. It is also logged, because the
+   * request is retried, and the application may never see the error.
+   */
+  async #explained(failure: JangadaError, authorization: string | undefined): Promise<JangadaError> {
+    if (isPermanent(failure.cause)) return thrownFailure("the custom fetch failed", failure.cause);
+    let hint: string | undefined;
+    if (this.#isSilent) hint = connectionLimitHint(this.#node);
+    else if (failure.cause instanceof TypeError && !isUnloading())
+      hint = await networkErrorHint(this.#node, authorization);
+    const explained = withHint(failure, hint);
+    if (hint !== undefined) warn(explained.message);
+    return explained;
   }
 
   /**
@@ -139,11 +172,15 @@ export class Exchange {
     this.#abort();
   }
 
-  readonly #abort = (): void => this.#connection.abort();
+  readonly #abort = (): void => {
+    this.#uncount?.();
+    this.#uncount = undefined;
+    this.#connection.abort();
+  };
 
   /**
    * Calls the user's token function with a timeout. The function may use the network, so its errors and
-   * timeouts become retryable `unreachable` errors.
+   * timeouts become retryable `unreachable` errors, unless they have a permanent status such as 401.
    */
   #fetchToken(token: () => string | Promise<string>): Promise<string> {
     const { signal } = this.#connection;
@@ -156,12 +193,7 @@ export class Exchange {
         // threw a `JangadaError`, keep that error. It may be one that retrying cannot fix, such as a missing
         // permission.
         if (isTicket && cause instanceof JangadaError) reject(cause);
-        else
-          reject(
-            new JangadaError("unreachable", `there is no ${isTicket ? "ticket" : "token"}: ${cause}`, {
-              cause,
-            }),
-          );
+        else reject(thrownFailure(`there is no ${isTicket ? "ticket" : "token"}`, cause));
       };
       const timer = setTimeout(fail, RESPONSE_MS_MAX, "the function timed out");
       signal.addEventListener("abort", () => fail("the request was aborted"));
@@ -197,6 +229,11 @@ export class Exchange {
 function neverArrived(failure: unknown): boolean {
   const cause = failure instanceof Error ? failure.cause : undefined;
   return cause instanceof Error && "code" in cause && NEVER_ARRIVED.has(String(cause.code));
+}
+
+function withHint(failure: JangadaError, hint: string | undefined): JangadaError {
+  if (hint === undefined) return failure;
+  return new JangadaError(failure.code, `${failure.message}: ${hint}`, { ...failure, cause: failure.cause });
 }
 
 function problemOf(

@@ -10,7 +10,12 @@ import { page } from "./page.js";
 import { activePeriods } from "./page-lifecycle.js";
 import { acceptedStreamTypes, SILENCE_MS_MAX, STREAM_ENDED_STATUS } from "./read-stream.js";
 import { pause } from "./retry.js";
+import { describeThrown, errorStatusOf } from "./thrown-status.js";
 import { warn } from "./warnings.js";
+
+export type { JangadaError } from "./errors.js";
+export type { ConnectionState } from "./follow.js";
+export type { MessageRecord } from "./message.js";
 
 /**
  * The URL of a stream, or a function that returns one, such as a new ticket. The function is called again
@@ -337,8 +342,8 @@ async function callWithTimeout<Result>(
 /** Converts what the application's URL function or `fetch` threw, and keeps its HTTP status if it has one. */
 function toJangadaError(cause: unknown): JangadaError {
   if (cause instanceof JangadaError) return cause;
-  const { status }: { readonly status?: unknown } = Object(cause);
-  return typeof status === "number" && status >= 400
+  const status = errorStatusOf(cause);
+  return status !== undefined
     ? new JangadaError(
         `http_${status}`,
         `the request for the stream's URL or headers failed with ${status}`,
@@ -347,7 +352,7 @@ function toJangadaError(cause: unknown): JangadaError {
           cause,
         },
       )
-    : new JangadaError("unreachable", `the stream could not be opened: ${cause}`, { cause });
+    : new JangadaError("unreachable", `the stream could not be opened: ${describeThrown(cause)}`, { cause });
 }
 
 /** Calls one of the application's handlers, and logs its exception or rejection. */

@@ -57,10 +57,18 @@ export type { ImportedReading, ImportedTopic, ImportOptions, ImportResult, Impor
 export type { CloseOptions } from "./lifetime.js";
 export type { Identity } from "./login.js";
 export { onLoginChange } from "./login-changes.js";
-export { TopicMessage } from "./message.js";
+export type { Cancellable } from "./managing.js";
+export { type MessageRecord, TopicMessage } from "./message.js";
 export type { PositionOptions } from "./position.js";
 export type { Presence } from "./presences.js";
-export type { Payload, Published, PublishedBatch, PublishOptions } from "./publishing.js";
+export type {
+  BatchOptions,
+  CallOptions,
+  Payload,
+  Published,
+  PublishedBatch,
+  PublishOptions,
+} from "./publishing.js";
 export type { Reply, RequestOptions, RequestSchemas } from "./requesting.js";
 export type { ReplyOptions, RequestHandler, Responder, RespondOptions } from "./responding.js";
 export type {
@@ -77,7 +85,8 @@ export type {
 export type { Checked, InputOf, InvalidOptions, OnInvalid, OutputOf, Schema } from "./schema.js";
 export type { Series, SeriesList, SeriesListOptions, SeriesOptions, SeriesPoint } from "./series.js";
 export type { Gap } from "./stream-item.js";
-export type { PresencesOptions, SubscribeOptions } from "./subscribing.js";
+export type { PresenceOptions } from "./stream-options.js";
+export type { PresencesOptions, Subscribed, SubscribeOptions } from "./subscribing.js";
 export type { PendingSubscription, Subscription } from "./subscription.js";
 export type { Ticket, TicketOptions, TicketSource } from "./tickets.js";
 export { topic } from "./topic.js";

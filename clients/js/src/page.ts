@@ -20,6 +20,9 @@ interface Page {
   readonly document?: { readonly baseURI: string };
   /** The event that is being dispatched. */
   readonly event?: { readonly type: string };
+  readonly performance?: {
+    getEntries?(): readonly { readonly name: string; readonly nextHopProtocol?: string }[];
+  };
   readonly navigator?: { readonly locks?: Locks };
   addEventListener?(type: string, listener: (event: { readonly type: string }) => void): void;
   removeEventListener?(type: string, listener: (event: { readonly type: string }) => void): void;

@@ -24,3 +24,15 @@ export function warn(warning: string | null): void {
   // biome-ignore lint/suspicious/noConsole: the call succeeds, so there is no error to carry the warning.
   if (isNewWarning(warning)) console.warn(`Jangada: ${warning}`);
 }
+
+/**
+ * Warns if a method that returns an async iterator was given a callback, as other libraries expect, or a second
+ * topic. Such a call does nothing, because nobody reads its result. `given` holds the arguments after the first.
+ */
+export function warnOfMisuse(method: string, given: readonly unknown[]): void {
+  const [options] = given;
+  if ([...given, Object(options).onMessage].some((value) => typeof value === "function"))
+    warn(`${method} never calls a callback: write for await (const item of jangada.${method}(...)) { ... }`);
+  else if (typeof options === "string")
+    warn(`${method} ignores a second argument that is text: it takes an object with options`);
+}

@@ -3,6 +3,7 @@
  * stream topics. See docs/web/frameworks.md.
  */
 import type { FastifyInstance, FastifyPluginAsync, FastifyReply, FastifyRequest } from "fastify";
+import type { Schema } from "jangada";
 import { Jangada } from "jangada";
 import { type Broker, BrokerError, type BrokerOptions, startBroker } from "../server.js";
 import { isTransientFailure } from "../streams/failures.js";
@@ -139,8 +140,9 @@ type AnyReply = Pick<FastifyReply, "sent">;
 export function streamTopics<
   Request extends AnyRequest = FastifyRequest,
   Reply extends AnyReply = FastifyReply,
+  Of extends Schema | undefined = Schema | undefined,
 >(
-  choose: (request: Request, reply: Reply) => Awaitable<StreamChoice | AnyReply>,
+  choose: (request: Request, reply: Reply) => Awaitable<StreamChoice<Of> | AnyReply>,
 ): (request: Request, reply: Reply) => Promise<void> {
   if (typeof choose !== "function")
     throw new TypeError('streamTopics takes a function, as in streamTopics(() => "news/#")');

@@ -4,7 +4,7 @@
  */
 import type { IncomingMessage, ServerResponse } from "node:http";
 import type { Http2ServerRequest, Http2ServerResponse } from "node:http2";
-import type { Jangada } from "jangada";
+import type { Jangada, Schema } from "jangada";
 import type { BrokerLogger } from "../broker.js";
 import { NodeOutlet } from "./node-outlet.js";
 import { serveStream } from "./serve.js";
@@ -27,10 +27,10 @@ export interface StreamSettings extends SigningOptions {
  * the arguments are invalid, or `client` may not access the secret that the broker stores for signing event
  * ids.
  */
-export function streamResponse(
+export function streamResponse<Of extends Schema | undefined = Schema | undefined>(
   client: Jangada,
   request: Request,
-  choose: StreamChoice | (() => Awaitable<StreamChoice | Response>),
+  choose: StreamChoice<Of> | (() => Awaitable<StreamChoice<Of> | Response>),
   settings: StreamSettings = {},
 ): Promise<Response> {
   return new Promise((resolve, reject) => {
@@ -58,11 +58,13 @@ export function streamResponse(
  * Streams topics as Server-Sent Events, for Express and Node's own HTTP servers. `choose` selects the topics,
  * or sends its own response to reject the request. Resolves when the stream has ended.
  */
-export async function sendStream(
+export async function sendStream<Of extends Schema | undefined = Schema | undefined>(
   client: Jangada,
   request: IncomingMessage | Http2ServerRequest,
   response: ServerResponse | Http2ServerResponse,
-  choose: StreamChoice | (() => Awaitable<StreamChoice | ServerResponse | Http2ServerResponse | undefined>),
+  choose:
+    | StreamChoice<Of>
+    | (() => Awaitable<StreamChoice<Of> | ServerResponse | Http2ServerResponse | undefined>),
   settings: StreamSettings = {},
 ): Promise<void> {
   if (typeof response?.writeHead !== "function")

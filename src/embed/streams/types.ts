@@ -1,5 +1,5 @@
 /** The framework-independent types with which an app configures an event stream. */
-import type { Schema, SubscribeOptions, TopicMessage } from "jangada";
+import type { Checked, OutputOf, Schema, SubscribeOptions, TopicMessage } from "jangada";
 
 export interface StreamEvent {
   /**
@@ -23,7 +23,12 @@ export interface StreamTopic {
   readonly since?: SubscribeOptions["since"];
 }
 
-export interface StreamOptions extends Passed {
+/** The message that `toEvent` receives. If the stream has a schema, `value` is that schema's output. */
+type EventMessage<Of> = [Of] extends [Schema]
+  ? Checked<TopicMessage, OutputOf<Of>>
+  : TopicMessage & { readonly value?: unknown };
+
+export interface StreamOptions<Of extends Schema | undefined = Schema | undefined> extends Passed {
   /** The topics to stream: a topic name, a topic filter, or a list of up to 1,000 of them. */
   readonly topics: string | readonly (string | StreamTopic)[];
   /**
@@ -45,14 +50,12 @@ export interface StreamOptions extends Passed {
    * A schema that validates each payload. Invalid messages are skipped and logged. `toEvent` receives the
    * schema's output as `value`.
    */
-  readonly schema?: Schema | undefined;
+  readonly schema?: Of | undefined;
   /**
    * Converts a message to the event to send. The message is skipped if this returns `undefined` or throws; an
    * exception is also logged.
    */
-  readonly toEvent?:
-    | ((message: TopicMessage & { readonly value?: unknown }) => Awaitable<StreamEvent | undefined>)
-    | undefined;
+  readonly toEvent?: ((message: EventMessage<Of>) => Awaitable<StreamEvent | undefined>) | undefined;
   /**
    * Whether to send only the app's data, for clients that treat every event as data. Each event then has a
    * message's payload, or the result of `toEvent`. There are no `position`, `gap`, `deleted` or `end` events.
@@ -68,7 +71,9 @@ export interface StreamOptions extends Passed {
 export type Awaitable<Value> = Value | PromiseLike<Value>;
 
 /** What a route streams: either just the topics, or an object with the topics and further options. */
-export type StreamChoice = StreamOptions["topics"] | StreamOptions;
+export type StreamChoice<Of extends Schema | undefined = Schema | undefined> =
+  | StreamOptions["topics"]
+  | StreamOptions<Of>;
 
 export interface SigningOptions {
   /**

@@ -22,9 +22,17 @@ export const BODY_STALLED = problemOf(
 );
 export const HEADERS_TOO_LARGE = problemOf(
   "invalid_request",
-  `the request's line and headers are more than ${limits.headerBytesMax} bytes`,
+  `the request's line and headers are more than ${limits.headerBytesMax} bytes: send a shorter token, fewer cookies or a shorter URL`,
   { status: 431 },
 );
+/**
+ * The same error for HTTP/1.1, where the request's `Origin` is unknown because parsing has failed. Any page may
+ * read this constant response. A browser would otherwise report it as a network error.
+ */
+const HEADER_OVERFLOW: HttpProblem = {
+  ...HEADERS_TOO_LARGE,
+  headers: { ...HEADERS_TOO_LARGE.headers, "Access-Control-Allow-Origin": "*" },
+};
 
 export interface HttpConnectionOptions {
   readonly clock: Clock;
@@ -36,7 +44,7 @@ export interface HttpConnectionOptions {
 
 /** Returns the error response for a parse error or timeout reported by Node's HTTP server. */
 function problemOfClientError(code: string | undefined): HttpProblem {
-  if (code === "HPE_HEADER_OVERFLOW") return HEADERS_TOO_LARGE;
+  if (code === "HPE_HEADER_OVERFLOW") return HEADER_OVERFLOW;
   if (code === "ERR_HTTP_REQUEST_TIMEOUT") {
     return problemOf("invalid_request", "the headers took too long to arrive; ask again", { status: 408 });
   }
