@@ -7,9 +7,10 @@
 import { invariantError } from "../../common/errors.js";
 import type { Identity } from "../base/access/model.js";
 import type { GivenMemory, StateSize } from "../base/limits/limits.js";
+import { sinceOfIdentity } from "./access/codec.js";
 import { ActiveFeatures } from "./active-features.js";
 import { applyCommand } from "./apply-command.js";
-import { CORRECTIONS_SINCE, LOGIN_SERVICES_SINCE, MAJORITY_TIME_SINCE } from "./cluster-version.js";
+import { CORRECTIONS_SINCE, MAJORITY_TIME_SINCE } from "./cluster-version.js";
 import type { Command, Envelope, PublishCommand } from "./command.js";
 import { type Applied, type CommandResult, EffectList, type Failed, LATE } from "./effects.js";
 import type { StoredPart } from "./feature.js";
@@ -127,10 +128,11 @@ export class Machine {
 
   /**
    * Returns whether the cluster version is high enough for this command. The sender's `identity` matters too,
-   * because older versions do not support clients that an external login service authenticated.
+   * because older versions do not support clients that have their own grants, from a login service or a token.
    */
   supports(command: Command, identity: Identity | null | undefined = command.actor?.identity): boolean {
-    if (identity?.by === "service" && this.#state.clusterVersion < LOGIN_SERVICES_SINCE) return false;
+    if (identity?.grants !== undefined && this.#state.clusterVersion < sinceOfIdentity(identity))
+      return false;
     const since = command.kind === "publish" ? PUBLISH_RULES.since(command) : rulesOf(command).since(command);
     return this.#state.clusterVersion >= since;
   }

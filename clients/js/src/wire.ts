@@ -1,6 +1,6 @@
 /**
  * The named schemas of /openapi.json, by openapi-typescript. `npm run suite snippets -- wire --update` writes this file.
- * Hash of the schemas and these types: ff09ecc90c1478273bf6ab22c02de072b9eaa33ff6fb749d84a64c30cff36cb1
+ * Hash of the schemas and these types: 815323f02b3e2d5b417294a67214964d5731fa2b88317b6412b5235b8492837a
  */
 export interface components {
     schemas: {
@@ -1965,12 +1965,14 @@ export interface components {
             readonly userClaim?: string;
             /** The claim that contains the user's groups. Without it, tokens assign no groups. */
             readonly groupsClaim?: string;
+            /** The claim that lists a token's own grants as `{right, filter}`. Without it, tokens carry none. */
+            readonly grantsClaim?: string;
             /** A prefix added to user names, to distinguish the users of different issuers. */
             readonly userPrefix?: string;
             /** The group in `groupsClaim` that makes a token's user an administrator. Without it, no token does. */
             readonly adminGroup?: string;
         };
-        /** The issuer's settings. Required: `audience`, `algorithms`, and either `keys` (JWKs) or `jwksUrl`. Optional: `userClaim`, `groupsClaim`, `userPrefix` and `adminGroup`. */
+        /** The issuer's settings. Required: `audience`, `algorithms`, and either `keys` (JWKs) or `jwksUrl`. Optional: `userClaim`, `groupsClaim`, `grantsClaim`, `userPrefix` and `adminGroup`. */
         readonly IssuerSettings: {
             readonly [key: string]: unknown;
         };

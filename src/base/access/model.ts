@@ -71,7 +71,10 @@ export const NO_LIMITS: UserLimits = Object.freeze({
 export interface Issuer {
   /** The issuer's name, which equals the `iss` claim of its tokens. */
   readonly name: string;
-  /** The issuer's settings as JSON (see security/issuers.ts). The state machine reads only `adminGroup`. */
+  /**
+   * The issuer's settings as JSON (see security/issuers.ts). The state machine reads only `adminGroup` and
+   * `grantsClaim`.
+   */
   readonly settings: string;
 }
 
@@ -80,12 +83,24 @@ export interface Issuer {
  * token from this issuer lists that group is an administrator. The setting exists since cluster version 8.
  */
 export function adminGroupOf({ settings }: Pick<Issuer, "settings">): string {
+  return textIn(settings, "adminGroup");
+}
+
+/**
+ * Returns the name of the claim in which an issuer's tokens carry their own grants, or "" if they carry none.
+ * The setting exists since cluster version 10.
+ */
+export function grantsClaimOf({ settings }: Pick<Issuer, "settings">): string {
+  return textIn(settings, "grantsClaim");
+}
+
+function textIn(settings: string, field: string): string {
   try {
-    const { adminGroup } = JSON.parse(settings);
-    return typeof adminGroup === "string" ? adminGroup : "";
+    const value: unknown = JSON.parse(settings)[field];
+    return typeof value === "string" ? value : "";
   } catch {
-    // The token issuer's settings are not valid JSON, so report that it has no administrator group. This can
-    // happen because the state machine stores the settings without parsing them.
+    // The token issuer's settings are not valid JSON, so report that the field is not set. This can happen
+    // because the state machine stores the settings without parsing them.
     return "";
   }
 }
@@ -135,8 +150,8 @@ export const AUTHENTICATION_METHODS = [
 ] as const;
 
 /**
- * The topic filters that a login service granted to one client, by permission. The syntax is that of
- * `AccessGrant.filter`.
+ * The topic filters that a login service or a token granted to one client, by permission. The syntax is that
+ * of `AccessGrant.filter`.
  */
 export interface OwnGrants {
   readonly read: readonly string[];
@@ -157,8 +172,8 @@ export interface Identity {
   /** The groups conferred by the token, the certificate or the login service, each with its `@` prefix. */
   readonly groups: readonly string[];
   /**
-   * The topic filters that an external login service allowed this client to read and write. Absent if the
-   * client authenticated in another way.
+   * The grants that came with this client's credentials, from a login service or from the grants claim of its
+   * token. They do not apply to the user's other clients. Absent if there is no such service or claim.
    */
   readonly grants?: OwnGrants;
   /** The token's issuer, or "" for other authentication methods. */

@@ -12,6 +12,7 @@ import {
   ANONYMOUS,
   adminGroupOf,
   EVERYONE,
+  grantsClaimOf,
   type Identity,
   type Issuer,
   LIMIT_NAMES,
@@ -59,6 +60,8 @@ export class AccessRules {
   readonly #issuers = new Map<string, Revised<Issuer>>();
   /** The administrator group of each token issuer that defines one, keyed by issuer name. */
   readonly #adminGroups = new Map<string, string>();
+  /** The names of the issuers whose tokens carry their own grants. */
+  readonly #grantingIssuers = new Set<string>();
   /** All grants, keyed by user or group, and then by permission and filter. */
   readonly #grants = new Map<string, Map<string, AccessGrant>>();
   readonly #limits = new Map<string, UserLimits>();
@@ -89,9 +92,14 @@ export class AccessRules {
   get hasSeveralUsers(): boolean {
     if (!this.isClosed) return false;
     if (this.usesLoginService || this.#users.size > 1 || this.#grants.size > 1) return true;
-    if (this.#adminGroups.size > 0) return true;
+    if (this.#adminGroups.size > 0 || this.hasTokenGrants) return true;
     const [grantee] = this.#grants.keys();
     return grantee !== undefined && !this.#users.has(grantee);
+  }
+
+  /** Whether the tokens of any issuer carry their own grants. */
+  get hasTokenGrants(): boolean {
+    return this.#grantingIssuers.size > 0;
   }
 
   user(name: string): Revised<User> | undefined {
@@ -200,8 +208,8 @@ export class AccessRules {
   #compile(subjects: readonly string[], identity: Identity, clientId: string): Permissions {
     if (subjects.length === 0) return NO_PERMISSIONS;
     // Build the cache key for this client's permissions from what determines them: its user and groups
-    // (`subjects`), and any `grants` from a login service. The client id is appended below only if a
-    // permission depends on it through `%c`, so a user's clients normally share one entry.
+    // (`subjects`), and any `grants` from a login service or a token. The client id is appended below only if
+    // a permission depends on it through `%c`, so a user's clients normally share one entry.
     const key = JSON.stringify(identity.grants === undefined ? subjects : [subjects, identity.grants]);
     const known = this.#compiled.get(key) ?? this.#compiled.get(`${key}:${clientId}`);
     if (known !== undefined) return known;
@@ -292,6 +300,7 @@ export class AccessRules {
       case "remove-issuer":
         this.#issuers.delete(change.name);
         this.#adminGroups.delete(change.name);
+        this.#grantingIssuers.delete(change.name);
         break;
       case "set-key":
         this.key ||= change.key;
@@ -322,6 +331,8 @@ export class AccessRules {
     const adminGroup = adminGroupOf({ settings });
     if (adminGroup === "") this.#adminGroups.delete(name);
     else this.#adminGroups.set(name, adminGroup);
+    if (grantsClaimOf({ settings }) === "") this.#grantingIssuers.delete(name);
+    else this.#grantingIssuers.add(name);
     this.isClosed = true;
   }
 
@@ -349,7 +360,7 @@ export class AccessRules {
 }
 
 /**
- * Returns the topic permissions that an external login service gave this client when it authenticated, in the
+ * Returns the topic permissions that a login service or a token gave this client when it authenticated, in the
  * same form as stored permissions.
  */
 function ownGrantsOf({ user: to, grants }: Identity): AccessGrant[] {

@@ -35,6 +35,10 @@ const settings = {
     kind: printable("CLAIM"),
     help: "the claim that holds the user's groups (default: none)",
   },
+  "grants-claim": {
+    kind: printable("CLAIM"),
+    help: "the claim that lists a token's own permissions as {right, filter} (default: none)",
+  },
   "user-prefix": {
     kind: printable("TEXT"),
     help: "a prefix for user names, which keeps the users of different issuers apart",
@@ -98,28 +102,39 @@ async function add(base: URL, [name = ""]: readonly string[], given: IssuerOptio
     jwksUrl,
     userClaim: given["user-claim"],
     groupsClaim: given["groups-claim"],
+    grantsClaim: given["grants-claim"],
     userPrefix: given["user-prefix"],
     adminGroup: given["admin-group"],
   };
-  const before = (await clientOf(base).issuers.list()).find((row) => row.name === name)?.adminGroup;
+  const before = (await clientOf(base).issuers.list()).find((row) => row.name === name);
   const asked = { query: { name }, body };
   const response = await call<Wire.TrustedIssuer>(base, "PUT access/issuers", { closed: "boolean" }, asked);
   await noteClosed(base, response);
   const admins = body.adminGroup ? `, and those with the group ${body.adminGroup} are administrators` : "";
-  await report(given, { name, ...response }, [`tokens of ${name} are accepted${admins}`]);
+  const grants = body.grantsClaim ? ` with the grants in their claim ${body.grantsClaim}` : "";
+  await report(given, { name, ...response }, [`tokens of ${name} are accepted${grants}${admins}`]);
   // Warn if `--admin-group`, which takes one group, was given a list such as `a,b`. A comma after an equals
   // sign causes no warning, because an LDAP name such as `cn=a,dc=b` is a single group.
   if (/^[^=]*,/.test(body.adminGroup ?? ""))
     await warn(["--admin-group takes one group, so the comma counts as a part of its name"]);
-  if (before !== undefined && admins === "")
-    await warn([`${before} are no longer administrators; to keep them, add the issuer with --admin-group`]);
+  if (before?.adminGroup !== undefined && admins === "")
+    await warn([
+      `${before.adminGroup} are no longer administrators; to keep them, add the issuer with --admin-group`,
+    ]);
+  if (before?.grantsClaim !== undefined && grants === "")
+    await warn([
+      "the grants in its tokens no longer apply; to keep them, add the issuer with --grants-claim",
+    ]);
 }
 
 async function list(base: URL, _args: readonly string[], given: IssuerOptions): Promise<void> {
   for (const row of await clientOf(base).issuers.list()) {
     const keys = row.jwksUrl ?? (row.keys === undefined ? "shared secret" : "stored keys");
     const admins = row.adminGroup === undefined ? [] : [`administrators: ${row.adminGroup}`];
-    await report(given, row, [[row.name, row.audience, row.algorithms.join(","), keys, ...admins]]);
+    const grants = row.grantsClaim === undefined ? [] : [`grants claim: ${row.grantsClaim}`];
+    await report(given, row, [
+      [row.name, row.audience, row.algorithms.join(","), keys, ...admins, ...grants],
+    ]);
   }
 }
 

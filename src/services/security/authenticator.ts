@@ -133,12 +133,7 @@ class NodeAuthenticator implements OwnAuthenticator {
     const revision = rules.admits(identity) ? rules.revision : identity.revision;
     const value = writeCookie({ ...identity, revision, expiresAtMs }, key);
     if (value.length <= authenticationLimits.cookieBytesMax) return { value, expiresAtMs };
-    throw new JangadaError(
-      "invalid_request",
-      identity.by === "service"
-        ? "the identity has too many grants or groups for a cookie, which holds about 2,500 bytes of filters; let the login service respond with wildcards or groups, or use Authorization and tickets"
-        : "the token has too many groups for a cookie, which holds about 300; send it in Authorization, or issue it with fewer",
-    );
+    throw new JangadaError("invalid_request", whyNoCookie(identity));
   }
 
   close(): void {
@@ -201,6 +196,15 @@ class NodeAuthenticator implements OwnAuthenticator {
       "the cookie has expired or is not from this cluster; log in again",
     );
   }
+}
+
+/** Explains that an identity is too large for a cookie, and how to make it smaller. */
+function whyNoCookie({ by, grants }: Identity): string {
+  if (by === "service")
+    return "the identity has too many grants or groups for a cookie, which holds about 2,500 bytes of filters; let the login service respond with wildcards or groups, or use Authorization and tickets";
+  return grants === undefined
+    ? "the token has too many groups for a cookie, which holds about 300; send it in Authorization, or issue it with fewer"
+    : "the token has too many grants or groups for a cookie, which holds about 2,500 bytes of filters; send it in Authorization, or use wildcards in its grants claim";
 }
 
 /**

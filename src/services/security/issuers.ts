@@ -22,6 +22,8 @@ export interface IssuerSettings {
   readonly userClaim?: string;
   /** The token claim that lists the user's groups. If unset, tokens confer no groups. */
   readonly groupsClaim?: string;
+  /** The token claim that lists the token's own grants. If unset, tokens carry no grants. */
+  readonly grantsClaim?: string;
   /**
    * A prefix added to the user names in this JWT issuer's tokens, so that they cannot collide with user names
    * from other issuers.
@@ -34,7 +36,7 @@ export interface IssuerSettings {
   readonly adminGroup?: string;
 }
 
-const OPTIONAL_TEXTS = ["userClaim", "groupsClaim", "userPrefix", "adminGroup"] as const;
+const OPTIONAL_TEXTS = ["userClaim", "groupsClaim", "userPrefix", "adminGroup", "grantsClaim"] as const;
 const FIELDS: readonly string[] = ["audience", "algorithms", "keys", "jwksUrl", ...OPTIONAL_TEXTS];
 const PEM_BLOCK = /-----BEGIN ([A-Z ]*(?:KEY|CERTIFICATE))-----.*?-----END \1-----/gs;
 
@@ -65,6 +67,11 @@ export function checkIssuer(given: unknown): IssuerSettings {
   if (!isUserName(`${texts.userPrefix ?? ""}x`))
     refuse("userPrefix must be the beginning of a user's name, such as partner-");
   if (texts.adminGroup !== undefined) texts.adminGroup = checkAdminGroup(texts.adminGroup, texts.groupsClaim);
+  if (
+    texts.grantsClaim !== undefined &&
+    [texts.userClaim ?? "sub", texts.groupsClaim].includes(texts.grantsClaim)
+  )
+    refuse("the grants claim must differ from the user claim and the groups claim");
   return { audience, algorithms, ...source, ...texts };
 }
 

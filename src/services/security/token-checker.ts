@@ -4,7 +4,8 @@
 import { createHash } from "node:crypto";
 import { decodeJwt, decodeProtectedHeader, errors, type JWTPayload, jwtVerify } from "jose";
 import { RateLimitedLog } from "../../../common/rate-limited-log.js";
-import type { Identity } from "../../base/access/model.js";
+import { placeholderWarnings } from "../../base/access/filters.js";
+import { type Identity, PERMISSIONS } from "../../base/access/model.js";
 import type { AccessRules } from "../../base/access/rules.js";
 import { JangadaError } from "../../base/errors.js";
 import { authenticationLimits } from "../../base/limits/limits.js";
@@ -23,6 +24,7 @@ import {
   bearerOf,
   checkAudience,
   nearAdminGroup,
+  whyMissing,
   whyNoGroups,
 } from "./token-claims.js";
 import { type TokenKey, usableKeys } from "./token-keys.js";
@@ -54,6 +56,20 @@ interface Verified {
   readonly bearer: Bearer;
 }
 
+/** The approximate memory of a cached token with a few groups, and the overhead of each string in it. */
+const ENTRY_BYTES = 512;
+const TEXT_BYTES = 32;
+
+function filtersOf({ grants }: Bearer): string[] {
+  return PERMISSIONS.flatMap((permission) => grants?.[permission] ?? []);
+}
+
+/** Counts a token with many groups or grants as several cache entries, so that the cache's memory is bounded. */
+function weightOf({ bearer }: Verified): number {
+  const texts = [...bearer.groups, ...filtersOf(bearer)];
+  return 1 + Math.floor(texts.reduce((bytes, text) => bytes + TEXT_BYTES + text.length, 0) / ENTRY_BYTES);
+}
+
 /** An unverified JWT, with the fields that select its verification key. */
 interface Token {
   readonly text: string;
@@ -81,7 +97,7 @@ export class TokenChecker {
   readonly #queue = new AuthenticationQueue(SIGNATURES_AT_ONCE);
   readonly #signers = new Map<string, Signer>();
   /** The cache of verified tokens, keyed by each token's SHA-256 hash. */
-  readonly #verified = createAuthCache<Verified>();
+  readonly #verified = createAuthCache(weightOf);
   /** The number of failed JWKS fetches, keyed by issuer name. */
   readonly #failedFetches = new Map<string, number>();
   readonly #listeners: AccessListener[] = [];
@@ -206,7 +222,8 @@ export class TokenChecker {
   #bearerOf(claims: JWTPayload, { name: issuer, settings }: Signer, key: TokenKey): Bearer {
     checkAudience(claims, settings.audience);
     const bearer = bearerOf(claims, settings);
-    const { groupsClaim: claim, jwksUrl, adminGroup } = settings;
+    const { groupsClaim: claim, grantsClaim, jwksUrl, adminGroup } = settings;
+    if (grantsClaim !== undefined) this.#warnOfGrants(issuer, claims, grantsClaim, bearer);
     if (claim !== undefined && bearer.groups.length === 0) {
       const facts = { issuer, user: bearer.user, claim, reason: whyNoGroups(claims, claim) };
       this.#log.warn(`groups ${issuer}`, facts, "no groups were found in the groups claim of a token");
@@ -222,6 +239,15 @@ export class TokenChecker {
     // withdraws the key. A key in the issuer's settings needs no id, because editing the settings ends all of
     // that issuer's logins.
     return jwksUrl === undefined ? bearer : { ...bearer, keyId: key.id };
+  }
+
+  /** Logs likely mistakes in a token's grants: a misnamed claim, or another broker's placeholder. */
+  #warnOfGrants(issuer: string, claims: JWTPayload, claim: string, bearer: Bearer): void {
+    const [placeholder] = placeholderWarnings(filtersOf(bearer));
+    const reason = whyMissing(claims, claim) ?? placeholder;
+    if (reason === undefined) return;
+    const text = "the grants claim of a token may not give the intended permissions";
+    this.#log.warn(`grants ${issuer}`, { issuer, user: bearer.user, claim, reason }, text);
   }
 
   #signer(name: string): Signer | null {

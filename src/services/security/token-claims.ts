@@ -1,12 +1,14 @@
-/** Extracts the user, groups and expiry from the claims of a token whose signature has been verified. */
+/** Extracts the user, groups, grants and expiry from the claims of a token whose signature has been verified. */
 import type { JWTPayload } from "jose";
 import { isGroupName, isUserName } from "../../base/access/check.js";
-import { BUILT_IN_GROUPS, type Identity } from "../../base/access/model.js";
+import { BUILT_IN_GROUPS, type Identity, type OwnGrants } from "../../base/access/model.js";
 import { JangadaError } from "../../base/errors.js";
+import { authenticationLimits } from "../../base/limits/limits.js";
 import { asGroup, type IssuerSettings } from "./issuers.js";
+import { grantListSchema, isOversized, ownGrantsOf } from "./own-grants.js";
 import { isRecord } from "./token-keys.js";
 
-export type Bearer = Pick<Identity, "user" | "groups" | "expiresAtMs" | "keyId">;
+export type Bearer = Pick<Identity, "user" | "groups" | "grants" | "expiresAtMs" | "keyId">;
 
 /**
  * The claims whose value is a space-separated list. In any other claim, a space is part of the group name.
@@ -44,11 +46,11 @@ export function checkAudience(claims: JWTPayload, audience: string): void {
 }
 
 /**
- * Returns the user, groups and expiry in a token's claims. Throws `login_failed` if the claims are not
+ * Returns the user, groups, grants and expiry in a token's claims. Throws `login_failed` if the claims are not
  * acceptable.
  */
 export function bearerOf(claims: JWTPayload, settings: IssuerSettings): Bearer {
-  const { userClaim = "sub", groupsClaim, userPrefix = "", adminGroup } = settings;
+  const { userClaim = "sub", groupsClaim, grantsClaim, userPrefix = "", adminGroup } = settings;
   const { exp = 0 } = claims;
   if (exp > EXP_MAX)
     throw badToken('has an "exp" too far ahead; it counts seconds since 1970, not milliseconds');
@@ -59,11 +61,41 @@ export function bearerOf(claims: JWTPayload, settings: IssuerSettings): Bearer {
   const { what, flags = [] } = VERIFIED_BY.get(userClaim) ?? {};
   const denial = flags.find((flag) => isNo(claims[flag]));
   if (denial !== undefined) throw badToken(`has ${what} that its issuer has not verified ("${denial}")`);
-  return {
-    user,
-    groups: groupsClaim === undefined ? [] : conferredGroups(namesIn(claims, groupsClaim), adminGroup),
-    expiresAtMs: Math.floor(exp * 1_000),
-  };
+  const groups = groupsClaim === undefined ? [] : conferredGroups(namesIn(claims, groupsClaim), adminGroup);
+  const bearer = { user, groups, expiresAtMs: Math.floor(exp * 1_000) };
+  return grantsClaim === undefined ? bearer : { ...bearer, grants: grantsIn(claims, grantsClaim, groups) };
+}
+
+/**
+ * Returns the grants in a claim, which has the format and the limits of a login service's `grants`. A token
+ * without the claim has none. Throws `login_failed` if the claim is malformed or too large.
+ */
+function grantsIn(claims: JWTPayload, claim: string, groups: readonly string[]): OwnGrants {
+  const invalid = (cause: string): JangadaError =>
+    badToken(`has an invalid ${JSON.stringify(claim)} claim: ${cause}`);
+  const checked = grantListSchema.safeParse(claimAt(claims, claim));
+  if (!checked.success) {
+    const { path = [], message = "" } = checked.error.issues[0] ?? {};
+    throw invalid(`${[claim, ...path].join(".")} ${message}`);
+  }
+  if (isOversized([...groups, ...checked.data.map(({ filter }) => filter)]))
+    throw invalid(
+      `its filters and the token's groups have more than ${authenticationLimits.responseBytesMax} bytes together; use wildcards, or grant the permissions to a group`,
+    );
+  return ownGrantsOf(checked.data);
+}
+
+/**
+ * Explains, for the log, that a token lacks the claim, by listing the names of those that it has. Returns
+ * `undefined` if it has the claim.
+ */
+export function whyMissing(claims: JWTPayload, claim: string): string | undefined {
+  if (claimAt(claims, claim) !== undefined) return undefined;
+  return `the token has no such claim; it has ${fieldsIn(claims)}`;
+}
+
+function fieldsIn(object: object): string {
+  return Object.keys(object).join(", ").slice(0, 500);
 }
 
 /** Returns whether a claim is explicitly false. Issuers encode flags as booleans, numbers or strings. */
@@ -121,14 +153,14 @@ function isHeld(value: unknown): boolean {
  */
 export function whyNoGroups(claims: JWTPayload, claim: string): string {
   const value = claimAt(claims, claim);
-  const fieldsIn = (object: object): string => Object.keys(object).join(", ").slice(0, 500);
   if (isRecord(value))
     return `the claim is an object without roles; add a dot and one of its fields: ${fieldsIn(value)}`;
-  if (value !== undefined)
+  const missing = whyMissing(claims, claim);
+  if (missing === undefined)
     return "the claim is empty, or has only names that a token cannot confer, such as admins";
   if (claimAt(claims["_claim_names"], claim) !== undefined || claims["hasgroups"] !== undefined)
     return "the user has more groups than the issuer puts in a token; have it send only the application's groups, or use roles";
-  return `the token has no such claim; it has ${fieldsIn(claims)}`;
+  return missing;
 }
 
 /**

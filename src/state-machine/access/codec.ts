@@ -18,7 +18,8 @@
  *   index of its operation in `OPS`. `to` is a user or group, and `right` is the index of a permission in
  *   `PERMISSIONS`.
  * - `login` is a client's identity, and `proof` is its authentication method. The read and write filters are
- *   present only if a login service issued the identity (since version 7).
+ *   present only if a login service issued the identity (since version 7), or if it comes from a token that
+ *   carries grants, which has its own `proof` (since version 10).
  * - `actor` is the client on whose behalf a command was submitted.
  */
 import {
@@ -34,7 +35,12 @@ import {
 import type { ByteReader } from "../../base/codec/byte-reader.js";
 import type { ByteWriter } from "../../base/codec/byte-writer.js";
 import type { CommandCodec } from "../../base/codec/command-codec.js";
-import { LOGIN_SERVICES_SINCE, REVOCATIONS_SINCE } from "../cluster-version.js";
+import {
+  ACCESS_SINCE,
+  LOGIN_SERVICES_SINCE,
+  REVOCATIONS_SINCE,
+  TOKEN_GRANTS_SINCE,
+} from "../cluster-version.js";
 import type { ChangeAccessCommand, CommandActor, LogOutCommand } from "./commands.js";
 
 const OPS = [
@@ -162,39 +168,58 @@ function readUser(reader: ByteReader): UserFields {
   };
 }
 
-export function writeIdentity(
-  writer: ByteWriter,
-  { by, user, issuer, revision, groups, grants = NO_GRANTS }: Identity,
-): void {
-  writer.byte(AUTHENTICATION_METHODS.indexOf(by));
+/** The values of an identity's `proof`: the authentication methods, and then a token that carries grants. */
+const PROOFS = [...AUTHENTICATION_METHODS, "token-with-grants"] as const;
+
+type Proof = (typeof PROOFS)[number];
+
+function proofOf({ by, grants }: Identity): Proof {
+  return by === "token" && grants !== undefined ? "token-with-grants" : by;
+}
+
+function hasGrants(proof: Proof): boolean {
+  return proof === "service" || proof === "token-with-grants";
+}
+
+export function writeIdentity(writer: ByteWriter, identity: Identity): void {
+  const { user, issuer, revision, groups, grants = NO_GRANTS } = identity;
+  const proof = proofOf(identity);
+  writer.byte(PROOFS.indexOf(proof));
   writer.text(user);
   writer.text(issuer);
   writer.varint(revision);
   writer.texts(groups);
-  if (by === "service") for (const filters of [grants.read, grants.write]) writer.texts(filters);
+  if (hasGrants(proof)) for (const filters of [grants.read, grants.write]) writer.texts(filters);
 }
 
 export function readIdentity(reader: ByteReader): Identity {
-  const identity = {
-    by: reader.oneOf(AUTHENTICATION_METHODS),
+  const proof = reader.oneOf(PROOFS);
+  const identity: Identity = {
+    by: proof === "token-with-grants" ? "token" : proof,
     user: reader.sharedText(),
     issuer: reader.sharedText(),
     revision: reader.varint(),
     groups: reader.texts(),
     expiresAtMs: 0,
   };
-  return identity.by === "service"
+  return hasGrants(proof)
     ? { ...identity, grants: { read: reader.texts(), write: reader.texts() } }
     : identity;
 }
 
+/** Returns the lowest cluster version at which every node can decode an identity. */
+export function sinceOfIdentity(identity: Identity): number {
+  const proof = proofOf(identity);
+  if (proof === "token-with-grants") return TOKEN_GRANTS_SINCE;
+  return proof === "service" ? LOGIN_SERVICES_SINCE : ACCESS_SINCE;
+}
+
 /**
  * Returns the lowest cluster version at which every node can decode `CommandActor`, the description of a
- * command's sender. A client that an external login service authenticated needs a later version than other
- * clients.
+ * command's sender.
  */
 export function sinceOfActor({ identity }: CommandActor): number {
-  return identity?.by === "service" ? LOGIN_SERVICES_SINCE : REVOCATIONS_SINCE;
+  return identity === null ? REVOCATIONS_SINCE : Math.max(REVOCATIONS_SINCE, sinceOfIdentity(identity));
 }
 
 const ACTOR_KINDS = ["session", "login", "cookie"] as const;

@@ -274,7 +274,7 @@ const consumerCommand: fc.Arbitrary<Command> = fc.oneof(
 );
 
 const serviceLogin = fc.record({
-  by: fc.constant("service"),
+  by: fc.constantFrom("service", "token"),
   user: text,
   issuer: fc.constant(""),
   revision: safeNumber,

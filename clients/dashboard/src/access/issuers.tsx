@@ -11,9 +11,15 @@ import { keysIn, wordsIn } from "./input.js";
 import { useChanges } from "./parts.js";
 
 function settingsIn(value: Values): object {
-  const texts = ["audience", "jwksUrl", "userClaim", "groupsClaim", "userPrefix", "adminGroup"].map(
-    (name) => [name, value(name).trim()],
-  );
+  const texts = [
+    "audience",
+    "jwksUrl",
+    "userClaim",
+    "groupsClaim",
+    "grantsClaim",
+    "userPrefix",
+    "adminGroup",
+  ].map((name) => [name, value(name).trim()]);
   return {
     ...Object.fromEntries(texts.filter(([, text]) => text !== "")),
     algorithms: wordsIn(value("algorithms")),
@@ -21,8 +27,10 @@ function settingsIn(value: Values): object {
   };
 }
 
-function claimsOf({ userClaim = "sub", groupsClaim, userPrefix }: Issuer): string {
-  return `user from ${userClaim}${userPrefix ? ` after "${userPrefix}"` : ""}${groupsClaim ? `, groups from ${groupsClaim}` : ""}`;
+function claimsOf({ userClaim = "sub", groupsClaim, grantsClaim, userPrefix }: Issuer): string {
+  const groups = groupsClaim ? `, groups from ${groupsClaim}` : "";
+  const grants = grantsClaim ? `, grants from ${grantsClaim}` : "";
+  return `user from ${userClaim}${userPrefix ? ` after "${userPrefix}"` : ""}${groups}${grants}`;
 }
 
 export function Issuers(): VNode {
@@ -75,6 +83,11 @@ export function Issuers(): VNode {
             <Field label="User claim" name="userClaim" defaultValue="sub" />
             <Field label="Groups claim" name="groupsClaim" />
           </div>
+          <Field
+            label="Grants claim"
+            name="grantsClaim"
+            hint="Tokens list their own permissions in this claim. If empty, they cannot."
+          />
           <Field label="User prefix" name="userPrefix" hint="Keeps the names of several issuers apart." />
           <Field
             label="Admin group"

@@ -1,7 +1,14 @@
 /** Validates changes to the access rules, and describes them in human-readable form. */
 
 import { problemOfChange } from "../../../base/access/check.js";
-import { type AccessChange, adminGroupOf, LIMIT_NAMES, type User } from "../../../base/access/model.js";
+import {
+  type AccessChange,
+  adminGroupOf,
+  grantsClaimOf,
+  type Issuer,
+  LIMIT_NAMES,
+  type User,
+} from "../../../base/access/model.js";
 import { invalid } from "../../../base/errors.js";
 
 /**
@@ -23,6 +30,16 @@ function fieldsOf({ password, groups, blocked }: Partial<User>): string {
   return fields.join(", ");
 }
 
+/** Describes an issuer with those of its settings that let its tokens choose their own permissions. */
+function describeIssuer(issuer: Issuer): string {
+  const group = adminGroupOf(issuer);
+  const claim = grantsClaimOf(issuer);
+  const powers: string[] = [];
+  if (group !== "") powers.push(`${quoteIfNeeded(group)} are administrators`);
+  if (claim !== "") powers.push(`tokens carry grants in ${quoteIfNeeded(claim)}`);
+  return `set issuer ${quoteIfNeeded(issuer.name)}${powers.length > 0 ? `: ${powers.join(", ")}` : ""}`;
+}
+
 /** Returns a one-line, human-readable description of an access change. It contains no secrets. */
 export function describeAccessChange(change: AccessChange): string {
   switch (change.op) {
@@ -30,10 +47,8 @@ export function describeAccessChange(change: AccessChange): string {
       return `add user ${quoteIfNeeded(change.name)}: ${fieldsOf(change)}`;
     case "set-user":
       return `set user ${quoteIfNeeded(change.name)}: ${fieldsOf(change)}`;
-    case "set-issuer": {
-      const group = adminGroupOf(change);
-      return `set issuer ${quoteIfNeeded(change.name)}${group && `: ${quoteIfNeeded(group)} are administrators`}`;
-    }
+    case "set-issuer":
+      return describeIssuer(change);
     case "remove-user":
     case "remove-issuer":
       return `${change.op.replace("-", " ")} ${quoteIfNeeded(change.name)}`;

@@ -63,6 +63,7 @@ function noteOn(rules: AccessRules, { user, groups }: Question): string {
   if (issuer !== undefined)
     return `; but a token of ${issuer} with ${group} is an administrator, and may do everything`;
   if (rules.usesLoginService) return "; the login service may add groups and grants, which GET /login shows";
+  if (rules.hasTokenGrants) return "; a token may carry more grants, which GET /login shows";
   return record === undefined ? `; ${user} has no record and needs a token to log in` : "";
 }
 

@@ -30,15 +30,22 @@ const HOW_TO_LOG_IN = "send a name and password (curl -u NAME) or a bearer token
 const BY_TOKEN =
   ", or a token with the --admin-group of its issuer; GET /login shows the groups that this token has";
 
+function howToGetPermission({ by, grants }: Identity): string {
+  return by === "token" && grants !== undefined
+    ? "get a token whose grants include it; GET /login shows what this token allows"
+    : "an administrator can grant it";
+}
+
 /**
  * Returns the error for a denied action: 401 for an unauthenticated client, otherwise 403. `action` is the
  * verb phrase that follows "may not" in the message.
  */
 export function accessError(
-  { user }: Identity,
+  identity: Identity,
   action: string,
-  remedy = "an administrator can grant it",
+  remedy = howToGetPermission(identity),
 ): JangadaError {
+  const { user } = identity;
   return user === ""
     ? new JangadaError("login_required", `an unauthenticated client may not ${action}: ${HOW_TO_LOG_IN}`)
     : new JangadaError("not_authorized", `${JSON.stringify(user)} may not ${action}: ${remedy}`);

@@ -433,6 +433,12 @@ const issuerSchema = z
       .string()
       .optional()
       .describe("The claim that contains the user's groups. Without it, tokens assign no groups."),
+    grantsClaim: z
+      .string()
+      .optional()
+      .describe(
+        "The claim that lists a token's own grants as `{right, filter}`. Without it, tokens carry none.",
+      ),
     userPrefix: z
       .string()
       .optional()
@@ -475,7 +481,7 @@ const issuerRoutes: readonly Route[] = [
     body: z
       .looseObject({})
       .describe(
-        "The issuer's settings. Required: `audience`, `algorithms`, and either `keys` (JWKs) or `jwksUrl`. Optional: `userClaim`, `groupsClaim`, `userPrefix` and `adminGroup`.",
+        "The issuer's settings. Required: `audience`, `algorithms`, and either `keys` (JWKs) or `jwksUrl`. Optional: `userClaim`, `groupsClaim`, `grantsClaim`, `userPrefix` and `adminGroup`.",
       )
       .meta({ id: "IssuerSettings" }),
     response: {

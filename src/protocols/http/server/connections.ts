@@ -22,7 +22,7 @@ export const BODY_STALLED = problemOf(
 );
 export const HEADERS_TOO_LARGE = problemOf(
   "invalid_request",
-  `the request's line and headers are more than ${limits.headerBytesMax} bytes: send a shorter token, fewer cookies or a shorter URL`,
+  `the request's line and headers are more than ${limits.headerBytesMax} bytes: send a shorter token (with fewer groups or grants), fewer cookies or a shorter URL`,
   { status: 431 },
 );
 /**

@@ -5,9 +5,9 @@
 import * as z from "zod";
 import { isUserName } from "../../../base/access/check.js";
 import { placeholderWarnings } from "../../../base/access/filters.js";
-import { type Identity, type OwnGrants, PERMISSIONS, type Permission } from "../../../base/access/model.js";
+import type { Identity, OwnGrants } from "../../../base/access/model.js";
 import { authenticationLimits } from "../../../base/limits/limits.js";
-import { isTopicFilter, utf8Bytes } from "../../../base/topic-names/topic-name.js";
+import { grantListSchema, isOversized, ownGrantsOf, TOO_MANY } from "../own-grants.js";
 import { conferredGroups } from "../token-claims.js";
 
 /** The fields of a client's identity that the login service determines. */
@@ -25,18 +25,11 @@ const { responseEntriesMax, responseBytesMax } = authenticationLimits;
  */
 const SECONDS_MAX = 3_650 * 86_400;
 const NAME = "must be a name of 1 to 256 bytes without control characters";
-const PERMISSION = 'must be "read", "write" or "publisher"; for several, give one grant each';
-const FILTER = "must be a topic filter, with # only as the last level and + only as a whole level";
 const SECONDS = "must be a number of seconds, at most ten years";
 const TIME = "must be a Date, or a time with a zone such as 2030-01-31T12:00:00Z; for seconds, use expiresIn";
-const TOO_MANY = `has more than ${responseEntriesMax} entries; use wildcards, or grant the permissions to a group`;
 
 /** The schema for a user or group name. Integers are accepted because database ids are often numeric. */
 const name = z.union([z.string(), z.int().transform(String)], NAME);
-const grant = z.strictObject(
-  { right: z.enum(PERMISSIONS, PERMISSION), filter: z.string(FILTER).refine(isTopicFilter, FILTER) },
-  "must have only right and filter",
-);
 
 /**
  * The schema of a login service's response. Unknown fields are rejected, because otherwise
@@ -47,7 +40,7 @@ const responseSchema = z.strictObject(
   {
     user: name.refine(isUserName, `${NAME}, not beginning with @`),
     groups: z.array(name, "must be a list of names").max(responseEntriesMax, TOO_MANY).nullish(),
-    grants: z.array(grant, "must be a list of {right, filter}").max(responseEntriesMax, TOO_MANY).nullish(),
+    grants: grantListSchema,
     expiresIn: z.number(SECONDS).max(SECONDS_MAX, SECONDS).nullish(),
     expiresAt: z.union([z.date(), z.iso.datetime({ offset: true, error: TIME })], TIME).nullish(),
   },
@@ -68,19 +61,14 @@ export function parseServiceIdentity(
     const { path = [], message = "" } = checked.error.issues[0] ?? {};
     throw new InvalidResponse(`${path.length === 0 ? "the response" : path.join(".")} ${message}`);
   }
-  const { user, expiresIn, expiresAt } = checked.data;
+  const { user, grants, expiresIn, expiresAt } = checked.data;
   const named = checked.data.groups ?? [];
-  const given = checked.data.grants ?? [];
-  const filters = given.map(({ filter }) => filter);
-  if (utf8Bytes([...named, ...filters].join("")) > responseBytesMax)
+  const filters = grants.map(({ filter }) => filter);
+  if (isOversized([...named, ...filters]))
     throw new InvalidResponse(`the groups and filters have more than ${responseBytesMax} bytes together`);
   for (const warning of placeholderWarnings(filters)) warn(warning);
   if (named.some((group) => conferredGroups([group]).length === 0))
     warn("a group was left out: it has no valid name, or is built in, as @admins is");
-  const filtersOf = (wanted: Permission): string[] => [
-    ...new Set(given.flatMap(({ right, filter }) => (right === wanted ? [filter] : []))),
-  ];
-  const publisher = filtersOf("publisher");
   const endMs = Math.min(
     nowMs + 1_000 * (expiresIn ?? Infinity),
     expiresAt ? +new Date(expiresAt) : Infinity,
@@ -88,11 +76,7 @@ export function parseServiceIdentity(
   return {
     user,
     groups: conferredGroups(named),
-    grants: {
-      read: filtersOf("read"),
-      write: filtersOf("write"),
-      ...(publisher.length > 0 && { publisher }),
-    },
+    grants: ownGrantsOf(grants),
     // Clamp a real expiry time to at least 1, because 0 means "never expires".
     expiresAtMs: endMs === Infinity ? 0 : Math.max(1, Math.floor(endMs)),
   };

@@ -4,7 +4,7 @@
  */
 
 import { addsRule, problemOfChange } from "../../../base/access/check.js";
-import { type AccessChange, adminGroupOf } from "../../../base/access/model.js";
+import { type AccessChange, adminGroupOf, grantsClaimOf } from "../../../base/access/model.js";
 import type { AccessRules } from "../../../base/access/rules.js";
 import { limits } from "../../../base/limits/limits.js";
 import {
@@ -12,6 +12,7 @@ import {
   ADMIN_GROUPS_SINCE,
   LOGIN_SERVICES_SINCE,
   PUBLISHER_PERMISSION_SINCE,
+  TOKEN_GRANTS_SINCE,
 } from "../../cluster-version.js";
 import { dropDelaysOf } from "../../delays/rules/delay-commands.js";
 import { type CommandResult, DONE, type EffectList, UPGRADE_PENDING } from "../../effects.js";
@@ -70,6 +71,8 @@ function mayStayConnected(state: State, session: SessionState): boolean {
 export function sinceOfChanges(changes: readonly AccessChange[]): number {
   if (changes.some((change) => "right" in change && change.right === "publisher"))
     return PUBLISHER_PERMISSION_SINCE;
+  if (changes.some((change) => change.op === "set-issuer" && grantsClaimOf(change) !== ""))
+    return TOKEN_GRANTS_SINCE;
   if (changes.some((change) => change.op === "set-issuer" && adminGroupOf(change) !== ""))
     return ADMIN_GROUPS_SINCE;
   return changes.some(({ op }) => op === "use-login-service") ? LOGIN_SERVICES_SINCE : ACCESS_SINCE;

@@ -3,6 +3,7 @@
  * serve them.
  */
 import { limits } from "../../../base/limits/limits.js";
+import { sinceOfIdentity } from "../../access/codec.js";
 import {
   ACCESS_SINCE,
   DEADLINES_SINCE,
@@ -10,7 +11,6 @@ import {
   FIRST_CLUSTER_VERSION,
   HISTORY_SINCE,
   INFLIGHT_TABLE_SINCE,
-  LOGIN_SERVICES_SINCE,
   PRESENCE_SINCE,
   SHARED_WINDOWS_SINCE,
 } from "../../cluster-version.js";
@@ -180,7 +180,7 @@ export const SESSIONS = {
 } satisfies Feature<SessionCommand, SessionQueries>;
 
 function sinceOfOpen({ arrivedMs, withoutTopic, identity }: OpenSessionCommand): number {
-  if (identity?.by === "service") return LOGIN_SERVICES_SINCE;
+  if (identity?.grants !== undefined) return sinceOfIdentity(identity);
   if (arrivedMs !== undefined) return DEADLINES_SINCE;
   if (withoutTopic) return PRESENCE_SINCE;
   return identity === undefined ? FIRST_CLUSTER_VERSION : ACCESS_SINCE;
