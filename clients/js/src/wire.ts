@@ -1,6 +1,6 @@
 /**
  * The named schemas of /openapi.json, by openapi-typescript. `npm run suite snippets -- wire --update` writes this file.
- * Hash of the schemas and these types: 815323f02b3e2d5b417294a67214964d5731fa2b88317b6412b5235b8492837a
+ * Hash of the schemas and these types: 4f5c8236387c9a20fa1eead96c40767ac6b6cd888b19f35a0efc29b22ed93ce8
  */
 export interface components {
     schemas: {
@@ -439,6 +439,8 @@ export interface components {
             readonly contentType?: string;
             /** True if the publisher set the retain flag, and otherwise omitted. */
             readonly retain?: boolean;
+            /** Who published the message. Present only with `publisher=true`, and null if none was recorded. */
+            readonly publisher?: components["schemas"]["Publisher"] | null;
             /** When the message expires, in milliseconds since 1970. Omitted if it has no TTL, which a publish sets with `expires`. */
             readonly expiresAt?: number;
             /** The event name, set with `?event=` or the user property `jangada-event`. */
@@ -452,6 +454,16 @@ export interface components {
             ])[];
             readonly responseTopic?: string;
             readonly correlationData?: string;
+        };
+        readonly Publisher: {
+            /** The authenticated user. Absent unless a logged-in client published. */
+            readonly user?: string;
+            /** The MQTT client id, which the client chose. Absent over HTTP. */
+            readonly clientId?: string;
+            /** The name of the bridge through which the message came in. */
+            readonly bridge?: string;
+            /** Present if the broker itself published the message. */
+            readonly broker?: true;
         };
         readonly Gap: {
             /** An opaque event id, which identifies a message's position across all topics. */
@@ -493,6 +505,8 @@ export interface components {
             readonly contentType?: string;
             /** Whether to retain the message. With an empty payload, this clears the retained message. */
             readonly retain?: boolean;
+            /** Who published the message. Present only with `publisher=true`, and null if none was recorded. */
+            readonly publisher?: components["schemas"]["Publisher"] | null;
             /** Accepted so that a received record can be republished. It sets no expiry; use `expires` for that. */
             readonly expiresAt?: number;
             /** The SSE event name, used by streams with `event=name`. In a batch, it applies to every message without its own name. The names gap, deleted, binary, position, end, error and open are reserved. */
@@ -732,6 +746,8 @@ export interface components {
             readonly preset?: "ntfy" | "slack" | "discord" | "telegram";
             /** The Telegram chat. Shown only to administrators. */
             readonly chat?: string;
+            /** True if the webhook sends each message's publisher. Shown only to administrators. */
+            readonly publisher?: boolean;
             /** The webhook's custom headers, shown only to administrators. Each value is masked as `***`. */
             readonly headers?: {
                 readonly [key: string]: string;
@@ -836,6 +852,8 @@ export interface components {
             readonly to?: string | null;
             /** What a webhook sends: the JSON record (the default), or the raw payload. */
             readonly body?: "record" | "payload";
+            /** Whether a webhook sends each message's publisher: in the record, or else in the header `Jangada-Publisher`. The `as` user needs the `publisher` permission. */
+            readonly publisher?: boolean | null;
             /** The notification service at `to`. The webhook then ignores `body`, and sends the waiting changes of each alarm rule as one text. `to` may also be an ntfy topic or a Telegram bot token. */
             readonly preset?: ("ntfy" | "slack" | "discord" | "telegram") | null;
             /** The chat id or `@channel` for the preset `telegram`. */
@@ -892,6 +910,8 @@ export interface components {
             readonly to?: string | null;
             /** What a webhook sends: the JSON record (the default), or the raw payload. */
             readonly body?: "record" | "payload";
+            /** Whether a webhook sends each message's publisher: in the record, or else in the header `Jangada-Publisher`. The `as` user needs the `publisher` permission. */
+            readonly publisher?: boolean | null;
             /** The notification service at `to`. The webhook then ignores `body`, and sends the waiting changes of each alarm rule as one text. `to` may also be an ntfy topic or a Telegram bot token. */
             readonly preset?: ("ntfy" | "slack" | "discord" | "telegram") | null;
             /** The chat id or `@channel` for the preset `telegram`. */
@@ -960,6 +980,8 @@ export interface components {
             readonly headers?: {
                 readonly [key: string]: string;
             } | null;
+            /** Whether a webhook sends each message's publisher: in the record, or else in the header `Jangada-Publisher`. The `as` user needs the `publisher` permission. */
+            readonly publisher?: boolean | null;
         };
         readonly WebhookTestResult: {
             /** Whether the endpoint accepted the message. */
@@ -994,6 +1016,8 @@ export interface components {
             readonly bytes: number;
             /** The first 2000 bytes of the payload, if they are text. */
             readonly preview: string | null;
+            /** Who published the message. Present only with `publisher=true`, and null if none was recorded. */
+            readonly publisher?: components["schemas"]["Publisher"] | null;
         };
         readonly JobWithMessage: {
             /** The message's event id, as delivered to workers and webhooks. */
@@ -1013,6 +1037,8 @@ export interface components {
             readonly bytes: number;
             /** The first 2000 bytes of the payload, if they are text. */
             readonly preview: string | null;
+            /** Who published the message. Present only with `publisher=true`, and null if none was recorded. */
+            readonly publisher?: components["schemas"]["Publisher"] | null;
             readonly message: components["schemas"]["Envelope"];
         };
         readonly Discarded: {
@@ -1041,6 +1067,8 @@ export interface components {
             readonly contentType?: string;
             /** True if the publisher set the retain flag, and otherwise omitted. */
             readonly retain?: boolean;
+            /** Who published the message. Present only with `publisher=true`, and null if none was recorded. */
+            readonly publisher?: components["schemas"]["Publisher"] | null;
             /** When the message expires, in milliseconds since 1970. Omitted if it has no TTL, which a publish sets with `expires`. */
             readonly expiresAt?: number;
             /** The event name, set with `?event=` or the user property `jangada-event`. */
@@ -1734,6 +1762,8 @@ export interface components {
             readonly topics?: readonly string[];
             /** The presence that the stream announces, as an object or just a topic name. If `info` or `grace` is omitted, the ticket's holder may supply it. */
             readonly presence?: components["schemas"]["TicketPresence"] | null;
+            /** Whether the stream has each message's `publisher`. Requires the `publisher` permission. The ticket's holder cannot add it. */
+            readonly publisher?: boolean | null;
             /** The ticket's lifetime. Defaults to one day. A ticket never outlasts the credentials that created it. */
             readonly expiresSeconds?: number | null;
         };
@@ -2026,6 +2056,7 @@ export type AlarmMuting = components['schemas']['AlarmMuting'];
 export type ForgottenTopic = components['schemas']['ForgottenTopic'];
 export type HistoryPage = components['schemas']['HistoryPage'];
 export type Envelope = components['schemas']['Envelope'];
+export type Publisher = components['schemas']['Publisher'];
 export type Gap = components['schemas']['Gap'];
 export type MergePatch = components['schemas']['MergePatch'];
 export type Transaction = components['schemas']['Transaction'];

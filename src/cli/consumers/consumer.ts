@@ -31,6 +31,7 @@ import { consumerBodyOf, settings } from "./settings.js";
 const REMOVABLE = {
   to: "to",
   preset: "preset",
+  publisher: "publisher",
   as: "as",
   worker: "workers",
   header: "headers",
@@ -51,7 +52,7 @@ const options = {
   ...settings,
   unset: repeatable(
     { ...oneOf(Object.keys(REMOVABLE) as Removable[]), placeholder: "FLAG" },
-    "set: remove a setting, named like its flag: to (workers then pull), preset, as, worker, header, max-rate, max-attempts, backoff, give-up, or a flag of a bridge; filters removes a bridge's outgoing filters",
+    "set: remove a setting, named like its flag: to (workers then pull), preset, publisher, as, worker, header, max-rate, max-attempts, backoff, give-up, or a flag of a bridge; filters removes a bridge's outgoing filters",
   ),
   grace: {
     kind: time(),
@@ -129,7 +130,7 @@ export const consumer: CliCommand = verbCommand({
     discard: { takes: ["CONSUMER", "[ID...]"], flags: ["all"], run: discard },
     test: {
       takes: ["CONSUMER"],
-      flags: ["to", "preset", "chat", "body", ...flagsOf(headerSettings)],
+      flags: ["to", "preset", "chat", "body", "publisher", ...flagsOf(headerSettings)],
       run: test,
     },
     rotate: { takes: ["CONSUMER"], flags: ["grace"], run: rotate },
@@ -247,10 +248,10 @@ async function seek(
 }
 
 async function test(base: URL, [name = ""]: readonly string[], given: ConsumerOptions): Promise<void> {
-  const { to: [to, ...others] = [], preset, chat, body } = given;
+  const { to: [to, ...others] = [], preset, chat, body, publisher } = given;
   if (others.length > 0) throw new ConfigError("flag --to: consumer test takes one address");
   const headers = await headersOf(given);
-  const result = await clientOf(base).consumers.test(name, { to, preset, chat, body, headers });
+  const result = await clientOf(base).consumers.test(name, { to, preset, chat, body, headers, publisher });
   await report(given, result, result.delivered ? ["the test message was accepted"] : []);
   if (!result.delivered)
     throw new ClientFailure("not_delivered", `the test message was not delivered: ${result.error}`);

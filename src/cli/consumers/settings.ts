@@ -4,7 +4,7 @@ import * as z from "zod";
 import type { ConsumerSettings } from "../../../clients/js/src/consumer-types.js";
 import { PRESET_NAMES } from "../../../common/notification-presets.js";
 import { limits } from "../../base/limits/limits.js";
-import { count, oneOf, printable, type SettingKind, seconds, times } from "../../config/kinds.js";
+import { count, oneOf, printable, type SettingKind, seconds, times, toggle } from "../../config/kinds.js";
 import { type Given, repeatable } from "../base/command.js";
 import { bridgeBodyOf, bridgeSettings, isBridgeAddress } from "./bridge-flags.js";
 import { headerSettings, headersOf } from "./headers.js";
@@ -49,6 +49,7 @@ export const settings = {
     help: "whether a webhook gets the message as a JSON record, or only its payload (default: record)",
   },
   ...headerSettings,
+  publisher: { kind: toggle(), help: "a webhook also sends who published each message" },
   "max-rate": {
     kind: rate(),
     help: "the maximum number of messages per second that a webhook or a bridge sends (default: no limit)",
@@ -101,6 +102,7 @@ export async function consumerBodyOf(given: Given<typeof settings>): Promise<Con
     preset: given.preset,
     chat: given.chat,
     body: given.body,
+    publisher: given.publisher,
     headers: await headersOf(given),
     maxRate: given["max-rate"],
     as: given.as,

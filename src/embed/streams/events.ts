@@ -59,10 +59,11 @@ const PUBLIC_FIELDS = [
 // The searches below are in the JSON text of a node's records. They cannot match within a payload or another
 // string, because quotes are escaped there. A field that is not public is removed alone if it is a number.
 // Otherwise the rest of its record goes with it, so a node must write the public fields first.
-const OTHER_FIELDS = new RegExp(
-  String.raw`,"(?!(?:${PUBLIC_FIELDS.join("|")})":)\w+":(?:\d+(?=[,}])|[^\n]*(?=\}))`,
-  "g",
-);
+const fieldsOtherThan = (names: readonly string[]): RegExp =>
+  new RegExp(String.raw`,"(?!(?:${names.join("|")})":)\w+":(?:\d+(?=[,}])|[^\n]*(?=\}))`, "g");
+const OTHER_FIELDS = fieldsOtherThan(PUBLIC_FIELDS);
+// The search also sees the fields within `publisher`, of which only `clientId` can follow a comma.
+const OTHER_FIELDS_BUT_PUBLISHER = fieldsOtherThan([...PUBLIC_FIELDS, "publisher", "clientId"]);
 
 /** Returns whether any record in `text` holds the secret that signs event ids. */
 export function hasSecretRecord(text: string): boolean {
@@ -71,8 +72,9 @@ export function hasSecretRecord(text: string): boolean {
 
 /**
  * Keeps only the public fields of records, each of which ends a line. A new field is thus private by default.
- * A browser that saw a request's Response Topic, for example, could forge the reply.
+ * A browser that saw a request's Response Topic, for example, could forge the reply. The publisher is public
+ * only if the app has asked for it.
  */
-export function publicRecords(text: string): string {
-  return text.replace(OTHER_FIELDS, "");
+export function publicRecords(text: string, withPublisher = false): string {
+  return text.replace(withPublisher ? OTHER_FIELDS_BUT_PUBLISHER : OTHER_FIELDS, "");
 }

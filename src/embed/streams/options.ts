@@ -15,6 +15,7 @@ const KNOWN: Readonly<Record<keyof StreamOptions, true>> = {
   until: true,
   latest: true,
   retained: true,
+  publisher: true,
   presence: true,
   info: true,
   grace: true,
@@ -75,6 +76,12 @@ export function checkStarts(options: StreamOptions): void {
       throw invalid("the since of an entry of topics is null: give a date, or leave it out");
     checkSince(entry.since);
   }
+}
+
+/** Throws `invalid_request` if the app asks for publishers that its events could not carry. */
+export function checkPublisher({ publisher, dataOnly, toEvent }: StreamOptions): void {
+  if (publisher && dataOnly && toEvent === undefined)
+    throw invalid("dataOnly sends only payloads, so publisher needs a toEvent that puts it into the data");
 }
 
 /**

@@ -8,7 +8,7 @@ import type { RawStream, RawStreams } from "../../../clients/js/src/raw-streams.
 import { sendConflated } from "./conflation.js";
 import { appEventText, eventText, hasSecretRecord, payloadEvent, publicRecords } from "./events.js";
 import { isJangadaError, isTransientFailure } from "./failures.js";
-import { checkStarts, dateMsOf } from "./options.js";
+import { checkPublisher, checkStarts, dateMsOf } from "./options.js";
 import type { EventStreamOutlet } from "./outlet.js";
 import { StreamProgress } from "./progress.js";
 import { signMessages } from "./sign-messages.js";
@@ -46,6 +46,7 @@ export async function relay(parts: RelayParts, lastId: string | undefined): Prom
   raw.checkSchema(options.schema);
   raw.checkPresence(options);
   checkStarts(options);
+  checkPublisher(options);
   const id = lastId === undefined ? undefined : ids.verify(lastId);
   if (lastId !== undefined && id === undefined) suggestUser(parts);
   const start = await (lastId === undefined ? freshStart(parts) : resumedStart(parts, id));
@@ -139,10 +140,12 @@ class Relay {
 
   /** Passes on whole events. If it returns a promise, the next events must wait for it. */
   #send(text: string): Promise<void> | undefined {
-    const { outlet } = this.#parts;
+    const { options, outlet } = this.#parts;
     const progress = this.#progress;
     const signed =
-      this.#converts || progress.isRestricted ? undefined : signMessages(text, progress.signer());
+      this.#converts || progress.isRestricted
+        ? undefined
+        : signMessages(text, progress.signer(), options.publisher);
     if (signed === undefined) return this.#sendEach(text);
     outlet.write(signed);
     return outlet.waitForDrain();
@@ -237,7 +240,8 @@ class Relay {
   }
 
   #addRecord(record: string): void {
-    this.#unsent += `id: ${this.#progress.signedId}\ndata: ${publicRecords(record)}\n\n`;
+    const data = publicRecords(record, this.#parts.options.publisher);
+    this.#unsent += `id: ${this.#progress.signedId}\ndata: ${data}\n\n`;
   }
 
   #addGap(gap: Record<string, unknown>, id?: string): void {

@@ -7,9 +7,13 @@ const ID_FIELD = "id: ";
  * Returns the whole events in `text` without private fields, and with each id replaced by the result of
  * `idOf`. Returns `undefined`, without calling `idOf`, unless they are all visible messages that have an id.
  */
-export function signMessages(text: string, idOf: (cursor: string) => string): string | undefined {
+export function signMessages(
+  text: string,
+  idOf: (cursor: string) => string,
+  withPublisher = false,
+): string | undefined {
   if (hasSecretRecord(text)) return undefined;
-  const events = publicRecords(text);
+  const events = publicRecords(text, withPublisher);
   /** The text between the ids, alternating with the ids. */
   const parts: string[] = [];
   let copied = 0;

@@ -44,6 +44,11 @@ export interface StreamOptions<Of extends Schema | undefined = Schema | undefine
   readonly from?: string | undefined;
   /** Whether to send the matching retained messages first. */
   readonly retained?: boolean | undefined;
+  /**
+   * Whether each message has its `publisher`, which the app's client needs the permission to see. Browsers
+   * then get it too, unless `toEvent` chooses what to send.
+   */
+  readonly publisher?: boolean | undefined;
   /** Events to send before any message. A client that resumes gets them only if its topics have changed. */
   readonly first?: readonly StreamEvent[] | undefined;
   /**

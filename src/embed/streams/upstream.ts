@@ -46,7 +46,7 @@ export async function openUpstream(
   { options, reconnects, signal, onRetry }: UpstreamRequest,
 ): Promise<RawStream> {
   const accept = `text/event-stream${reconnects ? ";renew=true" : ""}, application/problem+json`;
-  const query = { ...raw.queryOf(options, false), from: cursor };
+  const query = { ...raw.queryOf(options, false), from: cursor, publisher: options.publisher || undefined };
   const common = { signal, onRetry, fetch: STREAM_FETCH };
   const topic = filters.map((filter) => filter.topic);
   const retained = cursor.includes(RETAINED_TO_COME);

@@ -25,6 +25,8 @@ export interface WebhookDestination {
   readonly preset?: PresetName | undefined;
   /** The Telegram chat that gets the notifications. */
   readonly chat?: string | undefined;
+  /** Whether requests show each message's publisher. Since cluster version 10. */
+  readonly publisher?: true | undefined;
 }
 
 /**
@@ -36,6 +38,7 @@ export interface GivenDestination extends Pick<WebhookDestination, "url" | "body
   readonly maxRate?: number | null | undefined;
   readonly preset?: PresetName | null | undefined;
   readonly chat?: string | null | undefined;
+  readonly publisher?: boolean | null | undefined;
 }
 
 export interface ShownDestination {
@@ -45,6 +48,7 @@ export interface ShownDestination {
   readonly maxRate?: number;
   readonly preset?: PresetName;
   readonly chat?: string;
+  readonly publisher?: true;
 }
 
 export const SECRET_PREFIX = "whsec_";
@@ -195,7 +199,13 @@ export function makeDestination(
     secret,
     headers: headersFor(new URL(address.url), given.headers, present),
     maxRate: given.maxRate === undefined ? present?.maxRate : (given.maxRate ?? undefined),
+    publisher: given.publisher === undefined ? present?.publisher : given.publisher || undefined,
   };
+  if (made.publisher && made.preset !== undefined)
+    throw new JangadaError(
+      "invalid_request",
+      "publisher: a webhook with a preset sends only a text; leave one of them out",
+    );
   return { destination: JSON.stringify(made), secret: present === undefined ? secret : null };
 }
 
@@ -223,7 +233,7 @@ export function rotateSecret(
  */
 export function describeDestination(destination: string): ShownDestination {
   const stored = readDestination(destination);
-  const { body, headers, maxRate, preset, chat } = stored;
+  const { body, headers, maxRate, preset, chat, publisher } = stored;
   return {
     to: shownUrl(stored),
     body,
@@ -231,6 +241,7 @@ export function describeDestination(destination: string): ShownDestination {
     ...(maxRate !== undefined && { maxRate }),
     ...(preset && { preset }),
     ...(chat && { chat }),
+    ...(publisher && { publisher }),
   };
 }
 

@@ -3,6 +3,7 @@ import { createHash, createHmac } from "node:crypto";
 import { PRESETS, type Preset } from "../../../common/notification-presets.js";
 import type { Push } from "../../services/consumers/sender.js";
 import type { StoredMessage } from "../../state-machine/message.js";
+import { PUBLISHER_HEADER, publisherJson } from "../publisher-json.js";
 import { isTraceName, traceHeaders } from "../trace.js";
 import { readDestination, SECRET_PREFIX, type WebhookDestination } from "./destination.js";
 
@@ -10,7 +11,12 @@ type Headers = Readonly<Record<string, string | string[]>>;
 
 /** The HTTP server's message serializers, which webhooks reuse so that receivers get the same formats. */
 export interface MessageForms {
-  readonly envelopeJson: (message: StoredMessage, id: string, dates: Push["dates"]) => string;
+  readonly envelopeJson: (
+    message: StoredMessage,
+    id: string,
+    dates: Push["dates"],
+    withPublisher: boolean,
+  ) => string;
   readonly propertyHeaders: (message: StoredMessage) => Headers;
 }
 
@@ -63,7 +69,7 @@ function basicAuthHeader({ username, password }: URL): Headers {
 }
 
 /** Returns the headers that carry a message's metadata when the webhook body is the raw payload. */
-function payloadHeaders({ message, id, dates }: Push, forms: MessageForms): Headers {
+function payloadHeaders({ message, id, dates }: Push, forms: MessageForms, withPublisher: boolean): Headers {
   return {
     "Content-Type": MEDIA_TYPE.test(message.contentType) ? message.contentType : "application/octet-stream",
     "Jangada-Id": id,
@@ -71,6 +77,7 @@ function payloadHeaders({ message, id, dates }: Push, forms: MessageForms): Head
     "Jangada-Offset": String(message.offset),
     "Jangada-Timestamp": String(dates.dateOf(message.timestampMs)),
     ...(message.retain && { "Jangada-Retain": "true" }),
+    ...(withPublisher && { [PUBLISHER_HEADER]: publisherJson(message.publisher) }),
     ...forms.propertyHeaders(message),
   };
 }
@@ -78,7 +85,7 @@ function payloadHeaders({ message, id, dates }: Push, forms: MessageForms): Head
 /** Returns a request's body, and the headers that describe it. */
 function contentOf(
   push: Push,
-  { body, preset, chat }: WebhookDestination,
+  { body, preset, chat, publisher }: WebhookDestination,
   forms: MessageForms,
 ): Pick<WebhookRequest, "headers" | "body"> {
   const typed = (type: string, text: string) => ({
@@ -91,8 +98,10 @@ function contentOf(
       ? typed("application/json", JSON.stringify(json))
       : typed("text/plain; charset=utf-8", push.text);
   }
-  if (body === "payload") return { headers: payloadHeaders(push, forms), body: push.message.payload };
-  return typed("application/json", forms.envelopeJson(push.message, push.id, push.dates));
+  const withPublisher = publisher === true && push.maySeePublisher === true;
+  if (body === "payload")
+    return { headers: payloadHeaders(push, forms, withPublisher), body: push.message.payload };
+  return typed("application/json", forms.envelopeJson(push.message, push.id, push.dates, withPublisher));
 }
 
 /**

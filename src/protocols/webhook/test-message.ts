@@ -30,7 +30,16 @@ export function sendTestMessage(
   const id = `test-${randomUUID()}`;
   return new Promise((resolve) =>
     sender.send(
-      { ...webhook, message, id, text: TEXT, attempt: 1, timeoutMs: TIMEOUT_MS, isTest: true },
+      {
+        ...webhook,
+        message,
+        id,
+        text: TEXT,
+        attempt: 1,
+        timeoutMs: TIMEOUT_MS,
+        isTest: true,
+        maySeePublisher: true,
+      },
       resolve,
     ),
   );

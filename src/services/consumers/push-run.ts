@@ -284,7 +284,15 @@ export class PushRun {
     const verdict = evaluateLease(parts, consumer, lease, messages.get(lease.position));
     if (verdict === null || typeof verdict === "string") return verdict;
     const { destination, ackWaitMs: timeoutMs } = consumer.settings;
-    const push = { ...verdict, attempt: lease.attempt, consumer: consumer.name, destination, timeoutMs };
+    const maySeePublisher = consumer.maySeePublisher(verdict.message.topic.name);
+    const push = {
+      ...verdict,
+      attempt: lease.attempt,
+      consumer: consumer.name,
+      destination,
+      timeoutMs,
+      maySeePublisher,
+    };
     return new Promise((resolve) => {
       // Check the message's expiry again once connected, because connecting may take seconds.
       const onConnected = (): void => {

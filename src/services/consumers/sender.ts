@@ -17,6 +17,8 @@ export interface Push {
   readonly consumer: string;
   /** The consumer's destination, in the format of `ConsumerSettings.destination`. */
   readonly destination: string;
+  /** Whether the consumer's user may see the message's publisher, if the destination asks for it. */
+  readonly maySeePublisher?: boolean;
   /** The escaped text that a destination with a preset gets in place of the message. */
   readonly text?: string;
   /** The time within which the sender must report the push's outcome. */

@@ -298,6 +298,10 @@ export class ConsumerState implements Consumer {
     if (this.isUnauthorized) this.link = null;
   }
 
+  maySeePublisher(topic: string): boolean {
+    return this.#permissions.maySeePublisher(topic);
+  }
+
   mayWrite(topic: string): boolean {
     return this.#permissions.mayWrite(topic);
   }

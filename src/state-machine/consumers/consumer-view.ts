@@ -202,6 +202,8 @@ export interface Consumer {
 
   /** Whether a filter matches the topic, and the consumer's user may read it. */
   reads(topic: string): boolean;
+  /** Whether the consumer's user has the `publisher` permission for the topic. */
+  maySeePublisher(topic: string): boolean;
   waitingPulls(nowMs: number): number;
 }
 

@@ -9,6 +9,7 @@ import { limits } from "../../../base/limits/limits.js";
 import type { Gate } from "../../../services/security/gate.js";
 import type { UserAccount } from "../../../services/security/usage.js";
 import { FilterSet } from "../../../topics/filter-set.js";
+import { assertMaySeePublishers, deliveredFilters } from "./publisher-permission.js";
 import { accessError, assertMet } from "./requirement.js";
 
 /**
@@ -26,9 +27,15 @@ function isTooLarge({ asked }: FilterSet): boolean {
 
 /**
  * Returns a new stream's filters, restricted to the topics that the client may read. Throws a permission
- * error if a filter matches no readable topic, because the client would wait for its messages forever.
+ * error if a filter matches no readable topic, because the client would wait for its messages forever. With
+ * `withPublisher`, it also throws unless the client may see the publishers of all those topics.
  */
-export function readableFilters(gate: Gate, identity: Identity, asked: FilterSet): FilterSet {
+export function readableFilters(
+  gate: Gate,
+  identity: Identity,
+  asked: FilterSet,
+  withPublisher = false,
+): FilterSet {
   assertMet(gate, identity, "admission");
   const readable = narrowed(gate.permissionsOf(identity), asked);
   const unreadable = readable.asked.find(({ within }) => within?.length === 0);
@@ -38,6 +45,7 @@ export function readableFilters(gate: Gate, identity: Identity, asked: FilterSet
       "too_many_subscriptions",
       "the filters overlap too many grants: ask for fewer wildcards",
     );
+  if (withPublisher) assertMaySeePublishers(gate, identity, deliveredFilters(readable));
   return readable;
 }
 
@@ -53,14 +61,21 @@ export function assertMayReadAny(gate: Gate, identity: Identity): void {
  * Recomputes an open stream's readable filters after the access rules have changed. Returns `null` if the
  * stream must be closed.
  */
-export function reauthorizeFilters(gate: Gate, identity: Identity, before: FilterSet): FilterSet | null {
+export function reauthorizeFilters(
+  gate: Gate,
+  identity: Identity,
+  before: FilterSet,
+  withPublisher: boolean,
+): FilterSet | null {
   const permissions = gate.permissionsOf(identity);
-  if (!permissions.mayReadAll(before.filters.map(({ filter }) => filter))) return null;
+  if (!permissions.mayReadAll(deliveredFilters(before))) return null;
   // The user's quota limits may have changed along with the access rules. `usage.of` is called for its side
   // effect of storing the new limits. Usage reports would otherwise show the old ones for as long as the user
   // is idle.
   gate.usage.of(identity.user, permissions.limits);
   const readable = narrowed(permissions, before);
+  if (withPublisher && !deliveredFilters(readable).every((filter) => permissions.maySeePublisher(filter)))
+    return null;
   return isTooLarge(readable) ? null : readable;
 }
 

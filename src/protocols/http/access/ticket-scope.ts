@@ -21,14 +21,18 @@ function pairs(name: string, values: readonly string[]): string[] {
  * combines the parameters stored in the ticket with those that the client added in `asked`. Throws
  * `not_authorized` if the client tries to override one of the ticket's.
  */
-function queryWithin({ topics, presence, info, grace }: TicketScope, asked: Query): string {
+function queryWithin({ topics, presence, info, grace, publisher }: TicketScope, asked: Query): string {
   const fixed = new Map([
     ["topic", topics],
     ["presence", presence === undefined ? [] : [presence]],
   ]);
   if (info !== undefined) fixed.set("info", [info]);
   if (grace !== undefined) fixed.set("grace", [grace]);
-  const added = asked.names().filter((name) => name !== "ticket");
+  // Only the ticket can ask for publishers, because it carries all the permissions of its creator. Its holder
+  // may repeat what it says, as a client library does.
+  fixed.set("publisher", publisher ? ["true"] : []);
+  const isRepeated = asked.flag("publisher") === (publisher ?? false);
+  const added = asked.names().filter((name) => name !== "ticket" && !(name === "publisher" && isRepeated));
   const clash = added.find((name) => fixed.has(name));
   if (clash !== undefined) {
     const detail = `the ticket decides ?${clash}=: leave it out, or ask for a ticket that has it`;

@@ -3,7 +3,12 @@ import * as z from "zod";
 import type { Identity } from "../../../base/access/model.js";
 import { JangadaError } from "../../../base/errors.js";
 import type { Gate } from "../../../services/security/gate.js";
-import { type Consumer, mayPull, problemOfName } from "../../../state-machine/consumers/consumer-view.js";
+import {
+  type Consumer,
+  mayPull,
+  permissionsOfUser,
+  problemOfName,
+} from "../../../state-machine/consumers/consumer-view.js";
 import { accessError, assertMet } from "../access/requirement.js";
 import type { HttpContext } from "../context.js";
 
@@ -34,6 +39,16 @@ export function isAuthorizedWorker(
   { settings }: Consumer,
 ): boolean {
   return gate.admits(identity) && mayPull(broker.state.access, identity, settings);
+}
+
+/** Returns a consumer's filters, restricted to the topics that its user may read. */
+export function consumedFilters(
+  { broker }: Context,
+  { settings: { user, filters } }: Consumer,
+): readonly string[] {
+  if (user === "") return filters;
+  const permissions = permissionsOfUser(broker.state.access, user);
+  return filters.flatMap((filter) => permissions.within(filter) ?? filter);
 }
 
 export function mayMonitor(gate: Gate, identity: Identity): boolean {

@@ -49,6 +49,10 @@ export const consumerSchema = z
       .optional()
       .describe("The webhook's notification service, if it has one. Shown only to administrators."),
     chat: z.string().optional().describe("The Telegram chat. Shown only to administrators."),
+    publisher: z
+      .boolean()
+      .optional()
+      .describe("True if the webhook sends each message's publisher. Shown only to administrators."),
     headers: z
       .record(z.string(), z.string())
       .optional()

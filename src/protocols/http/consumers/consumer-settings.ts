@@ -8,7 +8,11 @@ import { invalid, JangadaError } from "../../../base/errors.js";
 import { limits } from "../../../base/limits/limits.js";
 import type { NodeBroker } from "../../../replica/broker.js";
 import { readBridge, writeBridge } from "../../../services/consumers/bridge/bridge-settings.js";
-import { PRESETS_SINCE, SET_ASIDE_SINCE } from "../../../state-machine/cluster-version.js";
+import {
+  PRESETS_SINCE,
+  PUBLISHER_PERMISSION_SINCE,
+  SET_ASIDE_SINCE,
+} from "../../../state-machine/cluster-version.js";
 import { type ConsumerSettings, SEEK_LATEST } from "../../../state-machine/command.js";
 import {
   DEFAULT_RETRIES,
@@ -93,6 +97,12 @@ const optionalFields = {
     .enum(["record", "payload"])
     .optional()
     .describe("What a webhook sends: the JSON record (the default), or the raw payload."),
+  publisher: z
+    .boolean("must be true or false")
+    .nullish()
+    .describe(
+      "Whether a webhook sends each message's publisher: in the record, or else in the header `Jangada-Publisher`. The `as` user needs the `publisher` permission.",
+    ),
   preset: z
     .enum(PRESET_NAMES)
     .nullish()
@@ -183,7 +193,7 @@ export const patchSchema = z
 
 export const testSchema = z
   .strictObject(optionalFields)
-  .pick({ to: true, preset: true, chat: true, body: true, headers: true })
+  .pick({ to: true, preset: true, chat: true, body: true, headers: true, publisher: true })
   .meta({ id: "WebhookTest" });
 
 type Given = z.output<typeof patchSchema>;
@@ -220,6 +230,7 @@ export function replaceConsumerSettings(
       ...Object.fromEntries(unset),
       preset: null,
       chat: null,
+      publisher: null,
       headers: null,
       maxRate: null,
       ...(isEcho(before, given) && { ownRetries: false }),
@@ -245,6 +256,10 @@ export function patchConsumerSettings(
   const earlier = was === BRIDGED ? { ...before, backoffMs: DEFAULTS.backoffMs } : before;
   if (given.workers && destination !== "")
     throw invalid("workers: a consumer with `to` is pushed and has no workers; leave one of them out");
+  if (way !== "webhook" && given.publisher)
+    throw invalid(
+      "publisher: only a webhook has this setting; a worker asks with ?publisher=true when it pulls",
+    );
   if (way !== "webhook" && (given.preset || given.chat))
     throw invalid(
       `${given.preset ? "preset" : "chat"}: it needs the service's http:// or https:// address in \`to\``,
@@ -325,7 +340,7 @@ export function testDestination(before: string, given: z.output<typeof testSchem
 }
 
 function destinationOf(before: string, given: Given): { destination: string; secret: string | null } {
-  const { to, body, headers, maxRate, preset, chat } = given;
+  const { to, body, headers, maxRate, preset, chat, publisher } = given;
   const isPushed = before !== "";
   const url = to === undefined && isPushed ? urlOf(before) : to;
   if (typeof url === "string")
@@ -337,6 +352,7 @@ function destinationOf(before: string, given: Given): { destination: string; sec
         maxRate,
         preset,
         chat,
+        publisher,
       },
       before,
     );
@@ -356,6 +372,11 @@ export function assertSettingsSupported(clusterVersion: number, given: Given): v
     throw new JangadaError(
       "upgrade_pending",
       `preset: it needs cluster version ${PRESETS_SINCE}, and the cluster is at ${clusterVersion}; upgrade and start every member without --max-cluster-version, or use a plain webhook`,
+    );
+  if (given.publisher && clusterVersion < PUBLISHER_PERMISSION_SINCE)
+    throw new JangadaError(
+      "upgrade_pending",
+      `publisher: it needs cluster version ${PUBLISHER_PERMISSION_SINCE}, and the cluster is at ${clusterVersion}; upgrade and start every member without --max-cluster-version, or leave it out`,
     );
   const asked = {
     ...given,
@@ -384,6 +405,7 @@ export function storable(clusterVersion: number, settings: ConsumerSettings): Co
  * - Each topic filter matches some topic that the user may read. Otherwise the consumer would wait forever.
  * - Each incoming filter of a bridge matches some topic that the user may write. Otherwise the bridge would
  *   drop the messages.
+ * - For a webhook that sends publishers, the user may see those of all the topics that it delivers.
  */
 export function assertUserPermissions(
   access: AccessRules,
@@ -391,6 +413,13 @@ export function assertUserPermissions(
 ): void {
   if (user === "") return;
   const permissions = permissionsOfUser(access, user);
+  const withPublisher =
+    destination !== "" && !isBridgeDestination(destination) && readDestination(destination).publisher;
+  const hidden = withPublisher && all.flatMap((filter) => permissions.withoutPublisher(filter) ?? [])[0];
+  if (hidden)
+    throw invalid(
+      `as: ${JSON.stringify(user)} may not see the publishers of ${JSON.stringify(hidden)}: grant the user the permission publisher first (\`jangada grant\`), or leave \`publisher\` out`,
+    );
   const incoming = isBridgeDestination(destination) ? incomingFilters(readBridge(destination)) : [];
   const unreadable = all.find((filter) => permissions.within(filter)?.length === 0);
   const barred =

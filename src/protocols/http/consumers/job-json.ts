@@ -5,7 +5,8 @@
 import * as z from "zod";
 import type { NodeBroker } from "../../../replica/broker.js";
 import type { FailedJob } from "../../../services/consumers/failed-jobs.js";
-import { eventId, timestamp } from "../message/envelope.js";
+import { publisherFields } from "../../publisher-json.js";
+import { eventId, publisherSchema, timestamp } from "../message/envelope.js";
 
 const PREVIEW_BYTES = 2_000;
 
@@ -30,6 +31,7 @@ export const jobSchema = z
       .string()
       .nullable()
       .describe(`The first ${PREVIEW_BYTES} bytes of the payload, if they are text.`),
+    publisher: publisherSchema,
   })
   .meta({ id: "FailedJob" });
 
@@ -55,7 +57,11 @@ function stateOf({ job }: FailedJob): JobJson["state"] {
   return job.state === "held" ? "held" : "waiting";
 }
 
-export function jobJson(broker: Pick<NodeBroker, "eventId" | "state">, found: FailedJob): JobJson {
+export function jobJson(
+  broker: Pick<NodeBroker, "eventId" | "state">,
+  found: FailedJob,
+  withPublisher = false,
+): JobJson {
   const { id, message, job, letter, attempts, reason } = found;
   return {
     id,
@@ -68,5 +74,6 @@ export function jobJson(broker: Pick<NodeBroker, "eventId" | "state">, found: Fa
     diedAt: found.job === null ? broker.state.calendar.dateOf(found.letter.timestampMs) : null,
     bytes: message.payload.length,
     preview: previewOf(message.payload),
+    ...(withPublisher && { publisher: publisherFields(message.publisher) }),
   };
 }

@@ -8,8 +8,9 @@ import { JangadaError } from "../../../base/errors.js";
 import type { Cancel } from "../../../base/runtime/clock.js";
 import type { JobDelivery, Pull, PullRequest } from "../../../services/consumers/consumers.js";
 import type { Consumer } from "../../../state-machine/consumers/consumer-view.js";
+import { assertMaySeePublishers } from "../access/publisher-permission.js";
 import type { HttpContext } from "../context.js";
-import { consumerOfWorker, isAuthorizedWorker } from "./consumer-access.js";
+import { consumedFilters, consumerOfWorker, isAuthorizedWorker } from "./consumer-access.js";
 
 /**
  * The approximate bytes of JSON that each message adds to a pull response, besides its payload and
@@ -17,6 +18,11 @@ import { consumerOfWorker, isAuthorizedWorker } from "./consumer-access.js";
  */
 const RECORD_BYTES = 200;
 const JSON_GROWTH = 1.5;
+
+interface PullOptions extends Pick<PullRequest, "max" | "waitMs"> {
+  /** Whether the response will show the publishers, for which the client needs a permission. */
+  readonly withPublisher: boolean;
+}
 
 interface Open {
   readonly name: string;
@@ -53,7 +59,7 @@ export class OpenPulls {
     response: ServerResponse,
     consumer: Consumer,
     identity: Identity,
-    asked: Pick<PullRequest, "max" | "waitMs">,
+    asked: PullOptions,
   ): Promise<readonly JobDelivery[]> {
     const { gate } = this.#context;
     const { limits } = gate.permissionsOf(identity);
@@ -76,11 +82,12 @@ export class OpenPulls {
     response: ServerResponse,
     consumer: Consumer,
     identity: Identity,
-    { max, waitMs }: Pick<PullRequest, "max" | "waitMs">,
+    { max, waitMs, withPublisher }: PullOptions,
   ): Promise<readonly JobDelivery[]> {
     const { responseBudget, consumers, gate, isStopping } = this.#context;
     if (isStopping()) throw new JangadaError("shutting_down");
     if (response.destroyed) return [];
+    if (withPublisher) assertMaySeePublishers(gate, identity, consumedFilters(this.#context, consumer));
     const releaseConnection = waitMs > 0 ? this.#reserveConnection(identity) : undefined;
     const pull = consumers.pull(consumer, {
       max,
@@ -100,6 +107,12 @@ export class OpenPulls {
         // Check the client's permission again. Revoking it ends a waiting pull with no messages, and the
         // client should then get an error rather than an empty result.
         consumerOfWorker(this.#context, identity, consumer.name, "pull from");
+        if (withPublisher)
+          assertMaySeePublishers(
+            gate,
+            identity,
+            deliveries.map(({ message }) => message.topic.name),
+          );
       } catch (error) {
         this.#release(consumer, deliveries);
         throw error;

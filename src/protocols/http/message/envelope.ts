@@ -6,6 +6,7 @@ import { isUtf8 } from "node:buffer";
 import * as z from "zod";
 import type { StoredMessage, TopicRef } from "../../../state-machine/message.js";
 import type { Dates } from "../../../state-machine/stream/calendar.js";
+import { publisherJson } from "../../publisher-json.js";
 import { base64Text, propertiesJson } from "./properties.js";
 
 export const eventId = z
@@ -16,6 +17,20 @@ export const offset = z
   .min(0)
   .describe("The message's sequence number within its topic, contiguous from 0.");
 export const timestamp = z.int().describe("A Unix timestamp in milliseconds.");
+
+export const publisherSchema = z
+  .object({
+    user: z
+      .string()
+      .optional()
+      .describe("The authenticated user. Absent unless a logged-in client published."),
+    clientId: z.string().optional().describe("The MQTT client id, which the client chose. Absent over HTTP."),
+    bridge: z.string().optional().describe("The name of the bridge through which the message came in."),
+    broker: z.literal(true).optional().describe("Present if the broker itself published the message."),
+  })
+  .meta({ id: "Publisher" })
+  .nullish()
+  .describe("Who published the message. Present only with `publisher=true`, and null if none was recorded.");
 
 /** The schema of the JSON message record that `envelopeJson` produces. */
 export const envelopeSchema = z
@@ -34,6 +49,7 @@ export const envelopeSchema = z
       .boolean()
       .optional()
       .describe("True if the publisher set the retain flag, and otherwise omitted."),
+    publisher: publisherSchema,
     expiresAt: z
       .int()
       .optional()
@@ -82,16 +98,24 @@ function topicJson(topic: TopicRef): string {
 /**
  * Serializes a message as one line of JSON. `timestamp` is in milliseconds since 1970. The content type,
  * retain flag, expiry and properties appear only if the publisher set them. `id` must not need escaping.
- * `more` holds extra JSON fields, each preceded by a comma.
+ * `withPublisher` adds the publisher, for which the caller must have checked the reader's permission. `more`
+ * holds extra JSON fields, each preceded by a comma.
  */
-export function envelopeJson(message: StoredMessage, id: string, dates: Dates, more = ""): string {
+export function envelopeJson(
+  message: StoredMessage,
+  id: string,
+  dates: Dates,
+  withPublisher = false,
+  more = "",
+): string {
   const payload = asBuffer(message.payload);
   const body = isUtf8(payload)
     ? `"payload":${JSON.stringify(payload.toString("utf8"))}`
     : `"payloadBase64":"${payload.toString("base64")}"`;
   const type = message.contentType === "" ? "" : `,"contentType":${JSON.stringify(message.contentType)}`;
   const retain = message.retain ? ',"retain":true' : "";
+  const publisher = withPublisher ? `,"publisher":${publisherJson(message.publisher)}` : "";
   const expiry = message.expiresAtMs === 0 ? "" : `,"expiresAt":${dates.dateOf(message.expiresAtMs)}`;
   const place = `"offset":${message.offset},"timestamp":${dates.dateOf(message.timestampMs)}`;
-  return `{"id":"${id}","topic":${topicJson(message.topic)},${place},${body}${type}${retain}${expiry}${propertiesJson(message)}${more}}`;
+  return `{"id":"${id}","topic":${topicJson(message.topic)},${place},${body}${type}${retain}${publisher}${expiry}${propertiesJson(message)}${more}}`;
 }

@@ -40,6 +40,14 @@ const PREFLIGHT_MAX_AGE_SECONDS = 600;
 
 export type CorsHeaders = Readonly<Record<string, string>>;
 
+/** Returns CORS headers that also let a cross-origin script read the response header `name`. */
+export function exposing(headers: CorsHeaders, name: string): CorsHeaders {
+  const exposed = headers["Access-Control-Expose-Headers"];
+  return exposed === undefined
+    ? headers
+    : { ...headers, "Access-Control-Expose-Headers": `${exposed}, ${name}` };
+}
+
 /**
  * The CORS policy (Fetch standard), which decides which other origins may call the API. By default, none may.
  */

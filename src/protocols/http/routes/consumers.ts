@@ -252,7 +252,9 @@ export const consumerRoutes: readonly Route[] = [
         // Check that the user on whose behalf the consumer runs may access its topics, but only if this
         // update sets that user or those topics. A consumer whose user has lost access can thus still be
         // paused or repositioned.
-        if ([body.as, body.filters, body.in, body.mappings].some((field) => field !== undefined))
+        if (
+          [body.as, body.filters, body.in, body.mappings, body.publisher].some((field) => field !== undefined)
+        )
           assertUserPermissions(broker.state.access, settings);
         const seek = body.seek === undefined ? null : positionOf(broker, "seek", body.seek);
         return { settings, secret, seek, isPaused: body.paused ?? null };

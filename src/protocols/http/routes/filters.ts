@@ -7,6 +7,7 @@ import * as z from "zod";
 import { limits } from "../../../base/limits/limits.js";
 import { isStoredName } from "../../../base/topic-names/topic-name.js";
 import type { FilterSet } from "../../../topics/filter-set.js";
+import { assertMaySeePublishers, deliveredFilters, publisherQuery } from "../access/publisher-permission.js";
 import { readableFilters } from "../access/stream-permissions.js";
 import { awaitConsistency, caughtUp, consistency, positionHeader } from "../consistency.js";
 import { type HttpContext, identityOf } from "../context.js";
@@ -34,7 +35,7 @@ export const topicsParameter = z
   .describe("A topic or topic filter; may be repeated. Encode `#` as `%23`.");
 
 const messagesQuery = { topic: topicsParameter, ...historyQuery };
-const retainedQuery = { topic: topicsParameter, ...pageQuery, consistency };
+const retainedQuery = { topic: topicsParameter, ...pageQuery, consistency, ...publisherQuery };
 
 /**
  * Returns the start of a link to another page, to which the caller appends the cursor. The link is only a
@@ -48,20 +49,27 @@ function linkPrefixOf({ asked }: FilterSet): string {
 /**
  * Narrows the topic filters in `asked` to the topics that the client may read, and calls `read` with the
  * result. Starts over if the client loses access to any of them during the read. Throws an authorization
- * error if a filter matches no readable topic.
+ * error if a filter matches no readable topic or, with `withPublisher`, a topic whose publishers are hidden.
  */
 export async function readWithinPermissions<Result>(
   { gate, guard }: HttpContext,
   request: IncomingMessage,
   asked: FilterSet,
   read: (readable: FilterSet) => Promise<Result>,
+  withPublisher = false,
 ): Promise<Result> {
   for (;;) {
-    const readable = await guard.admit(request, (identity) => readableFilters(gate, identity, asked));
+    const readable = await guard.admit(request, (identity) =>
+      readableFilters(gate, identity, asked, withPublisher),
+    );
     const result = await read(readable);
-    const names = readable.filters.map(({ filter }) => filter);
-    if (await guard.admit(request, (identity) => gate.permissionsOf(identity).mayReadAll(names)))
-      return result;
+    const names = deliveredFilters(readable);
+    const isStillPermitted = await guard.admit(request, (identity) => {
+      if (!gate.permissionsOf(identity).mayReadAll(names)) return false;
+      if (withPublisher) assertMaySeePublishers(gate, identity, names);
+      return true;
+    });
+    if (isStillPermitted) return result;
   }
 }
 
@@ -85,8 +93,12 @@ async function messages(
     renewed: () => sourceOf(readable),
   });
   return context.historyReads.run(user, reply.raw, asked.limit, async () => {
-    const page = await readWithinPermissions(context, request, filters, (readable) =>
-      findPage(context, reply.raw, sourceOf(readable), asked),
+    const page = await readWithinPermissions(
+      context,
+      request,
+      filters,
+      (readable) => findPage(context, reply.raw, sourceOf(readable), asked),
+      call.query.publisher,
     );
     return respondWithPage(context, reply, asked, page, linkPrefixOf(filters));
   });
@@ -103,17 +115,23 @@ async function retained(
   // Record the newest message position before reading the retained messages. A client that opens an event
   // stream from that position then receives every update that this response lacks.
   const position = positionHeader(context);
-  const { messages, hasMore } = await readWithinPermissions(context, request, filters, (readable) =>
-    broker.messages.retainedPage({ filters: readable, after, limit: query.limit }),
+  const { messages, hasMore } = await readWithinPermissions(
+    context,
+    request,
+    filters,
+    (readable) => broker.messages.retainedPage({ filters: readable, after, limit: query.limit }),
+    query.publisher,
   );
   const last = hasMore ? messages.at(-1) : undefined;
   const local = query.consistency === "local" ? "&consistency=local" : "";
+  const publisher = query.publisher ? "&publisher=true" : "";
   reply.headers(position);
   return pageText(context, reply, acceptedType(request), {
     messages,
+    withPublisher: query.publisher === true,
     next: last === undefined ? null : cursorOfKey(last.topic.name),
     nextAfter: ({ topic }) => cursorOfKey(topic.name),
-    linkTo: (next) => `${linkPrefixOf(filters)}cursor=${next}&limit=${query.limit}${local}`,
+    linkTo: (next) => `${linkPrefixOf(filters)}cursor=${next}&limit=${query.limit}${local}${publisher}`,
     gap: null,
   });
 }

@@ -13,6 +13,7 @@ import type { StoredMessage } from "../../../state-machine/message.js";
 import type { ReadPage } from "../../../store/message-store.js";
 import { FilterSet } from "../../../topics/filter-set.js";
 import { type ReplayWindow, SINCE_RULE, sinceOf, timeMsOf } from "../../replay-rules.js";
+import { publisherQuery } from "../access/publisher-permission.js";
 import { isLost, POSITION_HEADER, positionHeaderSchema } from "../consistency.js";
 import type { HttpContext } from "../context.js";
 import { beforeParameter, parseRangeEnd, plainCursor } from "../history/before.js";
@@ -32,6 +33,7 @@ export const JSON_TYPE = "application/json";
 /** A page of messages, with the cursors of the neighbouring pages. */
 interface HistoryPage {
   readonly messages: readonly StoredMessage[];
+  readonly withPublisher: boolean;
   /** The cursor of the next page, or `null` if this is the last page. */
   readonly next: string | null;
   /**
@@ -76,7 +78,7 @@ export function pageText(
   type: string,
   page: HistoryPage,
 ): string | Buffer {
-  const { messages, gap, nextAfter, previous } = page;
+  const { messages, gap, nextAfter, previous, withPublisher } = page;
   const isLines = type === NDJSON_TYPE;
   const text = new ResponseText();
   if (!isLines) text.add('{"messages":[');
@@ -84,7 +86,7 @@ export function pageText(
   let { next } = page;
   for (const [at, message] of messages.entries()) {
     if (!isLines && at > 0) text.add(",");
-    text.add(envelopeJson(message, broker.eventId(message.position), broker.state.calendar));
+    text.add(envelopeJson(message, broker.eventId(message.position), broker.state.calendar, withPublisher));
     if (isLines) text.add("\n");
     if (text.length < limits.historyTextBytesMax || at === messages.length - 1 || nextAfter === null)
       continue;
@@ -168,6 +170,7 @@ export const historyQuery = {
   before: beforeParameter.describe(
     `${beforeParameter.description} Without \`after\`, \`since\` or \`last\`, the page has the newest messages before this point.`,
   ),
+  ...publisherQuery,
 };
 
 export const historyResponse = {
@@ -231,9 +234,14 @@ export function respondWithPage(
 ): string | Buffer {
   const { broker } = context;
   const { type, query, end, limit, isBackward } = asked;
-  const linkWith = (range: Readonly<Record<string, string | number | undefined>>): string =>
+  const linkWith = (range: Readonly<Record<string, string | number | boolean | undefined>>): string =>
     linkPrefix +
-    Object.entries({ ...range, notBefore: asked.notBeforeMs || undefined, limit })
+    Object.entries({
+      ...range,
+      notBefore: asked.notBeforeMs || undefined,
+      limit,
+      publisher: query.publisher || undefined,
+    })
       .flatMap(([name, value]) => (value === undefined ? [] : `${name}=${encodeURIComponent(value)}`))
       .join("&");
   const [first] = page.messages;
@@ -243,6 +251,7 @@ export function respondWithPage(
   reply.header(POSITION_HEADER, broker.eventId(page.through));
   return pageText(context, reply, type, {
     messages: page.messages,
+    withPublisher: query.publisher === true,
     next: page.isLast ? null : broker.eventId(page.next),
     nextAfter: isBackward ? null : ({ position }) => broker.eventId(position),
     linkTo: (after) => linkWith({ after, before: end?.text }),

@@ -1,6 +1,7 @@
 /** The route that reads one topic's stored messages in pages, oldest first. */
 
 import type { IncomingMessage } from "node:http";
+import { admitToPublishers } from "../access/publisher-permission.js";
 import { caughtUp } from "../consistency.js";
 import { identityOf } from "../context.js";
 import { findPage } from "../history/find-page.js";
@@ -41,15 +42,12 @@ async function history(
     const asked = parseHistoryRequest(broker, call, context.warnings.to(reply.raw));
     return { asked, source: topicSource(context, topic, asked.limit) };
   });
-  return context.historyReads.run(user, reply.raw, asked.limit, async () =>
-    respondWithPage(
-      context,
-      reply,
-      asked,
-      await findPage(context, reply.raw, source, asked),
-      linkPrefixOf(request),
-    ),
-  );
+  return context.historyReads.run(user, reply.raw, asked.limit, async () => {
+    const page = await findPage(context, reply.raw, source, asked);
+    // Check the permission after the read, because it may be revoked meanwhile.
+    if (call.query.publisher) await admitToPublishers(context, request, call.params.topic);
+    return respondWithPage(context, reply, asked, page, linkPrefixOf(request));
+  });
 }
 
 export const historyRoutes: readonly Route[] = [

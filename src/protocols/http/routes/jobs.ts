@@ -16,6 +16,7 @@ import {
   steerTargetOf,
 } from "../../../services/consumers/failed-jobs.js";
 import { type Consumer, deadTopicOf } from "../../../state-machine/consumers/consumer-view.js";
+import { assertMaySeePublishers, publisherQuery } from "../access/publisher-permission.js";
 import { assertMet } from "../access/requirement.js";
 import { awaitConsistency, consistency } from "../consistency.js";
 import { consumerParams, notFound } from "../consumers/consumer-access.js";
@@ -67,15 +68,15 @@ function searchOf({ broker, consumers }: HttpContext, { params: { name }, reply 
 
 async function listed(
   context: HttpContext,
-  call: Named & { readonly query: PageRequest },
+  call: Named & { readonly query: PageRequest & { readonly publisher: boolean | undefined } },
   pageOf: typeof deadPage,
 ): Promise<{ jobs: readonly JobJson[]; next: string | null }> {
-  const { cursor, limit } = call.query;
+  const { cursor, limit, publisher } = call.query;
   const after = Number(keyOfCursor(cursor, (key) => NUMBER.test(key)));
   const { rows, next } = await pageOf(searchOf(context, call), {
     after,
     limit: Math.min(limit, PAGE_JOBS_MAX),
-    rowOf: (found) => jobJson(context.broker, found),
+    rowOf: (found) => jobJson(context.broker, found, publisher),
   });
   return { jobs: rows, next: next === null ? null : cursorOfKey(String(next)) };
 }
@@ -127,7 +128,7 @@ export const jobRoutes: readonly Route[] = [
     summary: "Lists a consumer's failed jobs that will be retried",
     requires: "admin",
     params: consumerParams,
-    query: pageQuery,
+    query: { ...pageQuery, ...publisherQuery },
     response: pageResponse,
     errors: ["consumer_not_found", "no_leader"],
     handle: (call, context) => listed(context, call, failingPage),
@@ -142,14 +143,17 @@ export const jobRoutes: readonly Route[] = [
       "Lists a consumer's dead letters that have not been redriven or discarded; requires permission to read $dead/NAME",
     requires: "admission",
     params: consumerParams,
-    query: { ...pageQuery, consistency },
+    query: { ...pageQuery, consistency, ...publisherQuery },
     response: pageResponse,
     errors: ["not_authorized", "consumer_not_found", "no_leader"],
     async handle(call, context) {
       await awaitConsistency(context, call.query);
       const identity = await identityOf(context, call.request);
-      const assertPermission = (): void =>
-        assertMet(context.gate, identity, "read", deadTopicOf(call.params.name));
+      const topic = deadTopicOf(call.params.name);
+      const assertPermission = (): void => {
+        assertMet(context.gate, identity, "read", topic);
+        if (call.query.publisher) assertMaySeePublishers(context.gate, identity, [topic]);
+      };
       assertPermission();
       // Check the permission again afterwards, because it may be revoked while the dead letters are being
       // read.
@@ -165,6 +169,7 @@ export const jobRoutes: readonly Route[] = [
     summary: "Shows a failing job, a job in progress or a dead letter, with its message",
     requires: "admin",
     params: jobParams,
+    query: publisherQuery,
     response: {
       status: 200,
       description: "The job.",
@@ -173,9 +178,10 @@ export const jobRoutes: readonly Route[] = [
     errors: ["consumer_not_found", "job_not_found", "no_leader"],
     async handle(call, context) {
       const found = await findJob(searchOf(context, call), call.params.id);
+      const { publisher } = call.query;
       return {
-        ...jobJson(context.broker, found),
-        message: JSON.parse(envelopeJson(found.message, found.id, context.broker.state.calendar)),
+        ...jobJson(context.broker, found, publisher),
+        message: JSON.parse(envelopeJson(found.message, found.id, context.broker.state.calendar, publisher)),
       };
     },
   }),

@@ -6,6 +6,7 @@ import { readDuration } from "../../../config/units.js";
 import type { AckRequest, JobDelivery } from "../../../services/consumers/consumers.js";
 import type { Dates } from "../../../state-machine/stream/calendar.js";
 import { refuseAmbiguous } from "../../duration-rules.js";
+import { publisherQuery } from "../access/publisher-permission.js";
 import { asWorker, consumerParams } from "../consumers/consumer-access.js";
 import { millisecondsOf, seconds } from "../consumers/consumer-settings.js";
 import { identityOf } from "../context.js";
@@ -58,7 +59,12 @@ const pulledSchema = z
   })
   .meta({ id: "Pulled" });
 
-function pulledJson(deliveries: readonly JobDelivery[], ackWaitMs: number, dates: Dates): string | Buffer {
+function pulledJson(
+  deliveries: readonly JobDelivery[],
+  ackWaitMs: number,
+  dates: Dates,
+  withPublisher: boolean,
+): string | Buffer {
   const text = new ResponseText().add('{"messages":[');
   for (const [at, { message, id, receipt, attempt, isAlone }] of deliveries.entries()) {
     if (at > 0) text.add(",");
@@ -67,6 +73,7 @@ function pulledJson(deliveries: readonly JobDelivery[], ackWaitMs: number, dates
         message,
         id,
         dates,
+        withPublisher,
         `,"receipt":"${receipt}","attempt":${attempt}${isAlone ? ',"alone":true' : ""}`,
       ),
     );
@@ -162,6 +169,7 @@ export const pullRoutes: readonly Route[] = [
         .default(1)
         .describe("The maximum number of messages to return."),
       wait,
+      ...publisherQuery,
     },
     // Reject any field in the body, because options sent there would be silently ignored.
     body: z.strictObject({}, "a pull has its settings in the query, such as ?max=100&wait=30").optional(),
@@ -174,11 +182,17 @@ export const pullRoutes: readonly Route[] = [
     errors: ["quota_exceeded", ...ERRORS],
     async handle({ params, query, request, reply }, context) {
       const identity = await identityOf(context, request);
-      const asked = { max: query.max, waitMs: millisecondsOf(query.wait) };
+      const withPublisher = query.publisher === true;
+      const asked = { max: query.max, waitMs: millisecondsOf(query.wait), withPublisher };
       return asWorker(context, identity, params.name, async (consumer) => {
         const deliveries = await context.pulls.pull(reply.raw, consumer, identity, asked);
         reply.type(JSON_RESPONSE_TYPE);
-        return pulledJson(deliveries, consumer.settings.ackWaitMs, context.broker.state.calendar);
+        return pulledJson(
+          deliveries,
+          consumer.settings.ackWaitMs,
+          context.broker.state.calendar,
+          withPublisher,
+        );
       });
     },
   }),

@@ -12,6 +12,7 @@ import type { PresenceRequest } from "../../../services/presences.js";
 import { hasRates, type UserAccount } from "../../../services/security/usage.js";
 import type { FilterSet } from "../../../topics/filter-set.js";
 import { findReplayStart } from "../../replay-rules.js";
+import { publisherQuery } from "../access/publisher-permission.js";
 import { assertMet } from "../access/requirement.js";
 import {
   assertMayReadAny,
@@ -24,7 +25,7 @@ import { caughtUp, POSITION_HEADER, positionHeader } from "../consistency.js";
 import type { HttpContext } from "../context.js";
 import { marksOf } from "../message/marks.js";
 import { parseJsonBody } from "../request/json-body.js";
-import type { CorsHeaders } from "../request/origins.js";
+import { type CorsHeaders, exposing } from "../request/origins.js";
 import { flagAlias } from "../request/query.js";
 import { replayQuery } from "../request/replay.js";
 import { isTicketAddress } from "../request/ticket-address.js";
@@ -64,22 +65,17 @@ function assertReadable({ broker }: HttpContext): void {
 const NO_FOREIGN_PRESENCE =
   "pages of this origin may not hold a presence here: give the page a ticket, or name its origin in --cors-origins";
 const APPLIED_HEADER = "Jangada-Applied";
-const APPLIED = /(?<=[?&])(?:last|since|presence|until|latest)(?==)/g;
+const APPLIED = /(?<=[?&])(?:last|since|presence|until|latest|publisher)(?==)/g;
 
 /**
  * Adds the `Jangada-Applied` response header, which lists those of the query parameters `last`, `since`,
- * `presence`, `until` and `latest` that the request used. Older releases silently ignore them, so the header
- * tells the client that they took effect.
+ * `presence`, `until`, `latest` and `publisher` that the request used. Older releases silently ignore them,
+ * so the header tells the client that they took effect.
  */
 function withApplied(url: string | undefined, headers: CorsHeaders): CorsHeaders {
   const names = url?.match(APPLIED);
   if (!names) return headers;
-  const exposed = headers["Access-Control-Expose-Headers"];
-  return {
-    ...headers,
-    [APPLIED_HEADER]: names.join(", "),
-    ...(exposed !== undefined && { "Access-Control-Expose-Headers": `${exposed}, ${APPLIED_HEADER}` }),
-  };
+  return { ...exposing(headers, APPLIED_HEADER), [APPLIED_HEADER]: names.join(", ") };
 }
 
 /**
@@ -93,8 +89,12 @@ type Admit = <Result>(authorize: (identity: Identity) => Result) => Promise<Resu
  * client may read. Throws if a filter covers no such topic. Also throws if the client asks to announce its
  * online status on a topic (`presence`) to which it may not publish.
  */
-function permitted({ gate }: HttpContext, identity: Identity, { filters, presence }: StreamPlan): FilterSet {
-  const readable = readableFilters(gate, identity, filters);
+function permitted(
+  { gate }: HttpContext,
+  identity: Identity,
+  { filters, format, presence }: StreamPlan,
+): FilterSet {
+  const readable = readableFilters(gate, identity, filters, format.withPublisher);
   if (presence !== null) assertMet(gate, identity, "write", presence.topic);
   return readable;
 }
@@ -318,7 +318,7 @@ const streamQuery = {
     .enum(["json", "raw"])
     .optional()
     .describe(
-      "`json` sends each message in a JSON envelope, and is the default for filters. `raw` sends only the payload, and is the default for a single topic.",
+      "`json` sends each message in a JSON envelope, and is the default for filters. `raw` sends only the payload, and is the default for a single topic without `publisher`.",
     ),
   event: z
     .enum(["name", "topic"])
@@ -339,6 +339,7 @@ const streamQuery = {
       "Sends the matching retained messages first, without event ids of their own. After a reconnect with Last-Event-ID, they are sent only if the connection was lost while they were being delivered.",
     ),
   retain: flagAlias("retained"),
+  ...publisherQuery,
   presence: z
     .string()
     .optional()
@@ -370,7 +371,7 @@ const ALL_ROUTES = {
           .string()
           .optional()
           .describe(
-            "Lists which of the parameters `last`, `since`, `presence`, `until` and `latest` were applied. Older nodes ignore those parameters and do not send this header.",
+            "Lists which of the parameters `last`, `since`, `presence`, `until`, `latest` and `publisher` were applied. Older nodes ignore those parameters and do not send this header.",
           ),
         [POSITION_HEADER]: z
           .string()

@@ -44,6 +44,12 @@ const requestSchema = z
       .describe(
         "The presence that the stream announces, as an object or just a topic name. If `info` or `grace` is omitted, the ticket's holder may supply it.",
       ),
+    publisher: z
+      .boolean("must be true or false")
+      .nullish()
+      .describe(
+        "Whether the stream has each message's `publisher`. Requires the `publisher` permission. The ticket's holder cannot add it.",
+      ),
     expiresSeconds: z
       .int(SECONDS)
       .min(1, SECONDS)
@@ -55,7 +61,7 @@ const requestSchema = z
   })
   .meta({ id: "TicketRequest" });
 
-function scopeOf({ topics, presence }: z.output<typeof requestSchema>): TicketScope {
+function scopeOf({ topics, presence, publisher }: z.output<typeof requestSchema>): TicketScope {
   const texts = {
     presence: presence?.topic,
     info: presence?.info ?? undefined,
@@ -63,7 +69,7 @@ function scopeOf({ topics, presence }: z.output<typeof requestSchema>): TicketSc
   };
   presenceOf(texts, (name) => (name === "presence" ? name : `presence.${name}`));
   if (topics.length === 0 && !presence) throw invalid(`topics: ${FILTERS}`);
-  return { topics: [...new Set(topics)], ...texts };
+  return { topics: [...new Set(topics)], ...texts, publisher: publisher || undefined };
 }
 
 /**
@@ -112,7 +118,7 @@ export const ticketRoute = route({
     const lifetimeMs = body.expiresSeconds ? body.expiresSeconds * 1_000 : authenticationLimits.ticketMs;
     await prepareCluster(context);
     return guard.admit(request, (identity) => {
-      readableFilters(gate, identity, filters);
+      readableFilters(gate, identity, filters, scope.publisher);
       if (scope.presence !== undefined) assertMet(gate, identity, "write", scope.presence);
       const { value, expiresAtMs } = guard.tickets.write(identity, scope, lifetimeMs);
       return { url: ticketAddress(request, value), expires: expiresAtMs };

@@ -217,6 +217,8 @@ export interface EncodedBatch extends SharedBytes {
 
 export interface StreamFormat {
   readonly mediaType: string;
+  /** Whether the records have `publisher`, for which the client needs a permission. */
+  readonly withPublisher: boolean;
   readonly encoder: BatchEncoder<EncodedBatch>;
   /**
    * Returns a heartbeat, which keeps proxies from timing out. The client has been sent every message up to
@@ -266,6 +268,8 @@ export interface StreamStyle {
    */
   readonly naming: "none" | "name" | "topic";
   readonly untilEnd: boolean;
+  /** Whether each JSON record has the message's publisher. */
+  readonly withPublisher?: boolean;
 }
 
 export interface StreamFormats {
@@ -277,8 +281,8 @@ export interface StreamFormats {
   of(style: StreamStyle, reader?: SseClientKind): StreamFormat;
 }
 
-type Frame = Omit<StreamFormat, "encoder" | "retained">;
-type Encoding = Pick<StreamFormat, "encoder" | "retained">;
+type Encoding = Pick<StreamFormat, "encoder" | "retained" | "withPublisher">;
+type Frame = Omit<StreamFormat, keyof Encoding>;
 type WriteOne = (writer: BatchBuffer, message: StoredMessage, id: string, setsId: boolean) => void;
 
 const sseFrame: Frame = {
@@ -333,7 +337,7 @@ const NAMINGS: Readonly<Record<StreamStyle["naming"], (message: StoredMessage) =
   topic: ({ topic: { name } }) => (isEventName(name) ? name : null),
 };
 
-function writerOf({ body, naming }: StreamStyle, broker: Pick<NodeBroker, "state">): WriteOne {
+function writerOf({ body, naming, withPublisher }: StreamStyle, broker: Pick<NodeBroker, "state">): WriteOne {
   const nameOf = NAMINGS[naming];
   if (body === "raw")
     return (out, message, id, setsId) =>
@@ -343,11 +347,11 @@ function writerOf({ body, naming }: StreamStyle, broker: Pick<NodeBroker, "state
       writeRecordEvent(
         out,
         setsId ? id : null,
-        envelopeJson(message, id, broker.state.calendar),
+        envelopeJson(message, id, broker.state.calendar, withPublisher),
         nameOf(message),
       );
   return (out, message, id) => {
-    out.utf8(envelopeJson(message, id, broker.state.calendar));
+    out.utf8(envelopeJson(message, id, broker.state.calendar, withPublisher));
     out.byte(LF);
   };
 }
@@ -398,6 +402,7 @@ function encodingOf(
     return last === undefined ? null : { topic: last.topic.name, position: last.position };
   };
   return {
+    withPublisher: style.withPublisher === true,
     encoder: {
       encode(messages) {
         const end = endIn(messages);
@@ -426,8 +431,8 @@ export function createStreamFormats(broker: Pick<NodeBroker, "eventId" | "nowMs"
   const formats = new Map<string, StreamFormat>();
   return {
     of(style, reader = "standard") {
-      const { body, naming, untilEnd } = style;
-      const key = `${body} ${body === "lines" ? "none" : naming} ${untilEnd}`;
+      const { body, naming, untilEnd, withPublisher = false } = style;
+      const key = `${body} ${body === "lines" ? "none" : naming} ${untilEnd} ${withPublisher}`;
       return getOrCreate(formats, `${key} ${reader}`, () => {
         const frame = body === "lines" ? lineFrame : SSE_FRAMES[reader];
         const encoding = getOrCreate(encodings, key, () => encodingOf(broker, writer, style));

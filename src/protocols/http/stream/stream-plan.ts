@@ -138,8 +138,12 @@ function styleOf(request: IncomingMessage, query: Query, isBare: boolean): Strea
   const type = preferredType(request.headers.accept, [EVENT_STREAM_TYPE, NDJSON_TYPE]);
   if (type === null)
     throw new JangadaError("not_acceptable", "Accept has neither text/event-stream nor application/x-ndjson");
-  if (type !== NDJSON_TYPE) return { body: asked ?? (isBare ? "raw" : "json"), naming, untilEnd };
-  if (asked !== "raw") return { body: "lines", naming, untilEnd };
+  const withPublisher = query.flag("publisher");
+  if (withPublisher && asked === "raw")
+    throw invalid("?format=raw sends only payloads, so it cannot have ?publisher=: leave one of them out");
+  const style = { naming, untilEnd, withPublisher } as const;
+  if (type !== NDJSON_TYPE) return { body: asked ?? (isBare && !withPublisher ? "raw" : "json"), ...style };
+  if (asked !== "raw") return { body: "lines", ...style };
   throw invalid("?format=raw needs Accept: text/event-stream; a line of NDJSON is a record");
 }
 

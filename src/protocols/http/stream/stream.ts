@@ -179,6 +179,10 @@ export class EventStream implements SubscriberSink, ConnectedClient {
     return this.#filters;
   }
 
+  get withPublisher(): boolean {
+    return this.#options.format.withPublisher;
+  }
+
   /**
    * Replaces this event stream's topic filters with broader ones, after its client has been allowed to read
    * more topics. Messages that were published to those topics earlier are not sent.

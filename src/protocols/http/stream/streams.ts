@@ -106,7 +106,7 @@ export class EventStreams {
     const outlet = outletOf(request, response);
     if (outlet === null) return false;
     const { format, latestMs, start, starts } = plan;
-    const filters = readableFilters(gate, identity, plan.filters);
+    const filters = readableFilters(gate, identity, plan.filters, format.withPublisher);
     const account = checkStreamQuota(gate, identity, filters);
     const id = `${this.#idPrefix}${this.#nextId}`;
     this.#nextId += 1;
@@ -233,7 +233,12 @@ export class EventStreams {
     const widened = new Map<EventStream, FilterSet>();
     for (const stream of this.#open.values()) {
       if (!isTouched(stream.identity)) continue;
-      const filters = reauthorizeFilters(this.#context.gate, stream.identity, stream.filters);
+      const filters = reauthorizeFilters(
+        this.#context.gate,
+        stream.identity,
+        stream.filters,
+        stream.withPublisher,
+      );
       if (filters === null) this.#ending(stream, REVOKED).revoke();
       else if (filters !== stream.filters) widened.set(stream, filters);
     }

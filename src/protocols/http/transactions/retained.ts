@@ -13,8 +13,10 @@ import type { StoredMessage } from "../../../state-machine/message.js";
 import { createMessage } from "../../../state-machine/message.js";
 import { JsonFault, readPatch } from "../../../state-machine/transactions/merge-patch.js";
 import { FilterSet } from "../../../topics/filter-set.js";
+import { PUBLISHER_HEADER, publisherJson } from "../../publisher-json.js";
 import { traceHeaderSchemas, withTrace } from "../../trace.js";
 import { versionIn } from "../../version-rules.js";
+import { admitToPublishers, publisherQuery } from "../access/publisher-permission.js";
 import { assertMet } from "../access/requirement.js";
 import { awaitConsistency, consistency, positionHeader, positionHeaderSchema } from "../consistency.js";
 import { identityOf } from "../context.js";
@@ -37,6 +39,7 @@ import {
   replayedHeader,
   storedIdempotencyKey,
 } from "../request/idempotency-key.js";
+import { exposing } from "../request/origins.js";
 import { topicNameOf, topicParams } from "../request/topic-path.js";
 import { JSON_TYPE } from "../routes/history-page.js";
 import { anyBytes, type Call, type Route, type RouteContext, route, WRITE_ERRORS } from "../routes/route.js";
@@ -182,7 +185,7 @@ const READ = {
   tag: "messages",
   requires: "read",
   params: topicParams,
-  query: { consistency },
+  query: { consistency, ...publisherQuery },
   headers: {
     "If-None-Match": z.string().optional().describe("The ETag of the version that the client already has."),
   },
@@ -203,6 +206,7 @@ async function read(
 ): Promise<StoredMessage | undefined> {
   const { broker } = context;
   await awaitConsistency(context, query);
+  if (query.publisher) await admitToPublishers(context, request, topic);
   topicNamed(broker, topic);
   reply.headers(positionHeader(context));
   const message = retainedOf(broker, topic);
@@ -232,7 +236,12 @@ export const retainedRoutes: readonly Route[] = [
       const message = await read(call, context);
       if (message === undefined) return;
       call.reply.type(JSON_TYPE);
-      return envelopeJson(message, broker.eventId(message.position), broker.state.calendar);
+      return envelopeJson(
+        message,
+        broker.eventId(message.position),
+        broker.state.calendar,
+        call.query.publisher,
+      );
     },
   }),
 
@@ -247,12 +256,20 @@ export const retainedRoutes: readonly Route[] = [
       body: anyBytes(
         "The payload, with the content type that it was published with. JavaScript is served as `text/plain`.",
       ),
-      headers: READ_HEADERS,
+      headers: {
+        ...READ_HEADERS,
+        [PUBLISHER_HEADER]: z.string().optional().describe("With `publisher=true`, the publisher as JSON."),
+      },
     },
     async handle(call, context) {
       const message = await read(call, context);
       if (message === undefined) return;
       call.reply.headers(loadedPayloadHeaders(message.contentType));
+      if (call.query.publisher)
+        call.reply.headers({
+          ...exposing(context.cors.headersOf(call.request), PUBLISHER_HEADER),
+          [PUBLISHER_HEADER]: publisherJson(message.publisher),
+        });
       return asBuffer(message.payload);
     },
   }),
