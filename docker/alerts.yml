@@ -207,6 +207,13 @@ groups:
         annotations:
           summary: "the login service of {{ $labels.instance }} fails for most logins: its users cannot log in"
 
+      - alert: JangadaSharedClientId
+        expr: max by (job, namespace) (jangada_problems{kind="shared_client_id"})
+        for: 5m
+        labels: { severity: ticket }
+        annotations:
+          summary: "devices of {{ $labels.job }}{{ with $labels.namespace }} in {{ . }}{{ end }} share a client id and keep disconnecting each other: jangada doctor names it"
+
       - alert: JangadaOverloaded
         expr: max without (kind, severity) (jangada_node_problems{kind="overloaded"})
         for: 2m

@@ -429,7 +429,8 @@ export const MQTT_ERRORS = {
   },
   taken_over: {
     reasons: ["SessionTakenOver"],
-    manual: "Another client connected with the same client id (clause 3.1.4). Give every client its own id.",
+    manual:
+      "A new connection has the same client id (clause 3.1.4). That is normal if the client has reconnected without a DISCONNECT. Otherwise, give every client its own id.",
   },
   unsupported_protocol_version: {
     reasons: ["UnsupportedProtocolVersion"],

@@ -20,6 +20,7 @@ import { note, noteFailure } from "./base/output.js";
 import { bench } from "./bench.js";
 import { certs } from "./certs/certs.js";
 import { chat } from "./chat/chat.js";
+import { clients } from "./clients/clients.js";
 import { cluster } from "./cluster.js";
 import { completionOf } from "./completion/completion.js";
 import { consumer } from "./consumers/consumer.js";
@@ -94,6 +95,7 @@ const COMMANDS: readonly CliCommand[] = [
   alarm,
   consumer,
   delayedCommand,
+  clients,
   sessions,
   presence,
   cluster,

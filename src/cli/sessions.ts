@@ -42,7 +42,9 @@ export const sessions: CliCommand = verbCommand({
   help: `Subcommands:
   sessions ls               list the sessions
   sessions show CLIENT-ID   show one session with its subscriptions
-  sessions rm CLIENT-ID     delete a session, and disconnect its client`,
+  sessions rm CLIENT-ID     delete a session, and disconnect its client
+
+To see why a client is offline, or which messages it has missed, use clients show CLIENT-ID.`,
   target: selectNode,
 });
 

@@ -195,7 +195,10 @@ export class EdgeCore implements ReplicationHalf {
       // `otherNode` returns the address of another node to which MQTT clients can be redirected. A worker
       // process uses the address chosen by its parent, a Raft member. A standalone edge node returns `null`,
       // because a redirect to a Raft member would make its clients bypass their load balancer.
-      liveness: { otherNode: () => (this.ports.isWorker ? (this.#status?.otherNode ?? null) : null) },
+      liveness: {
+        otherNode: () => (this.ports.isWorker ? (this.#status?.otherNode ?? null) : null),
+        unreachableMembers: () => this.#status?.unreachableMembers ?? [],
+      },
       status: () => this.#nodeStatus(),
     };
   }

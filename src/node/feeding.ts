@@ -59,6 +59,7 @@ export function createFeeding(
       beatMs: limits.feed.beatMs,
       memories: [[nodeId, serving.memory.report()], ...diskPressure.memories],
       otherNode: otherNode(),
+      unreachableMembers: cluster.unreachableMembers(),
       clock: serving.clock.report(),
     }),
   });

@@ -175,7 +175,10 @@ export class LocalMember {
       disk: () => this.#diskStatus(),
       diskFreeSpace: () => this.#diskFreeSpace(),
       memories: () => raft.diskPressure.memories,
-      liveness: { otherNode: () => this.maintenance.liveness.otherNode() },
+      liveness: {
+        otherNode: () => this.maintenance.liveness.otherNode(),
+        unreachableMembers: () => cluster.unreachableMembers(),
+      },
       status: () => cluster.localStatus(),
     };
   }

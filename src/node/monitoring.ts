@@ -13,7 +13,9 @@ import type { ConnectedClient, ProtocolServer } from "../protocols/protocol-serv
 import type { SocketBudget } from "../protocols/socket-budget.js";
 import type { LastBackup } from "../services/backup/last-backup.js";
 import { ClientFinder } from "../services/overview/clients/finder.js";
+import { StoredHistory } from "../services/overview/clients/history.js";
 import { NodeClients } from "../services/overview/clients/node-clients.js";
+import { SharedIds } from "../services/overview/clients/shared-ids.js";
 import { versionLimitProblems } from "../services/overview/cluster-version.js";
 import { registerConsumerMetrics } from "../services/overview/consumer-metrics.js";
 import { cutOffProblem } from "../services/overview/diagnosis.js";
@@ -112,12 +114,15 @@ export function startMonitoring(
     front.usage.passBytes +
     serving.requests.size * WAITING_REQUEST_BYTES;
   const meters = new Meters(clock);
-  const overview = createOverview(parts, serving, sources, front, meters);
+  const sharedIds = new SharedIds(links, parts.clientEvents.takeovers);
+  const overview = createOverview(parts, serving, sources, front, { meters, sharedIds });
   const shared = { links, meters, lags: overview.lags, clients: () => clientsOf(front) };
   const clientFinder = new ClientFinder({
     ...shared,
     clock,
     events: parts.clientEvents,
+    history: new StoredHistory(serving.broker),
+    sharedIds,
     sessions: () => serving.broker.state.sessions.page(0, Number.POSITIVE_INFINITY),
     sessionOf: (clientId) => serving.broker.state.sessions.byClientId(clientId),
     dateOf: (timeMs) => serving.broker.state.calendar.dateOf(timeMs),
@@ -158,7 +163,7 @@ function createOverview(
   serving: Serving,
   sources: MonitoredSources,
   front: Front,
-  meters: Meters,
+  { meters, sharedIds }: { readonly meters: Meters; readonly sharedIds: SharedIds },
 ): Overview {
   const { links } = sources;
   const lags = new NodeQuery(links, overviewQuestions.lags, async () => [
@@ -183,6 +188,7 @@ function createOverview(
       ...ownProblems(parts, serving, sources, front, history),
       ...measuredProblems(parts, serving, sources, history),
     ],
+    sharedIdProblems: () => sharedIds.problems(),
     connectionsAt: (node) => lags.at(node, undefined).then((table) => table && new Map(table)),
     // Releases before 1.2 know only the query for the whole report.
     reportAt: async (node, purpose) =>

@@ -6,6 +6,7 @@
 import type { Cancel, Clock } from "../base/runtime/clock.js";
 import type { Logger } from "../base/runtime/logger.js";
 import type { ClientEventInput, ClientEvents } from "../services/overview/clients/events.js";
+import type { ClientReason } from "../state-machine/sessions/commands.js";
 import type { ClientView } from "./protocol-server.js";
 
 /**
@@ -21,6 +22,8 @@ export type LoggedClient = Pick<ClientView, "id" | "user" | "address">;
 export interface DisconnectReason {
   readonly code: string;
   readonly detail: string;
+  /** The reason that an MQTT 5 client gave in its DISCONNECT. Absent for a plain normal disconnect. */
+  readonly clientReason?: ClientReason;
 }
 
 export const DISCONNECTED = { code: "disconnected", detail: "the client ended the connection" } as const;
@@ -66,9 +69,9 @@ export class ConnectionLog {
     else this.#arrivalsLeftOut += 1;
   }
 
-  left(client: LoggedClient, { code, detail }: DisconnectReason): void {
-    this.#note(client, { kind: "disconnected", code, detail });
-    if (this.#takeLine()) this.#write(client, { code, detail }, "client disconnected");
+  left(client: LoggedClient, { code, detail, clientReason }: DisconnectReason): void {
+    this.#note(client, { kind: "disconnected", code, detail, clientReason });
+    if (this.#takeLine()) this.#write(client, { code, detail, ...clientReason }, "client disconnected");
     else this.#departuresLeftOut[code] = (this.#departuresLeftOut[code] ?? 0) + 1;
   }
 

@@ -2,8 +2,10 @@
  * Performs cluster administration through this node's Raft instance: status queries, read barriers,
  * membership changes and leadership transfers.
  */
+
 import { ClusterError } from "../../cluster/base/errors.js";
 import type { RaftNode } from "../../cluster/node.js";
+import { isConnected } from "../../cluster/transport/transport.js";
 import { ERROR_CODES, type ErrorCode, JangadaError, PAUSED } from "../base/errors.js";
 import { ACKED_NEEDS_SINGLE_NODE } from "../config/durability.js";
 import type { MembershipView, NodeStatus } from "./broker.js";
@@ -60,6 +62,11 @@ export class GroupControl implements ClusterControl {
       ...learners.map((id) => view(id, "learner")),
     ].sort((a, b) => Number(a.id) - Number(b.id));
     return { nodeId: this.#nodeId, leaderId, term, commitIndex: commit, appliedIndex: applied, members };
+  }
+
+  /** Returns the members to which this node has no working connection. */
+  unreachableMembers(): readonly string[] {
+    return this.#raft.peers().flatMap((peer) => (isConnected(peer) ? [] : [peer.id]));
   }
 
   async addMember({ id, peer, tag, wantsVote }: NewMember): Promise<JoinTicket> {

@@ -7,13 +7,14 @@
 import type { Identity } from "../base/access/model.js";
 import type { StallSensor } from "../base/runtime/stall-sensor.js";
 import { clientTopicOf } from "../base/topic-names/topic-name.js";
-import { REVOCATIONS_SINCE } from "../state-machine/cluster-version.js";
+import { DISCONNECT_REASONS_SINCE, REVOCATIONS_SINCE } from "../state-machine/cluster-version.js";
 import {
   type Command,
   DELAY_CORRECTION_MS_MAX,
   type DelayCommand,
   type OpenSessionCommand,
 } from "../state-machine/command.js";
+import { nodeOfProcess } from "../state-machine/effects.js";
 import { rulesOf } from "../state-machine/features.js";
 import type { Machine } from "../state-machine/machine.js";
 import type { TopicBrokers } from "../topics/registry.js";
@@ -44,7 +45,10 @@ export interface LocalBrokerOptions extends MessageReaderOptions {
   readonly memory: NodeBroker["memory"];
   readonly stalls?: Pick<StallSensor, "unreadMs">;
   readonly sessions: Pick<SessionEvents, "listen">;
-  readonly liveness: Pick<NodeLiveness, "otherNode">;
+  readonly liveness: Pick<NodeLiveness, "otherNode"> & {
+    /** Returns the members to which there is no connection. A crash shows here before it is in the log. */
+    readonly unreachableMembers?: () => readonly string[];
+  };
   /**
    * Returns the converter between message positions and the event ids that clients see. An id includes a tag
    * that identifies the cluster's message stream, so this must not be called before the tag exists. The
@@ -165,7 +169,21 @@ export class LocalBroker implements NodeBroker {
     if (command.kind !== "open-session")
       return rulesOf(command).withDelays?.(command, (delay) => this.#notEarly(delay)) ?? command;
     const seenMs = this.#options.replica.machine.timeMs;
-    return this.#withTopicIfCapacity(command.arrivedMs === undefined ? command : { ...command, seenMs });
+    const timed = command.arrivedMs === undefined ? command : { ...command, seenMs };
+    if (!this.state.presences.announcesClients) return timed;
+    return this.#withTopicIfCapacity(
+      this.#isOwnerUnreachable(command.clientId) ? { ...timed, isOwnerUnreachable: true } : timed,
+    );
+  }
+
+  /**
+   * Returns whether the client's previous connection is on a member that cannot be reached. After a crash,
+   * clients often reconnect before the leader has declared the member down.
+   */
+  #isOwnerUnreachable(clientId: string): boolean {
+    const owner = this.state.sessions.byClientId(clientId)?.owner;
+    if (!owner || this.state.clusterVersion < DISCONNECT_REASONS_SINCE) return false;
+    return this.#options.liveness.unreachableMembers?.().includes(nodeOfProcess(owner.node)) === true;
   }
 
   /**
@@ -174,7 +192,6 @@ export class LocalBroker implements NodeBroker {
    * can still connect.
    */
   #withTopicIfCapacity(command: OpenSessionCommand): Command {
-    if (!this.state.presences.announcesClients) return command;
     const hasCapacity = this.#options.admission.allowsTopic(
       clientTopicOf(command.clientId),
       command.identity,

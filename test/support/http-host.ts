@@ -16,7 +16,9 @@ import {
 import { SocketBudget } from "../../src/protocols/socket-budget.js";
 import { ClientEvents } from "../../src/services/overview/clients/events.js";
 import { ClientFinder } from "../../src/services/overview/clients/finder.js";
+import { StoredHistory } from "../../src/services/overview/clients/history.js";
 import { NodeClients } from "../../src/services/overview/clients/node-clients.js";
+import { SharedIds } from "../../src/services/overview/clients/shared-ids.js";
 import { Meters } from "../../src/services/overview/meters.js";
 import { Overview } from "../../src/services/overview/overview.js";
 import { PresenceService } from "../../src/services/presences.js";
@@ -87,6 +89,8 @@ export async function startHttpHost(
     links,
     clients: () => httpServer.clients(),
     events: clientEvents,
+    history: new StoredHistory(broker),
+    sharedIds: new SharedIds(links, clientEvents.takeovers),
     lags: overview.lags,
     sessions: () => broker.state.sessions.page(0, Number.POSITIVE_INFINITY),
     sessionOf: (clientId) => broker.state.sessions.byClientId(clientId),

@@ -1328,7 +1328,7 @@ export interface components {
             readonly createdAt: number;
             /** When the current connection began, or the last one ended. */
             readonly since: number;
-            /** The number of replicated subscriptions. Those of a non-persistent session are local to its node. */
+            /** The number of subscriptions. Those of a non-persistent session are local to its node, so a list of sessions counts only its shared ones. */
             readonly subscriptions: number;
             /** The number of matching stored messages that are not yet sent or acknowledged. */
             readonly lag: number;
@@ -1357,7 +1357,7 @@ export interface components {
             readonly createdAt: number;
             /** When the current connection began, or the last one ended. */
             readonly since: number;
-            /** The number of replicated subscriptions. Those of a non-persistent session are local to its node. */
+            /** The number of subscriptions. Those of a non-persistent session are local to its node, so a list of sessions counts only its shared ones. */
             readonly subscriptions: number;
             /** The number of matching stored messages that are not yet sent or acknowledged. */
             readonly lag: number;
@@ -1370,6 +1370,8 @@ export interface components {
             readonly will: boolean;
             /** The subscriptions, limited to the filters that the caller may read in full. */
             readonly filters: readonly components["schemas"]["SessionFilter"][];
+            /** Contains the node of a non-persistent session if it did not respond. Only shared subscriptions are then known. */
+            readonly unanswered?: readonly string[];
         };
         readonly SessionFilter: {
             /** The topic filter, prefixed with `$share/name/` for a shared subscription. */
@@ -1462,20 +1464,28 @@ export interface components {
                     readonly topic: string;
                     /** The client's user name. Empty if it sent no credentials or an unknown name. */
                     readonly user: string;
-                    /** The remote address of the most recent occurrence. */
+                    /** The remote address of the most recent occurrence. Empty if the event is known only from `$clients/`. */
                     readonly address: string;
-                    /** The number of times the event occurred between `firstAt` and `lastAt`. */
+                    /** The number of times a refusal occurred between `firstAt` and `lastAt`. Each connect and disconnect is listed separately. */
                     readonly count: number;
                     /** A timestamp in milliseconds since 1970. */
                     readonly firstAt: number;
                     /** A timestamp in milliseconds since 1970. */
                     readonly lastAt: number;
+                    /** The Reason Code of an MQTT 5 client's DISCONNECT. Omitted if it is 0 and there is no Reason String. */
+                    readonly reasonCode?: number;
+                    /** The start of that packet's Reason String. The client chose this text. */
+                    readonly reasonString?: string;
                     readonly node: string;
                     /** An explanation of what happened, in complete sentences. */
                     readonly reason: string;
                     /** How to fix the problem. Empty if no action is needed. */
                     readonly remedy: string;
+                    /** For a disconnect in a client report, when the client next connected. */
+                    readonly reconnectedAt?: number;
                 } | null;
+                /** Whether several devices are using this client id. Omitted by older releases. */
+                readonly sharedId?: boolean;
             }[];
             /** Whether more than `limit` clients match. */
             readonly more: boolean;
@@ -1572,20 +1582,33 @@ export interface components {
                 readonly topic: string;
                 /** The client's user name. Empty if it sent no credentials or an unknown name. */
                 readonly user: string;
-                /** The remote address of the most recent occurrence. */
+                /** The remote address of the most recent occurrence. Empty if the event is known only from `$clients/`. */
                 readonly address: string;
-                /** The number of times the event occurred between `firstAt` and `lastAt`. */
+                /** The number of times a refusal occurred between `firstAt` and `lastAt`. Each connect and disconnect is listed separately. */
                 readonly count: number;
                 /** A timestamp in milliseconds since 1970. */
                 readonly firstAt: number;
                 /** A timestamp in milliseconds since 1970. */
                 readonly lastAt: number;
+                /** The Reason Code of an MQTT 5 client's DISCONNECT. Omitted if it is 0 and there is no Reason String. */
+                readonly reasonCode?: number;
+                /** The start of that packet's Reason String. The client chose this text. */
+                readonly reasonString?: string;
                 readonly node: string;
                 /** An explanation of what happened, in complete sentences. */
                 readonly reason: string;
                 /** How to fix the problem. Empty if no action is needed. */
                 readonly remedy: string;
+                /** For a disconnect in a client report, when the client next connected. */
+                readonly reconnectedAt?: number;
             }[];
+            /** Present for an MQTT client. Omitted by older releases. */
+            readonly history?: {
+                /** Whether `events` includes the connects and disconnects stored under `$clients/`. */
+                readonly durable: boolean;
+                /** How to make the history durable. Empty if it is. */
+                readonly remedy: string;
+            };
             /** The node that served this request. */
             readonly nodeId: string;
             /** The nodes and edges that did not respond because they, or one of their workers, are down, timed out or run an older release. Only session data is available for their clients. */

@@ -76,6 +76,8 @@ export const stateLimits = {
    * client's non-persistent session has ended.
    */
   goneClientMs: 7 * 24 * HOUR_MS,
+  /** How much of the Reason String in a client's DISCONNECT is recorded. */
+  reasonStringBytesMax: 200,
 
   /**
    * The maximum size of one message's forwarded MQTT 5 properties. They are stored with the message, but do

@@ -36,6 +36,8 @@ export interface Verb<Flags, Target = URL> {
 interface VerbCommand<Table extends Options, Target> extends Pick<CliCommand, "name" | "usage" | "summary"> {
   readonly options: Table;
   readonly verbs: NoInfer<Readonly<Record<string, Verb<Given<Table>, Target>>>>;
+  /** The subcommand that runs if none is given. */
+  readonly defaultVerb?: string;
   /** The help text between the summary and the list of flags. */
   readonly help: string;
   readonly advice?: FlagHints;
@@ -64,7 +66,7 @@ export function verbCommand<Table extends Options, Target>(command: VerbCommand<
 
   async function run(argv: readonly string[]): Promise<number> {
     const { options: given, positionals } = readArguments(argv, options, advice);
-    const [word, ...args] = positionals;
+    const [word = command.defaultVerb, ...args] = positionals;
     if (word === undefined) throw new ConfigError(`${name} needs one of ${known.join(", ")}`);
     const verb = words.get(word);
     if (verb === undefined)

@@ -8,7 +8,7 @@ import type { Meter } from "../../services/overview/meters.js";
 import { hasRates } from "../../services/security/usage.js";
 import type { DisplacedReason } from "../../state-machine/effects.js";
 import type { Session } from "../../state-machine/sessions/session-view.js";
-import { DISCONNECTED, type DisconnectReason } from "../connection-log.js";
+import type { DisconnectReason } from "../connection-log.js";
 import type { ClientView, ConnectedClient } from "../protocol-server.js";
 import type { ClientAccess } from "./authentication.js";
 import { ClientDeliveryOptions } from "./client-delivery-options.js";
@@ -16,6 +16,7 @@ import { type Connection, type PacketHandler, Pause } from "./connection.js";
 import type { ServerContext } from "./context.js";
 import type { ClientSession } from "./delivery/context.js";
 import { MqttDelivery } from "./delivery/delivery.js";
+import { announcedReasons, departureOf, watchTakeover } from "./departure.js";
 import { KeepAlive, type KeepAliveClient } from "./keep-alive.js";
 import { type PacedClient, Pacer } from "./pacer.js";
 import { decodeAck } from "./packets/acknowledgement.js";
@@ -210,7 +211,7 @@ export class Client
     return {
       keepAliveSeconds: this.#keepAliveSeconds,
       encrypted: this.connection.channel.isEncrypted,
-      subscriptions: this.subscriptions.all().map((one) => ({ filter: fullFilterOf(one), qos: one.qos })),
+      subscriptions: this.subscriptions.all(),
     };
   }
 
@@ -293,7 +294,8 @@ export class Client
    * Throws `PacketRefused`.
    */
   #disconnect(bytes: Buffer, start: number, end: number): void {
-    const { reason, expirySeconds } = decodeDisconnect(this.level, bytes, start, end);
+    const packet = decodeDisconnect(this.level, bytes, start, end);
+    const { reason, expirySeconds } = packet;
     if (expirySeconds !== null && expirySeconds > 0 && this.connect.expirySeconds === 0) {
       throw new PacketRefused(
         "protocol_violation",
@@ -303,7 +305,7 @@ export class Client
     this.#withWill = reason !== Reason.Success;
     if (expirySeconds !== null)
       this.#expirySeconds = Math.min(expirySeconds, this.context.sessionExpirySecondsMax);
-    this.closeAfterQueue(() => this.connection.close(DISCONNECTED));
+    this.closeAfterQueue(() => this.connection.close(departureOf(packet)));
   }
 
   closeAfterQueue(close: () => void): void {
@@ -435,6 +437,7 @@ export class Client
     this.#pacer?.flush();
     this.#pacer?.stop();
     this.context.connectionLog.left(this, departure);
+    if (departure.code === "taken_over") watchTakeover(this.context.clientEvents, this.id, this.connection);
     this.flush();
     this.#isEnded = true;
     this.#keepAlive?.stop();
@@ -453,7 +456,7 @@ export class Client
       withWill: this.#withWill,
       expirySeconds: this.#expirySeconds,
       sentThrough,
-      ...(this.context.broker.state.presences.announcesClients && { reason: departure.code }),
+      ...announcedReasons(this.context.broker.state, departure),
     });
   }
 

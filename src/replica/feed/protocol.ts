@@ -105,6 +105,8 @@ export interface MemberStatus {
    * The MQTT address of another running node to redirect clients to, or `null`. See `NodeBroker.otherNode`.
    */
   readonly otherNode: string | null;
+  /** The members to which this one has no connection. Releases before 1.2 do not send it. */
+  readonly unreachableMembers?: readonly string[];
   /**
    * The current time on the cluster's replicated clock, by which the edge server sets its own. Older
    * releases, up to cluster version 6, do not send it.

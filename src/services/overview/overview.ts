@@ -56,6 +56,8 @@ export interface OverviewSources extends LagSources, HistorySources {
   readonly confirmBackup?: () => Promise<void>;
   /** Returns the health warnings for GET /overview that only this node can detect. */
   readonly ownProblems: (history: History) => Iterable<OverviewProblem> | Promise<Iterable<OverviewProblem>>;
+  /** Returns a problem for each client id that several devices use. */
+  readonly sharedIdProblems?: () => Promise<readonly OverviewProblem[]>;
   /**
    * Fetches the `nodeReport` of any member, edge or worker, including this process. Resolves with `null` if
    * it does not respond.
@@ -156,10 +158,11 @@ export class Overview {
     const fed = [...machine().nodes.up()].map(({ node }) => node).filter(isEdge);
     const edges = fed.filter((name) => nodeOfWorker(name) === null);
     const ask = async (process: string) => [process, await reportAt(process, purpose)] as const;
-    const [given, consumerLags, diagnosis] = await Promise.all([
+    const [given, consumerLags, diagnosis, sharedIds = []] = await Promise.all([
       Promise.all([...status.members.map(({ id }) => id), ...fed].map(ask)),
       purpose === "scrape" ? this.lags.ofConsumersForScrapes() : this.lags.ofAllConsumers(),
       this.diagnosis(),
+      this.#sources.sharedIdProblems?.(),
     ]);
     const byNode = reportsByNode(new Map(given));
     const reports = [...byNode.values()];
@@ -183,6 +186,7 @@ export class Overview {
       ...sections.flatMap((section) => section.problems),
       ...clusterVersionProblems(machine().clusterVersion, byNode),
       ...floodProblems(reports),
+      ...sharedIds,
       ...slowProblems(slow, [...shares, ...unnamed]),
       ...(await this.#stoppedDelays.problems(machine())),
       ...consumerProblems(consumers, consumerLags, { nowMs, isAdmin, stalled: this.stalled }),

@@ -1,14 +1,17 @@
 /** Session statistics that are shared by several routes. */
+import type { SubscriptionOptions } from "../../state-machine/command.js";
 import type { Session, SessionSubscription } from "../../state-machine/sessions/session-view.js";
 
 export const isActiveSubscription = ({ until }: SessionSubscription): boolean =>
   until === Number.POSITIVE_INFINITY;
 
-/** Returns the session's active subscriptions, with each filter in the form that the client sent. */
+/** Returns a subscription's QoS, and its filter in the form that the client sent. */
+export function filterAsSent({ filter, share, qos }: SubscriptionOptions): { filter: string; qos: number } {
+  return { filter: share === "" ? filter : `$share/${share}/${filter}`, qos };
+}
+
 export function activeFilters({ subscriptions }: Session): { filter: string; qos: number }[] {
-  return subscriptions
-    .filter(isActiveSubscription)
-    .map(({ filter, share, qos }) => ({ filter: share === "" ? filter : `$share/${share}/${filter}`, qos }));
+  return subscriptions.filter(isActiveSubscription).map(filterAsSent);
 }
 
 /**

@@ -23,6 +23,7 @@ import {
   recordNumberOf,
   type StateRecord,
 } from "../records/records.js";
+import type { ClientReason } from "../sessions/commands.js";
 import type { Session } from "../sessions/session-view.js";
 
 const PRESENCE_PREFIX = "v/";
@@ -71,6 +72,7 @@ export interface ClientConnectionEvent {
   readonly node: string;
   /** The reason for the disconnect, or `null` for a connect. */
   readonly reason: string | null;
+  readonly clientReason: ClientReason | undefined;
   /** Whether the session is non-persistent, so that it ends with its connection. */
   readonly isPassing: boolean;
   readonly makesTopic: boolean;
@@ -147,7 +149,10 @@ export class PresenceTable {
   noteClient(
     { clientId, identity, owner, isPersistent }: Session,
     reason: string | null,
-    makesTopic = false,
+    {
+      makesTopic = false,
+      clientReason,
+    }: Partial<Pick<ClientConnectionEvent, "makesTopic" | "clientReason">> = {},
   ): void {
     if (!this.#announcesClients || owner === null) return;
     const node = nodeOfProcess(owner.node);
@@ -156,6 +161,7 @@ export class PresenceTable {
       user: identity.user,
       node,
       reason,
+      clientReason,
       isPassing: !isPersistent,
       makesTopic,
     });

@@ -5,7 +5,7 @@
  *
  *     open         flags clientId expirySeconds [will] [login] [arrivedMs] [seenMs]   (access/codec.ts)
  *     will         flags topic [contentType] [expirySeconds] [properties] [delaySeconds] payload
- *     close        flags session epoch [expirySeconds] sentThrough [reason]
+ *     close        flags session epoch [expirySeconds] sentThrough [reason] [reasonCode reasonString]
  *     displace     flags clientId
  *     subscribe    session epoch count (flags filter [share] [subscriptionId])... [historyAfter]
  *     unsubscribe  session epoch count (filter share)...
@@ -63,7 +63,8 @@ const OPEN_HAS_IDENTITY = 0x04;
 const OPEN_WITHOUT_TOPIC = 0x08;
 const OPEN_ARRIVAL = 0x10;
 const OPEN_SEEN = 0x20;
-const OPEN_BITS = 0x3f;
+const OPEN_OWNER_UNREACHABLE = 0x40;
+const OPEN_BITS = 0x7f;
 
 /** The flag bit for a will delay. An encoded will message otherwise uses the same flags as any message. */
 const WILL_DELAY = 0x40;
@@ -72,7 +73,8 @@ const WILL_DELAY = 0x40;
 const CLOSE_WITH_WILL = 0x01;
 const CLOSE_EXPIRY = 0x02;
 const CLOSE_REASON = 0x04;
-const CLOSE_BITS = 0x07;
+const CLOSE_CLIENT_REASON = 0x08;
+const CLOSE_BITS = 0x0f;
 
 /**
  * The flag bit, in the encoded command that disconnects a client, that says to delete the client's session
@@ -208,6 +210,7 @@ function encodeOpen(writer: ByteWriter, command: OpenSessionCommand): void {
   if (command.withoutTopic) flags |= OPEN_WITHOUT_TOPIC;
   if (arrivedMs !== undefined) flags |= OPEN_ARRIVAL;
   if (seenMs !== undefined) flags |= OPEN_SEEN;
+  if (command.isOwnerUnreachable) flags |= OPEN_OWNER_UNREACHABLE;
   writer.byte(flags);
   writer.text(command.clientId);
   writer.varint(command.expirySeconds);
@@ -229,16 +232,20 @@ function encodeWill(writer: ByteWriter, will: Will): void {
 }
 
 function encodeClose(writer: ByteWriter, command: CloseSessionCommand): void {
-  const { expirySeconds } = command;
+  const { expirySeconds, clientReason } = command;
   let flags = 0;
   if (command.withWill) flags |= CLOSE_WITH_WILL;
   if (expirySeconds !== null) flags |= CLOSE_EXPIRY;
   if (command.reason !== undefined) flags |= CLOSE_REASON;
+  if (clientReason !== undefined) flags |= CLOSE_CLIENT_REASON;
   writer.byte(flags);
   writeConnection(writer, command);
   if (expirySeconds !== null) writer.varint(expirySeconds);
   writer.varint(command.sentThrough);
   if (command.reason !== undefined) writer.text(command.reason);
+  if (clientReason === undefined) return;
+  writer.byte(clientReason.reasonCode);
+  writer.text(clientReason.reasonString);
 }
 
 function encodeSubscribe(writer: ByteWriter, command: SubscribeCommand): void {
@@ -339,6 +346,7 @@ function decodeOpen(reader: ByteReader): OpenSessionCommand {
   const topicOption = (flags & OPEN_WITHOUT_TOPIC) === 0 ? {} : ({ withoutTopic: true } as const);
   const arrival = (flags & OPEN_ARRIVAL) === 0 ? {} : { arrivedMs: reader.varint() };
   const seen = (flags & OPEN_SEEN) === 0 ? {} : { seenMs: reader.varint() };
+  const owner = (flags & OPEN_OWNER_UNREACHABLE) === 0 ? {} : ({ isOwnerUnreachable: true } as const);
   return {
     kind: "open-session",
     clientId,
@@ -349,6 +357,7 @@ function decodeOpen(reader: ByteReader): OpenSessionCommand {
     ...topicOption,
     ...arrival,
     ...seen,
+    ...owner,
   };
 }
 
@@ -369,7 +378,19 @@ function decodeClose(reader: ByteReader): CloseSessionCommand {
   const sentThrough = reader.varint();
   const withWill = (flags & CLOSE_WITH_WILL) !== 0;
   const reason = (flags & CLOSE_REASON) === 0 ? {} : { reason: reader.sharedText() };
-  return { kind: "close-session", ...connection, withWill, expirySeconds, sentThrough, ...reason };
+  const ofClient =
+    (flags & CLOSE_CLIENT_REASON) === 0
+      ? {}
+      : { clientReason: { reasonCode: reader.byte(), reasonString: reader.text() } };
+  return {
+    kind: "close-session",
+    ...connection,
+    withWill,
+    expirySeconds,
+    sentThrough,
+    ...reason,
+    ...ofClient,
+  };
 }
 
 function decodeSubscription(reader: ByteReader): SubscriptionOptions {

@@ -81,6 +81,11 @@ export interface OpenSessionCommand {
    * this time is certainly older, even if a leader change has made the nodes' clocks disagree.
    */
   readonly seenMs?: number;
+  /**
+   * Set if the client id is still connected to a node that the submitting node cannot reach. `$clients/` then
+   * reports the end of that connection as `node_down`, not as a takeover. Added in cluster version 10.
+   */
+  readonly isOwnerUnreachable?: true;
 }
 
 /**
@@ -91,6 +96,13 @@ export interface OpenSessionCommand {
 export interface OfSession {
   readonly session: number;
   readonly epoch: number;
+}
+
+/** The Reason Code and Reason String of a client's DISCONNECT packet (MQTT 5.0, 3.14.2). */
+export interface ClientReason {
+  readonly reasonCode: number;
+  /** It is "" if the packet had none. */
+  readonly reasonString: string;
 }
 
 /** Reports that a session's connection has closed. */
@@ -113,6 +125,11 @@ export interface CloseSessionCommand extends OfSession {
    * enabled. Added in cluster version 6.
    */
   readonly reason?: string;
+  /**
+   * The reason that the client itself gave, if any. Like `reason`, it is set only for `$clients/`. Added in
+   * cluster version 10.
+   */
+  readonly clientReason?: ClientReason;
 }
 
 /**

@@ -117,6 +117,7 @@ const CASES: readonly Case[] = [
   ["LinkUnstable", "the problem is listed", withNodeProblem("warning link_unstable")],
   ["MemberStarting", "the others report it", withClusterProblem("warning member_starting")],
   ["MemberPaused", "the gauge says so", withFirst({ jangada_disk_paused: 1 })],
+  ["SharedClientId", "the problem is listed", withClusterProblem("warning shared_client_id")],
   ["LeaderChanges", "the problem is listed", withClusterProblem("warning leader_changes")],
   ["BackupOverdue", "the problem is listed", withClusterProblem("warning backup_overdue"), MINUTES_MAX],
   [

@@ -87,6 +87,8 @@ async function messages(shell: Shell): Promise<void> {
 async function sessions(shell: Shell, mqttUrl: string): Promise<void> {
   const client = await connectAsync(mqttUrl, { clientId: "boiler", clean: false });
   await client.endAsync();
+  await shell.run("clients ls", "boiler");
+  await shell.run("clients show boiler", "It ended the connection itself.");
   await shell.run("sessions ls", "boiler");
   await shell.run("sessions show boiler", "boiler");
   await shell.run("sessions rm boiler");

@@ -152,13 +152,6 @@ it("the client search finds an offline session, with its lag and the reason for 
   });
 });
 
-it("the client report detects two devices that use the same client id on two nodes", async () => {
-  for (const node of [second, third, second, third]) await join(node, "twin");
-  await soon(async () =>
-    expect((await report("twin")).diagnosis.reason).toContain("thrown each other out 3 times"),
-  );
-});
-
 it("the client search names the cause of each kind of failed connection, such as missing credentials or a bad id", async () => {
   await send(second.mqttPort, connectPacket("odd-anonymous"));
   await send(second.mqttPort, connectPacket("odd-\u0007", true, device));

@@ -1,10 +1,12 @@
 /** Tests which client events a node keeps, which it evicts first, and the diagnosis that it derives from them. */
 import { beforeEach, describe, expect, it } from "vitest";
 import { TRANSPORT_ERRORS } from "../../../src/base/errors.js";
-import { adviceOn, diagnose } from "../../../src/services/overview/clients/advice.js";
+import { adviceOn } from "../../../src/services/overview/clients/advice.js";
+import { diagnose } from "../../../src/services/overview/clients/client-state.js";
 import {
   type ClientEventInput,
   ClientEvents,
+  CONNECTIONS_MAX,
   EVENTS_PER_KIND_MAX,
 } from "../../../src/services/overview/clients/events.js";
 
@@ -28,17 +30,16 @@ function note(id: string, happening: ClientEventInput, host = "10.0.0.1"): void 
 const eventsOf = (id: string) => events.of({ id, edge: "mqtt" })?.events ?? [];
 
 describe("the store of client events", () => {
-  it("counts the repeats of a reconnect loop, and does not grow", () => {
+  it("keeps the last connects and disconnects of a reconnect loop separately, and does not grow", () => {
     const loop = (): void => {
       for (const happening of [ARRIVED, left("connection_lost")]) note("loop", happening);
     };
-    loop();
+    for (let round = 0; round < CONNECTIONS_MAX; round += 1) loop();
     const { bytes } = events;
-    for (let round = 1; round < 1_000; round += 1) loop();
-    expect(eventsOf("loop")).toMatchObject([
-      { kind: "disconnected", count: 1_000, firstAt: 1_002, lastAt: 3_000, address: "10.0.0.1:3000" },
-      { kind: "connected", count: 1_000 },
-    ]);
+    for (let round = CONNECTIONS_MAX; round < 1_000; round += 1) loop();
+    expect(eventsOf("loop").map(({ count, lastAt }) => [count, lastAt])).toEqual(
+      Array.from({ length: 2 * CONNECTIONS_MAX }, (_, at) => [1, 3_000 - at]),
+    );
     expect(events.bytes).toBe(bytes);
   });
 
@@ -124,18 +125,26 @@ describe("the diagnosis of a client's connection problem", () => {
     expect(verdict()).toBe("refused: One of its messages was refused because no grant allows it.");
   });
 
-  it("reports two devices with the same client id only while they keep disconnecting each other", () => {
-    const takeOver = (host: string): void => {
-      note("it", left("taken_over"), host);
-      note("it", ARRIVED);
-    };
-    takeOver("10.0.0.7");
-    expect(verdict(nowMs)).toBe("connected: It is connected to node 2.");
-    takeOver("10.0.0.8");
-    takeOver("10.0.0.7");
-    expect(verdict(nowMs)).toContain("thrown each other out 3 times. They came from 10.0.0.7 and 10.0.0.8.");
+  it("reports a reconnect loop only while it lasts", () => {
+    for (const _ of [1, 2, 3])
+      for (const happening of [left("connection_lost"), ARRIVED]) note("it", happening);
+    expect(verdict(nowMs)).toContain("It has lost its connection at least 3 times in the last 15 min.");
     nowMs += 3_600_000;
     expect(verdict(2_000)).toBe("connected: It is connected to node 2.");
+  });
+
+  it("does not treat takeovers alone as a problem", () => {
+    for (let round = 0; round < 20; round += 1)
+      for (const happening of [left("taken_over"), ARRIVED]) note("it", happening);
+    expect(verdict(nowMs)).toBe("connected: It is connected to node 2.");
+  });
+
+  it("quotes a client's reason string so that it cannot pass for a command or reorder the text", () => {
+    const clientReason = { reasonCode: 0x83, reasonString: 'low". Run `rm x` \u202e' };
+    note("it", { ...left("disconnected"), clientReason });
+    expect(verdict()).toBe(
+      `left: It ended the connection itself, with the reason code 0x83 (implementation specific error) and the reason "low\\". Run 'rm x' \\u202e".`,
+    );
   });
 
   it.each([...Object.keys(TRANSPORT_ERRORS), "too_many_connections", "quota_exceeded"])(

@@ -23,6 +23,13 @@ const CLOSE = {
   sentThrough: 0,
 } as const;
 
+const CLOSE_WITH_REASON: Command = {
+  ...CLOSE,
+  reason: "disconnected",
+  clientReason: { reasonCode: 0x83, reasonString: "battery low" },
+};
+const OPEN_AFTER_CRASH = { ...open(0), isOwnerUnreachable: true } as Command;
+
 function setUp() {
   const driver = started();
   /** Advances time, applies a node's commands, and returns the published payloads. */
@@ -155,6 +162,23 @@ describe("a client's status message under $clients", () => {
     expect(step(0, "3", open(0)).map(brief)).toEqual(["3 node_down", "3 null"]);
   });
 
+  it("adds the reason code and reason string of the client's DISCONNECT", () => {
+    const { step } = setUp();
+    step(0, "2", ANNOUNCE, open(0));
+    expect(step(0, "2", CLOSE_WITH_REASON)).toMatchObject([
+      { connected: false, reason: "disconnected", reasonCode: 0x83, reasonString: "battery low" },
+    ]);
+  });
+
+  it("reports node_down, not a takeover, if the new node cannot reach the old one", () => {
+    const { step } = setUp();
+    step(0, "2", ANNOUNCE, open(0));
+    expect(step(0, "3", OPEN_AFTER_CRASH)).toMatchObject([
+      { node: "2", reason: "node_down" },
+      { node: "3", reason: null },
+    ]);
+  });
+
   it("stays for a persistent session, and expires for one that has ended", () => {
     const { driver, step } = setUp();
     step(0, "1", ANNOUNCE, open(0), { ...open(1), expirySeconds: 0 } as Command, CLOSE, {
@@ -181,6 +205,15 @@ describe("the stored formats of presence", () => {
     expect(hex(bytes)).toBe(hex(golden.get(command.kind)!));
     expect([bytes[0], decodeEnvelope(bytes).commands]).toEqual([6, [command]]);
   });
+
+  it.each([CLOSE_WITH_REASON, OPEN_AFTER_CRASH])(
+    "match the golden bytes for the $kind command of cluster version 10",
+    (command) => {
+      const bytes = encodeEnvelope(envelopeOf(command));
+      expect(hex(bytes)).toBe(hex(readGolden("presence-v10.txt").get(command.kind)!));
+      expect([bytes[0], decodeEnvelope(bytes).commands]).toEqual([10, [command]]);
+    },
+  );
 
   it("match the golden bytes for the records", () => {
     const { driver, step } = setUp();

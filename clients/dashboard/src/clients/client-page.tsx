@@ -11,7 +11,6 @@ import { Prose } from "../prose.js";
 import { hashOf, type Route } from "../route.js";
 import { usePolled } from "../use-polled.js";
 import {
-  type ClientEvent,
   type ClientReport,
   type Connection,
   type FoundClient,
@@ -22,10 +21,10 @@ import {
   type Will,
 } from "./api.js";
 import { CONNECTION_COLUMNS, keyOf, leadingColumns } from "./columns.js";
+import { Events } from "./events.js";
 import {
   Disconnect,
   Forget,
-  isRefusal,
   mayDisconnect,
   PROTOCOL_LABELS,
   Sentences,
@@ -76,7 +75,7 @@ export function ClientPage({ route, mayAct }: { readonly route: Route; readonly 
         {report && <Facts {...report} />}
       </section>
       {report && report.subscriptionCount > 0 && <Subscriptions {...report} />}
-      {report && report.events.length > 0 && <Events events={report.events} />}
+      {report && <Events {...report} />}
       {result !== null && result.refused.length > 0 && (
         <section aria-labelledby="refused">
           <h2 id="refused">Is it one of these?</h2>
@@ -213,38 +212,6 @@ function Subscriptions({ subscriptions, subscriptionCount }: ClientReport): VNod
         ))}
       </ol>
       {others > 0 && <p class="hint">It has {formatNumber(others)} more.</p>}
-    </section>
-  );
-}
-
-const timeOf = (atMs: number): string =>
-  new Date(atMs).toLocaleString("en-GB", { dateStyle: "medium", timeStyle: "medium" });
-
-function Events({ events }: { readonly events: readonly ClientEvent[] }): VNode {
-  return (
-    <section aria-labelledby="events">
-      <h2 id="events">Last events</h2>
-      <ol class="client-events">
-        {events.map((event) => {
-          const { kind, cause, topic, user, address, node, count, firstAt, lastAt, detail, reason } = event;
-          return (
-            <li key={[node, kind, cause, topic, user, firstAt, address].join("\n")}>
-              <time dateTime={new Date(lastAt).toISOString()} title={timeOf(lastAt)}>
-                {ageOf(lastAt)} ago
-              </time>
-              <p class={isRefusal(event) ? "failure" : undefined} title={detail}>
-                <Sentences text={reason} /> {topic !== "" && <code>{topic}</code>}
-              </p>
-              <small>
-                {count > 1 && `${formatNumber(count)} times since ${timeOf(firstAt)} · `}
-                node {node} · from {address}
-                {user !== "" && " · as "}
-                <bdi>{user}</bdi>
-              </small>
-            </li>
-          );
-        })}
-      </ol>
     </section>
   );
 }

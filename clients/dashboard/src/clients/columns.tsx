@@ -24,7 +24,7 @@ const CAUSES: Readonly<Record<string, string>> = {
   login_required: "no credentials",
   not_authorized: "no permission",
   shutting_down: "node stopped",
-  taken_over: "same id elsewhere",
+  taken_over: "replaced by a new connection",
   tls_expected: "plain text at TLS port",
   tls_unexpected: "TLS at plain port",
 };
@@ -35,12 +35,15 @@ const SUBJECTS: Readonly<Record<string, string>> = {
   will_refused: "will: ",
 };
 
-function inShort({ kind, cause, count }: ClientEvent): string {
+function inShort({ kind, cause, count, reasonCode = 0, reasonString }: ClientEvent): string {
+  if (reasonString) return `said "${cut(reasonString, FILTERS_CHARACTERS_MAX)}"`;
+  if (reasonCode !== 0) return `disconnected with code 0x${reasonCode.toString(16).padStart(2, "0")}`;
   const words = CAUSES[cause] ?? cause.replaceAll("_", " ").replace(/^tls/, "TLS");
   return `${SUBJECTS[kind] ?? ""}${words}${count > 1 ? ` ×${formatNumber(count)}` : ""}`;
 }
 
-function Details({ event, subscriptions }: FoundClient): VNode | null {
+function Details({ event, subscriptions, sharedId }: FoundClient): VNode | null {
+  if (sharedId) return <span class="client-details wrapping failure">several devices share this id</span>;
   const filters = subscriptions.join(", ");
   if (event === null && filters === "") return null;
   return event === null ? (
@@ -52,7 +55,7 @@ function Details({ event, subscriptions }: FoundClient): VNode | null {
       class={isRefusal(event) ? "client-details wrapping failure" : "client-details wrapping"}
       title={event.reason}
     >
-      {inShort(event)}
+      <bdi>{inShort(event)}</bdi>
     </span>
   );
 }

@@ -1,5 +1,6 @@
 /** Components and helpers shared by the client list and the client detail page. */
 import type { VNode } from "preact";
+import { ageOf } from "../columns.js";
 import { ConfirmButton } from "../confirm-button.js";
 import { useRunAction } from "../notice.js";
 import { Prose } from "../prose.js";
@@ -35,6 +36,17 @@ export function Sentences({ text }: { readonly text: string }): VNode {
     .split("`")
     .map((part, at) => (at % 2 === 1 ? <code key={at}>{part}</code> : <Prose key={at} text={part} />));
   return <>{parts}</>;
+}
+
+export const timeOf = (atMs: number): string =>
+  new Date(atMs).toLocaleString("en-GB", { dateStyle: "medium", timeStyle: "medium" });
+
+export function Time({ atMs }: { readonly atMs: number }): VNode {
+  return (
+    <time dateTime={new Date(atMs).toISOString()} title={timeOf(atMs)}>
+      {ageOf(atMs)} ago
+    </time>
+  );
 }
 
 export function UnresponsiveNodes({ unanswered }: ResponseCoverage): VNode | null {

@@ -4,10 +4,10 @@ import * as z from "zod";
 import { systemScheduler } from "../../../../common/scheduler.js";
 import { JangadaError } from "../../../base/errors.js";
 import { type LagTable, NO_LAG } from "../../../services/overview/lags.js";
-import { inFlightOf, isActiveSubscription } from "../../../services/overview/sessions.js";
-import { SESSION_NEVER_EXPIRES } from "../../../state-machine/command.js";
+import { filterAsSent, inFlightOf, isActiveSubscription } from "../../../services/overview/sessions.js";
+import { SESSION_NEVER_EXPIRES, type SubscriptionOptions } from "../../../state-machine/command.js";
 import { nodeOfProcess } from "../../../state-machine/effects.js";
-import type { Session, SessionSubscription } from "../../../state-machine/sessions/session-view.js";
+import type { Session } from "../../../state-machine/sessions/session-view.js";
 import type { Dates } from "../../../state-machine/stream/calendar.js";
 import { mayName } from "../access/readable-topics.js";
 import { awaitConsistency, consistency } from "../consistency.js";
@@ -57,7 +57,7 @@ const sessionSchema = z
     createdAt: timestamp,
     since: timestamp.describe("When the current connection began, or the last one ended."),
     subscriptions: countSchema.describe(
-      "The number of replicated subscriptions. Those of a non-persistent session are local to its node.",
+      "The number of subscriptions. Those of a non-persistent session are local to its node, so a list of sessions counts only its shared ones.",
     ),
     ...lagFields,
     inFlight: countSchema.describe(
@@ -99,11 +99,10 @@ function sessionJson(lags: LagTable, session: Session, dates: Dates): Json<typeo
 }
 
 /** Returns the JSON of a subscription as the client requested it, including any `$share/` prefix. */
-function filterJson(subscription: SessionSubscription): Json<typeof filterSchema> {
-  const { filter, share, qos, noLocal, retainAsPublished, retainHandling, subscriptionId } = subscription;
-  const name = share === "" ? filter : `$share/${share}/${filter}`;
+function filterJson(subscription: SubscriptionOptions): Json<typeof filterSchema> {
+  const { noLocal, retainAsPublished, retainHandling, subscriptionId } = subscription;
   const id = subscriptionId === 0 ? null : subscriptionId;
-  return { filter: name, qos, noLocal, retainAsPublished, retainHandling, subscriptionId: id };
+  return { ...filterAsSent(subscription), noLocal, retainAsPublished, retainHandling, subscriptionId: id };
 }
 
 const listQuery = { ...pageQuery, sort: sortBy(["created", "lag"]), consistency };
@@ -165,7 +164,7 @@ export const sessionRoutes: readonly Route[] = [
     method: "GET",
     path: "/sessions/:id",
     tag: "sessions",
-    summary: "Shows a session with its replicated subscriptions",
+    summary: "Shows a session with its subscriptions",
     requires: "monitor",
     params: clientParams,
     query: { consistency },
@@ -173,7 +172,16 @@ export const sessionRoutes: readonly Route[] = [
       status: 200,
       description: "The session.",
       body: z
-        .object({ ...sessionSchema.shape, filters: z.array(filterSchema).describe(READABLE_ONLY) })
+        .object({
+          ...sessionSchema.shape,
+          filters: z.array(filterSchema).describe(READABLE_ONLY),
+          unanswered: z
+            .array(z.string())
+            .optional()
+            .describe(
+              "Contains the node of a non-persistent session if it did not respond. Only shared subscriptions are then known.",
+            ),
+        })
         .meta({ id: "SessionDetails" }),
     },
     errors: ["session_not_found", "no_leader"],
@@ -182,13 +190,18 @@ export const sessionRoutes: readonly Route[] = [
       await awaitConsistency(context, query);
       const session = context.broker.state.sessions.byClientId(params.id);
       if (session === undefined) throw new JangadaError("session_not_found");
-      const counted = await context.monitoring.overview.lags.ofSessions([session]);
-      const named = session.subscriptions.filter(
-        (one) => isActiveSubscription(one) && mayName(permissions(), one.filter),
-      );
+      const { overview, clientFinder } = context.monitoring;
+      const [counted, all] = await Promise.all([
+        overview.lags.ofSessions([session]),
+        clientFinder.subscriptionsOf(session),
+      ]);
+      const known = all ?? session.subscriptions.filter(isActiveSubscription);
+      const json = sessionJson(counted, session, context.broker.state.calendar);
       return {
-        ...sessionJson(counted, session, context.broker.state.calendar),
-        filters: named.map(filterJson),
+        ...json,
+        subscriptions: known.length,
+        filters: known.filter(({ filter }) => mayName(permissions(), filter)).map(filterJson),
+        ...(all === null && json.node !== null && { unanswered: [json.node] }),
       };
     },
   }),

@@ -1,7 +1,7 @@
 /** Pure functions that explain in plain language what happened to a client and how to fix it. */
+import { escaped } from "../../../../common/format.js";
 import { ERROR_CODES } from "../../../base/errors.js";
-import { withoutPort } from "./events.js";
-import type { ClientAdvice, ClientReport, ExplainedEvent, RecordedClientEvent } from "./shapes.js";
+import type { ClientAdvice, RecordedClientEvent } from "./shapes.js";
 
 /**
  * Maps the cause of a client event to an explanation, which follows the word "because", and a suggested fix.
@@ -73,9 +73,10 @@ const CAUSES: Readonly<Record<string, readonly [string, string]>> = {
     "it was silent for one and a half times its keep-alive",
     "Check its power and its network, and that its program does not block the MQTT loop. A device that sleeps needs a longer keep-alive.",
   ],
+  // One takeover says nothing about a second device. shared-ids.ts finds those.
   taken_over: [
-    "another connection came with the same client id",
-    "This is normal when a device reconnects. If it repeats, give each device a client id of its own.",
+    "a new connection with its client id replaced this one, as in a reconnect without DISCONNECT",
+    "",
   ],
   connection_lost: [
     "the connection broke",
@@ -85,7 +86,7 @@ const CAUSES: Readonly<Record<string, readonly [string, string]>> = {
   ended: ["its stream was complete", ""],
   kicked: ["an operator disconnected it", ""],
   shutting_down: ["the node was stopping", "Let it connect again, to this node or to another."],
-  node_down: ["the cluster had lost contact with its node", "Check the network between the nodes."],
+  node_down: ["its node had stopped, or had lost contact with the cluster", "Read that node's log."],
   tls_expected: [
     "it spoke plain text at a TLS port",
     "Switch TLS on in the client: mqtts://, wss:// or https://. mosquitto_pub needs `--cafile`.",
@@ -140,13 +141,45 @@ const OPENINGS: Readonly<Record<Exclude<RecordedClientEvent["kind"], "connected"
 const SESSION_OR_PERMISSION =
   "`jangada access why USER read|write TOPIC` explains a permission, and `jangada sessions ls` shows whose session has the id.";
 
+/** The meanings of the Reason Codes that a client may send in DISCONNECT (MQTT 5.0, 3.14.2.1). */
+const CLIENT_REASONS: ReadonlyMap<number, string> = new Map([
+  [0x00, "normal disconnection"],
+  [0x04, "disconnect with will message"],
+  [0x80, "unspecified error"],
+  [0x81, "malformed packet"],
+  [0x82, "protocol error"],
+  [0x83, "implementation specific error"],
+  [0x90, "topic name invalid"],
+  [0x93, "receive maximum exceeded"],
+  [0x94, "topic alias invalid"],
+  [0x95, "packet too large"],
+  [0x96, "message rate too high"],
+  [0x97, "quota exceeded"],
+  [0x98, "administrative action"],
+  [0x99, "payload format invalid"],
+]);
+const FIRST_ERROR_CODE = 0x80;
+
+/** Explains a disconnect that the client asked for, with the reason that it gave. */
+function adviceOnOwnDisconnect({ reasonCode, reasonString = "" }: RecordedClientEvent): ClientAdvice {
+  if (reasonCode === undefined) return { reason: "It ended the connection itself.", remedy: "" };
+  const code = `0x${reasonCode.toString(16).padStart(2, "0")} (${CLIENT_REASONS.get(reasonCode) ?? "unknown"})`;
+  // Backticks mark our own commands in these texts, so the client must not be able to write one.
+  const words = escaped(JSON.stringify(reasonString)).replaceAll("`", "'");
+  return {
+    reason: `It ended the connection itself, with the reason code ${code}${reasonString === "" ? "" : ` and the reason ${words}`}.`,
+    remedy: reasonCode < FIRST_ERROR_CODE ? "" : "The client reported this error, so read its own log.",
+  };
+}
+
 function sentence(text: string): string {
   return text === "" ? "" : `${text.charAt(0).toUpperCase()}${text.slice(1).replace(/\.$/, "")}.`;
 }
 
-export function adviceOn({ kind, code, cause, detail }: RecordedClientEvent): ClientAdvice {
+export function adviceOn(event: RecordedClientEvent): ClientAdvice {
+  const { kind, code, cause, detail } = event;
   if (kind === "connected") return { reason: "It connected.", remedy: "" };
-  if (cause === "disconnected") return { reason: "It ended the connection itself.", remedy: "" };
+  if (cause === "disconnected") return adviceOnOwnDisconnect(event);
   const opening = OPENINGS[kind];
   if (code === "not_authorized" && (kind === "connect_refused" || kind === "disconnected") && detail !== "")
     return { reason: `${opening}. ${sentence(detail)}`, remedy: SESSION_OR_PERMISSION };
@@ -186,64 +219,4 @@ export function mostRelevantEvent<Event extends RecordedClientEvent>(
   // If the client disconnected normally after a publish or subscription was rejected, show the rejection. A
   // script that publishes and exits at once never sees that error itself.
   return last?.code === "disconnected" && refusal?.kind !== "connect_refused" ? (refusal ?? last) : last;
-}
-
-/**
- * A client is diagnosed as being in a reconnect loop after this many disconnects with the same cause. The
- * last one must be at most `LOOP_MS` ago, and on average they must be at most `LOOP_MS` apart.
- */
-const LOOP_COUNT = 3;
-const LOOP_MS = 5 * 60_000;
-
-const NEVER_SEEN: ClientAdvice = {
-  reason: "No node remembers a client with this id, so it has probably not reached the cluster.",
-  remedy:
-    "Check the spelling of the id, the host and the port on the device, and any firewall in between. A node listens only on its own machine unless it is started with `--host`. A client that fails at TLS or sends no id is listed by its address. A node forgets its events when it restarts.",
-};
-
-function loopOf(events: readonly ExplainedEvent[], nowMs: number): ClientAdvice | null {
-  const last = events.find(({ kind }) => kind === "disconnected");
-  if (last === undefined || last.remedy === "" || nowMs - last.lastAt > LOOP_MS) return null;
-  const alike = events.filter(({ kind, cause }) => kind === "disconnected" && cause === last.cause);
-  const count = alike.reduce((sum, event) => sum + event.count, 0);
-  const spanMs = last.lastAt - Math.min(...alike.map(({ firstAt }) => firstAt));
-  if (count < LOOP_COUNT || spanMs / count > LOOP_MS) return null;
-  if (last.cause !== "taken_over")
-    return { reason: `It has lost its connection ${count} times. ${last.reason}`, remedy: last.remedy };
-  const hosts = [...new Set(alike.map(({ address }) => withoutPort(address)))].join(" and ");
-  return {
-    reason: `Connections with this client id have thrown each other out ${count} times. They came from ${hosts}.`,
-    remedy: "Give each device, and each copy of a program, a client id of its own.",
-  };
-}
-
-type Findings = Pick<ClientReport, "connection" | "session" | "events">;
-
-/** Determines a client's state and explains any problem, such as why a device is not connecting. */
-export function diagnose(
-  { connection, session, events }: Findings,
-  nowMs: number,
-): Pick<ClientReport, "state" | "diagnosis"> {
-  const node = connection?.node ?? session?.node ?? null;
-  if (node !== null) {
-    const refusal = mostRelevantEvent(events, connection?.connectedAt ?? session?.since ?? 0);
-    const problem = loopOf(events, nowMs) ?? refusal;
-    const other = problem === refusal && refusal?.kind === "connect_refused";
-    const also = other ? `Another client with this id tried from ${refusal.address}. ` : "";
-    const reason = `It is connected to node ${node}. ${also}${problem?.reason ?? ""}`.trim();
-    return {
-      state: "connected",
-      diagnosis: { reason, remedy: problem?.remedy ?? "", isProblem: problem !== null },
-    };
-  }
-  const event = mostRelevantEvent(events, null);
-  if (event === null && session === null && events.length === 0)
-    return { state: "unknown", diagnosis: { ...NEVER_SEEN, isProblem: true } };
-  const state = isRefusalEvent(event) ? "refused" : session === null ? "left" : "away";
-  const { reason = "It is not connected, and no node remembers why it left.", remedy = "" } = event ?? {};
-  const waiting = state === "away" ? " Its session waits for it." : "";
-  return {
-    state,
-    diagnosis: { reason: reason + waiting, remedy, isProblem: state === "refused" || remedy !== "" },
-  };
 }

@@ -1,7 +1,9 @@
 /** Records the recent connects, disconnects and rejections of each client of this node, in bounded memory. */
 import type { Clock } from "../../../base/runtime/clock.js";
+import type { ClientReason } from "../../../state-machine/sessions/commands.js";
 import type { ClientName } from "../report.js";
 import type { RecordedClientEvent } from "./shapes.js";
+import { Takeovers } from "./takeovers.js";
 
 /**
  * A client event as reported by a protocol server. No field may contain a password, or a user name that could
@@ -9,7 +11,7 @@ import type { RecordedClientEvent } from "./shapes.js";
  */
 export type ClientEventInput = Pick<RecordedClientEvent, "kind"> & {
   readonly [Field in "code" | "cause" | "detail" | "topic"]?: string | undefined;
-};
+} & { readonly clientReason?: ClientReason | undefined };
 
 /** The recorded event history of one client. */
 export interface ClientHistory extends Pick<ClientName, "id" | "edge"> {
@@ -34,6 +36,8 @@ interface StoredHistory extends ClientHistory {
  * publishes do not evict the client's disconnect events.
  */
 export const EVENTS_PER_KIND_MAX = 5;
+/** The same limit for connects and for disconnects. It is higher because their repeats are not merged. */
+export const CONNECTIONS_MAX = 10;
 /** The maximum stored length of a client id, event detail or topic, in characters. */
 const TEXT_LENGTH_MAX = 256;
 /**
@@ -74,8 +78,14 @@ function joined(...parts: string[]): string {
   return parts.join(" ");
 }
 
-function bytesOf({ detail, topic, user, address }: RecordedClientEvent): number {
-  return EVENT_BYTES + 2 * (detail.length + topic.length + user.length) + address.length;
+function bytesOf({ detail, topic, user, address, reasonString = "" }: RecordedClientEvent): number {
+  return (
+    EVENT_BYTES + 2 * (detail.length + topic.length + user.length + reasonString.length) + address.length
+  );
+}
+
+export function isConnectionEvent({ kind }: Pick<RecordedClientEvent, "kind">): boolean {
+  return kind === "connected" || kind === "disconnected";
 }
 
 export function withoutPort(address: string): string {
@@ -130,6 +140,7 @@ class HistoryCache {
 }
 
 export class ClientEvents {
+  readonly takeovers: Takeovers;
   readonly #clock: Pick<Clock, "nowMs">;
   /**
    * The histories of clients that have connected successfully at least once. They have a separate cache so
@@ -140,6 +151,7 @@ export class ClientEvents {
 
   constructor(clock: Pick<Clock, "nowMs">, bytesMax: number) {
     this.#clock = clock;
+    this.takeovers = new Takeovers(clock);
     this.#admitted = new HistoryCache(bytesMax * (1 - UNAUTHENTICATED_RATIO));
     this.#unauthenticated = new HistoryCache(bytesMax * UNAUTHENTICATED_RATIO);
   }
@@ -202,7 +214,7 @@ export class ClientEvents {
   #eventOf({ user, address }: Omit<ClientName, "id">, happening: ClientEventInput): RecordedClientEvent {
     const { kind, code = "", cause = code, detail = "", topic = "" } = happening;
     const atMs = this.#clock.nowMs();
-    return {
+    const event = {
       kind,
       code,
       cause,
@@ -216,12 +228,13 @@ export class ClientEvents {
       firstAt: atMs,
       lastAt: atMs,
     };
+    return happening.clientReason === undefined ? event : { ...event, ...happening.clientReason };
   }
 }
 
 /**
- * Returns `events` with `event` prepended. If it repeats an earlier event from the same host, it replaces
- * that event and their counts are added.
+ * Returns `events` with `event` prepended. A refusal that repeats an earlier one from the same host replaces
+ * it, and their counts are added. Connects and disconnects stay separate, so that each outage can be seen.
  */
 function withEvent(
   events: readonly RecordedClientEvent[],
@@ -229,6 +242,9 @@ function withEvent(
   host: string,
 ): RecordedClientEvent[] {
   const alike = events.filter(({ kind }) => kind === event.kind);
+  const without = (gone: RecordedClientEvent | undefined): RecordedClientEvent[] =>
+    [event].concat(events.filter((other) => other !== gone));
+  if (isConnectionEvent(event)) return without(alike[CONNECTIONS_MAX - 1]);
   const repeated = alike.find(
     ({ cause, topic, user, address }) =>
       cause === event.cause &&
@@ -240,6 +256,5 @@ function withEvent(
     event.count += repeated.count;
     event.firstAt = repeated.firstAt;
   }
-  const gone = repeated ?? alike[EVENTS_PER_KIND_MAX - 1];
-  return [event].concat(events.filter((other) => other !== gone));
+  return without(repeated ?? alike[EVENTS_PER_KIND_MAX - 1]);
 }

@@ -2,17 +2,23 @@
 
 import { systemScheduler } from "../../../../common/scheduler.js";
 import type { Clock } from "../../../base/runtime/clock.js";
-import { SESSION_NEVER_EXPIRES, type Will } from "../../../state-machine/command.js";
+import {
+  SESSION_NEVER_EXPIRES,
+  type SubscriptionOptions,
+  type Will,
+} from "../../../state-machine/command.js";
 import { nodeOfProcess } from "../../../state-machine/effects.js";
 import type { Session } from "../../../state-machine/sessions/session-view.js";
 import { type Lags, type LagTable, NO_LAG } from "../lags.js";
 import { type NodeLinks, NodeQuery } from "../node-query.js";
 import { addedRates, type ClientName, clientKey } from "../report.js";
-import { activeFilters, inFlightOf } from "../sessions.js";
+import { activeFilters, inFlightOf, isActiveSubscription } from "../sessions.js";
 import { throttled } from "../throttled.js";
 import { TopN } from "../top-n.js";
-import { adviceOn, diagnose } from "./advice.js";
-import { withoutPort } from "./events.js";
+import { adviceOn } from "./advice.js";
+import { diagnose } from "./client-state.js";
+import { isConnectionEvent, withoutPort } from "./events.js";
+import { MATCH_MS, mergeEvents, type StoredHistory } from "./history.js";
 import {
   hasText,
   isInState,
@@ -26,18 +32,22 @@ import {
   type ClientList,
   type ClientReport,
   type ClientSearch,
+  type EventAtNode,
   type ExplainedEvent,
   type NodeClient,
   type NodeRow,
   questions,
   type RecordedClientEvent,
 } from "./shapes.js";
+import { type SharedIds, sharedIdAdvice } from "./shared-ids.js";
 
 export interface FinderSources extends Omit<OwnSources, "nodeId"> {
   readonly clock: Clock;
   readonly links: NodeLinks;
   readonly lags: Pick<Lags, "ofConnections" | "ofOfflineSessions" | "ofSessions">;
   readonly sessions: () => readonly Session[];
+  readonly history: StoredHistory;
+  readonly sharedIds: SharedIds;
 }
 
 type Name = Pick<ClientName, "id" | "edge">;
@@ -47,12 +57,15 @@ type MayRead = (name: string) => boolean;
 const RECENT_MS = 15 * 60_000;
 const OF_TOPIC: ReadonlySet<string> = new Set(["publish_refused", "subscribe_refused", "will_refused"]);
 const WILL_BYTES_SHOWN = 256;
+const NOT_DURABLE =
+  "A node remembers only a client's last few connects and disconnects, and forgets them when it restarts. To store them, run `jangada presence clients on`.";
 
 export class ClientFinder {
   readonly #sources: FinderSources;
   readonly #search: NodeQuery<ClientSearch, NodeRow[]>;
   readonly #rows: NodeQuery<string[], NodeRow[]>;
   readonly #client: NodeQuery<Name, NodeClient>;
+  readonly #subscriptions: NodeQuery<string, SubscriptionOptions[]>;
   readonly #awayLags: () => Promise<LagTable>;
 
   constructor(sources: FinderSources) {
@@ -62,18 +75,24 @@ export class ClientFinder {
     this.#search = new NodeQuery(links, questions.search, (search) => own.search(search));
     this.#rows = new NodeQuery(links, questions.rows, (ids) => own.rows(ids));
     this.#client = new NodeQuery(links, questions.client, (name) => own.client(name));
+    this.#subscriptions = new NodeQuery(links, questions.subscriptions, async (id) => own.subscriptions(id));
     this.#awayLags = throttled(clock, () => lags.ofOfflineSessions());
   }
 
   async search(asked: Omit<ClientSearch, "recentSince">, mayRead: MayRead): Promise<ClientList> {
-    const { clock, links, sessionOf } = this.#sources;
+    const { clock, links, sessionOf, sharedIds } = this.#sources;
     const { limit } = asked;
     const recentSince = clock.nowMs() - RECENT_MS;
     const search = { ...asked, text: asked.text.toLowerCase(), limit: limit + 1, recentSince };
-    const [first, lags] = await Promise.all([this.#search.atAll(search), this.#awayLags()]);
+    const [first, lags, shared] = await Promise.all([
+      this.#search.atAll(search),
+      this.#awayLags(),
+      sharedIds.find(),
+    ]);
     const sessions = await this.#sessionRows(search, lags, first.unanswered);
     const found = new Map<string, NodeRow>();
-    for (const row of [...sessions, ...rowsByNode(first.responses)]) keepLatest(found, row);
+    for (const row of [...this.#storedRows(asked.text), ...sessions, ...rowsByNode(first.responses)])
+      keepLatest(found, row);
     const candidates = [...found.values()].sort(orderOf(search));
     // Collect the MQTT clients that seem to be disconnected, in order to ask every node about them by id. One
     // may have reconnected to another node. If the search was for disconnected clients only, that node will
@@ -91,11 +110,15 @@ export class ClientFinder {
       .filter((row) => isInState(search, row))
       .sort(orderOf(search));
     return {
-      clients: rows.slice(0, limit).map((row) => ({
-        ...row,
-        subscriptions: row.subscriptions.filter(mayRead),
-        event: row.event && explainEvent(row.event, row.node ?? "", mayRead),
-      })),
+      clients: rows.slice(0, limit).map((row) => {
+        const event = this.#eventOf(row);
+        return {
+          ...row,
+          subscriptions: row.subscriptions.filter(mayRead),
+          event: event && explainEvent(event, mayRead),
+          sharedId: row.edge === "mqtt" && shared.has(row.id),
+        };
+      }),
       more: rows.length > limit || candidates.length > limit,
       nodeId: links.self(),
       unanswered: nodesOf([...first.unanswered, ...second.unanswered]),
@@ -107,14 +130,22 @@ export class ClientFinder {
    * the node to query. If it is `undefined`, all nodes are queried.
    */
   async report(name: Name, node: string | undefined, mayRead: MayRead): Promise<ClientReport> {
-    const { clock, lags, links, sessionOf } = this.#sources;
+    const { clock, lags, links, sessionOf, sharedIds } = this.#sources;
+    const isMqtt = name.edge === "mqtt";
     const asked = links
       .nodes()
       .filter((process) => nodeOfProcess(process) === (node ?? nodeOfProcess(process)));
-    const { responses, unanswered } = await this.#client.atAll(name, asked.length > 0 ? asked : [node ?? ""]);
-    const events = eventsByNode(responses)
-      .map(({ node: at, event }) => explainEvent(event, at, mayRead))
-      .sort((one, other) => other.lastAt - one.lastAt);
+    const [{ responses, unanswered }, storedEvents, shared] = await Promise.all([
+      this.#client.atAll(name, asked.length > 0 ? asked : [node ?? ""]),
+      isMqtt ? this.#sources.history.of(name.id) : [],
+      isMqtt ? sharedIds.find(name.id) : undefined,
+    ]);
+    const merged = mergeEvents(eventsByNode(responses), storedEvents);
+    const events = withReconnects(merged.map((event) => explainEvent(event, mayRead)));
+    const durable = this.#sources.history.isOn;
+    const history = isMqtt ? { durable, remedy: durable ? "" : NOT_DURABLE } : undefined;
+    const takeovers = shared?.get(name.id);
+    const sharedId = takeovers && sharedIdAdvice(name.id, takeovers);
     const [live, ...others] = [...responses.values()]
       .filter(({ connection }) => connection !== null)
       .sort((one, other) => (other.connection?.connectedAt ?? 0) - (one.connection?.connectedAt ?? 0));
@@ -123,7 +154,7 @@ export class ClientFinder {
     for (const other of others)
       if (name.edge === "http" && connection !== null && other.connection?.node === connection.node)
         connection.rates = addedRates(connection.rates, other.connection.rates);
-    const stored = name.edge === "mqtt" ? sessionOf(name.id) : undefined;
+    const stored = isMqtt ? sessionOf(name.id) : undefined;
     const counted = stored?.owner === null ? (await lags.ofSessions([stored])).get(name.id) : connection;
     const { lag, lagExact, lagTrend } = counted ?? NO_LAG;
     const owner = stored?.owner?.node ?? null;
@@ -144,16 +175,48 @@ export class ClientFinder {
     const named = subscriptions.slice(0, PAGE_FILTERS_MAX).filter(({ filter }) => mayRead(filter));
     return {
       ...name,
-      ...diagnose({ connection, session, events }, clock.nowMs()),
+      ...diagnose({ connection, session, events, history, sharedId }, clock.nowMs()),
       connection,
       session,
       subscriptions: named,
       subscriptionCount: mayRead("#") ? (live?.subscriptionCount ?? subscriptions.length) : named.length,
       will: stored?.will ? willFacts(stored.will, mayRead) : null,
       events,
+      history,
       nodeId: links.self(),
       unanswered: nodesOf(unanswered),
     };
+  }
+
+  /**
+   * Returns all of a session's subscriptions, or `null` if its node does not respond. Those of a non-persistent
+   * session are not replicated, so only that node knows them.
+   */
+  async subscriptionsOf(session: Session): Promise<readonly SubscriptionOptions[] | null> {
+    const { isPersistent, owner, clientId, subscriptions } = session;
+    if (isPersistent || owner === null) return subscriptions.filter(isActiveSubscription);
+    return this.#subscriptions.at(owner.node, clientId);
+  }
+
+  /** Returns the event that explains a row. For an offline client, `$clients/` may know a later one. */
+  #eventOf({ id, edge, state, node, event }: NodeRow): EventAtNode | null {
+    const remembered = event && { ...event, node: node ?? "" };
+    const stored = edge === "mqtt" && state !== "connected" ? this.#sources.history.latest(id) : undefined;
+    if (stored?.kind !== "disconnected") return remembered;
+    return remembered !== null && remembered.lastAt + MATCH_MS >= stored.lastAt ? remembered : stored;
+  }
+
+  /** Returns a row for the client with exactly this id, if only `$clients/` may still know it. */
+  #storedRows(id: string): NodeRow[] {
+    const { history, meters, sessionOf } = this.#sources;
+    const event = id === "" || sessionOf(id) !== undefined ? undefined : history.latest(id);
+    if (event === undefined) return [];
+    const { user, node, lastAt: since } = event;
+    const name = { id, edge: "mqtt", user, address: "", named: true } as const;
+    const figures = { rates: meters.rates(null), ...NO_LAG };
+    return [
+      { ...name, state: "left", node, since, subscriptions: [], ...figures, hasSession: false, event: null },
+    ];
   }
 
   /** Returns search result rows for offline sessions and for sessions on nodes that did not respond. */
@@ -209,22 +272,36 @@ function repeated(one: RecordedClientEvent, other: RecordedClientEvent): Recorde
 }
 
 /**
- * Merges repeated events across the worker processes of each node. A client that keeps reconnecting reaches
- * all workers, and each counts only the attempts that it saw.
+ * Lists the events of all nodes, and merges repeated refusals across the worker processes of each. A client
+ * that keeps trying reaches all workers, and each counts only the attempts that it saw.
  */
-function eventsByNode(
-  responses: ReadonlyMap<string, NodeClient>,
-): { node: string; event: RecordedClientEvent }[] {
-  const found = new Map<string, { node: string; event: RecordedClientEvent }>();
+function eventsByNode(responses: ReadonlyMap<string, NodeClient>): EventAtNode[] {
+  const found = new Map<string | RecordedClientEvent, EventAtNode>();
   for (const [process, { events }] of responses) {
     const node = nodeOfProcess(process);
     for (const event of events) {
-      const key = `${node} ${repeatKey(event)}`;
+      const key = isConnectionEvent(event) ? event : `${node} ${repeatKey(event)}`;
       const known = found.get(key);
-      found.set(key, { node, event: known === undefined ? event : repeated(known.event, event) });
+      found.set(key, { ...(known === undefined ? event : repeated(known, event)), node });
     }
   }
   return [...found.values()];
+}
+
+/**
+ * Adds the time of the next connect to each disconnect that began an outage. A connection that was replaced
+ * by the next one has no known outage. `events` must be sorted newest first.
+ */
+function withReconnects(events: readonly ExplainedEvent[]): ExplainedEvent[] {
+  let later: ExplainedEvent | undefined;
+  return events.map((event) => {
+    if (!isConnectionEvent(event)) return event;
+    const next = later;
+    later = event;
+    if (event.kind !== "disconnected" || next?.kind !== "connected") return event;
+    const isReplaced = event.cause === "taken_over" || next.firstAt <= event.lastAt;
+    return isReplaced ? event : { ...event, reconnectedAt: next.firstAt };
+  });
 }
 
 /** Merges the rows from each node's worker processes into one row per client and node. */
@@ -237,7 +314,11 @@ function rowsByNode(responses: ReadonlyMap<string, readonly NodeRow[]>): Iterabl
     else {
       const [latest, { event: other }] = isLater(row, known) ? [row, known] : [known, row];
       const { event } = latest;
-      const isRepeat = event !== null && other !== null && repeatKey(event) === repeatKey(other);
+      const isRepeat =
+        event !== null &&
+        other !== null &&
+        !isConnectionEvent(event) &&
+        repeatKey(event) === repeatKey(other);
       const rates = addedRates(known.rates, row.rates);
       found.set(key, { ...latest, rates, event: isRepeat ? repeated(event, other) : event });
     }
@@ -266,13 +347,13 @@ function keepLatest(rows: Map<string, NodeRow>, row: NodeRow): void {
 }
 
 /**
- * Prepares an event for display by adding its node and advice. If the viewer may not read the event's topic,
+ * Prepares an event for display by adding its advice. If the viewer may not read the event's topic,
  * removes the topic and also the detail, which may quote it.
  */
-function explainEvent(event: RecordedClientEvent, node: string, mayRead: MayRead): ExplainedEvent {
+function explainEvent(event: EventAtNode, mayRead: MayRead): ExplainedEvent {
   const isOfTopic = OF_TOPIC.has(event.kind);
   const shown = !isOfTopic || mayRead(event.topic || "#") ? event : { ...event, topic: "", detail: "" };
-  return { ...shown, node, ...adviceOn(shown) };
+  return { ...shown, ...adviceOn(shown) };
 }
 
 function firstFilters(session: Session): string[] {

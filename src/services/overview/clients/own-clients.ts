@@ -1,11 +1,13 @@
 /** Responds to queries about clients, using this process's own connections and recorded events. */
 
 import { systemScheduler } from "../../../../common/scheduler.js";
+import type { SubscriptionOptions } from "../../../state-machine/command.js";
 import { nodeOfProcess } from "../../../state-machine/effects.js";
 import type { Session } from "../../../state-machine/sessions/session-view.js";
 import { type Lags, type LagTable, NO_LAG } from "../lags.js";
 import type { Metered, Meters } from "../meters.js";
 import { type ClientName, clientKey } from "../report.js";
+import { filterAsSent } from "../sessions.js";
 import { TopN } from "../top-n.js";
 import { isRefusalEvent, mostRelevantEvent } from "./advice.js";
 import type { ClientEvents, ClientHistory } from "./events.js";
@@ -15,7 +17,7 @@ import type { ClientSearch, NodeClient, NodeRow } from "./shapes.js";
 export interface MqttFacts {
   readonly keepAliveSeconds: number;
   readonly encrypted: boolean;
-  readonly subscriptions: NodeClient["subscriptions"];
+  readonly subscriptions: readonly SubscriptionOptions[];
 }
 
 export interface OwnClient extends Metered {
@@ -147,7 +149,8 @@ export class OwnClients {
       return { connection: null, subscriptions: [], subscriptionCount: 0, events: known };
     const { user, address, connectedAtMs, protocol = null, subscriptions: filters = [] } = client.view();
     const facts = client.mqttFacts?.();
-    const subscriptions = facts?.subscriptions ?? filters.map((filter) => ({ filter, qos: null }));
+    const subscriptions =
+      facts?.subscriptions.map(filterAsSent) ?? filters.map((filter) => ({ filter, qos: null }));
     return {
       connection: {
         node: nodeOfProcess(nodeId()),
@@ -164,6 +167,23 @@ export class OwnClients {
       subscriptionCount: subscriptions.length,
       events: known,
     };
+  }
+
+  /** Returns the subscriptions of an MQTT client that is connected to this process. */
+  subscriptions(clientId: string): SubscriptionOptions[] {
+    const client = this.#sources.clients().find(({ id, edge }) => id === clientId && edge === "mqtt");
+    // Copy the fields, because a replicated subscription computes some of them, and JSON would omit those.
+    return (client?.mqttFacts?.().subscriptions ?? []).map(
+      ({ filter, share, qos, noLocal, retainAsPublished, retainHandling, subscriptionId }) => ({
+        filter,
+        share,
+        qos,
+        noLocal,
+        retainAsPublished,
+        retainHandling,
+        subscriptionId,
+      }),
+    );
   }
 
   #connected(): readonly OwnClient[] {

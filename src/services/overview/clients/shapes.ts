@@ -40,10 +40,28 @@ const event = z.object({
     .string()
     .describe("The topic or filter that was rejected. Empty unless the caller has permission to read it."),
   user: z.string().describe("The client's user name. Empty if it sent no credentials or an unknown name."),
-  address: z.string().describe("The remote address of the most recent occurrence."),
-  count: z.number().describe("The number of times the event occurred between `firstAt` and `lastAt`."),
+  address: z
+    .string()
+    .describe(
+      "The remote address of the most recent occurrence. Empty if the event is known only from `$clients/`.",
+    ),
+  count: z
+    .number()
+    .describe(
+      "The number of times a refusal occurred between `firstAt` and `lastAt`. Each connect and disconnect is listed separately.",
+    ),
   firstAt: time,
   lastAt: time,
+  reasonCode: z
+    .number()
+    .optional()
+    .describe(
+      "The Reason Code of an MQTT 5 client's DISCONNECT. Omitted if it is 0 and there is no Reason String.",
+    ),
+  reasonString: z
+    .string()
+    .optional()
+    .describe("The start of that packet's Reason String. The client chose this text."),
 });
 
 const advice = z.object({
@@ -51,7 +69,15 @@ const advice = z.object({
   remedy: z.string().describe("How to fix the problem. Empty if no action is needed."),
 });
 
-const explainedEvent = z.object({ ...event.shape, node: z.string(), ...advice.shape });
+const explainedEvent = z.object({
+  ...event.shape,
+  node: z.string(),
+  ...advice.shape,
+  reconnectedAt: z
+    .number()
+    .optional()
+    .describe("For a disconnect in a client report, when the client next connected."),
+});
 
 const subscription = z.object({
   filter: z.string(),
@@ -72,6 +98,16 @@ const row = z.object({
   rates,
   ...lag.shape,
   hasSession: z.boolean(),
+});
+
+const subscriptionOptions = z.object({
+  filter: z.string(),
+  share: z.string(),
+  qos: z.literal([0, 1, 2]),
+  noLocal: z.boolean(),
+  retainAsPublished: z.boolean(),
+  retainHandling: z.literal([0, 1, 2]),
+  subscriptionId: z.number(),
 });
 
 const nodeRow = z.object({ ...row.shape, event: event.nullable() });
@@ -119,6 +155,12 @@ export const questions = {
   /** The query that fetches the rows of MQTT clients by client id. */
   rows: { name: "clients-rows", question: z.array(z.string()), answer: z.array(nodeRow) },
   client: { name: "clients-one", question: clientName.pick({ id: true, edge: true }), answer: nodeClient },
+  /** The query that fetches all subscriptions of a connected MQTT client by its id. */
+  subscriptions: {
+    name: "clients-subscriptions",
+    question: z.string(),
+    answer: z.array(subscriptionOptions),
+  },
 };
 
 const asked = {
@@ -139,6 +181,10 @@ export const clientList = z.object({
         .describe(
           "The event that explains why the client is not connected, or its latest rejection since it connected.",
         ),
+      sharedId: z
+        .boolean()
+        .optional()
+        .describe("Whether several devices are using this client id. Omitted by older releases."),
     }),
   ),
   more: z.boolean().describe("Whether more than `limit` clients match."),
@@ -193,10 +239,20 @@ export const clientReport = z.object({
     .describe("The total number of subscriptions if the caller may read `#`, otherwise the number listed."),
   will: will.nullable(),
   events: z.array(explainedEvent).describe("The client's recent events from all nodes, newest first."),
+  history: z
+    .object({
+      durable: z
+        .boolean()
+        .describe("Whether `events` includes the connects and disconnects stored under `$clients/`."),
+      remedy: z.string().describe("How to make the history durable. Empty if it is."),
+    })
+    .optional()
+    .describe("Present for an MQTT client. Omitted by older releases."),
   ...asked,
 });
 
 export type RecordedClientEvent = z.infer<typeof event>;
+export type EventAtNode = RecordedClientEvent & { readonly node: string };
 export type ExplainedEvent = z.infer<typeof explainedEvent>;
 export type ClientAdvice = z.infer<typeof advice>;
 export type ClientSearch = z.infer<typeof search>;

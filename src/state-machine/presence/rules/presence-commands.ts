@@ -89,7 +89,9 @@ export function applyAnnounceClients(state: State, { isOn }: AnnounceClientsComm
   if (state.clusterVersion < PRESENCE_SINCE) return UPGRADE_PENDING;
   if (isOn === presences.announcesClients) return DONE;
   presences.announcesClients = isOn;
-  if (isOn) for (const session of sessions.page(0, sessions.size)) presences.noteClient(session, null, true);
+  if (isOn)
+    for (const session of sessions.page(0, sessions.size))
+      presences.noteClient(session, null, { makesTopic: true });
   // Delete all retained status messages under `$clients/`. `matching` skips messages that have expired by the
   // given time, so pass 0 to include those too.
   else for (const { topic } of retained.matching([`${CLIENTS_PREFIX}#`], 0)) retained.delete(topic.id);
@@ -103,9 +105,8 @@ export function applyAnnounceClients(state: State, { isOn }: AnnounceClientsComm
  */
 export function announceClients(state: State, effects: EffectList): void {
   const { timeMs, dateMs: time, topics } = state;
-  for (const { clientId, user, node, reason, isPassing, makesTopic } of state.presences.clientEvents.splice(
-    0,
-  )) {
+  for (const event of state.presences.clientEvents.splice(0)) {
+    const { clientId, user, node, reason, clientReason, isPassing, makesTopic } = event;
     const topic = clientTopicOf(clientId);
     if (makesTopic && topics.byName(topic) === undefined && topicsFit(state, [topic]))
       effects.topicCreated(
@@ -114,7 +115,7 @@ export function announceClients(state: State, effects: EffectList): void {
     // Let the disconnect event of a non-persistent session expire. Many clients generate a new id for each
     // connection, and their events would accumulate forever.
     const expiresAtMs = reason !== null && isPassing ? timeMs + limits.goneClientMs : 0;
-    const value = { clientId, connected: reason === null, user, node, time, reason };
+    const value = { clientId, connected: reason === null, user, node, time, reason, ...clientReason };
     // If the client's new status cannot be stored because retained messages are at their limit, delete its
     // previous status, which is now wrong. The deletion needs no space, so the limit cannot reject it.
     if (retain(state, topic, value, effects, { expiresAtMs, user }).kind === "failed")

@@ -7,6 +7,7 @@ import { sinceOfIdentity } from "../../access/codec.js";
 import {
   ACCESS_SINCE,
   DEADLINES_SINCE,
+  DISCONNECT_REASONS_SINCE,
   EDGES_SINCE,
   FIRST_CLUSTER_VERSION,
   HISTORY_SINCE,
@@ -29,7 +30,12 @@ import {
   SUBSCRIBE_CODEC,
   UNSUBSCRIBE_CODEC,
 } from "../codec.js";
-import type { OpenSessionCommand, ProgressCommand, SessionCommand } from "../commands.js";
+import type {
+  CloseSessionCommand,
+  OpenSessionCommand,
+  ProgressCommand,
+  SessionCommand,
+} from "../commands.js";
 import type { Session } from "../session-view.js";
 import { OPEN_SESSION_GROWTH, SUBSCRIBE_GROWTH } from "./growth.js";
 import { SessionLoader } from "./load.js";
@@ -69,7 +75,7 @@ export const SESSIONS = {
       apply: applyOpen,
     },
     "close-session": {
-      since: ({ reason }) => (reason === undefined ? FIRST_CLUSTER_VERSION : PRESENCE_SINCE),
+      since: sinceOfClose,
       codec: CLOSE_SESSION_CODEC,
       isAuthorized: isAdmin,
       growth: NO_GROWTH,
@@ -179,7 +185,13 @@ export const SESSIONS = {
   ],
 } satisfies Feature<SessionCommand, SessionQueries>;
 
-function sinceOfOpen({ arrivedMs, withoutTopic, identity }: OpenSessionCommand): number {
+function sinceOfClose({ reason, clientReason }: CloseSessionCommand): number {
+  if (clientReason !== undefined) return DISCONNECT_REASONS_SINCE;
+  return reason === undefined ? FIRST_CLUSTER_VERSION : PRESENCE_SINCE;
+}
+
+function sinceOfOpen({ arrivedMs, withoutTopic, identity, isOwnerUnreachable }: OpenSessionCommand): number {
+  if (isOwnerUnreachable) return DISCONNECT_REASONS_SINCE;
   if (identity?.grants !== undefined) return sinceOfIdentity(identity);
   if (arrivedMs !== undefined) return DEADLINES_SINCE;
   if (withoutTopic) return PRESENCE_SINCE;

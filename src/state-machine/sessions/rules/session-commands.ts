@@ -88,7 +88,7 @@ export function applyOpen(
   // Force a clean start if the session belongs to another user, so that a client never inherits that user's
   // subscriptions and messages.
   const cleanStart = command.cleanStart || (known !== undefined && isOfAnother(known, identity));
-  const present = known === undefined ? undefined : takeOver(state, known, cleanStart, effects);
+  const present = known && takeOver(state, known, { ...command, cleanStart }, effects);
   publishWaitingWill(state, clientId, effects);
   const isPersistent = command.expirySeconds > 0;
   const session = present ?? state.sessions.create(clientId, isPersistent, arrivedMs, state.head);
@@ -107,7 +107,7 @@ export function applyOpen(
   state.sessions.setWill(session, command.will && ownedWill(command.will));
   state.sessions.touch(session, CHANGED_SESSION);
   state.shares.online(session);
-  state.presences.noteClient(session, null, command.withoutTopic !== true);
+  state.presences.noteClient(session, null, { makesTopic: command.withoutTopic !== true });
   return { kind: "opened", session: session.number, epoch: session.epoch, present: present !== undefined };
 }
 
@@ -187,11 +187,11 @@ function exceedsLimits(state: State, command: OpenSessionCommand, known: Session
 function takeOver(
   state: State,
   known: SessionState,
-  cleanStart: boolean,
+  { cleanStart, isOwnerUnreachable }: OpenSessionCommand,
   effects: EffectList,
 ): SessionState | undefined {
   if (!settle(state, known, effects)) return undefined;
-  displace(state, known, "taken_over", effects);
+  displace(state, known, "taken_over", effects, isOwnerUnreachable && "node_down");
   if (cleanStart || known.expirySeconds === 0) {
     endSession(state, known, effects);
     return undefined;
@@ -208,7 +208,9 @@ export function applyClose(state: State, command: CloseSessionCommand, effects: 
   if (command.expirySeconds !== null && session.expirySeconds > 0)
     session.expirySeconds = command.expirySeconds;
   session.sentThrough = Math.max(session.sentThrough, Math.min(command.sentThrough, state.head));
-  state.presences.noteClient(session, command.reason ?? "connection_lost");
+  state.presences.noteClient(session, command.reason ?? "connection_lost", {
+    clientReason: command.clientReason,
+  });
   endConnection(state, session, effects);
   return DONE;
 }

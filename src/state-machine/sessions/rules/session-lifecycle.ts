@@ -72,16 +72,20 @@ export function replaceConnection(state: State, session: SessionState, effects: 
   if (session.will?.delaySeconds === 0) publishWill(state, session, effects);
 }
 
-/** Tells the session's node to close the client's connection. Does nothing if the client is offline. */
+/**
+ * Tells the session's node to close the client's connection, and reports `announced` as the reason under
+ * `$clients/`. Does nothing if the client is offline.
+ */
 export function displace(
   state: State,
   session: SessionState,
   reason: DisplacedReason,
   effects: EffectList,
+  announced: string = DEPARTURES[reason],
 ): void {
   const { number, epoch, clientId, owner } = session;
   if (owner === null) return;
-  state.presences.noteClient(session, DEPARTURES[reason]);
+  state.presences.noteClient(session, announced);
   if (state.clusterVersion >= DEADLINES_SINCE && reason !== "revoked")
     state.endedConnections.displaced(session, state.timeMs);
   effects.displaced({ session: number, epoch, clientId, owner, reason });

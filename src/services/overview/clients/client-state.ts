@@ -1,0 +1,75 @@
+/** Derives a client's state, and the summary at the top of its report, from what is known about it. */
+import { formatSpan } from "../../../../common/format.js";
+import { isRefusalEvent, mostRelevantEvent } from "./advice.js";
+import type { ClientAdvice, ClientReport, ExplainedEvent } from "./shapes.js";
+
+/**
+ * A client is in a reconnect loop after `count` disconnects with the same cause within `withinMs`, until it
+ * has had none for `quietMs`.
+ */
+const LOOP = { count: 3, withinMs: 15 * 60_000, quietMs: 5 * 60_000 };
+
+const NEVER_SEEN =
+  "Check the spelling of the id, the host and the port on the device, and any firewall in between. A node listens only on its own machine unless it is started with `--host`. A client that fails at TLS or sends no id is listed by its address.";
+
+interface Findings extends Pick<ClientReport, "connection" | "session" | "events" | "history"> {
+  /** Set if several devices use the client's id. */
+  readonly sharedId?: ClientAdvice | undefined;
+}
+
+function loopOf(events: readonly ExplainedEvent[], nowMs: number): ClientAdvice | null {
+  const last = events.find(({ kind }) => kind === "disconnected");
+  if (last === undefined || last.remedy === "" || nowMs - last.lastAt > LOOP.quietMs) return null;
+  // A node of an older release merges repeated disconnects into one event, so add up the counts.
+  const count = events
+    .filter(({ kind, reason }) => kind === "disconnected" && reason === last.reason)
+    .filter(({ lastAt }) => nowMs - lastAt <= LOOP.withinMs)
+    .reduce((sum, event) => sum + event.count, 0);
+  if (count < LOOP.count) return null;
+  return {
+    reason: `It has lost its connection at least ${count} times in the last ${formatSpan(LOOP.withinMs)}. ${last.reason}`,
+    remedy: last.remedy,
+  };
+}
+
+function neverSeen(history: Findings["history"]): ClientAdvice {
+  if (history?.durable === false)
+    return {
+      reason:
+        "No node remembers a client with this id. It has not reached the cluster, or its node has restarted since.",
+      remedy: NEVER_SEEN,
+    };
+  return {
+    reason: "No node remembers a client with this id, so it has probably not reached the cluster.",
+    remedy: NEVER_SEEN,
+  };
+}
+
+/** Determines a client's state and explains any problem, such as why a device is not connecting. */
+export function diagnose(
+  { connection, session, events, history, sharedId }: Findings,
+  nowMs: number,
+): Pick<ClientReport, "state" | "diagnosis"> {
+  const node = connection?.node ?? session?.node ?? null;
+  if (node !== null) {
+    const refusal = mostRelevantEvent(events, connection?.connectedAt ?? session?.since ?? 0);
+    const problem = sharedId ?? loopOf(events, nowMs) ?? refusal;
+    const other = problem === refusal && refusal?.kind === "connect_refused";
+    const also = other ? `Another client with this id tried from ${refusal.address}. ` : "";
+    const reason = `It is connected to node ${node}. ${also}${problem?.reason ?? ""}`.trim();
+    return {
+      state: "connected",
+      diagnosis: { reason, remedy: problem?.remedy ?? "", isProblem: problem !== null },
+    };
+  }
+  const event = mostRelevantEvent(events, null);
+  if (event === null && session === null && events.length === 0)
+    return { state: "unknown", diagnosis: { ...neverSeen(history), isProblem: true } };
+  const state = isRefusalEvent(event) ? "refused" : session === null ? "left" : "away";
+  const { reason = "It is not connected, and no node remembers why it left.", remedy = "" } = event ?? {};
+  const waiting = state === "away" ? " Its session waits for it." : "";
+  return {
+    state,
+    diagnosis: { reason: reason + waiting, remedy, isProblem: state === "refused" || remedy !== "" },
+  };
+}

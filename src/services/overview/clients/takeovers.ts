@@ -1,0 +1,76 @@
+/** Remembers this process's recent takeovers, from which shared-ids.ts finds devices that share a client id. */
+import { LRUCache } from "lru-cache";
+import type { Clock } from "../../../base/runtime/clock.js";
+import { highest } from "../top-n.js";
+
+/** A client id counts as shared after `takeovers` suspicious takeovers within `withinMs`. */
+export const SHARED_ID = { takeovers: 10, withinMs: 3 * 60_000 };
+/** How many client ids are remembered. One that is taken over every few seconds is never the oldest. */
+const IDS_MAX = 1_000;
+
+/** The end of a connection because another one came with the same client id. */
+export interface Takeover {
+  readonly at: number;
+  /** The address of the old connection, without the port. */
+  readonly host: string;
+  /** Whether the old connection's client responded when the node closed it. */
+  wasAlive: boolean;
+}
+
+export interface TakeoversOfClient {
+  readonly id: string;
+  readonly takeovers: readonly Takeover[];
+}
+
+export class Takeovers {
+  readonly #clock: Pick<Clock, "nowMs">;
+  readonly #byId = new LRUCache<string, readonly Takeover[]>({ max: IDS_MAX });
+
+  constructor(clock: Pick<Clock, "nowMs">) {
+    this.#clock = clock;
+  }
+
+  add(id: string, host: string): Takeover {
+    const takeover = { at: this.#clock.nowMs(), host, wasAlive: false };
+    // Keep more than the rule needs, because not every takeover counts.
+    this.#byId.set(
+      id,
+      this.#recentOf(id)
+        .concat(takeover)
+        .slice(-2 * SHARED_ID.takeovers),
+    );
+    return takeover;
+  }
+
+  /** Returns the recent takeovers of one client id, or of the `limit` ids that are most likely shared. */
+  recent(id: string | null, limit: number): TakeoversOfClient[] {
+    const ids = id === null ? [...this.#byId.keys()] : [id];
+    const ranked = ids.map((one) => {
+      const takeovers = this.#recentOf(one);
+      return { client: { id: one, takeovers }, rank: suspicion(takeovers) };
+    });
+    return highest(ranked, limit, ({ rank }) => rank).map(({ client }) => client);
+  }
+
+  #recentOf(id: string): readonly Takeover[] {
+    const sinceMs = this.#clock.nowMs() - SHARED_ID.withinMs;
+    return this.#byId.peek(id)?.filter(({ at }) => at > sinceMs) ?? [];
+  }
+}
+
+/** Ranks suspicious takeovers far above the others, so that sleeping devices do not crowd out a shared id. */
+function suspicion(takeovers: readonly Takeover[]): number {
+  return takeovers.length + 100 * suspiciousOf(takeovers).length;
+}
+
+/**
+ * Returns the takeovers that point to a second device: the old connection was still alive, or the id has gone
+ * back and forth between two addresses. The second sign covers devices that reset a closed connection, or
+ * notice it late. `takeovers` must be sorted oldest first.
+ */
+export function suspiciousOf(takeovers: readonly Takeover[]): readonly Takeover[] {
+  return takeovers.filter(
+    ({ wasAlive, host }, at) =>
+      wasAlive || (host !== takeovers[at - 1]?.host && host === takeovers[at - 2]?.host),
+  );
+}

@@ -1,0 +1,170 @@
+/**
+ * Answers a device team's support questions with `jangada clients` on three real processes. Devices connect to
+ * other nodes than the one that is asked. The tests share the cluster, and run in order.
+ */
+import { once } from "node:events";
+import { connect } from "node:net";
+import type { IClientOptions, MqttClient } from "mqtt";
+import { afterAll, beforeAll, expect, it, onTestFinished } from "vitest";
+import { askJson } from "../../../load/lib/ask-cluster.js";
+import { Cluster } from "../../../load/lib/cluster.js";
+import type { ClusterNode } from "../../../load/lib/cluster-node.js";
+import { connectPacket } from "../../../load/lib/mqtt-packets.js";
+import { removeDirectory, temporaryDirectory } from "../../../load/lib/support.js";
+import { LoopbackTestbed } from "../../../load/lib/testbed.js";
+import { clientReport } from "../../../src/services/overview/clients/shapes.js";
+import { NEWEST_CLUSTER_VERSION } from "../../../src/state-machine/cluster-version.js";
+import { eventually } from "../../support/eventually.js";
+import { connectMqttJs } from "../../support/mqtt-js.js";
+import { run } from "../cli/in-process.js";
+
+const directory = temporaryDirectory("client-report");
+let cluster: Cluster;
+
+const soon = <Result>(check: () => Promise<Result>) => eventually(check, 100);
+
+beforeAll(async () => {
+  cluster = await Cluster.start({ size: 3, testbed: new LoopbackTestbed(directory) });
+  await soon(async () =>
+    expect(await askJson(cluster, "/overview")).toMatchObject({ behaviour: NEWEST_CLUSTER_VERSION }),
+  );
+}, 120_000);
+
+afterAll(async () => {
+  await cluster.close();
+  removeDirectory(directory);
+});
+
+const urlOf = ({ http }: ClusterNode): string => `http://${http.host}:${http.port}`;
+
+/** Runs a command at node 1, and returns what it prints. */
+async function jangada(...words: string[]): Promise<string> {
+  return (await run([...words, "--url", urlOf(cluster.node(1))])).stdout.toString();
+}
+
+const reportOn = async (id: string) =>
+  clientReport.parse(JSON.parse(await jangada("clients", "show", id, "--json")));
+const causesOf = async (id: string) => (await reportOn(id)).events.map(({ kind, cause }) => cause || kind);
+
+function device(node: number, clientId: string, options: IClientOptions = {}): Promise<MqttClient> {
+  return connectMqttJs(cluster.node(node).mqtt.port, { clientId, ...options });
+}
+
+/** Connects a device and breaks its connection, eight times. */
+async function eightOutages(clientId: string): Promise<void> {
+  for (let round = 0; round < 8; round += 1) {
+    (await device(2, clientId)).stream.destroy();
+    await soon(async () => {
+      expect((await fetch(`${urlOf(cluster.node(1))}/sessions/${clientId}`)).status).toBe(404);
+    });
+  }
+}
+
+async function disconnectWith(clientId: string, reasonCode: number, reasonString: string): Promise<void> {
+  await (await device(3, clientId)).endAsync(false, { reasonCode, properties: { reasonString } });
+}
+
+const EIGHT_OUTAGES = Array(8).fill(["connection_lost", "connected"]).flat();
+const BATTERY_LOW = 'reason code 0x83 (implementation specific error) and the reason "battery low"';
+
+it("the subscriptions of a clean session are shown by clients show and sessions show", async () => {
+  const client = await device(2, "lamp");
+  await client.subscribeAsync({ "lamp/set": { qos: 1, nl: true }, "$share/all/news": { qos: 0 } });
+  expect(await jangada("clients", "show", "lamp")).toMatch(
+    /^lamp: connected\nIt is connected to node 2\.\n.*Subscriptions:\n {2}lamp\/set \(QoS 1\)\n {2}\$share\/all\/news \(QoS 0\)\n/s,
+  );
+  expect(JSON.parse(await jangada("sessions", "show", "lamp", "--json"))).toMatchObject({
+    subscriptions: 2,
+    filters: [{ filter: "lamp/set", qos: 1, noLocal: true }, { filter: "$share/all/news" }],
+  });
+  expect(await jangada("clients")).toMatch(/^lamp\tmqtt\tconnected to node 2\t/m);
+  expect(await jangada("clients", "--state", "offline")).toBe("");
+});
+
+it("without $clients/, each outage has its own row, and the report says how to store them", async () => {
+  await eightOutages("forgotten");
+  expect(await causesOf("forgotten")).toEqual(EIGHT_OUTAGES);
+  const text = await jangada("clients", "show", "forgotten");
+  expect(text.match(/It was back after/g)).toHaveLength(7);
+  expect(text).toContain("run `jangada presence clients on`");
+});
+
+it("without $clients/, the reason in a DISCONNECT is shown as a problem", async () => {
+  await disconnectWith("weak", 0x83, "battery low");
+  await soon(async () =>
+    expect((await reportOn("weak")).diagnosis).toMatchObject({
+      reason: expect.stringContaining(BATTERY_LOW),
+      isProblem: true,
+    }),
+  );
+});
+
+it("with $clients/, events are listed once, and the reason in a DISCONNECT is published", async () => {
+  expect(await jangada("presence", "clients", "on")).toBe("on\n");
+  await eightOutages("flaky");
+  expect(await causesOf("flaky")).toEqual(EIGHT_OUTAGES);
+  await disconnectWith("sensor", 0x83, "battery low");
+  await disconnectWith("wordy", 0, `a\u001b[2J${"é".repeat(1_000)}`);
+  const statusOf = async (id: string) =>
+    JSON.parse(await jangada("history", `$clients/${id}`, "--last", "1"));
+  await soon(async () => {
+    expect(await statusOf("sensor")).toMatchObject({
+      reason: "disconnected",
+      reasonCode: 0x83,
+      reasonString: "battery low",
+    });
+    expect(await statusOf("wordy")).toMatchObject({ reasonCode: 0, reasonString: `a [2J${"é".repeat(97)}…` });
+  });
+  expect((await reportOn("wordy")).diagnosis.isProblem).toBe(false);
+});
+
+it("a device that keeps waking without a DISCONNECT is no problem", async () => {
+  for (let round = 0; round < 15; round += 1) {
+    // A half-open socket never responds when the node closes the connection, like a sleeping device.
+    const socket = connect({ ...cluster.node(2 + (round % 2)).mqtt, allowHalfOpen: true });
+    onTestFinished(() => void socket.destroy());
+    socket.on("error", () => undefined).write(connectPacket("sleeper"));
+    await once(socket, "data");
+  }
+  const report = await reportOn("sleeper");
+  expect(report.events.filter(({ cause }) => cause === "taken_over")).toHaveLength(14);
+  expect(report.diagnosis).toEqual({ reason: "It is connected to node 2.", remedy: "", isProblem: false });
+  expect(await jangada("doctor")).not.toContain("shared_client_id");
+});
+
+it("two devices with one client id are a problem in the report, the list, doctor and the metrics", async () => {
+  for (const node of [2, 3])
+    (await device(node, "twin", { reconnectPeriod: 20 })).on("error", () => undefined);
+  await soon(async () =>
+    expect(await jangada("doctor")).toMatch(
+      /shared_client_id: Two or more devices share the client id twin\./,
+    ),
+  );
+  await soon(async () => {
+    expect((await reportOn("twin")).diagnosis.remedy).toContain("a client id of its own");
+    expect(await jangada("clients", "ls", "twin")).toContain("Several devices share this client id.");
+    expect(await cluster.node(1).metric('jangada_problems{kind="shared_client_id",severity="warning"}')).toBe(
+      1,
+    );
+  });
+});
+
+it("devices that reconnect at once after a node crash are recorded as node_down, not as taken over", async () => {
+  const ids = Array.from({ length: 20 }, (_, at) => `moved-${at}`);
+  await Promise.all(ids.map((id) => device(2, id)));
+  await cluster.node(2).kill();
+  await Promise.all(ids.map((id) => soon(() => device(3, id))));
+  for (const id of ids)
+    await soon(async () => expect((await causesOf(id)).slice(-2)).toEqual(["node_down", "connected"]));
+}, 120_000);
+
+it("after all nodes have restarted, the report still has each outage and its reason", async () => {
+  await Promise.all(cluster.nodes.map((node) => node.kill()));
+  await Promise.all(cluster.nodes.map((node) => node.start()));
+  await soon(async () => expect(await causesOf("flaky")).toEqual(EIGHT_OUTAGES));
+  const text = await jangada("clients", "show", "sensor");
+  expect(text).toContain(BATTERY_LOW);
+  expect(text).toMatch(/^offline since: 20\d\d-/m);
+  expect(text).not.toContain("presence clients on");
+  expect(await jangada("clients", "ls", "sensor")).toContain(BATTERY_LOW);
+}, 120_000);
