@@ -1,6 +1,6 @@
 /**
  * The named schemas of /openapi.json, by openapi-typescript. `npm run suite snippets -- wire --update` writes this file.
- * Hash of the schemas and these types: 4f5c8236387c9a20fa1eead96c40767ac6b6cd888b19f35a0efc29b22ed93ce8
+ * Hash of the schemas and these types: f4a61fd0c3055e9eab39d3367a21285d296f8803e54ff0cf1b414a5187fbb6dd
  */
 export interface components {
     schemas: {
