@@ -6,7 +6,7 @@
 import { ByteReader } from "../base/codec/byte-reader.js";
 import { FatalError } from "../base/errors.js";
 import { readActor } from "../state-machine/access/codec.js";
-import { ADMISSION_SINCE, DEADLINES_SINCE } from "../state-machine/cluster-version.js";
+import { ADMISSION_SINCE, DEADLINES_SINCE, PUBLISHERS_SINCE } from "../state-machine/cluster-version.js";
 import type { Command, CommandActor, Deadline, Envelope } from "../state-machine/command.js";
 import { COMMAND_RULES, PUBLISH_RULES } from "../state-machine/features.js";
 import { codeTable } from "./code-table.js";
@@ -36,7 +36,12 @@ export function decodeEnvelope(bytes: Uint8Array): Envelope {
   const allFlags = reader.byte();
   const lacksCapacity =
     version >= format.envelopeVersionOf(ADMISSION_SINCE) && (allFlags & format.LACKS_CAPACITY) !== 0;
-  const flags = lacksCapacity ? allFlags & ~format.LACKS_CAPACITY : allFlags;
+  const recordsPublishers =
+    version >= format.envelopeVersionOf(PUBLISHERS_SINCE) && (allFlags & format.RECORDS_PUBLISHERS) !== 0;
+  const flags =
+    allFlags &
+    ~(lacksCapacity ? format.LACKS_CAPACITY : 0) &
+    ~(recordsPublishers ? format.RECORDS_PUBLISHERS : 0);
   const hasDeadline =
     version >= format.envelopeVersionOf(DEADLINES_SINCE) &&
     (flags & ~(format.FOLLOWS | format.OUTLIVED_LEADER)) === format.HAS_DEADLINE;
@@ -51,10 +56,12 @@ export function decodeEnvelope(bytes: Uint8Array): Envelope {
   if (origin.length > format.ORIGIN_LENGTH_MAX) throw reader.malformed("origin too long");
   if (count * COMMAND_BYTES_MIN > reader.remaining) throw reader.malformed("count too large");
   const commands = decodeCommands(reader, count);
-  const envelope: Envelope = hasDeadline
+  const envelope: { -readonly [Field in keyof Envelope]: Envelope[Field] } = hasDeadline
     ? { origin, incarnation, sequence, timeMs, commands, lagMs, deadline: deadlineOf(atMs, flags) }
     : { origin, incarnation, sequence, timeMs, commands };
-  return lacksCapacity ? { ...envelope, lacksCapacity } : envelope;
+  if (lacksCapacity) envelope.lacksCapacity = true;
+  if (recordsPublishers) envelope.recordsPublishers = true;
+  return envelope;
 }
 
 function deadlineOf(atMs: number, flags: number): Deadline {

@@ -7,7 +7,11 @@
 import { ByteWriter } from "../base/codec/byte-writer.js";
 import { FatalError } from "../base/errors.js";
 import { sinceOfActor, writeActor } from "../state-machine/access/codec.js";
-import { DEADLINES_SINCE, FIRST_CLUSTER_VERSION } from "../state-machine/cluster-version.js";
+import {
+  DEADLINES_SINCE,
+  FIRST_CLUSTER_VERSION,
+  PUBLISHERS_SINCE,
+} from "../state-machine/cluster-version.js";
 import type { Command, CommandActor, Deadline, PublishCommand } from "../state-machine/command.js";
 import { PUBLISH_RULES, rulesOf } from "../state-machine/features.js";
 import * as format from "./format.js";
@@ -55,8 +59,9 @@ export class EnvelopeEncoder {
    * Starts encoding a new batch of commands for the Raft log, discarding any unfinished one. `origin` is the
    * id of the proposing node, in at most 128 characters. `incarnation` is a number that increases whenever
    * that node restarts. The state machine rejects the commands if they reach the log after `deadline`.
+   * `recordsPublishers` requires cluster version 10.
    */
-  begin(origin: string, incarnation: number, deadline?: Deadline): void {
+  begin(origin: string, incarnation: number, deadline?: Deadline, recordsPublishers = false): void {
     if (origin.length > format.ORIGIN_LENGTH_MAX) throw new FatalError("invalid_command", "origin too long");
     const writer = this.#writer;
     writer.rewind(0);
@@ -65,16 +70,21 @@ export class EnvelopeEncoder {
     this.#lastActor = null;
     writer.skip(format.HEADER_BYTES);
     this.#clusterVersion = FIRST_CLUSTER_VERSION;
-    writer.byteAt(format.FLAGS_AT, 0);
+    let flags = 0;
     writer.uint64At(format.INCARNATION_AT, incarnation);
     this.#soFar.hasDeadline = deadline !== undefined;
     if (deadline !== undefined) {
       this.#clusterVersion = DEADLINES_SINCE;
       writer.skip(format.DEADLINE_BYTES);
-      writer.byteAt(format.FLAGS_AT, format.HAS_DEADLINE | (deadline.follows ? format.FOLLOWS : 0));
+      flags = format.HAS_DEADLINE | (deadline.follows ? format.FOLLOWS : 0);
       writer.uint64At(format.DEADLINE_AT, deadline.atMs);
       writer.uint64At(format.LAG_AT, 0);
     }
+    if (recordsPublishers) {
+      this.#clusterVersion = PUBLISHERS_SINCE;
+      flags |= format.RECORDS_PUBLISHERS;
+    }
+    writer.byteAt(format.FLAGS_AT, flags);
     writer.text(origin);
     this.#begun = true;
   }

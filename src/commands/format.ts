@@ -60,6 +60,11 @@ export const OUTLIVED_LEADER = 0x04;
  * be set whether or not the entry has a deadline.
  */
 export const LACKS_CAPACITY = 0x08;
+/**
+ * A flag that says that the messages which the entry stores get a publisher. Every node sets it from cluster
+ * version 10, and a leader that runs with `--no-record-publishers` clears it.
+ */
+export const RECORDS_PUBLISHERS = 0x10;
 export const DEADLINE_AT = 30;
 export const LAG_AT = 38;
 export const DEADLINE_BYTES = 16;

@@ -38,6 +38,15 @@ export function markLacksCapacity(payload: Uint8Array): Uint8Array {
   return copy;
 }
 
+/** Returns an encoded log entry whose messages get no publisher. It copies `payload` if it has to change it. */
+export function withoutPublishers(payload: Uint8Array): Uint8Array {
+  const flags = payload[format.FLAGS_AT] ?? 0;
+  if ((flags & format.RECORDS_PUBLISHERS) === 0) return payload;
+  const copy = new Uint8Array(payload);
+  copy[format.FLAGS_AT] = flags & ~format.RECORDS_PUBLISHERS;
+  return copy;
+}
+
 /**
  * Returns a copy of an encoded batch of commands with its deadline set to zero, so that the state machine
  * rejects the commands as too late. A batch without a deadline is returned unchanged.

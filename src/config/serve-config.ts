@@ -101,6 +101,8 @@ export interface ServeConfig {
   readonly loginCacheMs: number;
   readonly loginConcurrency: number;
   readonly autoCreate: boolean;
+  /** Whether the log entries that this node appends as the leader store each message's publisher. */
+  readonly recordPublishers: boolean;
   /**
    * "fsync": a commit is on disk before it is acknowledged; "os": it is in the page cache (lost on power
    * failure).

@@ -304,6 +304,12 @@ const operation = {
     defaultValue: true,
     help: "create a topic when the first message is published to it",
   },
+  recordPublishers: {
+    name: "record-publishers",
+    kind: toggle(),
+    defaultValue: true,
+    help: "store the publisher's user name and MQTT client id with each message; the leader's setting applies, so give every member the same one",
+  },
   durability: {
     name: "durability",
     kind: oneOf(["fsync", "acked", "os"]),

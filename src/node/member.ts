@@ -6,7 +6,7 @@
 import { ClusterError } from "../../cluster/base/errors.js";
 import { RaftNode } from "../../cluster/node.js";
 import { ConfigError } from "../base/errors.js";
-import { markLacksCapacity, withLeaderTime } from "../commands/patch-header.js";
+import { markLacksCapacity, withLeaderTime, withoutPublishers } from "../commands/patch-header.js";
 import { ACKED_NEEDS_SINGLE_NODE } from "../config/durability.js";
 import type { DiskStatus } from "../replica/admission/check.js";
 import { awaitedByCopy, handleCopiedDirectory } from "../replica/copied-directory.js";
@@ -260,6 +260,11 @@ export class LocalMember {
     });
   }
 
+  /** Applies this leader's `--record-publishers` setting to a new log entry, and so to every node. */
+  #withRecordingSetting(payload: Uint8Array): Uint8Array {
+    return this.#ports.config.recordPublishers === false ? withoutPublishers(payload) : payload;
+  }
+
   /** Flags a new log entry if the timers that store messages must not fire when it is applied. */
   #gated(payload: Uint8Array): Uint8Array {
     return this.#tagRenewal.isPending ? markLacksCapacity(payload) : this.#dueMessageGate.marked(payload);
@@ -284,7 +289,7 @@ export class LocalMember {
       machine: this.replica,
       dating: {
         now: () => this.serving.clock.logTime(),
-        dated: (payload, time) => this.#gated(withLeaderTime(payload, time)),
+        dated: (payload, time) => this.#gated(withLeaderTime(this.#withRecordingSetting(payload), time)),
       },
       syncTimingOf: (entries) => this.#syncPolicy.timingOf(entries),
       clusterVersion: ports.clusterVersion,

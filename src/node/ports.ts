@@ -72,7 +72,7 @@ export interface ServingPorts {
  */
 export interface MemberPorts extends PeerPorts {
   readonly config: PeerPorts["config"] &
-    Partial<Pick<ServeConfig, "clusterVersionMax" | "configuredNodeId">> &
+    Partial<Pick<ServeConfig, "clusterVersionMax" | "configuredNodeId" | "recordPublishers">> &
     Pick<
       ServeConfig,
       "autoCreate" | "retentionAgeMs" | "retentionBytes" | "sessionBacklogBytes" | "explicitRetention"

@@ -24,7 +24,7 @@ import { bridgesBy } from "../services/consumers/bridge/bridge.js";
 import { ConsumerService } from "../services/consumers/consumer-service.js";
 import { PresenceService } from "../services/presences.js";
 import { Requests } from "../services/requests/requests.js";
-import { CORRECTIONS_SINCE, DEADLINES_SINCE } from "../state-machine/cluster-version.js";
+import { CORRECTIONS_SINCE, DEADLINES_SINCE, PUBLISHERS_SINCE } from "../state-machine/cluster-version.js";
 import { isEdge, isSameOwner, nodeOfProcess } from "../state-machine/effects.js";
 import type { Machine } from "../state-machine/machine.js";
 import { TopicBrokers, type TopicBrokersOptions } from "../topics/registry.js";
@@ -129,6 +129,7 @@ export function createServing(ports: ServingPorts, given: Upstream): Serving {
     isLeader: upstream.isLeader,
     isAlone: upstream.isAlone,
     hasDeadlines: () => replica.machine.clusterVersion >= DEADLINES_SINCE,
+    recordsPublishers: () => replica.machine.clusterVersion >= PUBLISHERS_SINCE,
     admission: control.admission,
     ledger,
     clock,

@@ -50,6 +50,8 @@ export interface SubmitterOptions {
    * the Raft log after its deadline is not executed.
    */
   readonly hasDeadlines?: () => boolean;
+  /** Returns whether the cluster version allows messages to record their publisher. */
+  readonly recordsPublishers?: () => boolean;
   readonly admission: Pick<AdmissionControl, "reserveInternal">;
   readonly ledger: Ledger;
   /**
@@ -468,7 +470,7 @@ export class Submitter {
     this.#begunMs = clock.monotonicMs();
     const deadline = this.#options.hasDeadlines?.() ? this.#deadline() : undefined;
     this.#follows = deadline?.follows ?? false;
-    this.#encoder.begin(origin, this.#incarnation, deadline);
+    this.#encoder.begin(origin, this.#incarnation, deadline, this.#options.recordsPublishers?.());
   }
 
   #deadline(): Deadline {

@@ -105,5 +105,10 @@ export interface Envelope {
    * are due, such as delayed publishes and wills, then wait for a later entry. Added in cluster version 8.
    */
   readonly lacksCapacity?: true;
+  /**
+   * Set if the messages that this log entry stores get a publisher. The choice is in the log, so that nodes
+   * with different settings store the same messages. Added in cluster version 10.
+   */
+  readonly recordsPublishers?: true;
   readonly commands: readonly Command[];
 }

@@ -336,6 +336,8 @@ export class EffectList {
    * messages that are due then wait for a later entry.
    */
   lacksCapacity = false;
+  /** Whether the messages of this log entry get a publisher. See `Envelope.recordsPublishers`. */
+  recordsPublishers = false;
   readonly #effects: Effect[] = [];
   #messages: StoredMessage[] = [];
   /** The messages of shared subscriptions that this batch assigned to each connection. */

@@ -6,13 +6,17 @@
  * The numbers are for 64-bit V8, with hash tables one third empty.
  * test/unit/state-machine/footprint.memory.test.ts compares them with the real heap.
  */
+
 import { FatalError } from "../base/errors.js";
 import { ACTIVE_TOPIC_BYTES, type GivenMemory, memoryFor, type StateSize } from "../base/limits/limits.js";
+import type { Publisher } from "./publisher.js";
 
 export const COSTS = Object.freeze({
   /** Bytes per topic: 290 in the state machine, and the rest in the message store's tables. */
   topic: 500,
-  retained: 170,
+  retained: 178,
+  /** Bytes per publisher of a retained message or a closed connection, excluding its names. */
+  publisher: 48,
   /** Bytes per expiring item, for its entry in the heap of due times. */
   expiry: 150,
   /**
@@ -94,12 +98,20 @@ export function newTopicCost(name: string): number {
   return topicCost(name) + ACTIVE_TOPIC_BYTES;
 }
 
+export function publisherCost(publisher: Publisher | null): number {
+  if (publisher === null || publisher.kind === "broker") return 0;
+  if (publisher.kind === "bridge") return COSTS.publisher + textCost(publisher.name);
+  const { user, clientId } = publisher;
+  return COSTS.publisher + textCost(user) + (clientId === user ? 0 : textCost(clientId));
+}
+
 /** The fields of a message that determine its memory cost. */
 export interface Sized {
   readonly payload: { readonly byteLength: number };
   readonly properties: Uint8Array;
   readonly contentType: string;
   readonly expiresAtMs: number;
+  readonly publisher?: Publisher | null;
 }
 
 type Body = Omit<Sized, "expiresAtMs">;
@@ -107,7 +119,10 @@ type Body = Omit<Sized, "expiresAtMs">;
 /** Returns the estimated memory of a retained message in bytes, excluding its entry in the topic tree. */
 export function retainedCost(message: Sized): number {
   return (
-    COSTS.retained + bodyCost(message, INLINE_BYTES_MAX) + (message.expiresAtMs === 0 ? 0 : COSTS.expiry)
+    COSTS.retained +
+    publisherCost(message.publisher ?? null) +
+    bodyCost(message, INLINE_BYTES_MAX) +
+    (message.expiresAtMs === 0 ? 0 : COSTS.expiry)
   );
 }
 

@@ -10,7 +10,7 @@ import type { GivenMemory, StateSize } from "../base/limits/limits.js";
 import { sinceOfIdentity } from "./access/codec.js";
 import { ActiveFeatures } from "./active-features.js";
 import { applyCommand } from "./apply-command.js";
-import { CORRECTIONS_SINCE, MAJORITY_TIME_SINCE } from "./cluster-version.js";
+import { CORRECTIONS_SINCE, MAJORITY_TIME_SINCE, PUBLISHERS_SINCE } from "./cluster-version.js";
 import type { Command, Envelope, PublishCommand } from "./command.js";
 import { type Applied, type CommandResult, EffectList, type Failed, LATE } from "./effects.js";
 import type { StoredPart } from "./feature.js";
@@ -194,6 +194,8 @@ export class Machine {
     state.nodes.markUp(origin, incarnation);
     const effects = new EffectList();
     effects.lacksCapacity = envelope.lacksCapacity === true;
+    effects.recordsPublishers =
+      envelope.recordsPublishers === true && state.clusterVersion >= PUBLISHERS_SINCE;
     const isTimerDue = this.#active.begin(envelope.commands);
     for (const { expire } of this.#active.list) expire?.(state);
     if (isTimerDue) this.#runTimers(effects);

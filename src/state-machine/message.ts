@@ -6,7 +6,7 @@
  * the store's decoders write out a `StoredMessage` themselves, because they run for every message read.
  */
 import { NO_PROPERTIES } from "./message-properties.js";
-import type { Publisher } from "./publisher.js";
+import { BROKER_PUBLISHER, type Publisher } from "./publisher.js";
 
 /** Identifies a topic. `id` is never reused, even after the topic is deleted. */
 export interface TopicRef {
@@ -95,7 +95,7 @@ export function copyMessage(message: StoredMessage, changes?: Partial<StoredMess
   return Object.assign(storedMessage(message, message), changes);
 }
 
-/** Builds a message that is delivered without being stored, and so has no position. */
+/** Builds a message of the broker that is delivered without being stored, and so has no position. */
 export function transientMessage(
   topic: string,
   timestampMs: number,
@@ -107,7 +107,7 @@ export function transientMessage(
     topic: { id: 0, name: topic },
     timestampMs,
     sessionNumber: 0,
-    publisher: null,
+    publisher: BROKER_PUBLISHER,
   };
   return storedMessage(message, placement);
 }

@@ -28,3 +28,31 @@ interface BrokerPublisher {
 }
 
 export type Publisher = ClientPublisher | BridgePublisher | BrokerPublisher;
+
+export const BROKER_PUBLISHER: Publisher = Object.freeze({ kind: "broker" });
+
+export function clientPublisher(user: string, clientId: string): Publisher {
+  return { kind: "client", user, clientId };
+}
+
+export function bridgePublisher(name: string): Publisher {
+  return { kind: "bridge", name };
+}
+
+export function isSamePublisher(one: Publisher | null, other: Publisher | null): boolean {
+  if (one === other) return true;
+  if (one === null || other === null) return false;
+  if (one.kind === "client")
+    return other.kind === "client" && one.user === other.user && one.clientId === other.clientId;
+  return one.kind === "bridge" ? other.kind === "bridge" && one.name === other.name : other.kind === "broker";
+}
+
+/** The usual size of an encoded publisher without its names: its kind and three lengths. */
+const OVERHEAD_BYTES = 4;
+
+/** Returns about how many bytes a publisher adds to a stored message, for size limits. */
+export function publisherBytes(publisher: Publisher | null): number {
+  if (publisher === null) return 0;
+  if (publisher.kind === "client") return OVERHEAD_BYTES + publisher.user.length + publisher.clientId.length;
+  return OVERHEAD_BYTES + (publisher.kind === "bridge" ? publisher.name.length : 0);
+}

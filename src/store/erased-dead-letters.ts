@@ -1,4 +1,4 @@
-/** Erases the payloads of dead letters whose original topic was deleted. */
+/** Erases the payloads and publishers of dead letters whose original topic was deleted. */
 
 import { ANY_SUFFIX, DEAD_PREFIX } from "../base/topic-names/topic-name.js";
 import { EXPIRY, ORIGIN } from "../state-machine/consumers/consumer-view.js";
@@ -34,7 +34,7 @@ export function eraseDeadLetterIfDeleted(letter: StoredMessage, deleted: Deleted
         ...readMessageProperties(new Uint8Array()),
         userProperties: [[EXPIRY, "1"], ...all.slice(-ORIGIN.length, -1), ["jangada-reason", ERASED]],
       });
-      return copyMessage(letter, { payload: new Uint8Array(), contentType: "", properties });
+      return copyMessage(letter, { payload: new Uint8Array(), contentType: "", properties, publisher: null });
     }
     if (!topic.startsWith(DEAD_PREFIX)) break;
   }

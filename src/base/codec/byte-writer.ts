@@ -127,6 +127,12 @@ export class ByteWriter {
     return taken;
   }
 
+  /** Copies a few written bytes into `target` at `start`, and returns the end offset. */
+  copyTo(target: Uint8Array, start: number): number {
+    for (let i = 0; i < this.#length; i += 1) target[start + i] = this.#bytes[i] ?? 0;
+    return start + this.#length;
+  }
+
   #asciiText(value: string): boolean {
     const characters = value.length;
     this.#reserve(1 + characters);

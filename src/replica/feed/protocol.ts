@@ -12,7 +12,8 @@
  *              between the notices `state-begins` and `state-ends`.
  *     floors   Pairs of 64-bit floats: a topic id, and the newest position that retention deleted from it.
  *     page     Stored messages, in response to a `read` RPC. Each has the fields position, offset,
- *              topicId, timestampMs and publisher, followed by the message itself.
+ *              topicId, timestampMs and sessionNumber, followed by the message itself. A message that has a
+ *              publisher is preceded by 0, which is never a position, and that publisher.
  */
 
 import type { MemberMemory } from "../../../cluster/disk-pressure.js";
@@ -24,6 +25,7 @@ import type { ClockReport } from "../../commands/log-clock.js";
 import type { StoredMessage, TopicRef } from "../../state-machine/message.js";
 import { storedMessage } from "../../state-machine/message.js";
 import { decodeOutgoingMessage, encodeOutgoingMessage } from "../../state-machine/message-codec.js";
+import { readPublisher, writePublisher } from "../../state-machine/publisher-codec.js";
 import type { BacklogFloor } from "../../store/messages/trims.js";
 import type { NodeStatus } from "../broker.js";
 import type { DiskFreeSpace } from "../disk-quotas.js";
@@ -199,9 +201,16 @@ export function decodeFloors(content: Buffer): Float64Array {
   return Float64Array.from({ length: content.byteLength / 8 }, (_, at) => content.readDoubleLE(8 * at));
 }
 
+/** Marks a message's publisher in a page. Messages have one from cluster version 10. */
+const PUBLISHER_FOLLOWS = 0;
+
 export function encodeFeedPage(messages: readonly StoredMessage[]): Uint8Array {
   writer.rewind(0);
   for (const message of messages) {
+    if (message.publisher !== null) {
+      writer.varint(PUBLISHER_FOLLOWS);
+      writePublisher(writer, message.publisher);
+    }
     writer.varint(message.position);
     writer.varint(message.offset);
     writer.varint(message.topic.id);
@@ -223,7 +232,9 @@ export function decodeFeedPage(
   const reader = new ByteReader(bytes, MALFORMED);
   const messages: StoredMessage[] = [];
   while (reader.remaining > 0) {
-    const position = reader.varint();
+    const first = reader.varint();
+    const publisher = first === PUBLISHER_FOLLOWS ? readPublisher(reader) : null;
+    const position = first === PUBLISHER_FOLLOWS ? reader.varint() : first;
     const offset = reader.varint();
     const topic = resolve(reader.varint());
     const timestampMs = reader.varint();
@@ -231,7 +242,7 @@ export function decodeFeedPage(
     const message = decodeOutgoingMessage(reader);
     if (topic !== undefined)
       messages.push(
-        storedMessage(message, { position, offset, topic, timestampMs, sessionNumber, publisher: null }),
+        storedMessage(message, { position, offset, topic, timestampMs, sessionNumber, publisher }),
       );
   }
   return messages;

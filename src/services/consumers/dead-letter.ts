@@ -19,7 +19,7 @@ export function letterOf(
   { attempt, reason, isRedriven }: ConsumerJob,
   calendar: CalendarView,
 ): BuryCommand["letter"] {
-  const { topic, offset, timestampMs, payload, contentType, properties } = message;
+  const { topic, offset, timestampMs, payload, contentType, properties, publisher } = message;
   const values = [topic.name, id, offset, calendar.dateOf(timestampMs), attempt, reason];
   // Keep a dead letter's properties from growing forever. A dead letter can itself be consumed and fail, and
   // each failure appends properties that say where the message came from. Once the size limit is exceeded,
@@ -39,7 +39,8 @@ export function letterOf(
   const hasExpiry = expiresAtMs !== 0 || own.userProperties.at(-1)?.[0] === EXPIRY;
   const expiry = hasExpiry ? [[EXPIRY, String(expiresAtMs && calendar.dateOf(expiresAtMs))] as const] : [];
   const userProperties = [...own.userProperties, ...expiry, ...origin];
-  return { payload, contentType, properties: buildMessageProperties({ ...own, userProperties }) };
+  const content = { payload, contentType, properties: buildMessageProperties({ ...own, userProperties }) };
+  return publisher === null ? content : { ...content, publisher };
 }
 
 /**

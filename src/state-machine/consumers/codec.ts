@@ -9,10 +9,10 @@
  *     fill     consumer revision flags after through trimmedThrough count job... [asOf]
  *     lanes    consumer revision hasLoss count (bookmark through count job...)...
  *     steer    consumer action kindOfTarget [number | job after]
- *     bury     consumer job hasLetter [contentType properties payload]
+ *     bury     consumer job kindOfLetter [contentType properties payload [publisher]]
  *     claim    consumer
  *     report   consumer revision endpoint reason
- *     receive  consumer topic autoCreate message
+ *     receive  consumer topic flags message
  *     erase    prefix
  *
  * - `fill` and `lanes` add stored messages to the queue as jobs.
@@ -28,6 +28,7 @@ import type { ByteReader } from "../../base/codec/byte-reader.js";
 import type { ByteWriter } from "../../base/codec/byte-writer.js";
 import type { CommandCodec } from "../../base/codec/command-codec.js";
 import { decodeOutgoingMessage, encodeOutgoingMessage, readContent, writeContent } from "../message-codec.js";
+import { readPublisher, writePublisher } from "../publisher-codec.js";
 import {
   ACK_OUTCOMES,
   type AckCommand,
@@ -143,21 +144,27 @@ export const REPORT_PUSH_CODEC: CommandCodec<ReportPushCommand> = {
   }),
 };
 
+const RECEIVE_AUTO_CREATE = 1;
+const RECEIVE_STATE_REPORT = 2;
+
 export const RECEIVE_CODEC: CommandCodec<ReceiveCommand> = {
   code: [FIRST_BYTE, 8],
-  write(writer, { consumer, topic, autoCreate, message }) {
+  write(writer, { consumer, topic, autoCreate, message, isStateReport }) {
     writer.varint(consumer);
     writer.text(topic);
-    writer.byte(Number(autoCreate));
+    writer.byte((autoCreate ? RECEIVE_AUTO_CREATE : 0) | (isStateReport ? RECEIVE_STATE_REPORT : 0));
     encodeOutgoingMessage(writer, message);
   },
-  read: (reader) => ({
-    kind: "receive",
-    consumer: reader.varint(),
-    topic: reader.sharedText(),
-    autoCreate: reader.flag(),
-    message: decodeOutgoingMessage(reader),
-  }),
+  read(reader) {
+    const consumer = reader.varint();
+    const topic = reader.sharedText();
+    const flags = reader.byte();
+    if (flags > RECEIVE_AUTO_CREATE + RECEIVE_STATE_REPORT) throw reader.malformed("unknown flag");
+    const autoCreate = (flags & RECEIVE_AUTO_CREATE) !== 0;
+    const message = decodeOutgoingMessage(reader);
+    const command: ReceiveCommand = { kind: "receive", consumer, topic, autoCreate, message };
+    return (flags & RECEIVE_STATE_REPORT) === 0 ? command : { ...command, isStateReport: true };
+  },
 };
 
 export const FILL_LANES_CODEC: CommandCodec<FillLanesCommand> = {
@@ -299,15 +306,30 @@ function readTarget(reader: ByteReader): SteerJobCommand["target"] {
   return kind === "job" ? reader.varint() : { ...readJobSource(reader), after: reader.varint() };
 }
 
+/** What follows the job in a `bury` command. The order is part of the binary format. */
+const LETTER_KINDS = ["none", "content", "content and publisher"] as const;
+
 function writeBury(writer: ByteWriter, { consumer, job, letter }: BuryCommand): void {
   writer.varint(consumer);
   writer.varint(job);
-  writer.byte(Number(letter !== null));
-  if (letter !== null) writeContent(writer, letter);
+  if (letter === null) {
+    writer.byte(LETTER_KINDS.indexOf("none"));
+    return;
+  }
+  const { publisher } = letter;
+  writer.byte(LETTER_KINDS.indexOf(publisher === undefined ? "content" : "content and publisher"));
+  writeContent(writer, letter);
+  if (publisher !== undefined) writePublisher(writer, publisher);
 }
 
 function readLetter(reader: ByteReader): BuryCommand["letter"] {
-  return reader.flag() ? readContent(reader) : null;
+  const kind = reader.oneOf(LETTER_KINDS);
+  if (kind === "none") return null;
+  const content = readContent(reader);
+  if (kind === "content") return content;
+  const publisher = readPublisher(reader);
+  if (publisher === null) throw reader.malformed("no publisher");
+  return { ...content, publisher };
 }
 
 function writeOptional(writer: ByteWriter, value: number | null): void {

@@ -1,5 +1,7 @@
 /** Defines the commands that manage consumers and their jobs. Added in cluster version 6. */
+
 import type { MessageContent, OutgoingMessage } from "../message.js";
+import type { Publisher } from "../publisher.js";
 
 /** The configuration of a consumer. All durations are in milliseconds. */
 export interface ConsumerSettings {
@@ -213,8 +215,11 @@ export interface SteerJobCommand extends OfConsumer {
 export interface BuryCommand extends OfConsumer {
   readonly kind: "bury";
   readonly job: number;
-  /** The content of the dead letter, or `null` if the original message is no longer stored. */
-  readonly letter: MessageContent | null;
+  /**
+   * The content of the dead letter, or `null` if the original message is no longer stored. `publisher` is that
+   * of the original message, if it has one (since cluster version 10).
+   */
+  readonly letter: (MessageContent & { readonly publisher?: Publisher }) | null;
 }
 
 /**
@@ -226,6 +231,11 @@ export interface ReceiveCommand extends OfConsumer {
   readonly topic: string;
   readonly autoCreate: boolean;
   readonly message: OutgoingMessage;
+  /**
+   * Set if the message is this broker's report of the bridge's connection state, and so does not come from
+   * the remote broker. Added in cluster version 10.
+   */
+  readonly isStateReport?: true;
 }
 
 /**

@@ -8,7 +8,7 @@
  *
  * `body` holds the publisher's identity (`login`), the publish options and the messages:
  *
- *     body         login clientId publisher autoCreate expiry count (flags contentType properties payload)...
+ *     body         login clientId session autoCreate expiry count (flags contentType properties payload)...
  *
  * `expiry` is the message expiry in seconds plus 1, or 0 for none. The body stays encoded in memory too,
  * which takes a fraction of the space that objects would.

@@ -86,6 +86,11 @@ export const RECORD_VERSION_USERS = 7;
  * version 7.
  */
 export const RECORD_VERSION_PAGED = 8;
+/**
+ * The record format version for a retained message or a closed connection that has a publisher. Added in
+ * cluster version 10.
+ */
+export const RECORD_VERSION_PUBLISHER = 10;
 
 export const META_KEY = "m";
 

@@ -8,12 +8,21 @@
  *
  * Added in cluster version 7. The state record is:
  *
- *     l/<session>/<epoch>   session epoch clientId dueMs willTopic
+ *     l/<session>/<epoch>   session epoch clientId dueMs willTopic [publisher]
  */
+
 import { DueTimes } from "../due-times.js";
-import { COSTS, textCost } from "../footprint.js";
+import { COSTS, publisherCost, textCost } from "../footprint.js";
+import type { Publisher } from "../publisher.js";
+import { readPublisher, writePublisher } from "../publisher-codec.js";
 import type { RecordBatch } from "../records/record-batch.js";
-import { corruptStateError, openRecord, RECORD_VERSION, type StateRecord } from "../records/records.js";
+import {
+  corruptStateError,
+  openRecord,
+  RECORD_VERSION,
+  RECORD_VERSION_PUBLISHER,
+  type StateRecord,
+} from "../records/records.js";
 
 export const ENDED_CONNECTIONS_PREFIX = "l/";
 
@@ -48,6 +57,8 @@ interface Ended extends Connection {
    * publish from the connection to that topic is rejected, so that it cannot follow the will.
    */
   willTopic: string;
+  /** The publisher of the connection's late publishes, or null if it was not recorded. */
+  readonly publisher: Publisher | null;
 }
 
 export class EndedConnections {
@@ -67,12 +78,12 @@ export class EndedConnections {
     return this.#changed.size;
   }
 
-  displaced({ number, epoch, clientId }: Connection, nowMs: number): void {
+  displaced({ number, epoch, clientId }: Connection, publisher: Publisher | null, nowMs: number): void {
     const key = keyOf(number, epoch);
     if (this.#byKey.has(key)) return;
     const oldest = this.#byClient.get(clientId)?.at(-CONNECTIONS_PER_CLIENT_MAX);
     if (oldest !== undefined) this.#remove(oldest);
-    this.#add({ number, epoch, clientId, dueMs: nowMs + REMEMBERED_MS, willTopic: "" });
+    this.#add({ number, epoch, clientId, dueMs: nowMs + REMEMBERED_MS, willTopic: "", publisher });
     this.#changed.add(key);
   }
 
@@ -93,6 +104,10 @@ export class EndedConnections {
   latePublisher(session: number, epoch: number, topic: string): Connection | undefined {
     const ended = this.#byKey.get(keyOf(session, epoch));
     return ended?.willTopic === topic ? undefined : ended;
+  }
+
+  publisherOf(session: number, epoch: number): Publisher | null {
+    return this.#byKey.get(keyOf(session, epoch))?.publisher ?? null;
   }
 
   /**
@@ -125,7 +140,8 @@ export class EndedConnections {
 
   /** Loads the record of a closed connection. Throws `FatalError` `store_corrupt` or `store_version`. */
   load({ key, value }: StateRecord): void {
-    const reader = openRecord(value);
+    const hasPublisher = (value[0] ?? 0) >= RECORD_VERSION_PUBLISHER;
+    const reader = openRecord(value, hasPublisher ? RECORD_VERSION_PUBLISHER : RECORD_VERSION);
     const number = reader.varint();
     const epoch = reader.varint();
     const ended = {
@@ -134,6 +150,7 @@ export class EndedConnections {
       clientId: reader.text(),
       dueMs: reader.varint(),
       willTopic: reader.text(),
+      publisher: hasPublisher ? readPublisher(reader) : null,
     };
     reader.end();
     if (key !== keyOf(number, epoch)) throw corruptStateError(`unknown key ${JSON.stringify(key)}`);
@@ -169,17 +186,18 @@ function compare(one: Connection, other: Connection): number {
   return one.number - other.number || one.epoch - other.epoch;
 }
 
-function costOf({ clientId, willTopic }: Ended): number {
-  return COSTS.endedConnection + textCost(clientId) + textCost(willTopic);
+function costOf({ clientId, willTopic, publisher }: Ended): number {
+  return COSTS.endedConnection + textCost(clientId) + textCost(willTopic) + publisherCost(publisher);
 }
 
-function write(out: RecordBatch, { number, epoch, clientId, dueMs, willTopic }: Ended): void {
+function write(out: RecordBatch, { number, epoch, clientId, dueMs, willTopic, publisher }: Ended): void {
   const { writer } = out;
-  writer.byte(RECORD_VERSION);
+  writer.byte(publisher === null ? RECORD_VERSION : RECORD_VERSION_PUBLISHER);
   writer.varint(number);
   writer.varint(epoch);
   writer.text(clientId);
   writer.varint(dueMs);
   writer.text(willTopic);
+  if (publisher !== null) writePublisher(writer, publisher);
   out.put(keyOf(number, epoch));
 }

@@ -2,9 +2,11 @@
  * The mutable state of one MQTT session. To save memory, all sessions share the same constants for empty
  * lists and sets. Call `Sessions.touch` after every change, so that the change is saved to disk.
  */
+
 import { type Identity, OPEN_IDENTITY } from "../../base/access/model.js";
 import { ownedCopy } from "../../base/codec/owned-copy.js";
 import type { SessionOwner, SharedItem } from "../effects.js";
+import { clientPublisher, type Publisher } from "../publisher.js";
 import { NO_PROPERTIES } from "../topics/commands.js";
 import type { OpenExchange, Will } from "./commands.js";
 import { DeliveryProgress, type PassProgress } from "./delivery-progress.js";
@@ -80,6 +82,7 @@ export class SessionState implements Session {
   sentThrough = 0;
   marks = 0;
   #incoming: Set<number> | null = null;
+  #publisher: Publisher | null = null;
   /**
    * The session's shared subscription memberships. A long list becomes a `Set` while it is changed, because
    * copying it for each of 50,000 filters in one SUBSCRIBE would block every node for a long time.
@@ -131,6 +134,14 @@ export class SessionState implements Session {
   get dueMs(): number {
     if (this.willAtMs === 0 || this.endsAtMs === 0) return this.willAtMs + this.endsAtMs;
     return Math.min(this.willAtMs, this.endsAtMs);
+  }
+
+  /** The publisher of this session's messages. All of them share the object, until the user changes. */
+  get publisher(): Publisher {
+    const { user } = this.identity;
+    if (this.#publisher?.kind !== "client" || this.#publisher.user !== user)
+      this.#publisher = clientPublisher(user, this.clientId);
+    return this.#publisher;
   }
 
   get isOver(): boolean {

@@ -2,7 +2,7 @@
  * Encodes the commands that publish messages and manage topics, for the Raft log. Each row lists the fields
  * that follow a command's type code. `[x]` is optional, and `count x...` is a list preceded by its length.
  *
- *     publish   [topic] [key digest] [publisher [epoch packetId]] [count] message...   (../message-codec.ts)
+ *     publish   [topic] [key digest] [session [epoch packetId]] [count] message...   (../message-codec.ts)
  *     create    topic [ageMs] [bytes]
  *     update    topic [ageMs] [bytes]
  *     delete    topic
@@ -10,7 +10,7 @@
  *
  * - A publish omits its topic if the previous publish in the log entry has the same one.
  * - `key` is an idempotency key, and `digest` is a hash of the request.
- * - `publisher` is the MQTT session's id times 2, plus 1 if `epoch`, its connection counter, follows.
+ * - `session` is the MQTT session's id times 2, plus 1 if `epoch`, its connection counter, follows.
  * - `packetId` is 0 except for a QoS 2 publish from a persistent session.
  * - `ageMs` and `bytes` are retention limits. `end` removes topics that retention has emptied.
  */
@@ -124,7 +124,7 @@ function encodePublish(writer: ByteWriter, command: PublishCommand, envelope: En
     writer.text(idempotency.key);
     writer.text(idempotency.digest);
   }
-  if ((flags & PUBLISH_SESSION) !== 0) encodePublisher(writer, command, envelope.hasDeadline);
+  if ((flags & PUBLISH_SESSION) !== 0) encodeSession(writer, command, envelope.hasDeadline);
   if (messages.length === 1) {
     encodeOutgoingMessage(writer, first);
     return;
@@ -133,7 +133,7 @@ function encodePublish(writer: ByteWriter, command: PublishCommand, envelope: En
   for (const message of messages) encodeOutgoingMessage(writer, message);
 }
 
-function encodePublisher(writer: ByteWriter, command: PublishCommand, withEpoch: boolean): void {
+function encodeSession(writer: ByteWriter, command: PublishCommand, withEpoch: boolean): void {
   const { sessionNumber, receipt } = command;
   const epoch = receipt?.epoch ?? (withEpoch ? command.epoch : undefined);
   if (!Number.isSafeInteger(sessionNumber))
@@ -163,7 +163,7 @@ function decodePublish(reader: ByteReader, flags: number, lastTopic: string | nu
       if (packetId === 0) epoch = given;
       else receipt = { epoch: given, packetId };
     }
-    if (sessionNumber === 0 && receipt === null) throw reader.malformed("no publisher");
+    if (sessionNumber === 0 && receipt === null) throw reader.malformed("no session");
   }
   const messages = (flags & PUBLISH_SEVERAL) !== 0 ? decodeMessages(reader) : [decodeOutgoingMessage(reader)];
   return { kind: "publish", topic, messages, autoCreate, idempotency, sessionNumber, epoch, receipt };

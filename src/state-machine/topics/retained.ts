@@ -202,7 +202,7 @@ export class RetainedMessages {
 
   /**
    * Replaces a topic's retained message, or deletes it if the payload is empty. The payload and properties
-   * are copied. `publisher` is the publishing client's number (`clientNumberOf`), or 0.
+   * are copied. `sessionNumber` is the publishing client's number (`clientNumberOf`), or 0.
    */
   set(message: StoredMessage, sessionNumber: number, user: string): void {
     const { id } = message.topic;

@@ -6,15 +6,16 @@
  *     t/<id>               flags name createdAtMs nextOffset newestPosition [ageMs] [bytes] [user]
  * A retained message:
  *     r/<topic id>         qos position offset timestampMs expiresAtMs contentType payload properties
- *                          publisher [user]
+ *                          sessionNumber [user [publisher]]
  * An idempotency key, with the result of the first request that used it:
  *     i/<number>           topicId key digest count firstPosition firstOffset timestampMs [user]
  *     u/<group>/<number>   the same fields, for a key that has a user (since cluster version 8)
  * A topic that was removed for being empty (e/0 stands for all that no longer have their own record):
  *     e/<number>           nextOffset newestPosition name
  *
- * `publisher` is a hash of the client id. Earlier builds stored a session number there, which matches no
- * client. Format version 1, which had no `properties` and no `publisher`, can still be read.
+ * `sessionNumber` is a hash of the client id. Earlier builds stored a session number there, which matches no
+ * client. Format version 1, which had no `properties` and no `sessionNumber`, can still be read. A
+ * retained message that has a `publisher` always has the field `user`, which may then be empty.
  */
 
 import type { ByteReader } from "../../base/codec/byte-reader.js";
@@ -22,12 +23,14 @@ import type { ByteWriter } from "../../base/codec/byte-writer.js";
 import { hashText } from "../hash.js";
 import type { StoredMessage } from "../message.js";
 import { checkedQos } from "../message-codec.js";
+import { readPublisher, writePublisher } from "../publisher-codec.js";
 import {
   isFirstVersion,
   openRecord,
   openUsersRecord,
   RECORD_VERSION,
   RECORD_VERSION_NAMED,
+  RECORD_VERSION_PUBLISHER,
   RECORD_VERSION_USERS,
   recordKey,
 } from "../records/records.js";
@@ -98,7 +101,9 @@ export function decodeTopic(value: Uint8Array): TopicRecord {
 export type RetainedRecord = Omit<StoredMessage, "topic" | "retain"> & { readonly user: string };
 
 export function encodeRetained(writer: ByteWriter, message: RetainedRecord): void {
-  writer.byte(message.user === "" ? RECORD_VERSION : RECORD_VERSION_USERS);
+  const { user, publisher } = message;
+  if (publisher !== null) writer.byte(RECORD_VERSION_PUBLISHER);
+  else writer.byte(user === "" ? RECORD_VERSION : RECORD_VERSION_USERS);
   writer.byte(message.qos);
   writer.varint(message.position);
   writer.varint(message.offset);
@@ -108,14 +113,16 @@ export function encodeRetained(writer: ByteWriter, message: RetainedRecord): voi
   writer.blob(message.payload);
   writer.blob(message.properties);
   writer.varint(message.sessionNumber);
-  if (message.user !== "") writer.text(message.user);
+  if (user !== "" || publisher !== null) writer.text(user);
+  if (publisher !== null) writePublisher(writer, publisher);
 }
 
 /**
  * Decodes the record of a retained message. The payload and properties are views into `value`, not copies.
  */
 export function decodeRetained(value: Uint8Array): RetainedRecord {
-  const reader = openUsersRecord(value);
+  const hasPublisher = (value[0] ?? 0) >= RECORD_VERSION_PUBLISHER;
+  const reader = hasPublisher ? openRecord(value, RECORD_VERSION_PUBLISHER) : openUsersRecord(value);
   const message = {
     qos: checkedQos(reader, reader.byte()),
     position: reader.varint(),
@@ -126,8 +133,8 @@ export function decodeRetained(value: Uint8Array): RetainedRecord {
     payload: reader.blob(),
     properties: isFirstVersion(value) ? NO_PROPERTIES : propertiesOf(reader.blob()),
     sessionNumber: isFirstVersion(value) ? 0 : reader.varint(),
-    publisher: null,
-    user: readUser(reader, value),
+    user: hasPublisher ? reader.sharedText() : readUser(reader, value),
+    publisher: hasPublisher ? readPublisher(reader) : null,
   };
   reader.end();
   return message;

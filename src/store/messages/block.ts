@@ -10,17 +10,23 @@
  *     block   bytes u32 | crc u32 of all that follows | topic id u32 | records u32 | payload bytes u32 |
  *             span of positions u32 | first position f64 | first offset f64 | first timestamp f64 |
  *             newest timestamp f64 | records
- *     record  position delta varint | flags u8 | payload bytes varint | [timestamp delta] | [expiry] |
- *             [content type] | [publisher] | [properties] | payload
+ *     record  position delta varint | flags u8 | payload bytes varint | [more flags u8 | [publisher]] |
+ *             [timestamp delta] | [expiry] | [content type] | [session number] | [properties] | payload
  *
- * A record omits the timestamp, content type and publisher when they equal those of the previous record. The
- * content type and the publisher start out empty.
+ * A record omits the publisher, timestamp, content type and session number when they equal those of the
+ * previous record. All but the timestamp start out empty.
+ *
+ * Every bit of `flags` is in use, so the impossible QoS 3 says that `more flags` follows. That byte holds the
+ * real QoS, and has bits to spare. It is written from cluster version 10.
  */
 
 import { crc32 } from "node:zlib";
 import { assertInvariant } from "../../base/errors.js";
 import { NO_PROPERTIES } from "../../state-machine/command.js";
 import type { StoredMessage, TopicRef } from "../../state-machine/message.js";
+import { isSamePublisher, type Publisher } from "../../state-machine/publisher.js";
+import { decodeStoredPublisher, storedPublisherBytesMax, writeStoredPublisher } from "./stored-publisher.js";
+import { RecordReader, UTF8_BYTES_PER_UNIT, writeVarint } from "./varints.js";
 
 export const GROUP_HEADER_BYTES = 32;
 export const BLOCK_HEADER_BYTES = 56;
@@ -28,11 +34,8 @@ export const BLOCK_HEADER_BYTES = 56;
 export const ROW_BYTES = 40;
 /** The maximum size of a record's numbers and flags, excluding its payload, content type and properties. */
 const RECORD_BYTES_MAX = 40;
-/** The maximum additional overhead of a record that has a publisher or properties. */
+/** The maximum additional overhead of a record that has a session number or properties. */
 const RECORD_EXTRA_BYTES_MAX = 16;
-export const VARINT_BYTES_MAX = 8;
-/** UTF-8 needs at most three bytes for each UTF-16 code unit of a JavaScript string. */
-const UTF8_BYTES_PER_UNIT = 3;
 const GROUP_MAGIC = 0x5052_474a; // ASCII "JGRP", which marks the start of a group of messages on disk.
 
 const FLAG_QOS = 0b11;
@@ -40,8 +43,11 @@ export const FLAG_RETAIN = 0b100;
 export const FLAG_EXPIRY = 0b1000;
 const FLAG_TIME = 0b1_0000;
 export const FLAG_CONTENT_TYPE = 0b10_0000;
-export const FLAG_PUBLISHER = 0b100_0000;
+export const FLAG_SESSION = 0b100_0000;
 export const FLAG_PROPERTIES = 0b1000_0000;
+/** The value of the QoS bits in a record that has a second byte of flags. */
+const HAS_MORE_FLAGS = 0b11;
+const MORE_FLAG_PUBLISHER = 0b100;
 
 /**
  * A buffer and a `DataView` of the same memory. Headers are accessed through the view, and records through
@@ -114,65 +120,16 @@ export function encodedBytesMaxOf({
   contentType,
   sessionNumber,
   properties,
+  publisher,
 }: StoredMessage): number {
   const extra = sessionNumber !== 0 || properties.length > 0 ? properties.length + RECORD_EXTRA_BYTES_MAX : 0;
-  return payload.length + contentType.length * UTF8_BYTES_PER_UNIT + RECORD_BYTES_MAX + extra;
-}
-
-/**
- * Writes a number of up to 53 bits as a varint: 7 bits per byte, lowest bits first. Returns the end offset.
- */
-export function writeVarint(bytes: Buffer, start: number, value: number): number {
-  let rest = value;
-  let at = start;
-  while (rest >= 0x1000_0000) {
-    bytes[at++] = (rest % 128) | 0x80;
-    rest = Math.floor(rest / 128);
-  }
-  while (rest >= 0x80) {
-    bytes[at++] = (rest & 0x7f) | 0x80;
-    rest >>>= 7;
-  }
-  bytes[at++] = rest;
-  return at;
-}
-
-/** Reads varints and byte ranges from one block, and throws if a read would pass the block's end. */
-export class RecordReader {
-  readonly bytes: Buffer;
-  readonly end: number;
-  at: number;
-
-  constructor(bytes: Buffer, start: number, end: number) {
-    this.bytes = bytes;
-    this.at = start;
-    this.end = end;
-  }
-
-  varint(): number {
-    let value = 0;
-    let scale = 1;
-    for (;;) {
-      const byte = this.byte();
-      value += (byte & 0x7f) * scale;
-      if (byte < 0x80) return value;
-      scale *= 128;
-    }
-  }
-
-  byte(): number {
-    const byte = this.at < this.end ? this.bytes[this.at] : undefined;
-    assertInvariant(byte !== undefined, "a record runs past its block though the checksum holds");
-    this.at += 1;
-    return byte;
-  }
-
-  skip(length: number): number {
-    const start = this.at;
-    this.at += length;
-    assertInvariant(this.at <= this.end, "a record runs past its block though the checksum holds");
-    return start;
-  }
+  return (
+    payload.length +
+    contentType.length * UTF8_BYTES_PER_UNIT +
+    RECORD_BYTES_MAX +
+    extra +
+    storedPublisherBytesMax(publisher)
+  );
 }
 
 export function encodeGroupHeader(to: Scratch, at: number, head: GroupHead): void {
@@ -226,21 +183,28 @@ export function encodeBlock(
   let timestampMs = head.timestampMs;
   let contentType = "";
   let sessionNumber = 0;
+  let publisher: Publisher | null = null;
   for (let index = first; index !== -1; index = next[index] ?? -1) {
     const message = index === first ? head : messageAt(index);
     const payload = message.payload;
     assertInvariant(message.offset === head.offset + count, "offsets of a topic are contiguous");
     assertInvariant(message.timestampMs >= timestampMs, "time never moves backwards");
-    let flags: number = message.qos;
+    const isNewPublisher = !isSamePublisher(message.publisher, publisher);
+    let flags: number = isNewPublisher ? HAS_MORE_FLAGS : message.qos;
     if (message.retain) flags |= FLAG_RETAIN;
     if (message.expiresAtMs !== 0) flags |= FLAG_EXPIRY;
     if (message.timestampMs !== timestampMs) flags |= FLAG_TIME;
     if (message.contentType !== contentType) flags |= FLAG_CONTENT_TYPE;
-    if (message.sessionNumber !== sessionNumber) flags |= FLAG_PUBLISHER;
+    if (message.sessionNumber !== sessionNumber) flags |= FLAG_SESSION;
     if (message.properties.length > 0) flags |= FLAG_PROPERTIES;
     at = writeVarint(bytes, at, message.position - position);
     bytes[at++] = flags;
     at = writeVarint(bytes, at, payload.length);
+    if (isNewPublisher) {
+      publisher = message.publisher;
+      bytes[at++] = message.qos | MORE_FLAG_PUBLISHER;
+      at = writeStoredPublisher(bytes, at, publisher);
+    }
     if (flags > FLAG_RETAIN + FLAG_QOS) {
       if ((flags & FLAG_TIME) !== 0) at = writeVarint(bytes, at, message.timestampMs - timestampMs);
       if ((flags & FLAG_EXPIRY) !== 0) at = writeVarint(bytes, at, message.expiresAtMs);
@@ -250,7 +214,7 @@ export function encodeBlock(
         at += bytes.write(message.contentType, at, "utf8");
         contentType = message.contentType;
       }
-      if ((flags & FLAG_PUBLISHER) !== 0) at = writeVarint(bytes, at, message.sessionNumber);
+      if ((flags & FLAG_SESSION) !== 0) at = writeVarint(bytes, at, message.sessionNumber);
       if ((flags & FLAG_PROPERTIES) !== 0) {
         at = writeVarint(bytes, at, message.properties.length);
         bytes.set(message.properties, at);
@@ -383,11 +347,15 @@ export function decodeBlock(
   let timestampMs = view.getFloat64(start + 40, true);
   let contentType = "";
   let sessionNumber = 0;
+  let publisher: Publisher | null = null;
   for (let i = 0; i < count; i += 1) {
     position += reader.varint();
     if (position > through) return;
     const flags = reader.byte();
     const length = reader.varint();
+    const moreFlags = (flags & FLAG_QOS) === HAS_MORE_FLAGS ? reader.byte() : flags & FLAG_QOS;
+    if ((moreFlags & MORE_FLAG_PUBLISHER) !== 0)
+      publisher = decodeStoredPublisher(bytes, reader.skip(reader.varint()), reader.at);
     let expiresAtMs = 0;
     let properties = NO_PROPERTIES;
     if (flags > FLAG_RETAIN + FLAG_QOS) {
@@ -398,7 +366,7 @@ export function decodeBlock(
         const typeStart = reader.skip(typeLength);
         contentType = bytes.toString("utf8", typeStart, typeStart + typeLength);
       }
-      if ((flags & FLAG_PUBLISHER) !== 0) sessionNumber = reader.varint();
+      if ((flags & FLAG_SESSION) !== 0) sessionNumber = reader.varint();
       if ((flags & FLAG_PROPERTIES) !== 0) {
         const propertyBytes = reader.varint();
         const propertiesStart = reader.skip(propertyBytes);
@@ -414,12 +382,12 @@ export function decodeBlock(
       timestampMs,
       payload: new Uint8Array(bytes.buffer, bytes.byteOffset + payloadStart, length),
       contentType,
-      qos: qosFromRecordFlags(flags),
+      qos: qosFromRecordFlags(moreFlags),
       retain: (flags & FLAG_RETAIN) !== 0,
       expiresAtMs,
       properties,
       sessionNumber,
-      publisher: null,
+      publisher,
     });
   }
 }

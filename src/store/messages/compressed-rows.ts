@@ -11,8 +11,10 @@
  * in a signed varint. Neighbouring rows point to the same chunks, so most differences repeat and compress
  * well.
  */
-import { type BlockEntry, RecordReader, VARINT_BYTES_MAX, writeVarint } from "./block.js";
+
+import type { BlockEntry } from "./block.js";
 import { deflate, inflate } from "./piece.js";
+import { RecordReader, VARINT_BYTES_MAX, writeVarint } from "./varints.js";
 
 export const ROWS_PER_PAGE = 256;
 /** The approximate size of one index row after compression. */

@@ -4,7 +4,9 @@
  * As ordinary objects, the messages would live long enough to reach V8's old generation, which is rarely
  * collected. A busy node would then accumulate garbage of several times their size.
  */
+
 import { bodyBytes, type StoredMessage, type TopicRef } from "../../state-machine/message.js";
+import { type Publisher, publisherBytes } from "../../state-machine/publisher.js";
 import { encodedBytesMaxOf } from "./block.js";
 
 /**
@@ -40,13 +42,16 @@ export const ENCODED_BYTES_MAX = 3;
  */
 export const PREVIOUS = 4;
 export const QOS = 5;
+/** The size that the message counts against the memory limit: its body and its publisher. */
+export const HELD_BYTES = 6;
 export type MessageField =
   | typeof TIMESTAMP
   | typeof PAYLOAD_BYTES
   | typeof BODY_BYTES
   | typeof ENCODED_BYTES_MAX
   | typeof PREVIOUS
-  | typeof QOS;
+  | typeof QOS
+  | typeof HELD_BYTES;
 
 /**
  * Each message in memory is stored as a row of numbers, and these constants are indexes into that row. They
@@ -54,12 +59,12 @@ export type MessageField =
  * message's sequence number within its topic, and `START` the location of its payload and properties in the
  * shared buffer.
  */
-const OFFSET = 6;
-const EXPIRY = 7;
-const PUBLISHER = 8;
-const RETAIN = 9;
-const START = 10;
-const NUMBERS = 11;
+const OFFSET = 7;
+const EXPIRY = 8;
+const SESSION = 9;
+const RETAIN = 10;
+const START = 11;
+const NUMBERS = 12;
 
 const EMPTY: Buffer = Buffer.alloc(0);
 
@@ -71,6 +76,7 @@ export class MessagePage {
    * rest of a small message is stored in this class's other arrays and buffers.
    */
   readonly #rests = new Array<string | StoredMessage | undefined>(PAGE_MESSAGES).fill(undefined);
+  readonly #publishers = new Array<Publisher | null>(PAGE_MESSAGES).fill(null);
   #bytes = EMPTY;
   /** A cached `#bytes.buffer`, because that getter is slow. */
   #memory = EMPTY.buffer;
@@ -95,6 +101,7 @@ export class MessagePage {
     numbers[at + ENCODED_BYTES_MAX] = encodedBytesMaxOf(message);
     numbers[at + PREVIOUS] = 0;
     numbers[at + QOS] = message.qos;
+    numbers[at + HELD_BYTES] = length + publisherBytes(message.publisher);
     this.#topics[slot] = message.topic;
     this.#rests[slot] = length > COPIED_BYTES_MAX ? message : message.contentType;
     if (length > COPIED_BYTES_MAX) return;
@@ -105,9 +112,10 @@ export class MessagePage {
     if (properties.length > 0) this.#bytes.set(properties, start + payload.length);
     numbers[at + OFFSET] = message.offset;
     numbers[at + EXPIRY] = message.expiresAtMs;
-    numbers[at + PUBLISHER] = message.sessionNumber;
+    numbers[at + SESSION] = message.sessionNumber;
     numbers[at + RETAIN] = message.retain ? 1 : 0;
     numbers[at + START] = start;
+    this.#publishers[slot] = message.publisher;
   }
 
   /**
@@ -131,8 +139,8 @@ export class MessagePage {
       retain: this.field(slot, RETAIN) === 1,
       expiresAtMs: this.field(slot, EXPIRY),
       properties: this.#part(middle, start + this.field(slot, BODY_BYTES), isCopy),
-      sessionNumber: this.field(slot, PUBLISHER),
-      publisher: null,
+      sessionNumber: this.field(slot, SESSION),
+      publisher: this.#publishers[slot] ?? null,
     };
   }
 
@@ -161,6 +169,7 @@ export class MessagePage {
   release(slot: number): void {
     this.#topics[slot] = undefined;
     this.#rests[slot] = undefined;
+    this.#publishers[slot] = null;
   }
 
   #part(start: number, end: number, isCopy: boolean): Uint8Array {

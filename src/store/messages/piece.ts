@@ -10,23 +10,31 @@
  *
  *     piece     block header | first topic id u32 | last topic id u32 |
  *               content, deflated unless that saves too little
- *     messages  bytes of the heads u32 | heads | records
+ *     messages  bytes of the heads u32 | heads | [bytes of the runs u32 | runs] | records
  *     head      topic id delta | messages | first offset |
  *               for each message: position delta | time delta | bytes of its record
- *     record    flags u8 | [expiry] | [content type] | [publisher] | [properties] | payload
+ *     run       messages | publisher
+ *     record    flags u8 | [expiry] | [content type] | [session number] | [properties] | payload
  *     times     position delta | time delta ...
  *               one pair for each millisecond with a message, in position order
  *
  * Heads and times are varints. In each head, the deltas start from the piece's first position and time.
  *
+ * A run gives the publisher of the next messages, so a device's name is stored once and not with each of its
+ * readings. A piece has runs only if a message has a publisher, which is possible from cluster version 10.
+ * `HAS_RUNS` is then added to the bytes of the heads. No piece refers to another, so a publisher is erased
+ * with its messages.
+ *
  * A piece has the same header and checksum as an uncompressed block (block.ts), so the same code can verify,
  * copy and salvage both. The header's "topic id" field holds the kind of piece, and its "first offset" field
  * holds the content's uncompressed size.
  */
+
 import { deflateRawSync, inflateRawSync } from "node:zlib";
 import { assertInvariant } from "../../base/errors.js";
 import { NO_PROPERTIES } from "../../state-machine/command.js";
 import type { StoredMessage, TopicRef } from "../../state-machine/message.js";
+import type { Publisher } from "../../state-machine/publisher.js";
 import {
   BLOCK_HEADER_BYTES,
   type BlockEntry,
@@ -35,20 +43,23 @@ import {
   FLAG_CONTENT_TYPE,
   FLAG_EXPIRY,
   FLAG_PROPERTIES,
-  FLAG_PUBLISHER,
   FLAG_RETAIN,
+  FLAG_SESSION,
   qosFromRecordFlags,
-  RecordReader,
   type Scratch,
   scratch,
   sealBlock,
-  writeVarint,
 } from "./block.js";
 import { storeCorrupt } from "./segment-format.js";
+import { decodeStoredPublisher } from "./stored-publisher.js";
+import { RecordReader, writeVarint } from "./varints.js";
 
 export const MESSAGE_PIECE = 0xffff_fffe;
 export const TIME_PIECE = 0xffff_fffd;
 export const HEADS_AT = 4;
+export const HAS_RUNS = 2 ** 31;
+/** The size of the field that precedes a piece's runs. */
+export const RUNS_LENGTH_BYTES = 4;
 const CONTENT_AT = BLOCK_HEADER_BYTES + 8;
 /**
  * The maximum size of one chunk of messages after decompression. Even the largest possible message fits, with
@@ -152,9 +163,10 @@ export interface OpenPiece {
   /**
    * Where the last lookup of a topic stopped in this decompressed chunk of messages. The chunk is sorted by
    * topic id, so a lookup of a higher id can continue from there. The chunk stores message headers and bodies
-   * separately, hence the two byte offsets: `headsAt` for headers and `end` for bodies.
+   * separately, hence the two byte offsets: `headsAt` for headers and `end` for bodies. `runAt` and
+   * `runTaken` are the start of the current run of publishers, and how many of its messages were passed.
    */
-  sought?: { readonly topicId: number; readonly headsAt: number; readonly end: number };
+  sought?: Readonly<{ topicId: number; headsAt: number; end: number; runAt: number; runTaken: number }>;
 }
 
 /**
@@ -180,6 +192,48 @@ export interface EncodedRecord {
   readonly bytes: Buffer;
   readonly start: number;
   readonly end: number;
+  readonly publisher: Publisher | null;
+}
+
+/** Iterates over the publishers of a piece's messages, and decodes each only if it is asked for. */
+class RunCursor {
+  /** Where the current run starts, and how many of its messages have been passed. */
+  at: number;
+  taken = 0;
+  /** Where the current run's publisher starts and ends, without its length. */
+  start = 0;
+  end = 0;
+  readonly #runs: RecordReader;
+  #messages = 0;
+  #publisher: Publisher | null | undefined = null;
+
+  constructor(bytes: Buffer, start: number, end: number) {
+    this.at = start;
+    this.#runs = new RecordReader(bytes, start, end);
+  }
+
+  get publisher(): Publisher | null {
+    if (this.#publisher === undefined)
+      this.#publisher = decodeStoredPublisher(this.#runs.bytes, this.start, this.end);
+    return this.#publisher;
+  }
+
+  /** Moves to the next message. */
+  next(): void {
+    if (this.taken === this.#messages) this.moveTo(this.#runs.at, 0);
+    this.taken += 1;
+  }
+
+  moveTo(at: number, taken: number): void {
+    const runs = this.#runs;
+    runs.at = at;
+    this.at = at;
+    this.taken = taken;
+    this.#messages = runs.varint();
+    this.start = runs.skip(runs.varint());
+    this.end = runs.at;
+    this.#publisher = undefined;
+  }
 }
 
 /**
@@ -198,12 +252,32 @@ export class PieceCursor implements EncodedRecord {
   left = 0;
   readonly #piece: OpenPiece;
   readonly #heads: RecordReader;
+  readonly #runs: RunCursor | null = null;
 
   constructor(piece: OpenPiece) {
     this.#piece = piece;
     this.bytes = piece.content;
-    this.end = HEADS_AT + this.bytes.readUInt32LE(0);
+    const headsBytes = this.bytes.readUInt32LE(0);
+    this.end = HEADS_AT + (headsBytes % HAS_RUNS);
     this.#heads = new RecordReader(this.bytes, HEADS_AT, this.end);
+    if (headsBytes < HAS_RUNS) return;
+    const runsAt = this.end + RUNS_LENGTH_BYTES;
+    assertInvariant(runsAt <= this.bytes.length, "the heads run past their piece though the checksum holds");
+    this.end = runsAt + this.bytes.readUInt32LE(this.end);
+    this.#runs = new RunCursor(this.bytes, runsAt, this.end);
+  }
+
+  get publisher(): Publisher | null {
+    return this.#runs?.publisher ?? null;
+  }
+
+  /** Where the current message's encoded publisher starts in `bytes`. It equals the end if there is none. */
+  get publisherStart(): number {
+    return this.#runs?.start ?? 0;
+  }
+
+  get publisherEnd(): number {
+    return this.#runs?.end ?? 0;
   }
 
   /**
@@ -213,8 +287,11 @@ export class PieceCursor implements EncodedRecord {
   seek(topicId: number): void {
     const piece = this.#piece;
     const heads = this.#heads;
-    if (piece.sought !== undefined && piece.sought.topicId < topicId)
+    const runs = this.#runs;
+    if (piece.sought !== undefined && piece.sought.topicId < topicId) {
       ({ topicId: this.topicId, headsAt: heads.at, end: this.end } = piece.sought);
+      runs?.moveTo(piece.sought.runAt, piece.sought.runTaken);
+    }
     while (heads.at < heads.end) {
       const headsAt = heads.at;
       const isReached = this.topicId + heads.varint() >= topicId;
@@ -222,7 +299,13 @@ export class PieceCursor implements EncodedRecord {
       if (isReached) break;
       while (this.next() && this.left > 0);
     }
-    piece.sought = { topicId: this.topicId, headsAt: heads.at, end: this.end };
+    piece.sought = {
+      topicId: this.topicId,
+      headsAt: heads.at,
+      end: this.end,
+      runAt: runs?.at ?? 0,
+      runTaken: runs?.taken ?? 0,
+    };
   }
 
   next(): boolean {
@@ -239,6 +322,7 @@ export class PieceCursor implements EncodedRecord {
     this.offset += 1;
     this.position += heads.varint();
     this.timestampMs += heads.varint();
+    this.#runs?.next();
     this.start = this.end;
     this.end += heads.varint();
     assertInvariant(this.end <= this.bytes.length, "a record runs past its piece though the checksum holds");
@@ -248,7 +332,7 @@ export class PieceCursor implements EncodedRecord {
 
 /**
  * Encodes a message's record at `start`, and returns the end offset. The buffer must have as many free bytes
- * as `encodedBytesMaxOf` returns for the message.
+ * as `encodedBytesMaxOf` returns for the message. The publisher is not part of the record.
  */
 export function encodePieceRecord(bytes: Buffer, start: number, message: StoredMessage): number {
   const { expiresAtMs, contentType, sessionNumber, properties, payload } = message;
@@ -264,7 +348,7 @@ export function encodePieceRecord(bytes: Buffer, start: number, message: StoredM
     at += bytes.write(contentType, at, "utf8");
   }
   if (sessionNumber !== 0) {
-    flags |= FLAG_PUBLISHER;
+    flags |= FLAG_SESSION;
     at = writeVarint(bytes, at, sessionNumber);
   }
   if (properties.length > 0) {
@@ -305,7 +389,7 @@ function messageOf(record: EncodedRecord, topic: TopicRef, partOf: typeof copyOf
   const expiresAtMs = (flags & FLAG_EXPIRY) === 0 ? 0 : reader.varint();
   const contentType =
     (flags & FLAG_CONTENT_TYPE) === 0 ? "" : bytes.toString("utf8", reader.skip(reader.varint()), reader.at);
-  const sessionNumber = (flags & FLAG_PUBLISHER) === 0 ? 0 : reader.varint();
+  const sessionNumber = (flags & FLAG_SESSION) === 0 ? 0 : reader.varint();
   const properties =
     (flags & FLAG_PROPERTIES) === 0 ? NO_PROPERTIES : partOf(bytes, reader.skip(reader.varint()), reader.at);
   return {
@@ -320,7 +404,7 @@ function messageOf(record: EncodedRecord, topic: TopicRef, partOf: typeof copyOf
     expiresAtMs,
     properties,
     sessionNumber,
-    publisher: null,
+    publisher: record.publisher,
   };
 }
 
@@ -335,7 +419,7 @@ function payloadBytesOf({ bytes, start, end }: EncodedRecord): number {
   const flags = reader.byte();
   if ((flags & FLAG_EXPIRY) !== 0) reader.varint();
   if ((flags & FLAG_CONTENT_TYPE) !== 0) reader.skip(reader.varint());
-  if ((flags & FLAG_PUBLISHER) !== 0) reader.varint();
+  if ((flags & FLAG_SESSION) !== 0) reader.varint();
   if ((flags & FLAG_PROPERTIES) !== 0) reader.skip(reader.varint());
   return end - reader.at;
 }

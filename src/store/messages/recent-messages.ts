@@ -4,7 +4,7 @@
  */
 import { assertInvariant } from "../../base/errors.js";
 import { bodyBytes, type StoredMessage, type TopicRef } from "../../state-machine/message.js";
-import { BODY_BYTES, type MessageField, MessagePage, PAGE_MESSAGES, PREVIOUS } from "./message-page.js";
+import { HELD_BYTES, type MessageField, MessagePage, PAGE_MESSAGES, PREVIOUS } from "./message-page.js";
 
 /**
  * The maximum memory that a buffered message uses in addition to its payload and properties. It covers the
@@ -35,7 +35,7 @@ export class RecentMessages {
 
   /**
    * Creates an empty buffer of recent messages, whose first message will have the position
-   * `lastPosition + 1`. `bytesMax` limits the memory for payloads and properties, plus a fixed overhead per
+   * `lastPosition + 1`. `bytesMax` limits the memory for payloads, properties and publishers, plus a fixed overhead per
    * message.
    */
   constructor(bytesMax: number, lastPosition: number) {
@@ -61,10 +61,11 @@ export class RecentMessages {
       this.#last += 1;
       const slot = this.#slotOf(this.#last);
       if (slot === 0) this.#pages.push(this.#spare.pop() ?? new MessagePage());
-      this.#pageOf(this.#last).set(slot, message);
+      const page = this.#pageOf(this.#last);
+      page.set(slot, message);
+      this.#bytes += page.field(slot, HELD_BYTES) + MESSAGE_OVERHEAD_BYTES;
       bytes += bodyBytes(message);
     }
-    this.#bytes += bytes + messages.length * MESSAGE_OVERHEAD_BYTES;
     return bytes;
   }
 
@@ -129,7 +130,7 @@ export class RecentMessages {
     while (this.#bytes > bytesMax && this.#first <= Math.min(through, this.#last)) {
       const page = this.#pageOf(this.#first);
       const slot = this.#slotOf(this.#first);
-      this.#bytes -= page.field(slot, BODY_BYTES) + MESSAGE_OVERHEAD_BYTES;
+      this.#bytes -= page.field(slot, HELD_BYTES) + MESSAGE_OVERHEAD_BYTES;
       page.release(slot);
       this.#first += 1;
       if (slot < PAGE_MESSAGES - 1) continue;

@@ -2,16 +2,20 @@
  * Holds many messages in memory for sorting: by topic before they are compressed, and back into stream order
  * after they are decompressed. They are stored in typed arrays outside the JavaScript heap, not as objects.
  */
+
 import type { Scheduler } from "../../../common/scheduler.js";
 import type { StoredMessage } from "../../state-machine/message.js";
 import { encodedBytesMaxOf } from "./block.js";
-import { type EncodedRecord, encodePieceRecord } from "./piece.js";
+import { type EncodedRecord, encodePieceRecord, type PieceCursor } from "./piece.js";
+import { PublisherColumn } from "./publisher-column.js";
 
 /**
  * The memory per message in a `RecordTable`, excluding its record. The offset and the timestamp take 8 bytes
- * each. The topic id, position, record end and sort index take 4 bytes each.
+ * each. The topic id, position, record end, publisher and sort index take 4 bytes each.
  */
-export const TABLE_ROW_BYTES = 32;
+export const TABLE_ROW_BYTES = 36;
+/** The number of 32-bit columns: the topic id, the position, the record's end and the publisher's offset. */
+const WORDS = 4;
 const DIGIT_BITS = 11;
 
 /**
@@ -23,11 +27,13 @@ export interface RecordColumns {
   readonly bytes: Uint8Array;
   readonly doubles: Float64Array;
   readonly words: Uint32Array;
+  readonly publishers: Uint8Array;
 }
 
 export class RecordTable {
   count = 0;
   recordBytes = 0;
+  publishers = new PublisherColumn();
   readonly #basePosition: number;
   #bytes: Buffer;
   #doubles: Float64Array;
@@ -43,14 +49,17 @@ export class RecordTable {
     this.#basePosition = basePosition;
     this.#bytes = Buffer.allocUnsafeSlow(bytes);
     this.#doubles = new Float64Array(2 * messages);
-    this.#words = new Uint32Array(3 * messages);
+    this.#words = new Uint32Array(WORDS * messages);
   }
 
-  static of({ basePosition, bytes, doubles, words }: RecordColumns): RecordTable {
+  static of({ basePosition, bytes, doubles, words, publishers }: RecordColumns): RecordTable {
     const table = new RecordTable(basePosition, 0, 0);
     table.#bytes = Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length);
     table.#doubles = doubles;
     table.#words = words;
+    table.publishers = new PublisherColumn(
+      Buffer.from(publishers.buffer, publishers.byteOffset, publishers.length),
+    );
     return table;
   }
 
@@ -60,36 +69,52 @@ export class RecordTable {
       bytes: this.#bytes,
       doubles: this.#doubles,
       words: this.#words,
+      publishers: this.publishers.bytes,
     };
   }
 
   get memoryBytes(): number {
-    return this.#bytes.length + (this.#doubles.length / 2) * TABLE_ROW_BYTES;
+    return this.#bytes.length + this.publishers.bytes.length + (this.#doubles.length / 2) * TABLE_ROW_BYTES;
   }
 
   add(message: StoredMessage): void {
     this.#reserve(encodedBytesMaxOf(message));
     this.recordBytes = encodePieceRecord(this.#bytes, this.recordBytes, message);
-    this.#addRow(message.topic.id, message.position, message.offset, message.timestampMs);
+    const { topic, position, offset, timestampMs, publisher } = message;
+    this.#addRow(topic.id, position, offset, timestampMs, this.publishers.add(topic.id, publisher));
   }
 
-  addEncoded({ topicId, position, offset, timestampMs, bytes, start, end }: EncodedRecord): void {
+  /** Adds the current message of `cursor`, without decoding it. */
+  addEncoded(cursor: PieceCursor): void {
+    const { topicId, position, offset, timestampMs, bytes, start, end } = cursor;
     this.#reserve(end - start);
     this.recordBytes += bytes.copy(this.#bytes, this.recordBytes, start, end);
-    this.#addRow(topicId, position, offset, timestampMs);
+    const publisherAt = this.publishers.addEncoded(
+      topicId,
+      bytes,
+      cursor.publisherStart,
+      cursor.publisherEnd,
+    );
+    this.#addRow(topicId, position, offset, timestampMs, publisherAt);
   }
 
   clear(): void {
     this.count = 0;
     this.recordBytes = 0;
+    this.publishers.clear();
   }
 
   topicId(row: number): number {
-    return this.#words[3 * row] ?? 0;
+    return this.#words[WORDS * row] ?? 0;
   }
 
   position(row: number): number {
-    return this.#basePosition + (this.#words[3 * row + 1] ?? 0);
+    return this.#basePosition + (this.#words[WORDS * row + 1] ?? 0);
+  }
+
+  /** Returns the offset of a message's publisher in `publishers`. */
+  publisherAt(row: number): number {
+    return this.#words[WORDS * row + 3] ?? 0;
   }
 
   offset(row: number): number {
@@ -121,6 +146,7 @@ export class RecordTable {
       bytes: this.#bytes,
       start: this.#start(row),
       end: this.#start(row + 1),
+      publisher: this.publishers.at(this.publisherAt(row)),
     };
   }
 
@@ -166,14 +192,15 @@ export class RecordTable {
   }
 
   #start(row: number): number {
-    return row === 0 ? 0 : (this.#words[3 * row - 1] ?? 0);
+    return row === 0 ? 0 : (this.#words[WORDS * (row - 1) + 2] ?? 0);
   }
 
-  #addRow(topicId: number, position: number, offset: number, timestampMs: number): void {
+  #addRow(topicId: number, position: number, offset: number, timestampMs: number, publisherAt: number): void {
     const row = this.count;
-    this.#words[3 * row] = topicId;
-    this.#words[3 * row + 1] = position - this.#basePosition;
-    this.#words[3 * row + 2] = this.recordBytes;
+    this.#words[WORDS * row] = topicId;
+    this.#words[WORDS * row + 1] = position - this.#basePosition;
+    this.#words[WORDS * row + 2] = this.recordBytes;
+    this.#words[WORDS * row + 3] = publisherAt;
     this.#doubles[2 * row] = offset;
     this.#doubles[2 * row + 1] = timestampMs;
     this.#highestPosition = Math.max(this.#highestPosition, position);
@@ -190,7 +217,7 @@ export class RecordTable {
     if (2 * this.count < this.#doubles.length) return;
     const rows = Math.ceil(1.5 * this.count) + 64;
     const doubles = new Float64Array(2 * rows);
-    const words = new Uint32Array(3 * rows);
+    const words = new Uint32Array(WORDS * rows);
     doubles.set(this.#doubles);
     words.set(this.#words);
     this.#doubles = doubles;
@@ -200,20 +227,20 @@ export class RecordTable {
 
 /**
  * Runs one stable pass of a radix sort, which copies the row numbers in `from` to `to` in sorted order. A
- * row's key is `words[3 * row]`. This pass compares the `DIGIT_BITS` bits of the key that start at bit
+ * row's key is `words[WORDS * row]`. This pass compares the `DIGIT_BITS` bits of the key that start at bit
  * `shift`.
  */
 function sortByDigit(words: Uint32Array, shift: number, from: Uint32Array, to: Uint32Array): void {
   const ends = new Uint32Array(2 ** DIGIT_BITS);
   const mask = ends.length - 1;
   for (let i = 0; i < from.length; i += 1) {
-    const digit = ((words[3 * (from[i] ?? 0)] ?? 0) >>> shift) & mask;
+    const digit = ((words[WORDS * (from[i] ?? 0)] ?? 0) >>> shift) & mask;
     ends[digit] = (ends[digit] ?? 0) + 1;
   }
   for (let digit = 1; digit <= mask; digit += 1) ends[digit] = (ends[digit] ?? 0) + (ends[digit - 1] ?? 0);
   for (let i = from.length - 1; i >= 0; i -= 1) {
     const row = from[i] ?? 0;
-    const digit = ((words[3 * row] ?? 0) >>> shift) & mask;
+    const digit = ((words[WORDS * row] ?? 0) >>> shift) & mask;
     const place = (ends[digit] ?? 0) - 1;
     ends[digit] = place;
     to[place] = row;

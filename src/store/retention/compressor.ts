@@ -2,16 +2,10 @@
  * Compresses messages while they are copied to a new segment file. It collects a long range of messages,
  * sorts them by topic, and writes them in separately compressed chunks. See piece.ts for the format.
  */
+
 import type { Scheduler } from "../../../common/scheduler.js";
 import type { StoredMessage } from "../../state-machine/message.js";
-import {
-  BLOCK_HEADER_BYTES,
-  decodeBlock,
-  ROW_BYTES,
-  type Scratch,
-  VARINT_BYTES_MAX,
-  writeVarint,
-} from "../messages/block.js";
+import { BLOCK_HEADER_BYTES, decodeBlock, ROW_BYTES, type Scratch } from "../messages/block.js";
 import { readSegmentBytes } from "../messages/block-reader.js";
 import {
   contentBytesOf,
@@ -19,16 +13,20 @@ import {
   decodePieceRecord,
   deflate,
   encodePiece,
+  HAS_RUNS,
   HEADS_AT,
   isPiece,
   MESSAGE_PIECE,
   openPiece,
   PieceCursor,
+  RUNS_LENGTH_BYTES,
   SAMPLE_BYTES,
   TIME_PIECE,
 } from "../messages/piece.js";
+import { NO_PUBLISHER } from "../messages/publisher-column.js";
 import { RecordTable, TABLE_ROW_BYTES } from "../messages/record-table.js";
 import { diskBytes, type SealedSegment, type SegmentHandle } from "../messages/segment-catalog.js";
+import { VARINT_BYTES_MAX, writeVarint } from "../messages/varints.js";
 import type { Copy } from "./copy.js";
 
 const KIB = 1024;
@@ -99,6 +97,12 @@ export interface Edit {
   readonly topics: ReadonlyMap<number, string>;
   /** Returns the message to write in place of `message`, or `null` to omit it. */
   of(message: StoredMessage): StoredMessage | null;
+}
+
+/** Consecutive messages of a piece that have the same publisher. See `RecordTable.publisherAt`. */
+interface PublisherRun {
+  readonly publisherAt: number;
+  messages: number;
 }
 
 /**
@@ -190,7 +194,8 @@ export class SegmentCompressor {
   }
 
   get #gatheredBytes(): number {
-    return this.#records.recordBytes + this.#records.count * TABLE_ROW_BYTES;
+    const { recordBytes, publishers, count } = this.#records;
+    return recordBytes + publishers.usedBytes + count * TABLE_ROW_BYTES;
   }
 
   /**
@@ -289,7 +294,10 @@ export class SegmentCompressor {
     let firstTimestampMs = Number.POSITIVE_INFINITY;
     let lastPosition = 0;
     let newestTimestampMs = 0;
-    let contentBytesMax = HEADS_AT;
+    const runs = this.#runsOf(rows);
+    let contentBytesMax = HEADS_AT + RUNS_LENGTH_BYTES;
+    for (const { publisherAt } of runs)
+      contentBytesMax += VARINT_BYTES_MAX + records.publishers.sizeAt(publisherAt);
     for (const row of rows) {
       firstPosition = Math.min(firstPosition, records.position(row));
       lastPosition = Math.max(lastPosition, records.position(row));
@@ -316,7 +324,8 @@ export class SegmentCompressor {
         timestampMs = records.timestampMs(row);
       }
     }
-    bytes.writeUInt32LE(at - HEADS_AT, 0);
+    bytes.writeUInt32LE(at - HEADS_AT + (runs.length > 0 ? HAS_RUNS : 0), 0);
+    if (runs.length > 0) at = this.#writeRuns(runs, bytes, at);
     for (const row of rows) at = records.copyRecord(row, bytes, at);
     const content = bytes.subarray(0, at);
     const messages = rows.length;
@@ -330,6 +339,29 @@ export class SegmentCompressor {
     };
     const piece = encodePiece(head, content, [records.topicId(rows[0] ?? 0), topicId]);
     this.#copy.add(piece, { position: firstPosition, timestampMs: firstTimestampMs, content });
+  }
+
+  /** Splits the messages of a piece into runs with the same publisher. Returns none if no message has one. */
+  #runsOf(rows: Uint32Array): readonly PublisherRun[] {
+    const records = this.#records;
+    const runs: PublisherRun[] = [];
+    for (const row of rows) {
+      const publisherAt = records.publisherAt(row);
+      const last = runs.at(-1);
+      if (last !== undefined && records.publishers.areEqual(last.publisherAt, publisherAt))
+        last.messages += 1;
+      else runs.push({ publisherAt, messages: 1 });
+    }
+    return runs.every(({ publisherAt }) => publisherAt === NO_PUBLISHER) ? [] : runs;
+  }
+
+  /** Writes a piece's runs, preceded by their size, at `start`. Returns the end offset. */
+  #writeRuns(runs: readonly PublisherRun[], bytes: Buffer, start: number): number {
+    let at = start + RUNS_LENGTH_BYTES;
+    for (const { publisherAt, messages } of runs)
+      at = this.#records.publishers.copy(publisherAt, bytes, writeVarint(bytes, at, messages));
+    bytes.writeUInt32LE(at - start - RUNS_LENGTH_BYTES, start);
+    return at;
   }
 
   /**

@@ -36,6 +36,7 @@ export const other: { readonly [Key in keyof ServeConfig]: readonly [string, Ser
   loginCacheMs: ["5m", 300_000],
   loginConcurrency: ["8", 8],
   autoCreate: ["false", false],
+  recordPublishers: ["false", false],
   durability: ["os", "os"],
   logLevel: ["warn", "warn"],
   payloadBytesMax: ["64KiB", 65_536],

@@ -3,6 +3,7 @@
  * The connection itself (`BridgeLink`) publishes the state at the remote broker.
  */
 
+import { PUBLISHERS_SINCE } from "../../../state-machine/cluster-version.js";
 import type { OutgoingMessage } from "../../../state-machine/message.js";
 import { createMessage } from "../../../state-machine/message.js";
 import { beforeRetry, type ConsumerParts, submit } from "../parts.js";
@@ -85,6 +86,7 @@ export class Notifier {
         topic,
         message: messageOf(isUp),
         autoCreate: true,
+        ...(parts.broker.state.clusterVersion >= PUBLISHERS_SINCE && { isStateReport: true }),
       });
       if (result.kind === "failed") await beforeRetry(parts);
       else if (this.#pending.get(topic) === notice) this.#pending.delete(topic);

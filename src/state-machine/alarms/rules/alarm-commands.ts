@@ -5,6 +5,7 @@ import { filterMatches, isStoredName } from "../../../base/topic-names/topic-nam
 import { ALARMS_SINCE, MISSING_FIELDS_SINCE } from "../../cluster-version.js";
 import { type CommandResult, DONE, type EffectList, UPGRADE_PENDING } from "../../effects.js";
 import { createMessage } from "../../message.js";
+import { BROKER_PUBLISHER } from "../../publisher.js";
 import type { State } from "../../state.js";
 import { applyPublish } from "../../topics/rules/publish.js";
 import { createTopic } from "../../topics/rules/topic-commands.js";
@@ -144,7 +145,7 @@ function send(state: State, { topic: name, user }: UnsentAlarms, text: string, e
       state,
       {
         ...{ kind: "publish", topic: name, autoCreate: false, isBrokerInitiated: true, onBehalfOf: user },
-        ...{ idempotency: null, sessionNumber: 0, receipt: null },
+        ...{ idempotency: null, sessionNumber: 0, receipt: null, publisher: BROKER_PUBLISHER },
         messages: [createMessage({ payload, contentType: "application/json", retain })],
       },
       effects,

@@ -14,9 +14,10 @@ import {
 } from "../../effects.js";
 import type { CommandRules } from "../../feature.js";
 import { createMessage } from "../../message.js";
+import { BROKER_PUBLISHER, bridgePublisher } from "../../publisher.js";
 import type { State } from "../../state.js";
-import type { PublishCommand } from "../../topics/commands.js";
-import { applyPublish } from "../../topics/rules/publish.js";
+
+import { applyPublish, type Publishing } from "../../topics/rules/publish.js";
 import { applyDelete, createTopic, topicsFit } from "../../topics/rules/topic-commands.js";
 import { NO_RETENTION } from "../../topics/topic-records.js";
 import type {
@@ -246,6 +247,7 @@ export function applyBury(
       idempotency: null,
       sessionNumber: 0,
       receipt: null,
+      publisher: letter.publisher ?? null,
       isBrokerInitiated: true,
     },
     effects,
@@ -285,12 +287,12 @@ export function applyReceive(
   // message 2, and the resent message 1 would then be stored out of order.
   if (consumer.isUnauthorized) return CHANGED;
   if (!consumer.mayWrite(command.topic)) return refuse("the bridge's user may not write it; grant the right");
-  let result = applyPublish(state, bridgePublishOf(command), effects);
+  let result = applyPublish(state, bridgePublishOf(command, consumer.name), effects);
   if (result.kind === "failed" && result.code === "retained_full") {
     consumer.note(NOT_RETAINED, state.timeMs);
     result = applyPublish(
       state,
-      bridgePublishOf({ ...command, message: { ...command.message, retain: false } }),
+      bridgePublishOf({ ...command, message: { ...command.message, retain: false } }, consumer.name),
       effects,
     );
   }
@@ -301,7 +303,8 @@ export function applyReceive(
   return result;
 }
 
-export function bridgePublishOf({ consumer, topic, message, autoCreate }: ReceiveCommand): PublishCommand {
+export function bridgePublishOf(command: ReceiveCommand, bridgeName: string): Publishing {
+  const { consumer, topic, message, autoCreate, isStateReport } = command;
   const sessionNumber = publisherOf({ number: consumer });
   return {
     kind: "publish",
@@ -311,6 +314,7 @@ export function bridgePublishOf({ consumer, topic, message, autoCreate }: Receiv
     idempotency: null,
     sessionNumber,
     receipt: null,
+    publisher: isStateReport ? BROKER_PUBLISHER : bridgePublisher(bridgeName),
   };
 }
 

@@ -9,6 +9,7 @@ import {
   CONSUMERS_SINCE,
   ENDED_TOPIC_ERASURE_SINCE,
   FAIR_QUOTAS_SINCE,
+  PUBLISHERS_SINCE,
   SET_ASIDE_SINCE,
 } from "../../cluster-version.js";
 import { type Feature, FREES_DISK, isAdmin, NO_GROWTH } from "../../feature.js";
@@ -127,7 +128,7 @@ export const CONSUMERS = {
       apply: applySteerJob,
     }),
     bury: withConsumer<BuryCommand>({
-      since: () => CONSUMERS_SINCE,
+      since: ({ letter }) => (letter?.publisher === undefined ? CONSUMERS_SINCE : PUBLISHERS_SINCE),
       codec: BURY_CODEC,
       isAuthorized: isAdmin,
       growth: BURY_GROWTH,
@@ -135,7 +136,7 @@ export const CONSUMERS = {
       apply: applyBury,
     }),
     receive: withConsumer<ReceiveCommand>({
-      since: () => CONSUMERS_SINCE,
+      since: ({ isStateReport }) => (isStateReport ? PUBLISHERS_SINCE : CONSUMERS_SINCE),
       codec: RECEIVE_CODEC,
       isAuthorized: isAdmin,
       growth: RECEIVE_GROWTH,

@@ -41,7 +41,8 @@ export const BURY_GROWTH: GrowthRules<BuryCommand> = {
 export const RECEIVE_GROWTH: GrowthRules<ReceiveCommand> = {
   disk: () => "takes",
   check(state, command, needs) {
-    needs.user = state.consumers.byNumber(command.consumer)?.settings.user ?? "";
-    checkPublish(state, bridgePublishOf(command), needs);
+    const bridge = state.consumers.byNumber(command.consumer);
+    needs.user = bridge?.settings.user ?? "";
+    checkPublish(state, bridgePublishOf(command, bridge?.name ?? ""), needs);
   },
 };

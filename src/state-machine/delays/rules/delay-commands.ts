@@ -12,6 +12,7 @@ import {
 import { type CommandResult, DISPLACED, DONE, type EffectList, UPGRADE_PENDING } from "../../effects.js";
 import { DUE_PROPERTY, withUserProperty } from "../../message-properties.js";
 import { DUE_BYTES_PER_ENVELOPE_MAX, Needs } from "../../needs.js";
+import { clientPublisher } from "../../publisher.js";
 import type { State } from "../../state.js";
 import { NO_TOPIC_ID } from "../../topics/idempotency.js";
 import { checkCapacity } from "../../topics/rules/capacity.js";
@@ -175,6 +176,7 @@ export function publishWaiting(
     sessionNumber,
     receipt: null,
     onBehalfOf: identity.user,
+    publisher: clientPublisher(identity.user, clientId),
     isBrokerInitiated: true,
     isWill: state.delays.wills.has(waiting.key),
   };

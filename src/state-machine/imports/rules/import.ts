@@ -1,4 +1,5 @@
 /** Applies the `import` command, which stores a topic's imported readings in a separate, hidden topic. */
+
 import { importedTopicOf } from "../../../base/topic-names/imported-topic.js";
 import { IMPORTS_SINCE } from "../../cluster-version.js";
 import { type CommandResult, DONE, type EffectList, UPGRADE_PENDING } from "../../effects.js";
@@ -9,6 +10,7 @@ import { retentionRuleCost } from "../../retention/retention-rules.js";
 import type { State } from "../../state.js";
 import { checkCapacity } from "../../topics/rules/capacity.js";
 import { type Charged, chargedUser } from "../../topics/rules/charged-user.js";
+import { publisherOfActor } from "../../topics/rules/command-publisher.js";
 import { checkWrite } from "../../topics/rules/growth.js";
 import { storePublish } from "../../topics/rules/publish.js";
 import { createTopic } from "../../topics/rules/topic-commands.js";
@@ -58,6 +60,7 @@ export function applyImport(
       sessionNumber: 0,
       receipt: null,
       onBehalfOf,
+      publisher: publisherOfActor(command.actor),
     },
     effects,
   );

@@ -10,9 +10,11 @@ import { PRESENCE_SINCE } from "../../cluster-version.js";
 import type { Envelope } from "../../command.js";
 import { type CommandResult, DONE, type EffectList, ownerOf, UPGRADE_PENDING } from "../../effects.js";
 import { createMessage } from "../../message.js";
+import { BROKER_PUBLISHER, type Publisher } from "../../publisher.js";
 import { ensureNode } from "../../sessions/rules/node-commands.js";
 import type { State } from "../../state.js";
 import { chargedUser } from "../../topics/rules/charged-user.js";
+import { publisherOfActor } from "../../topics/rules/command-publisher.js";
 import { applyPublish } from "../../topics/rules/publish.js";
 import { createTopic, topicsFit } from "../../topics/rules/topic-commands.js";
 import { NO_RETENTION } from "../../topics/topic-records.js";
@@ -49,7 +51,13 @@ export function applyHold(
   // has deleted that message.
   if (present === undefined || !state.retained.has(state.topics.byName(topic)?.id ?? 0, timeMs)) {
     const user = command.actor?.identity?.user ?? "";
-    const result = retain(state, topic, { user, since: state.dateMs, info }, effects, { autoCreate, user });
+    // The message carries the client's own `info`, so it must not appear to come from the broker.
+    const publisher = publisherOfActor(command.actor);
+    const result = retain(state, topic, { user, since: state.dateMs, info }, effects, {
+      autoCreate,
+      user,
+      publisher,
+    });
     if (result.kind !== "published") return result;
   }
   const presence = present ?? presences.create(state.takeSource(), topic);
@@ -123,12 +131,20 @@ export function announceClients(state: State, effects: EffectList): void {
   }
 }
 
+interface RetainOptions {
+  readonly autoCreate?: boolean;
+  readonly expiresAtMs?: number;
+  /** The user who is charged for the message. */
+  readonly user?: string;
+  readonly publisher?: Publisher | null;
+}
+
 function retain(
   state: State,
   topic: string,
   value: object | null,
   effects: EffectList,
-  { autoCreate = false, expiresAtMs = 0, user = "" } = {},
+  { autoCreate = false, expiresAtMs = 0, user = "", publisher = BROKER_PUBLISHER }: RetainOptions = {},
 ): CommandResult {
   const message = createMessage({
     payload: value === null ? NO_PAYLOAD : ENCODER.encode(JSON.stringify(value)),
@@ -147,6 +163,7 @@ function retain(
       sessionNumber: 0,
       receipt: null,
       onBehalfOf: user,
+      publisher,
       isBrokerInitiated: true,
     },
     effects,

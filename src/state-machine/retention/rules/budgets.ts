@@ -2,9 +2,11 @@
  * Enforces retention rules that reject publishes once their topics reach a byte limit. It adds each publish
  * to the rule's estimated disk usage, and tells whether a new publish must be rejected.
  */
+
 import type { OutgoingMessage } from "../../message.js";
 import { bodyBytes } from "../../message.js";
 import type { TopicWrite } from "../../needs.js";
+import { type Publisher, publisherBytes } from "../../publisher.js";
 import type { State } from "../../state.js";
 import type { Topic } from "../../topics/topics.js";
 
@@ -16,10 +18,15 @@ import type { Topic } from "../../topics/topics.js";
 const PUBLISH_BYTES = 96;
 const MESSAGE_BYTES = 8;
 
-export function chargeBudget({ retention }: State, topic: Topic, messages: readonly OutgoingMessage[]): void {
+export function chargeBudget(
+  { retention }: State,
+  topic: Topic,
+  messages: readonly OutgoingMessage[],
+  publisher: Publisher | null,
+): void {
   const rule = retention.mayRefuse ? retention.current.of(topic) : undefined;
   if (rule?.whenFull !== "refuse") return;
-  let bytes = PUBLISH_BYTES;
+  let bytes = PUBLISH_BYTES + publisherBytes(publisher);
   for (const message of messages) bytes += MESSAGE_BYTES + bodyBytes(message);
   retention.charge(rule.filter, bytes);
 }

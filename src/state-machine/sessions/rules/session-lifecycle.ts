@@ -87,7 +87,11 @@ export function displace(
   if (owner === null) return;
   state.presences.noteClient(session, announced);
   if (state.clusterVersion >= DEADLINES_SINCE && reason !== "revoked")
-    state.endedConnections.displaced(session, state.timeMs);
+    state.endedConnections.displaced(
+      session,
+      effects.recordsPublishers ? session.publisher : null,
+      state.timeMs,
+    );
   effects.displaced({ session: number, epoch, clientId, owner, reason });
 }
 
@@ -150,14 +154,15 @@ function publishWill(state: State, session: SessionState, effects: EffectList): 
   const { will } = session;
   if (will === null) return;
   state.sessions.setWill(session, null);
-  const { identity, clientId, number } = session;
+  const { identity, clientId, number, publisher } = session;
   const mayPublish =
     !isIdentityRevoked(state, session) &&
     state.access.permissionsOf(identity, clientId).mayWrite(will.topic, clientId);
   if (mayPublish && mustWait(state, effects)) delayWill(state, session, will);
   else if (
     mayPublish &&
-    applyPublish(state, willPublishOf(will, number, state.timeMs), effects).kind === "published"
+    applyPublish(state, { ...willPublishOf(will, number, state.timeMs), publisher }, effects).kind ===
+      "published"
   ) {
     state.wills.published += 1;
     effects.willBytes += bodyBytes(will);

@@ -17,6 +17,7 @@ import {
 import type { OutgoingMessage } from "../../message.js";
 import { bodyBytes, storedMessage } from "../../message.js";
 import { Needs, type TopicWrite } from "../../needs.js";
+import { publisherBytes } from "../../publisher.js";
 import { chargeBudget } from "../../retention/rules/budgets.js";
 import { CHANGED_PROGRESS } from "../../sessions/session-state.js";
 import { connectedSession, type State } from "../../state.js";
@@ -26,6 +27,7 @@ import { type IdempotencyRecord, NO_RETENTION } from "../topic-records.js";
 import type { MutableTopic } from "../topics.js";
 import { checkCapacity, checkRetentionBudgets } from "./capacity.js";
 import { type Charged, chargedUser } from "./charged-user.js";
+import { type Attributed, publisherOfCommand } from "./command-publisher.js";
 import { checkPublish, lastRetained } from "./growth.js";
 import { createTopic, endTopic } from "./topic-commands.js";
 
@@ -34,6 +36,7 @@ const RECORD_BYTES = 16;
 
 export type Publishing = PublishCommand &
   Charged &
+  Attributed &
   Pick<TopicWrite, "isBrokerInitiated"> & { readonly isWill?: boolean };
 
 export function applyPublish(state: State, command: Publishing, effects: EffectList): CommandResult {
@@ -171,13 +174,15 @@ function append(
   command: Publishing,
 ): Published {
   const { sessionNumber } = command;
+  const publisher = effects.recordsPublishers ? publisherOfCommand(state, command) : null;
   assertInvariant(messages.length > 0, "a publish without messages was committed");
   const { timeMs: timestampMs } = state;
   const firstPosition = state.nextPosition;
   const firstOffset = topic.nextOffset;
   let position = firstPosition;
   let offset = firstOffset;
-  let bytes = 0;
+  // The messages of one publish are stored together, and share one copy of their publisher.
+  let bytes = publisherBytes(publisher);
   for (const message of messages) {
     const timed = message.expiresAtMs === 0 ? message : { ...message, expiresAtMs: expiryOf(state, message) };
     const stored = storedMessage(timed, {
@@ -186,7 +191,7 @@ function append(
       topic: topic.ref,
       timestampMs,
       sessionNumber,
-      publisher: null,
+      publisher,
     });
     effects.append(stored);
     if (message === retained)
@@ -202,7 +207,7 @@ function append(
   topic.nextOffset = offset;
   topic.newestPosition = position - 1;
   state.topics.touch(topic);
-  chargeBudget(state, topic, messages);
+  chargeBudget(state, topic, messages, publisher);
   return published(topic.name, messages.length, firstPosition, firstOffset, timestampMs, false);
 }
 

@@ -16,6 +16,7 @@ import {
 } from "../../effects.js";
 import type { OutgoingMessage } from "../../message.js";
 import { Needs } from "../../needs.js";
+import { clientPublisher } from "../../publisher.js";
 import { applyReply } from "../../requests/rules/feature.js";
 import type { State } from "../../state.js";
 import { NO_TOPIC_ID } from "../../topics/idempotency.js";
@@ -118,6 +119,7 @@ function store(state: State, command: TransactionWithActor, write: Write, effect
     sessionNumber,
     receipt: null,
     onBehalfOf,
+    publisher: actor?.identity ? clientPublisher(actor.identity.user, command.clientId) : null,
   };
   return storePublish(state, publish, effects).firstOffset;
 }
