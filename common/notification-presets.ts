@@ -30,7 +30,10 @@ export interface Preset extends AddressPrompt {
   readonly escape?: (text: string) => string;
   /** Returns the JSON request body for an escaped text. Without this function, the text is the body. */
   readonly json?: (text: string, chat: string | undefined) => object;
-  /** Explains error responses. Each pattern is matched against the status code, a space and the body. */
+  /**
+   * Explains the error responses that no notification can avoid. Each pattern is matched against the status
+   * code, a space and the body.
+   */
   readonly errors: readonly (readonly [pattern: RegExp, explanation: string])[];
 }
 
@@ -50,7 +53,10 @@ export const PRESETS: Readonly<Record<PresetName, Preset>> = {
     textBytesMax: 4_000,
     intervalMs: 1_500,
     errors: [
-      [/^40[13]/, "the topic is protected; put USER:PASSWORD@ or :TOKEN@ before the host in the address"],
+      [/^400.*parameter/s, "a parameter is invalid; correct what follows the ? in the address"],
+      [/^401/, "the password or token is wrong or has expired; set the address again with a valid one"],
+      [/^403/, "the topic is protected; put USER:PASSWORD@ or :TOKEN@ before the host in the address"],
+      [/^429.*42909/s, "too many logins have failed; check the password or token, and wait a few minutes"],
       [/^429.*42908/s, "the daily message quota is used up"],
     ],
   },

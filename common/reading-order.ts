@@ -74,6 +74,12 @@ export function takenAtMs({ deviceMs, storedMs }: ReadingTimes): number {
   return deviceMs !== null && deviceMs < storedMs - DELAY_MS ? deviceMs : storedMs;
 }
 
+/** Returns the timestamp of a reading that was sent with a delay, or `null` for any other reading. */
+export function delayedTimeOf(times: ReadingTimes): { readonly takenMs: number } | null {
+  const takenMs = takenAtMs(times);
+  return takenMs < times.storedMs ? { takenMs } : null;
+}
+
 /** Removes the late readings from a topic's messages, which must be in the order of storage. */
 export function withoutLate<Message>(
   messages: readonly Message[],

@@ -33,7 +33,7 @@
  *    Alarms detect missing fields.
  * 10. Wildcard schedules keep running after the clocks are set back. Messages record their publisher, which
  *    a new permission reveals. A token can carry its own grants. A session records the messages that it
- *    dropped.
+ *    dropped. An alarm message gives the time of an old reading.
  */
 import { FatalError } from "../base/errors.js";
 
@@ -89,6 +89,7 @@ export const LATE_READINGS_SINCE = 9;
 export const IMPORTS_SINCE = 9;
 export const PRESETS_SINCE = 9;
 export const MISSING_FIELDS_SINCE = 9;
+export const READING_TIMES_SINCE = 10;
 export const WILDCARD_SCHEDULES_SINCE = 10;
 export const PUBLISHERS_SINCE = 10;
 export const PUBLISHER_PERMISSION_SINCE = 10;

@@ -41,6 +41,8 @@ export interface AlarmMessage {
    * a cleared alarm, it is when that cause ended.
    */
   readonly since: number;
+  /** When the reading that gave `value` was taken, in Unix milliseconds. It is present only if that is old. */
+  readonly readingTime?: number;
 }
 
 export interface AlarmTopic extends Wire.AlarmTopic {}

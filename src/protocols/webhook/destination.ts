@@ -4,6 +4,7 @@
  * which may contain a password or token.
  */
 import { randomBytes } from "node:crypto";
+import { unescape as percentDecoded } from "node:querystring";
 import { completeAddress, type PresetName, presetOfAddress } from "../../../common/notification-presets.js";
 import { JangadaError } from "../../base/errors.js";
 import { checkedHeaders, invalidHeaders, type OwnHeaders, valueIn } from "./headers.js";
@@ -96,6 +97,24 @@ export function masked({ protocol, username, password, host, pathname, search }:
   const path = hiddenFrom === -1 ? pathname : [...segments.slice(0, hiddenFrom), MASK].join("/");
   const credentials = username === "" && password === "" ? "" : `${MASK}@`;
   return `${protocol}//${credentials}${host}${path}${search === "" ? "" : `?${MASK}`}`;
+}
+
+/** Returns the parts of a destination that must not be shown, both as they are sent and decoded. */
+export function secretsOf({ url, preset, headers = {}, secret, previous }: WebhookDestination): string[] {
+  const { username, password, pathname, search } = new URL(url);
+  // Any ntfy topic is a secret. Telegram's method is none, and would mask the word "message".
+  const isSecret = (segment: string): boolean =>
+    preset === "ntfy" || !(PLAIN_SEGMENT.test(segment) || segment === "sendMessage");
+  const queryValues = search.split("&").map((it) => it.slice(it.indexOf("=") + 1));
+  const inUrl = [username, password, ...pathname.split("/").filter(isSecret), ...queryValues];
+  const inHeaders = Object.values(headers).map((value) => value.replace(/^(Bearer|Basic|Token) /i, ""));
+  return [
+    ...inUrl,
+    ...inUrl.map((text) => percentDecoded(text)),
+    ...inHeaders,
+    secret,
+    previous?.secret ?? "",
+  ];
 }
 
 /** Returns a webhook's URL for display. A preset's whole path is masked, since any ntfy topic is a secret. */

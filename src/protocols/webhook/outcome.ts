@@ -1,12 +1,10 @@
-/**
- * Classifies a webhook's response or network error as a delivery outcome. Failure reasons never quote the
- * response body or status text, because error pages often echo the URL path, which may be secret.
- */
+/** Classifies a webhook's response or network error as a delivery outcome. */
 import { type IncomingHttpHeaders, STATUS_CODES } from "node:http";
-import type { Preset } from "../../../common/notification-presets.js";
+import { type Preset, presetOfAddress } from "../../../common/notification-presets.js";
 import type { PushOutcome } from "../../services/consumers/sender.js";
 import { RefusedAddress } from "../dial/addresses.js";
 import { masked } from "./destination.js";
+import { errorTextOf } from "./error-text.js";
 
 const CHECK_CREDENTIALS =
   "; check the credentials in the address, and the secret that the receiver verifies with";
@@ -65,14 +63,45 @@ function redirectRemedy(location: string, from: URL): string {
   return `${place}, and redirects are not followed; give the consumer the final address`;
 }
 
+/**
+ * Returns whether the response comes from a notification service, although the webhook has no preset. A
+ * self-hosted ntfy is recognized by its error code for a failed login.
+ */
+function isFromService(url: URL, body: string): boolean {
+  return presetOfAddress(url.origin) !== null || /^\{"code":40101,/.test(body);
+}
+
+interface ResponseDetails {
+  /** The start of the response's body. */
+  readonly body?: string;
+  readonly preset?: Preset | undefined;
+  /** The texts to mask where the body is quoted. Without them, it is not quoted. */
+  readonly secrets?: () => readonly string[];
+}
+
 export function outcomeOfResponse(
   status: number,
   headers: IncomingHttpHeaders,
   url: URL,
   nowMs: number,
-  { body = "", preset }: { readonly body?: string; readonly preset?: Preset | undefined } = {},
+  details: ResponseDetails = {},
 ): PushOutcome {
   if (status >= 200 && status < 300) return { kind: "done" };
+  const { body = "", secrets } = details;
+  const failure = failureOf(status, headers, url, nowMs, details);
+  const said = secrets === undefined ? "" : errorTextOf(body, secrets());
+  if (said === "" || said.toLowerCase() === STATUS_CODES[status]?.toLowerCase()) return failure;
+  return { ...failure, reason: `${failure.reason} (it said: "${said}")` };
+}
+
+/** Classifies an error response. The reason never quotes the status text, which may echo a secret. */
+function failureOf(
+  status: number,
+  headers: IncomingHttpHeaders,
+  url: URL,
+  nowMs: number,
+  { body = "", preset }: ResponseDetails,
+): Exclude<PushOutcome, { kind: "done" }> {
   const reason =
     `${preset?.label ?? "the endpoint"} answered ${status} ${STATUS_CODES[status] ?? ""}`.trimEnd();
   const explanation = preset?.errors.find(([pattern]) => pattern.test(`${status} ${body}`))?.[1];
@@ -83,9 +112,13 @@ export function outcomeOfResponse(
     retryAfterMs(headers, nowMs) ?? (status === 429 ? retryAfterMsInBody(body, preset) : undefined);
   const asked = askedMs === undefined ? {} : { retryAfterMs: askedMs };
   if (status === 429) return { kind: "down", reason: explained ?? reason, isRateLimited: true, ...asked };
-  if (explained !== undefined) return { kind: "refused", reason: explained, ...asked };
+  if (explained !== undefined) return { kind: "refused", reason: explained, isDenied: true, ...asked };
+  // Another receiver may return 401 for some messages only, so the others must still be tried.
+  if (status === 401 && preset === undefined && isFromService(url, body))
+    return { kind: "down", reason: `${reason}; check the credentials`, ...asked };
   const remedy = REFUSALS.get(status);
-  if (remedy !== undefined) return { kind: "refused", reason: reason + remedy, ...asked };
+  const denied = preset !== undefined && status < 500 && { isDenied: true };
+  if (remedy !== undefined) return { kind: "refused", reason: reason + remedy, ...denied, ...asked };
   if (status < 300 || status >= 400 || headers.location === undefined)
     return { kind: "failed", reason, ...asked };
   return { kind: "failed", reason: reason + redirectRemedy(headers.location, url) };

@@ -5,7 +5,7 @@ import type { Push } from "../../services/consumers/sender.js";
 import type { StoredMessage } from "../../state-machine/message.js";
 import { PUBLISHER_HEADER, publisherJson } from "../publisher-json.js";
 import { isTraceName, traceHeaders } from "../trace.js";
-import { readDestination, SECRET_PREFIX, type WebhookDestination } from "./destination.js";
+import { readDestination, SECRET_PREFIX, secretsOf, type WebhookDestination } from "./destination.js";
 
 type Headers = Readonly<Record<string, string | string[]>>;
 
@@ -25,6 +25,8 @@ export interface WebhookRequest {
   readonly headers: Headers;
   readonly body: Uint8Array;
   readonly preset: Preset | undefined;
+  /** Returns the texts to mask if an error response echoes them. */
+  readonly secrets: () => readonly string[];
 }
 
 /** Matches the content types that can be sent in an HTTP header. MQTT allows any text as a content type. */
@@ -60,7 +62,7 @@ function signatures(
  * Returns the Basic `Authorization` header for the URL's credentials, if any. They are percent-decoded by
  * hand, because `decodeURIComponent` throws for a password with a bare `%`.
  */
-function basicAuthHeader({ username, password }: URL): Headers {
+function basicAuthHeader({ username, password }: URL): Readonly<Record<string, string>> {
   if (username === "" && password === "") return {};
   const bytes = `${username}:${password}`.replace(/%([\da-f]{2})/gi, (_, hex: string) =>
     String.fromCharCode(Number.parseInt(hex, 16)),
@@ -136,5 +138,9 @@ export function requestOf(push: Push, forms: MessageForms, nowMs: number): Webho
       (timeMs) => push.dates.dateOf(timeMs) <= nowMs,
     ),
   };
-  return { url, headers, body, preset: destination.preset && PRESETS[destination.preset] };
+  const secrets = (): string[] => [
+    ...secretsOf(destination),
+    ...Object.values(basicAuthHeader(url)).map((value) => value.slice("Basic ".length)),
+  ];
+  return { url, headers, body, preset: destination.preset && PRESETS[destination.preset], secrets };
 }

@@ -59,18 +59,21 @@ class Call {
   readonly #pool: ConnectionPool;
   readonly #url: URL;
   readonly #preset: WebhookRequest["preset"];
+  readonly #secrets: WebhookRequest["secrets"];
   readonly #done: (outcome: PushOutcome) => void;
   readonly #connecting: ConnectionAttempt;
   readonly #timers: Cancel[] = [];
   #request: ClientRequest | undefined;
-  /** The outcome according to the response so far, or `null` until its headers arrive. */
-  #responseOutcome: PushOutcome | null = null;
+  /** The response, or `null` until its headers arrive. */
+  #response: IncomingMessage | null = null;
+  /** The start of an error response's body, as far as it has arrived. */
+  readonly #errorBody: Buffer[] = [];
   #isOver = false;
 
   constructor(
     parts: SenderParts,
     pool: ConnectionPool,
-    { url, headers, body, preset }: WebhookRequest,
+    { url, headers, body, preset, secrets }: WebhookRequest,
     push: Pick<Push, "timeoutMs" | "isTest" | "onConnected">,
     done: (outcome: PushOutcome) => void,
   ) {
@@ -79,6 +82,7 @@ class Call {
     this.#pool = pool;
     this.#url = url;
     this.#preset = preset;
+    this.#secrets = secrets;
     this.#done = done;
     this.#connecting = new ConnectionAttempt(url, parts, Math.min(CONNECT_MS_MAX, timeoutMs / 2));
     const response = pool.roundTrip(url, this.#connecting, {
@@ -117,7 +121,7 @@ class Call {
   #cutOff(outcome: PushOutcome): void {
     if (this.#isOver) return;
     this.cancel();
-    this.#done(this.#responseOutcome ?? outcome);
+    this.#done(this.#response === null ? outcome : this.#outcomeOf(this.#response));
   }
 
   #watch(asked: ClientRequest): void {
@@ -151,10 +155,11 @@ class Call {
     );
   }
 
-  #outcomeOf({ statusCode = 0, headers }: IncomingMessage, body = ""): PushOutcome {
+  #outcomeOf({ statusCode = 0, headers }: IncomingMessage): PushOutcome {
     return outcomeOfResponse(statusCode, headers, this.#url, this.#parts.clock.nowMs(), {
-      body,
+      body: Buffer.concat(this.#errorBody).toString(),
       preset: this.#preset,
+      secrets: this.#secrets,
     });
   }
 
@@ -166,7 +171,7 @@ class Call {
     if (this.#isOver) return;
     const outcome = this.#outcomeOf(response);
     const cutOff = (): void => this.#cutOff(outcome);
-    this.#responseOutcome = outcome;
+    this.#response = response;
     const wait = (): void => {
       if (!this.#isOver) this.#timers.push(this.#parts.clock.after(BODY_MS_MAX, cutOff));
     };
@@ -175,12 +180,9 @@ class Call {
     if (outcome.kind === "done" && !asked.writableFinished) asked.once("finish", wait);
     else wait();
     let bytes = 0;
-    let errorBody = "";
     response.on("error", cutOff).on("data", (chunk: Buffer) => {
-      if (outcome.kind !== "done" && bytes < ERROR_BYTES_MAX) {
-        errorBody += chunk.toString("latin1", 0, ERROR_BYTES_MAX - bytes);
-        this.#responseOutcome = this.#outcomeOf(response, errorBody);
-      }
+      if (outcome.kind !== "done" && bytes < ERROR_BYTES_MAX)
+        this.#errorBody.push(chunk.subarray(0, ERROR_BYTES_MAX - bytes));
       bytes += chunk.length;
       if (bytes > BODY_BYTES_MAX) cutOff();
     });
@@ -189,7 +191,7 @@ class Call {
     asked.on("error", cutOff).once("close", () => {
       if (this.#isOver) return;
       this.#stop();
-      this.#done(this.#responseOutcome ?? outcome);
+      this.#done(outcome.kind === "done" ? outcome : this.#outcomeOf(response));
     });
   }
 }

@@ -9,38 +9,34 @@ import type { Preset } from "../../../common/notification-presets.js";
 import { limits } from "../../base/limits/limits.js";
 import { exponentialBackoffMs } from "../../base/runtime/backoff.js";
 import type { Cancel } from "../../base/runtime/clock.js";
+import { isRaising } from "../../state-machine/alarms/alarm-message.js";
 import type { JobAcknowledgement } from "../../state-machine/command.js";
 import type { Consumer, ConsumerJob } from "../../state-machine/consumers/consumer-view.js";
-import { type Lease, leaseOf } from "../../state-machine/effects.js";
+import { leaseOf } from "../../state-machine/effects.js";
 import type { Original } from "./dead-letter.js";
 import { evaluateLease, readJobs } from "./job-reader.js";
-import { notificationText, ruleOfTopic } from "./notification-text.js";
+import { type Batch, batchesOf } from "./notification-batches.js";
+import { notificationText } from "./notification-text.js";
 import { ackOf, beforeRetry, pushReportOf, submit } from "./parts.js";
 import { ENDPOINT_DOWN, ENDPOINT_GONE, type Shared, wakeBlocked } from "./push-run.js";
-import { RuleSchedule } from "./rule-schedule.js";
+import type { RuleSchedule } from "./rule-schedule.js";
 import type { PushOutcome } from "./sender.js";
 import { Slowdown } from "./slowdown.js";
 import { Throttle } from "./throttle.js";
 
 /** The maximum rate at which waiting messages are grouped by alarm rule. Each scan may sort thousands. */
 const SCANS_PER_SECOND = 10;
-/** The maximum total size of the messages that are read for one notification, unless it has only one. */
-const BATCH_BYTES_MAX = 8 * 1024 * 1024;
 /** The maximum number of commands in flight that requeue a failed job. */
 const REQUEUES_MAX = 1_000;
 
-/** The jobs of one notification. `rule` is "" for messages that are not alarms. */
-interface Batch {
-  readonly rule: string;
-  readonly schedule: RuleSchedule;
-  readonly jobs: ConsumerJob[];
-  bytes: number;
-  isFull: boolean;
+/** What a notification has told its reader, which decides when the rule's next one is due. */
+interface Told {
+  /** For each topic's id, whether its alarm is raised. */
+  readonly states: Map<number, boolean>;
+  isSlowed: boolean;
 }
 
 type Failure = Exclude<PushOutcome, { kind: "done" }>;
-
-const topicIdsOf = ({ jobs }: Batch): number[] => jobs.map(({ topicId }) => topicId);
 
 export class Notifier {
   readonly #shared: Shared;
@@ -50,8 +46,10 @@ export class Notifier {
   readonly #slowdown: Slowdown;
   readonly #scans: Throttle;
   #revision = 0;
-  /** The number of consecutive requests that found the service down. */
+  /** The number of consecutive requests that found the service down, or the address unusable. */
   #outages = 0;
+  /** The rules whose notifications were denied since the last one that was accepted. */
+  readonly #deniedRules = new Set<string>();
   /** The monotonic time from which the next request is allowed. */
   #nextRequestMs = Number.NEGATIVE_INFINITY;
   #cancelTimer: Cancel | null = null;
@@ -103,6 +101,7 @@ export class Notifier {
   #restart({ revision }: Consumer): void {
     this.#revision = revision;
     this.#outages = 0;
+    this.#deniedRules.clear();
     this.#nextRequestMs = Number.NEGATIVE_INFINITY;
     this.#schedules.clear();
     this.#slowdown.reset();
@@ -141,15 +140,10 @@ export class Notifier {
   #sendNext(consumer: Consumer, nowMs: number): void {
     for (const [rule, schedule] of this.#schedules)
       if (schedule.hasExpired(nowMs)) this.#schedules.delete(rule);
-    // Once the webhook has leased its maximum number of messages, it cannot see new alarms of any rule. Send
-    // without the usual pauses then, to free some leases.
-    const isAtLimit = consumer.open.size >= consumer.settings.maxOpen;
     let next: Batch | undefined;
     let earliestMs = Number.POSITIVE_INFINITY;
-    for (const batch of this.#batchesOf(consumer)) {
-      const { schedule, isFull } = batch;
-      const skipsPause = (isAtLimit || isFull) && !schedule.isBackingOff;
-      const dueMs = skipsPause ? nowMs : schedule.dueMs(topicIdsOf(batch), nowMs);
+    for (const batch of batchesOf(this.#shared.parts.machine(), consumer, this.#schedules, nowMs)) {
+      const { schedule, dueMs } = batch;
       earliestMs = Math.min(earliestMs, dueMs);
       if (dueMs <= nowMs && (next === undefined || schedule.triedAtMs < next.schedule.triedAtMs))
         next = batch;
@@ -158,52 +152,34 @@ export class Notifier {
     else void this.#whileBusy(() => this.#deliver(next));
   }
 
-  /** Groups the leased jobs by rule, oldest first. */
-  #batchesOf({ open }: Consumer): Iterable<Batch> {
-    const { topics } = this.#shared.parts.machine();
-    const batches = new Map<string, Batch>();
-    for (const job of [...open].sort((one, other) => one.position - other.position)) {
-      const rule = ruleOfTopic(topics.byId(job.lane)?.name ?? "");
-      let batch = batches.get(rule);
-      if (batch === undefined) {
-        const schedule = this.#schedules.get(rule) ?? new RuleSchedule();
-        batch = { rule, schedule, jobs: [], bytes: 0, isFull: false };
-        batches.set(rule, batch);
-      } else batch.isFull ||= batch.bytes + job.bytes > BATCH_BYTES_MAX;
-      if (batch.isFull) continue;
-      batch.jobs.push(job);
-      batch.bytes += job.bytes;
-    }
-    return batches.values();
-  }
-
   async #deliver(batch: Batch): Promise<void> {
-    const leases = batch.jobs.map(leaseOf);
+    const told: Told = { states: new Map(), isSlowed: false };
     const acks: JobAcknowledgement[] = [];
     this.#shared.load.add(batch.bytes, 1);
-    const outcome = await this.#send(batch.rule, leases, acks).catch((error: unknown): PushOutcome => {
+    const outcome = await this.#send(batch, acks, told).catch((error: unknown): PushOutcome => {
       return { kind: "refused", reason: `this node cannot read the message: ${(error as Error).message}` };
     });
     this.#shared.load.add(batch.bytes, -1);
     wakeBlocked(this.#shared);
     const consumer = this.#consumer();
     if (consumer === undefined) return;
-    if (outcome?.kind === "done") await this.#succeeded(consumer, batch, acks);
+    if (outcome?.kind === "done") await this.#succeeded(consumer, batch, acks, told);
     else if (outcome === null) await this.#ack(acks.filter((ack) => ack.outcome !== "done"));
     // A failure is ignored if the settings have changed since, because it may be that of the old address.
     else if (consumer.revision === this.#revision) await this.#failed(consumer, batch, acks, outcome);
   }
 
   /**
-   * Sends one notification, and appends to `acks` the acknowledgements that apply if it is accepted. Returns
-   * `null` if there was nothing to send, or the request was cancelled.
+   * Sends one notification, and fills in `acks` and `told`, which apply if it is accepted. Returns `null` if
+   * there was nothing to send, or the request was cancelled.
    */
   async #send(
-    rule: string,
-    leases: readonly Lease[],
+    { rule, schedule, jobs }: Batch,
     acks: JobAcknowledgement[],
+    told: Told,
   ): Promise<PushOutcome | null> {
     const { parts, sender } = this.#shared;
+    const leases = jobs.map((job) => ({ ...leaseOf(job), lane: job.lane }));
     const stored = await readJobs(parts, leases);
     const consumer = this.#consumer();
     if (consumer === undefined) return null;
@@ -212,19 +188,24 @@ export class Notifier {
       const verdict = evaluateLease(parts, consumer, lease, stored.get(lease.position));
       if (verdict === null) continue;
       acks.push(ackOf(lease, typeof verdict === "string" ? verdict : "done"));
-      if (typeof verdict !== "string") originals.push(verdict);
+      if (typeof verdict === "string") continue;
+      originals.push(verdict);
+      told.states.set(lease.lane, rule !== "" && isRaising(Buffer.from(verdict.message.payload).toString()));
     }
     const last = originals.at(-1);
     if (last === undefined) return null;
     const messages = originals.map(({ message }) => message);
+    const isSlowed = schedule.isSlowedBy([...told.states.keys()], parts.clock.monotonicMs());
+    told.isSlowed = isSlowed;
+    const dates = parts.broker.state.calendar;
     const push = {
       ...last,
-      text: notificationText(this.#preset, rule, messages),
+      text: notificationText(this.#preset, { rule, messages, isSlowed, nowMs: parts.clock.nowMs(), dates }),
       attempt: 1,
       consumer: consumer.name,
       destination: consumer.settings.destination,
       timeoutMs: consumer.settings.ackWaitMs,
-      dates: parts.broker.state.calendar,
+      dates,
     };
     const outcome = await new Promise<PushOutcome | null>((resolve) => {
       const cancel = sender.send(push, resolve);
@@ -237,12 +218,18 @@ export class Notifier {
     return outcome;
   }
 
-  async #succeeded(consumer: Consumer, batch: Batch, acks: readonly JobAcknowledgement[]): Promise<void> {
+  async #succeeded(
+    consumer: Consumer,
+    batch: Batch,
+    acks: readonly JobAcknowledgement[],
+    told: Told,
+  ): Promise<void> {
     const { parts } = this.#shared;
     this.#outages = 0;
+    this.#deniedRules.clear();
     this.#slowdown.succeeded();
     this.#pause(consumer, 0);
-    batch.schedule.sent(topicIdsOf(batch), parts.clock.monotonicMs());
+    batch.schedule.sent(told.states, told.isSlowed, parts.clock.monotonicMs());
     this.#schedules.set(batch.rule, batch.schedule);
     const report = consumer.downSinceMs === 0 ? null : pushReportOf(consumer, "up", "");
     await this.#ack(acks);
@@ -261,8 +248,14 @@ export class Notifier {
     const askedMs = kind === "gone" ? undefined : failure.retryAfterMs;
     if (kind === "down" && failure.isRateLimited) this.#slowdown.limited();
     const backoffMs = exponentialBackoffMs(this.#outages, limits.outageFirstMs, limits.outageMsMax);
-    this.#pause(consumer, askedMs ?? (kind === "down" ? backoffMs : 0));
-    this.#outages = kind === "down" ? this.#outages + 1 : 0;
+    // All rules share the credentials, and a service may lock out a client after many failed logins. One
+    // rule's denial is not enough to back off the others, because a firewall may deny only its text.
+    const isDenied = kind === "refused" && failure.isDenied === true;
+    if (isDenied && this.#deniedRules.size < 2) this.#deniedRules.add(batch.rule);
+    const isOutage = kind === "down" || (isDenied && this.#deniedRules.size > 1);
+    this.#pause(consumer, askedMs ?? (isOutage ? backoffMs : 0));
+    if (isOutage) this.#outages += 1;
+    else if (!isDenied) this.#outages = 0;
     const nowMs = parts.clock.monotonicMs();
     batch.schedule.triedAtMs = nowMs;
     if (kind !== "down") batch.schedule.backOff(nowMs);

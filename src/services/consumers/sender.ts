@@ -56,7 +56,13 @@ export type PushOutcome =
    * - Before cluster version 7, "failed" always does and "refused" never does.
    */
   | { readonly kind: "failed"; readonly reason: string; readonly retryAfterMs?: number | undefined }
-  | { readonly kind: "refused"; readonly reason: string; readonly retryAfterMs?: number | undefined }
+  | {
+      readonly kind: "refused";
+      readonly reason: string;
+      /** Whether a notification service has rejected the webhook's credentials or address. */
+      readonly isDenied?: boolean;
+      readonly retryAfterMs?: number | undefined;
+    }
   /**
    * The endpoint is unreachable or asks for fewer requests. The consumer backs off, and no attempt is
    * counted.

@@ -28,16 +28,24 @@ export function jsonValueOf(value: string): number | string | null {
   return value === "" ? null : /^-?(?:0|[1-9]\d{0,14})(?:\.\d+)?$/.test(value) ? Number(value) : value;
 }
 
-export function alarmPayloadOf(watch: Watch, change: AlarmChange, since: number): string {
-  const { rule, topic, value } = watch;
+/** The age up to which a reading or an event counts as current. */
+export const CURRENT_MS_MAX = 60_000;
+
+/** Returns the JSON of an alarm message. `since` and `nowMs` are in milliseconds since 1970. */
+export function alarmPayloadOf(watch: Watch, change: AlarmChange, since: number, nowMs: number): string {
+  const { rule, topic, value, takenMs } = watch;
   const isRaised = change === "raised";
   const hasValue = isRaised ? !rule.criteria.detectsMissing : change === "ended";
+  // The reading that starts a timer is as old as the timer when it ends, which the text already says.
+  const currentMs = CURRENT_MS_MAX + (isRaised ? rule.settings.forMs : 0);
+  const isOld = hasValue && takenMs !== null && nowMs - takenMs > currentMs;
   return JSON.stringify({
     state: isRaised ? "raised" : "cleared",
     text: `${rule.name}${isRaised ? "" : " is cleared"}: ${sentenceOf(watch, change)}.`,
     topic,
     value: hasValue ? jsonValueOf(value) : null,
     since,
+    ...(isOld && { readingTime: takenMs }),
   });
 }
 

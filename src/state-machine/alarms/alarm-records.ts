@@ -8,6 +8,7 @@
  *                  and in version 9: hasLateReading [lateReadingMs]
  *                  hasOrder [newestMs hasTimestamps isLate [deviceMs storedMs]]
  *                  hasField [score gapMessages gapSinceMs isGapLong hasPlaceholder]
+ *                  and in version 10: takenMs
  *                3 topic user count [payload]...
  *
  * The leading digit is a byte that follows the format version and says what the record holds:
@@ -28,7 +29,9 @@ import { FieldHistory } from "./field-history.js";
 
 const ALARM_RECORD_VERSION = 8;
 /** The format version of the record of a `Watch` that has a `ReadingOrder` or a `FieldHistory`. */
-export const EXTENDED_WATCH_VERSION = 9;
+const EXTENDED_WATCH_VERSION = 9;
+/** The format version of the record of a `Watch` that has the time of its reading. */
+export const TIMED_WATCH_VERSION = 10;
 export const RECORD_KINDS = ["uptime", "rule", "watch", "unsent"] as const;
 
 /**
@@ -53,10 +56,16 @@ export function writeKind(
   writer.byte(RECORD_KINDS.indexOf(kind));
 }
 
+/** Returns the oldest format version that can hold a watch. */
+function versionOf({ takenMs, order, field }: Watch): number {
+  if (takenMs !== null) return TIMED_WATCH_VERSION;
+  return order !== null || field !== null ? EXTENDED_WATCH_VERSION : ALARM_RECORD_VERSION;
+}
+
 export function writeStored(writer: ByteWriter, item: AlarmRecordItem): void {
   if (item instanceof Watch) {
-    const isExtended = item.order !== null || item.field !== null;
-    writeKind(writer, "watch", isExtended ? EXTENDED_WATCH_VERSION : ALARM_RECORD_VERSION);
+    const version = versionOf(item);
+    writeKind(writer, "watch", version);
     writer.varint(item.rule.number);
     writer.text(item.topic);
     writer.text(item.user);
@@ -66,7 +75,8 @@ export function writeStored(writer: ByteWriter, item: AlarmRecordItem): void {
     writer.varint(item.turn);
     writer.text(item.value);
     writer.byte(Number(item.isUnreadable));
-    if (isExtended) writeExtension(writer, item);
+    if (version >= EXTENDED_WATCH_VERSION) writeExtension(writer, item);
+    if (item.takenMs !== null) writer.varint(item.takenMs);
   } else if (item instanceof AlarmRule) {
     writeKind(writer, "rule");
     writer.text(item.name);
@@ -96,7 +106,8 @@ export interface WatchRecord extends Omit<Watch, "rule" | "previous" | "next" | 
   readonly rule: number;
 }
 
-export function readWatch(number: number, reader: ByteReader, isExtended: boolean): WatchRecord {
+export function readWatch(number: number, reader: ByteReader, version: number): WatchRecord {
+  const isExtended = version >= EXTENDED_WATCH_VERSION;
   return {
     number,
     rule: reader.varint(),
@@ -111,6 +122,7 @@ export function readWatch(number: number, reader: ByteReader, isExtended: boolea
     lateReadingMs: isExtended && reader.flag() ? reader.varint() : null,
     order: isExtended && reader.flag() ? readOrder(reader) : null,
     field: isExtended && reader.flag() ? readField(reader) : null,
+    takenMs: version >= TIMED_WATCH_VERSION ? reader.varint() : null,
   };
 }
 

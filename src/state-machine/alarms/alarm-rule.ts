@@ -45,6 +45,11 @@ export class Watch {
    * topic's latest message that met the alarm's condition, cleared the alarm, or could not be evaluated.
    */
   value = "";
+  /**
+   * When the reading that gave `value` was taken, in milliseconds since 1970. It is `null` in the phase
+   * "normal", and before cluster version 10.
+   */
+  takenMs: number | null = null;
   isUnreadable = false;
   /** Detects late readings. It is `null` until the rule evaluates a value at cluster version 9 or later. */
   order: ReadingOrder | null = null;
@@ -173,7 +178,10 @@ export class AlarmRule {
       watch.phase = phase;
     }
     if (watch.field !== null) this.indexMissing(watch);
-    if (phase === "normal") watch.lateReadingMs = null;
+    if (phase === "normal") {
+      watch.lateReadingMs = null;
+      watch.takenMs = null;
+    }
     if (phase !== "waiting") return;
     const next = this.#successorOf(watch);
     this.#join(next === null ? this.#last : next.previous, watch);

@@ -66,11 +66,11 @@ export class AlarmStorage {
   load({ key, value }: StateRecord, uptime: Uptime): boolean {
     if (!key.startsWith("w/")) return false;
     const number = recordNumberOf("w", key);
-    const reader = openRecord(value, records.EXTENDED_WATCH_VERSION);
-    const isExtended = value[0] === records.EXTENDED_WATCH_VERSION;
+    const reader = openRecord(value, records.TIMED_WATCH_VERSION);
+    const version = value[0] ?? 0;
     const kind = reader.oneOf(records.RECORD_KINDS);
     if (kind === "rule") this.#loadedRules.push(records.readAlarmRule(number, reader));
-    else if (kind === "watch") this.#loadedWatches.push(records.readWatch(number, reader, isExtended));
+    else if (kind === "watch") this.#loadedWatches.push(records.readWatch(number, reader, version));
     else if (kind === "unsent") this.#loadedUnsent.push(records.readUnsent(number, reader));
     else {
       uptime.turn = reader.varint();

@@ -3,9 +3,9 @@
  * so all nodes raise and clear the same alarms at the same log entry. Added in cluster version 8.
  */
 
-import type { ReadingTimes } from "../../../common/reading-order.js";
+import { delayedTimeOf, type ReadingTimes } from "../../../common/reading-order.js";
 import { filterMatches } from "../../base/topic-names/topic-name.js";
-import { LATE_READINGS_SINCE, MISSING_FIELDS_SINCE } from "../cluster-version.js";
+import { LATE_READINGS_SINCE, MISSING_FIELDS_SINCE, READING_TIMES_SINCE } from "../cluster-version.js";
 import type { StoredMessage } from "../message.js";
 import { readingTimesOf } from "../reading-times.js";
 import type { RecordBatch } from "../records/record-batch.js";
@@ -154,12 +154,14 @@ export class Alarms {
     // A will message is never late, although any timestamp in it dates from when the client connected.
     const mayBeLate = !isWill && this.#host.clusterVersion >= LATE_READINGS_SINCE;
     const times = mayBeLate ? readingTimesOf(message, this.#host.calendar) : null;
+    const delayed = times && delayedTimeOf(times);
     for (const rule of this.#matcher.selector.candidates(rules, fields)) {
       if (isWill && (rule.criteria.when === null || rule.criteria.detectsMissing)) continue;
       const found = rule.criteria.read(message, fields);
       if (found === null) continue;
       const watch = this.#watchOf(rule, topic.name);
-      const reading = isWill ? found : this.#trackField(watch, found);
+      const tracked = isWill ? found : this.#trackField(watch, found);
+      const reading = delayed ? { ...tracked, ...delayed } : tracked;
       if (times !== null && !this.#accept(watch, reading, times)) continue;
       if (!this.#flapping.has(watch)) this.#take(watch, reading);
       else if (reading.verdict === "holds" || reading.verdict === "ends") this.#flapping.set(watch, reading);
@@ -398,12 +400,13 @@ export class Alarms {
       watch.sinceMs = this.#host.timeMs;
       watch.heardMs = this.#uptime.nowMs + UNCONFIRMED_MS;
       watch.lateReadingMs = times.deviceMs;
+      this.#noteTime(watch, reading.takenMs, this.#host.timeMs);
       this.#move(watch, "waiting");
     }
     return false;
   }
 
-  #take(watch: Watch, { verdict, value }: AlarmReading, historical?: LastReading): void {
+  #take(watch: Watch, { verdict, value, takenMs }: AlarmReading, historical?: LastReading): void {
     // A will message that meets the condition does not wait for the longer timer of a late reading.
     if (watch.isUnconfirmed && verdict === "holds") this.#move(watch, "normal");
     if (verdict === "holds") watch.lateReadingMs = null;
@@ -418,10 +421,18 @@ export class Alarms {
       rule.markUnreadable(watch, isUnreadable);
       this.touch(watch);
     }
+    if (verdict === "holds" || (isRaised && verdict === "ends"))
+      this.#noteTime(watch, takenMs, historical?.sinceMs ?? this.#host.timeMs);
     if (isRaised && (isSilence || verdict === "ends")) this.#send(watch, "ended");
     if (isSilence || (verdict === "holds" && watch.phase === "normal")) this.#begin(watch, historical);
     else if (watch.phase !== "normal" && (verdict === "ends" || (verdict === "between" && !isRaised)))
       this.#move(watch, "normal");
+  }
+
+  /** Records when the reading was taken whose value the next alarm message reports. */
+  #noteTime(watch: Watch, takenMs: number | undefined, storedMs: number): void {
+    const { clusterVersion, calendar } = this.#host;
+    if (clusterVersion >= READING_TIMES_SINCE) watch.takenMs = takenMs ?? calendar.dateOf(storedMs);
   }
 
   #keep(value: string): string {

@@ -55,6 +55,10 @@ export const SET_ALARM_CODEC: CommandCodec<SetAlarmCommand> = {
   read: (reader) => ({ kind: "set-alarm", name: reader.text(), settings: readAlarmSettings(reader) }),
 };
 
+const IS_LAST = 1;
+/** The flags are followed by each reading's `takenMs`, or 0 if it has none. Added in cluster version 10. */
+const HAS_TIMES = 2;
+
 export const WATCH_TOPICS_CODEC: CommandCodec<WatchTopicsCommand> = {
   code: [FIRST_BYTE, 2],
   write(writer, { name, revision, troubleMs, readings, isLast }) {
@@ -70,23 +74,28 @@ export const WATCH_TOPICS_CODEC: CommandCodec<WatchTopicsCommand> = {
       writer.byte(ALARM_VERDICTS.indexOf(verdict));
       writer.text(value);
     }
-    writer.byte(Number(isLast));
+    const hasTimes = readings.some(({ takenMs }) => takenMs !== undefined);
+    writer.byte((isLast ? IS_LAST : 0) | (hasTimes ? HAS_TIMES : 0));
+    if (hasTimes) for (const { takenMs = 0 } of readings) writer.varint(takenMs);
   },
-  read: (reader) => ({
-    kind: "watch-topics",
-    name: reader.text(),
-    revision: reader.varint(),
-    troubleMs: reader.varint(),
-    readings: reader.list(() => ({
+  read(reader) {
+    const head = { name: reader.text(), revision: reader.varint(), troubleMs: reader.varint() };
+    const untimed = reader.list(() => ({
       topic: reader.text(),
       position: reader.varint(),
       sinceMs: reader.varint(),
       countedFromMs: reader.varint(),
       verdict: reader.oneOf(ALARM_VERDICTS),
       value: reader.text(),
-    })),
-    isLast: reader.flag(),
-  }),
+    }));
+    const flags = reader.byte();
+    if (flags > (IS_LAST | HAS_TIMES)) throw reader.malformed("unknown flags");
+    const readings = untimed.map((reading) => {
+      const takenMs = (flags & HAS_TIMES) === 0 ? 0 : reader.varint();
+      return takenMs === 0 ? reading : { ...reading, takenMs };
+    });
+    return { kind: "watch-topics", ...head, readings, isLast: (flags & IS_LAST) !== 0 };
+  },
 };
 
 export const REMOVE_ALARM_CODEC: CommandCodec<RemoveAlarmCommand> = {

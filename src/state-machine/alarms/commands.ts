@@ -42,6 +42,11 @@ export interface AlarmReading {
   readonly verdict: (typeof ALARM_VERDICTS)[number];
   /** The text of the evaluated payload field, or "" if there is none. */
   readonly value: string;
+  /**
+   * When the reading was taken, in milliseconds since 1970, if it was sent with a delay. Added in cluster
+   * version 10.
+   */
+  readonly takenMs?: number;
 }
 
 /**

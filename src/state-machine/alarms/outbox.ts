@@ -61,11 +61,9 @@ export class Outbox {
       this.#memory.bytes -= unsentCost(unsent.payloads.pop() ?? "");
       return false;
     }
-    const payload = alarmPayloadOf(
-      watch,
-      change,
-      calendar.dateOf(change === "raised" ? watch.sinceMs : timeMs),
-    );
+    const nowMs = calendar.dateOf(timeMs);
+    const since = change === "raised" ? calendar.dateOf(watch.sinceMs) : nowMs;
+    const payload = alarmPayloadOf(watch, change, since, nowMs);
     this.#memory.bytes += unsentCost(payload);
     return unsent.payloads.push(payload) >= UNSENT_PER_TOPIC_MAX - 1;
   }

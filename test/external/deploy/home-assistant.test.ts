@@ -15,6 +15,7 @@ import { readText } from "../../tidy/source.js";
 
 const PAGE = readText("docs/devices/alarms.md");
 const DRIVER = join(repositoryRoot(), "load/campaigns/home-assistant/rest_api.py");
+const HOUR_MS = 3_600_000;
 const TIMEOUT_MS = 120_000;
 
 async function startHomeAssistant(directory: string) {
@@ -42,9 +43,13 @@ it("Home Assistant acknowledges an alarm only once it has notified the phone", a
     .text.replace(/http:\/\/[^/]+/, home.origin)
     .replace("YOUR-TOKEN", home.token);
   const url = /http:\S+/.exec(recipe)![0];
-  async function statusOf(address: string, token = home.token): Promise<number> {
+  async function statusOf(
+    address: string,
+    token = home.token,
+    body = '{"text":"lost","since":0}',
+  ): Promise<number> {
     const headers = { authorization: `Bearer ${token}` };
-    const response = await fetch(address, { method: "POST", headers, body: '{"text":"lost"}' });
+    const response = await fetch(address, { method: "POST", headers, body });
     await response.arrayBuffer();
     return response.status;
   }
@@ -58,6 +63,15 @@ it("Home Assistant acknowledges an alarm only once it has notified the phone", a
   }
   expect([await statusOf(`${url}_typo`), await statusOf(url, "wrong")]).toEqual([400, 401]);
   await expect
-    .poll(() => home.notified.toSorted(), { timeout: TIMEOUT_MS })
+    .poll(() => home.notified.map((text) => text.replace(/ It has been so .*/, "")).toSorted(), {
+      timeout: TIMEOUT_MS,
+    })
     .toEqual(steps.map((_, nth) => `leak: house/${nth} is wet.`));
+
+  const nowMs = Date.now();
+  for (const times of [{ since: nowMs - 3 * HOUR_MS }, { since: nowMs, readingTime: nowMs - 48 * HOUR_MS }])
+    expect(await statusOf(url, home.token, JSON.stringify({ text: "Wet.", ...times }))).toBe(200);
+  await expect
+    .poll(() => home.notified.slice(steps.length), { timeout: TIMEOUT_MS })
+    .toEqual(["Wet. It has been so for 3 hours.", "Wet. The reading is dated 2 days ago."]);
 });

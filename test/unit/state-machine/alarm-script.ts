@@ -2,6 +2,7 @@
 import { ALARMS_SINCE } from "../../../src/state-machine/cluster-version.js";
 import type { AlarmSettings, Command } from "../../../src/state-machine/command.js";
 import type { Applied } from "../../../src/state-machine/effects.js";
+import { TIME_PROPERTY, withUserProperty } from "../../../src/state-machine/message-properties.js";
 import { publishOf } from "../commands/arbitrary-command.js";
 import { appended, Driver } from "./driver.js";
 import { TICK } from "./session-script.js";
@@ -20,6 +21,14 @@ export const HOT = set("hot", { when: "t > 8" });
 export const reports = (t: unknown, topic = "d/1") => publishOf(topic, JSON.stringify({ t }));
 export const mute = (name: string, forMs: number): Command => ({ kind: "mute-alarm", name, forMs });
 
+export const timeProperty = (time: number | string) =>
+  withUserProperty(new Uint8Array(0), TIME_PROPERTY, String(time));
+
+export function taken(value: unknown, time: number | string, properties = timeProperty(time)): Command {
+  const command = reports(value);
+  return { ...command, messages: [{ ...command.messages[0]!, properties }] };
+}
+
 export class Cluster extends Driver {
   readonly sent: {
     name: string;
@@ -29,6 +38,7 @@ export class Cluster extends Driver {
     topic: string;
     value: unknown;
     since: number;
+    readingTime?: number;
   }[] = [];
   entries = 0;
   lacksCapacity = false;

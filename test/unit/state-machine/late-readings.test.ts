@@ -2,8 +2,18 @@
 import { describe, expect, it } from "vitest";
 import { LATE_READINGS_SINCE } from "../../../src/state-machine/cluster-version.js";
 import type { Command } from "../../../src/state-machine/command.js";
-import { TIME_PROPERTY, withUserProperty } from "../../../src/state-machine/message-properties.js";
-import { Cluster, HOT, HOUR, MINUTE, QUIET, reports, set, WARM } from "./alarm-script.js";
+import {
+  Cluster,
+  HOT,
+  HOUR,
+  MINUTE,
+  QUIET,
+  reports,
+  set,
+  taken,
+  timeProperty,
+  WARM,
+} from "./alarm-script.js";
 import { START_MS } from "./driver.js";
 import { close, open, willOf } from "./session-script.js";
 
@@ -11,14 +21,6 @@ const UPGRADE: Command = { kind: "adopt-behaviour", clusterVersion: LATE_READING
 const RAISED = ["raised d/1"];
 const CLEARED = ["cleared d/1"];
 const YEAR = 365 * 24 * HOUR;
-
-const timeProperty = (time: number | string) =>
-  withUserProperty(new Uint8Array(0), TIME_PROPERTY, String(time));
-
-function taken(value: unknown, time: number | string, properties = timeProperty(time)): Command {
-  const command = reports(value);
-  return { ...command, messages: [{ ...command.messages[0]!, properties }] };
-}
 
 /** Builds the command that tells the alarm rule "hot" whether the stored message at `position` meets its condition. */
 function lastReading(cluster: Cluster, position: number, verdict: "holds" | "ends"): Command {

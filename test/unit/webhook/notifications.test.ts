@@ -1,64 +1,12 @@
 /** Tests alarm notifications from the state machine to a mock service, on a manual clock. */
 import { describe, expect, it } from "vitest";
-import { PRESET_NAMES, type PresetName } from "../../../common/notification-presets.js";
-import {
-  patchConsumerSettings,
-  replaceConsumerSettings,
-} from "../../../src/protocols/http/consumers/consumer-settings.js";
-import { envelopeJson } from "../../../src/protocols/http/message/envelope.js";
-import { propertyHeaders } from "../../../src/protocols/http/message/properties.js";
-import { outcomeOfResponse } from "../../../src/protocols/webhook/outcome.js";
-import { requestOf } from "../../../src/protocols/webhook/request.js";
-import type { Push, PushOutcome } from "../../../src/services/consumers/sender.js";
-import type { Command } from "../../../src/state-machine/command.js";
+import { PRESET_NAMES } from "../../../common/notification-presets.js";
+import { patchConsumerSettings } from "../../../src/protocols/http/consumers/consumer-settings.js";
 import { serviceModel } from "../../support/notification-services.js";
 import { publishOf } from "../commands/arbitrary-command.js";
-import { Node } from "../consumers/played-node.js";
+import { house, readings, rule } from "./house.js";
 
 const LEAK = "leak: leak/cellar is 1.";
-
-const rule = (name: string, when = "= 1", forMs = 0): Command => ({
-  kind: "set-alarm",
-  name,
-  settings: { filter: `${name}/#`, where: [], when, until: "", forMs },
-});
-const readings = (prefix: string, count: number, payload = "1") =>
-  Array.from({ length: count }, (_, at) => publishOf(`${prefix}${at}`, payload));
-
-/** A node with one webhook and three rules. No request leaves the process. */
-async function house(name: PresetName = "ntfy", given: object = {}) {
-  const node = new Node();
-  const service = serviceModel(name);
-  const body = {
-    filters: ["$alarms/#", "notes/#"],
-    to: `http://127.0.0.1${service.path}`,
-    preset: name,
-    chat: name === "telegram" ? service.chat : null,
-    ...given,
-  };
-  node.preset = body.preset;
-  await node.put(replaceConsumerSettings("c", undefined, body).settings);
-  await node.run(rule("quiet", "", 600_000), rule("leak"), rule("door"));
-  const respond = (push: Push): PushOutcome => {
-    const nowMs = node.clock.nowMs();
-    const { url, headers, body, preset } = requestOf(push, { envelopeJson, propertyHeaders }, nowMs);
-    const type = { "content-type": String(headers["Content-Type"]) };
-    const response = service.handle({ path: url.href, headers: type, body: Buffer.from(body) }, nowMs);
-    return outcomeOfResponse(response.status, response.headers, url, nowMs, { body: response.body, preset });
-  };
-  const faults = { of: (_push: Push): PushOutcome | null => null };
-  const run = async (...commands: Command[]): Promise<void> => {
-    for (await node.run(...commands); node.calls.length > 0; await node.run())
-      for (const call of node.calls) call.answer(faults.of(call) ?? respond(call));
-  };
-  const pass = async (seconds: number, step = 1): Promise<void> => {
-    for (let passed = 0; passed < seconds; passed += step) {
-      node.clock.advance(1_000 * step);
-      await run({ kind: "tick" });
-    }
-  };
-  return { node, ...service, faults, run, pass };
-}
 
 describe.each(PRESET_NAMES)("%s", (name) => {
   it("gets 80 silence alarms as one message, and a leak alarm right after it", async () => {
@@ -136,6 +84,7 @@ it.each([60, 300])(
     await run(publishOf("door/front", "1"));
     await pass(60);
     expect(texts.at(-1)).toContain("door: door/front is 1.");
+    await pass(1_200, 60);
     expect(texts.findLast((text) => text.includes("loose"))).toContain("door is cleared: door/loose is 0.");
   },
 );
@@ -152,8 +101,8 @@ it("after an outage, one notification gives each topic's final alarm state and h
   expect(texts.map((text) => text.split("\n"))).toEqual([
     [
       "door: 1 alarm is raised, and 1 alarm is cleared.",
-      "door: door/b is 1.",
-      "door is cleared: door/a is 0. It was raised 2 times since the last notification.",
+      "door: door/b is 1. This was 4 days ago.",
+      "door is cleared: door/a is 0. This was 4 days ago. It was raised 2 times since the last notification.",
     ],
   ]);
   expect(node.consumer).toMatchObject({ downSinceMs: 0, counts: { done: 5, dead: 0 } });
@@ -173,7 +122,7 @@ it("a rejected notification becomes a dead letter that can be sent again, and do
   faults.of = () => null;
   await node.put({}, { redrives: true });
   await pass(2);
-  expect(texts.at(-1)).toBe("door: door/a is 1.");
+  expect(texts.at(-1)).toBe("door: door/a is 1. This was 30 minutes ago.");
 });
 
 it.each([
@@ -188,7 +137,7 @@ it.each([
     await pass(900, 30);
     await run(publishOf("leak/cellar", "1"));
     await pass(seconds, 2);
-    expect(texts).toEqual([LEAK]);
+    expect(texts).toEqual([expect.stringContaining(LEAK)]);
   },
 );
 

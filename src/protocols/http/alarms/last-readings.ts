@@ -4,6 +4,7 @@
  */
 
 import { isDeepStrictEqual } from "node:util";
+import { delayedTimeOf } from "../../../../common/reading-order.js";
 import { FieldScanner } from "../../../base/fields/scanner.js";
 import { importedTopicOf } from "../../../base/topic-names/imported-topic.js";
 import { prefixRange } from "../../../base/topic-names/prefix-range.js";
@@ -11,9 +12,10 @@ import { filterMatches, isWildcard } from "../../../base/topic-names/topic-name.
 import type { TopicView } from "../../../replica/broker.js";
 import type { AlarmRule } from "../../../state-machine/alarms/alarm-rule.js";
 import { Criteria, NO_READING, truncatedCopy } from "../../../state-machine/alarms/criteria.js";
-import { LATE_READINGS_SINCE } from "../../../state-machine/cluster-version.js";
+import { LATE_READINGS_SINCE, READING_TIMES_SINCE } from "../../../state-machine/cluster-version.js";
 import type { AlarmSettings, LastReading } from "../../../state-machine/command.js";
 import type { StoredMessage } from "../../../state-machine/message.js";
+import { readingTimesOf } from "../../../state-machine/reading-times.js";
 import type { HttpContext } from "../context.js";
 import { currentReading } from "../message/current-reading.js";
 
@@ -41,6 +43,7 @@ export async function collectLastReadings(
   const withoutMessage = where.length > 0 ? null : NO_READING;
   const skipsLate =
     criteria.when !== null && !criteria.detectsMissing && broker.state.clusterVersion >= LATE_READINGS_SINCE;
+  const hasTimes = criteria.when !== null && broker.state.clusterVersion >= READING_TIMES_SINCE;
   // A new `is missing` rule does not know which topics used to send its field. Existing rules on the same
   // field have recorded that.
   const related = criteria.detectsMissing ? rulesOfSameField(broker, criteria, where) : [];
@@ -68,7 +71,17 @@ export async function collectLastReadings(
     const verdict = isLost ? "holds" : found;
     const sinceMs = (reading && message?.timestampMs) ?? broker.nowMs();
     const countedFromMs = sinceMs + broker.state.calendar.downtimeSince(sinceMs);
-    readings.push({ topic: name, position, verdict, value: truncatedCopy(value), sinceMs, countedFromMs });
+    const delayed =
+      hasTimes && reading && message && delayedTimeOf(readingTimesOf(message, broker.state.calendar));
+    readings.push({
+      topic: name,
+      position,
+      verdict,
+      value: truncatedCopy(value),
+      sinceMs,
+      countedFromMs,
+      ...delayed,
+    });
   }
   return { readings: readings.sort((a, b) => b.countedFromMs - a.countedFromMs), passedOver };
 }

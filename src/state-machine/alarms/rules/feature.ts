@@ -1,6 +1,6 @@
 /** Declares the alarms feature: its commands, timers and metrics. */
 
-import { ALARMS_SINCE, RESTARTED_SILENCES_SINCE } from "../../cluster-version.js";
+import { ALARMS_SINCE, READING_TIMES_SINCE, RESTARTED_SILENCES_SINCE } from "../../cluster-version.js";
 import { DONE, UPGRADE_PENDING } from "../../effects.js";
 import { type Feature, type GrowthRules, isAdmin, NO_GROWTH, type RefusalObserver } from "../../feature.js";
 import type { AlarmRule } from "../alarm-rule.js";
@@ -60,6 +60,8 @@ export const ALARMS = {
     },
     "watch-topics": {
       ...MANAGED,
+      since: ({ readings }) =>
+        readings.some(({ takenMs }) => takenMs !== undefined) ? READING_TIMES_SINCE : ALARMS_SINCE,
       codec: WATCH_TOPICS_CODEC,
       // This command, which adds existing topics to an alarm rule, is checked for disk space but not for
       // memory. The memory was already reserved when the rule was created.
