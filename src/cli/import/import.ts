@@ -9,7 +9,7 @@ import { csvOptions, READING_FLAGS } from "./readings/options.js";
 
 export const importCommand: CliCommand = verbCommand({
   name: "import",
-  usage: "import csv|influx|json|mosquitto FILE | ls [FILTER] | export FILTER | rm FILTER",
+  usage: "import csv|influx|json FILE... | mosquitto FILE | ls [FILTER] | export FILTER | rm FILTER",
   summary: "import readings from a file, or the settings and data of mosquitto",
   options: importOptions,
   advice: [
@@ -22,20 +22,19 @@ export const importCommand: CliCommand = verbCommand({
   // The importers are loaded lazily, so that other commands start without them.
   verbs: {
     csv: {
-      takes: ["FILE"],
+      takes: ["FILE..."],
       flags: [...READING_FLAGS, ...flagsOf(csvOptions)],
-      run: async (_, [path = ""], given) => (await import("./csv/import-csv.js")).importCsv(path, given),
+      run: async (_, paths, given) => (await import("./csv/import-csv.js")).importCsv(paths, given),
     },
     influx: {
-      takes: ["FILE"],
+      takes: ["FILE..."],
       flags: [...READING_FLAGS, ...flagsOf(influxOptions)],
-      run: async (_, [path = ""], given) =>
-        (await import("./influx/import-influx.js")).importInflux(path, given),
+      run: async (_, paths, given) => (await import("./influx/import-influx.js")).importInflux(paths, given),
     },
     json: {
-      takes: ["FILE"],
+      takes: ["FILE..."],
       flags: READING_FLAGS,
-      run: async (_, [path = ""], given) => (await import("./json/import-json.js")).importJson(path, given),
+      run: async (_, paths, given) => (await import("./json/import-json.js")).importJson(paths, given),
     },
     mosquitto: {
       takes: ["FILE"],
@@ -58,8 +57,8 @@ export const importCommand: CliCommand = verbCommand({
       run: (_, [filter = ""], given) => removeImported(filter, given),
     },
   },
-  help: `import csv adds the readings in a file to the history of --topic. It detects how the file is
-written, and checks all of it before it stores anything. FILE may be compressed with gzip, and - is
+  help: `import csv adds the readings in the files to the history of --topic. It detects how each is
+written, and checks them all before it stores anything. FILE may be compressed with gzip, and - is
 standard input. An import can be interrupted or repeated: it adds nothing twice.
 
 import influx does the same for InfluxDB's line protocol. The measurement acts as a tag named

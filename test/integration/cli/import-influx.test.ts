@@ -108,3 +108,12 @@ it("an alarm for silent topics under a wildcard ignores a topic that has only im
     /alarm_watched_topics\{.*"quiet".*\} 1\n/,
   );
 });
+
+it.each([
+  ["2.x", []],
+  ["1.x", ["# DDL", "CREATE DATABASE home WITH NAME autogen", "# DML", context("home", "autogen")]],
+])("an empty export of InfluxDB %s is refused with the export's flags to check", async (_, lines) => {
+  expect(await imported(lines, "empty/a", "--where", "measurement=energy")).toEqual(
+    refusal(/has no readings; .*--engine-path.*-datadir/),
+  );
+});

@@ -57,6 +57,18 @@ it.each<[string, string, string, unknown]>([
     "--zone UTC --missing=-999",
     { TT: -1.5 },
   ],
+  ["an Arduino logger's unpadded date and time", "date,time,lux\n2025/1/20,12:0:0,7", BERLIN, { lux: 7 }],
+  ["the row numbers of R's write.csv", `"","time","W"\n"4",${NOON},7\n"2",${LATER},NA`, "", { W: 7 }],
+  [
+    "the row names of R's write.table",
+    `"time (UTC)"\t"W"\n"a"\t2025-01-20 11:00\t7\n"time (UTC)"\t"W"\n"b"\t${LATER}\tNA`,
+    "",
+    { W: 7 },
+  ],
+  ["R's row numbers, a date and a time", `"date";"time";"W"\n"1";2025-01-20;"12:00";7,5`, BERLIN, { W: 7.5 }],
+  ["the index of pandas", `,time,W\n0,${NOON},7`, "", { W: 7 }],
+  ["row numbers that a flag asks for", `,time,W\n3,${NOON},7`, "--rename column1=n", { n: 3, W: 7 }],
+  ["an unnamed column that has the only values", `,time\n3,${NOON}`, "", { column1: 3 }],
   ["a column for each part of the time", "Year,Month,Day,Hour,Minute,W\n2025,1,20,12,0,7", BERLIN, { W: 7 }],
   ["a value that resembles a Unix time", `Wh,when\n1737370800,${NOON}`, "", { Wh: 1737370800 }],
   [
@@ -108,6 +120,8 @@ it.each([
   ["20250120T110000Z", ""],
   ["202501201200", BERLIN],
   ["1737370800", BERLIN],
+  ["2025/1/20 12:0:0", BERLIN],
+  ["2025/1/20 (Monday) 12:0:0", BERLIN],
   ["1737370800000000123", ""],
   ["45677,5", `${BERLIN} --time-format excel`],
 ])("a CSV import parses the timestamp %s", async (time, flags) => {
@@ -275,4 +289,36 @@ it.each<[string, string | Buffer, string, RegExp]>([
   ["an empty file", "", "", /no row/],
 ])("refuses %s", async (_, content, flags, message) => {
   await expect(preview(content, flags)).rejects.toThrow(message);
+});
+
+it("reads minutes and seconds without a leading zero as units, not tens", async () => {
+  const readings = await preview("time,W\n2025/1/20 9:4:30,1\n2025/1/20 9:40:3,2", "--zone UTC");
+  expect(readings.map(({ time }) => time.slice(11, 19))).toEqual(["09:04:30", "09:40:03"]);
+});
+
+it("refuses a row with a cell too many, instead of taking its first cell for a row name", async () => {
+  await expect(preview(`n,time,W\n1,${NOON},7,5`)).rejects.toThrow("the row has 4 cells");
+});
+
+it("reads each table of InfluxDB's annotated CSV with its own types and defaults", async () => {
+  const table = (type: string, field: string, value: string, fallback = "") =>
+    `#group,false,false,false,false,true\n#datatype,string,long,dateTime:RFC3339,${type},string\n#default,_result,,,${fallback},\n,result,table,_time,_value,_field\n,,0,${NOON},${value},${field}\n`;
+  const tables = [
+    table("string", "badge", "0042"),
+    table("string", "mode", "none"),
+    table("double", "kWh", "1.234"),
+    table("long", "pulses", "9007199254740993"),
+    table("long", "count", "", "5"),
+    table("boolean", "isOn", "true"),
+  ];
+  const value = { badge: "0042", mode: "none", kWh: 1.234, pulses: "9007199254740993", count: 5, isOn: true };
+  expect(await preview(tables.join("\n"))).toMatchObject([{ time: NOON, value }]);
+});
+
+it.each([
+  "#group,false,false,true,false,false\n#datatype,long,dateTime:RFC3339,string,string,double\n,table,_time,room,code,T\n,0,",
+  "#datatype dateTime:RFC3339,tag,string,double\ntime,room,code,T\n",
+])("takes a tag with digits in annotated CSV number %# for a label, not a value", async (head) => {
+  const readings = await preview(`${head}${NOON},012,03,7.5`);
+  expect(readings.map(({ value }) => value)).toEqual([{ code: "03", T: 7.5 }]);
 });

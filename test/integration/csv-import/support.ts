@@ -12,8 +12,8 @@ interface Previewed {
 }
 
 /** Writes `content` to a new file, and returns its path. */
-export function saved(content: string | Buffer): string {
-  const path = join(testDirectory("import"), "export");
+export function saved(content: string | Buffer, name = "export"): string {
+  const path = join(testDirectory("import"), name);
   writeFileSync(path, content);
   return path;
 }

@@ -145,6 +145,14 @@ it("at cluster version 8, alarm rules behave as before: a backdated message can 
   expect(await (await fetch(`${url}/alarms/probe`, request)).text()).toContain("upgrade_pending");
 });
 
+it("a new rule that finds a last message with an old timestamp gives the reading's time", async () => {
+  await client.publish("backlog", "9", { userProperties: [["jangada-time", "2020-01-01T00:00:00Z"]] });
+  await client.alarms.set("backlog", { filter: "backlog", when: "> 8" });
+  const page = await (await fetch(`${node.url}/messages?topic=$alarms/backlog/%23`)).json();
+  const payloads = (page as { messages: { payload: string }[] }).messages.map((it) => JSON.parse(it.payload));
+  expect(payloads).toMatchObject([{ state: "raised", readingTime: Date.UTC(2020, 0) }]);
+});
+
 it("the CLI warns of common alarm mistakes, such as an unquoted condition or a topic without messages", async () => {
   await expect(said("alarm set slip t --when temperature")).rejects.toThrow(/in quotes/);
   expect((await said("alarm set slip frezer --when '> 1'")).notes).toContain("no message yet");

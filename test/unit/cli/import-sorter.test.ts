@@ -1,6 +1,7 @@
 import fc from "fast-check";
 import { expect, it } from "vitest";
 import { batchesOf } from "../../../src/cli/import/readings/batches.js";
+import { FileLines } from "../../../src/cli/import/readings/file-lines.js";
 import { type Entry, Sorter } from "../../../src/cli/import/readings/sorter.js";
 
 it("the import's on-disk sorter orders readings by topic, time and line number", () => {
@@ -23,7 +24,9 @@ it("the import's on-disk sorter orders readings by topic, time and line number",
 it("an import keeps all fields with the same timestamp in one batch", () => {
   const fields = ["a", "b", "c"].map((source) => ({ source, path: [source], labels: new Map(), group: 0 }));
   const entries = Array.from({ length: 9_000 }, (_, at): Entry => [0, Math.floor(at / 3), at, at % 3, 1]);
-  const batches = [...batchesOf(entries.values(), [{ index: 0, name: "t", fields }], undefined)];
+  const batches = [
+    ...batchesOf(entries.values(), [{ index: 0, name: "t", fields }], undefined, new FileLines([])),
+  ];
   expect(batches.length).toBeGreaterThan(1);
   const payloads = batches.flatMap(({ readings }) => readings.map(({ value }) => JSON.stringify(value)));
   expect(payloads).toEqual(Array(3_000).fill('{"a":1,"b":1,"c":1}'));

@@ -55,6 +55,12 @@ export function chooseColumns(table: Table, survey: Survey, given: CsvOptions): 
 
   const all = names.map((name, at) => ({ at, name, evidence: survey.columns[at] ?? new ColumnEvidence() }));
   const unused = [...ignore, ...(names.includes("_time") ? ["result", "table", "_field"] : [])];
+  const [first = ""] = names;
+  // Row names are left out, unless a flag asks for them or the file has nothing else.
+  const isAsked = [...text, ...(field ?? []), ...(given.rename ?? []), ...(given.scale ?? [])].some(
+    (flag) => flag === first || flag.startsWith(`${first}=`),
+  );
+  if (table.layout.hasRowNames && !isAsked && all.slice(1).some(isNumeric)) unused.push(first);
   const candidates = all.filter(
     ({ name, at }) =>
       survey.columns[at] !== undefined && !unused.includes(name) && !placeholders.includes(name),

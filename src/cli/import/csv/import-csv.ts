@@ -1,11 +1,11 @@
 /** `jangada import csv`: determines how a file is written, and then converts its rows to readings. */
 import { formatCount, quoted } from "../../../../common/format.js";
 import { ConfigError } from "../../../base/errors.js";
-import { noteWarning } from "../../base/output.js";
 import { listed, SERIES_MAX, tooManySeries } from "../readings/mapping.js";
 import type { CsvOptions } from "../readings/options.js";
 import { importReadings } from "../readings/pipeline.js";
-import type { RowSink, SourceFile, SourceValue } from "../readings/source.js";
+import { NoRows, type RowSink, type SourceFile, type SourceValue } from "../readings/source.js";
+import { typedValueOf } from "./annotations.js";
 import { type Columns, chooseColumns } from "./columns.js";
 import { detectLayout, separatorName } from "./layout.js";
 import { isState, parseNumber } from "./numbers.js";
@@ -25,9 +25,9 @@ interface Dialect extends Columns {
   readonly earlierMs: number;
 }
 
-export function importCsv(path: string, given: CsvOptions): Promise<void> {
+export function importCsv(paths: readonly string[], given: CsvOptions): Promise<void> {
   // The reader applies `--where` itself, so that excluded rows affect neither detection nor validation.
-  return importReadings(path, { ...given, where: [] }, (file, sink) => readCsv(file, sink, given));
+  return importReadings(paths, { ...given, where: [] }, (file, sink) => readCsv(file, sink, given));
 }
 
 async function readCsv(file: SourceFile, sink: RowSink, given: CsvOptions): Promise<void> {
@@ -36,7 +36,7 @@ async function readCsv(file: SourceFile, sink: RowSink, given: CsvOptions): Prom
   await table.scan(survey);
   const columns = chooseColumns(table, survey, given);
   if (given.where && columns.values.length === 0)
-    throw new ConfigError("flag --where: no row with a value matches");
+    throw new NoRows("flag --where: no row with a value matches");
   const format = given["time-format"] ?? survey.timeFormat();
   const local = format === "unix" ? undefined : survey.withoutOffset;
   const zone = local && chooseZone(table.layout.timeHeading, given);
@@ -49,23 +49,24 @@ async function readCsv(file: SourceFile, sink: RowSink, given: CsvOptions): Prom
   const converter = new RowConverter(table, dialect, sink);
   await table.scan(converter);
   converter.finish();
-  warnOfLikelyMistakes(table, survey, dialect);
+  warnOfLikelyMistakes(table, survey, dialect, sink);
 }
 
 function warnOfLikelyMistakes(
   { layout, names }: Table,
   survey: Survey,
   { values, earlierMs }: Dialect,
+  sink: RowSink,
 ): void {
   const end = layout.timeColumns.map((at) => names[at] ?? "").find(isEndName);
   if (end !== undefined && survey.hasClock && earlierMs === 0)
-    noteWarning(
+    sink.warn(
       `if ${quoted(end)} is the end of each interval, pass --interval-end, or the last interval of a day counts in the next day`,
     );
   for (const { at, name } of values) {
     const sentinel = survey.columns[at]?.sentinel;
     if (sentinel !== undefined)
-      noteWarning(
+      sink.warn(
         `${sentinel} in ${quoted(name)} is read as a number; if it means no value, pass --missing=${sentinel}`,
       );
   }
@@ -137,14 +138,15 @@ class RowConverter implements RowVisitor {
   }
 
   /** Converts a CSV row to a reading and emits it. Returns an error message if the row is invalid. */
-  #convert({ line, cells, time, timeText }: DataRow): string | undefined {
+  #convert(row: DataRow): string | undefined {
+    const { line, cells, time, timeText } = row;
     const { format, zone, fieldNameAt, earlierMs } = this.#dialect;
     const wallMs = time.wallMs(format);
     if (Number.isNaN(wallMs)) return notATime(timeText);
     const labels = new Map(this.#dialect.labels.map(({ name, at }) => [name, cells[at] ?? ""]));
     const fieldName = fieldNameAt === undefined ? undefined : cells[fieldNameAt];
     const sensor = [fieldName, ...labels.values()].join("\0");
-    const fields = this.#fieldsOf(cells, this.#unitsOf(sensor), fieldName);
+    const fields = this.#fieldsOf(row, this.#unitsOf(sensor), fieldName);
     if (typeof fields === "string") return fields;
     const instants =
       zone === undefined || time.offsetMs !== undefined
@@ -165,7 +167,7 @@ class RowConverter implements RowVisitor {
 
   /** Parses a row's cells into values by field name. Returns an error message if a cell is invalid. */
   #fieldsOf(
-    cells: readonly string[],
+    { cells, types }: DataRow,
     units: string[],
     fieldName: string | undefined,
   ): Map<string, SourceValue> | string {
@@ -173,7 +175,9 @@ class RowConverter implements RowVisitor {
     for (const { at, name, mark, allowsText } of this.#dialect.values) {
       const cell = cells[at] ?? "";
       const number = parseNumber(cell);
-      if (this.#table.isMissing(cell)) this.#missingCells += 1;
+      const typed = typedValueOf(cell, types?.[at]);
+      if (this.#table.isMissing(cell, types?.[at])) this.#missingCells += 1;
+      else if (typed !== undefined) fields.set(fieldName || name, typed);
       else if (number !== null && Number.isFinite(number[mark]) && !(allowsText && number.unit)) {
         // Grafana writes 900 W and 1.2 kW in one column. Zero is often written without its unit.
         if (number[mark] !== 0) units[at] ??= number.unit;

@@ -1,7 +1,7 @@
 /** Detects the separator, the header and the time's columns from the first records of a CSV file. */
 import { ConfigError } from "../../../base/errors.js";
 import type { CsvOptions } from "../readings/options.js";
-import type { SourceFile } from "../readings/source.js";
+import { NoRows, type SourceFile } from "../readings/source.js";
 import { isMissing, isState, parseNumber } from "./numbers.js";
 import { type CsvRecord, MalformedCsv, recordsOf } from "./records.js";
 import { columnNamed, detectTimeColumns, isTimeName } from "./time-columns.js";
@@ -17,6 +17,9 @@ const UNIT =
 /** Matches a cell that states the format of a column, such as `DD.MM.YYYY hh:mm`. */
 const TIME_PATTERN = /^[[(]?(?:(?:dd?|mm?|yy(?:yy)?)[-./]|hh:)/i;
 
+/** Matches the heading of row numbers: none, or what R's readr or pandas put there when they read such a file. */
+const ROW_NAMES = /^(?:|\.\.\.1|Unnamed: 0)$/;
+
 export interface Layout {
   readonly separator: string;
   /** The line of the column names, or 0 if there is none. */
@@ -24,6 +27,10 @@ export interface Layout {
   /** The titles, column names and units above the data. */
   readonly preamble: readonly CsvRecord[];
   readonly names: readonly string[];
+  /** Whether the header has no cell for the first column, as R's `write.table` writes it for row names. */
+  readonly omitsFirstName: boolean;
+  /** Whether the first column has only the names or numbers of the rows, as R and pandas write them. */
+  readonly hasRowNames: boolean;
   /** The number of cells in the first row of data. */
   readonly width: number;
   readonly timeColumns: readonly number[];
@@ -73,16 +80,47 @@ function layoutOf(records: readonly CsvRecord[], separator: string, given: CsvOp
   const isPreamble = ({ line, cells }: CsvRecord): boolean =>
     header === undefined ? !cells.some((cell) => /^\d/.test(cell)) : line <= headerLine || isUnitRow(cells);
   const preamble = above.filter(isPreamble);
-  const names = namesOf(header?.cells ?? first.cells.map(() => ""));
   const rows = records.filter(({ line }) => line >= first.line).map(({ cells }) => cells);
+  const omitsFirstName = header !== undefined && isShifted(header.cells, first.cells);
+  const aligned = (cells: readonly string[]): readonly string[] => (omitsFirstName ? ["", ...cells] : cells);
+  const names = namesOf(aligned(header?.cells ?? first.cells.map(() => "")));
+  const hasRowNames = omitsFirstName || (ROW_NAMES.test(header?.cells[0] ?? "-") && areRowNumbers(rows));
   const timeColumns =
     given.time?.map((name) => columnNamed(names, name, "time")) ??
     detectTimeColumns(names, rows, given["time-format"] === "excel");
   const timeHeading = preamble
     .filter(({ line }) => line >= headerLine)
-    .flatMap(({ cells }) => timeColumns.map((column) => cells[column]))
+    .flatMap(({ cells }) => timeColumns.map((column) => aligned(cells)[column]))
     .join(" ");
-  return { separator, headerLine, preamble, names, width: first.cells.length, timeColumns, timeHeading };
+  return {
+    separator,
+    headerLine,
+    preamble,
+    names,
+    omitsFirstName,
+    hasRowNames,
+    width: first.cells.length,
+    timeColumns,
+    timeHeading,
+  };
+}
+
+/** Returns whether a header is one cell short, so that the time's name stands to the left of the time. */
+function isShifted(header: readonly string[], row: readonly string[]): boolean {
+  const dateAt = row.findIndex((cell, at) => at > 0 && isDate(cell));
+  const [first = ""] = row;
+  if (header.length !== row.length - 1 || row.at(-1) === "" || isDate(first) || isClock(first)) return false;
+  return dateAt > 0 && header.findIndex(isTimeName) === dateAt - 1;
+}
+
+/** Returns whether the rows begin with distinct whole numbers. Lines without a number are not rows. */
+function areRowNumbers(rows: readonly (readonly string[])[]): boolean {
+  const numbers = rows.map(([first = ""]) => first).filter((cell) => parseNumber(cell) !== null);
+  return (
+    numbers.length > 0 &&
+    numbers.every((cell) => /^\d+$/.test(cell)) &&
+    new Set(numbers).size === numbers.length
+  );
 }
 
 /** Returns a distinct name for each cell of a header. An empty cell gets a name such as `column3`. */
@@ -187,7 +225,7 @@ function firstDataRow(records: readonly CsvRecord[]): CsvRecord {
     dated[0] ??
     rows.find(({ cells }) => cells.some(isValue));
   if (first !== undefined) return first;
-  throw new ConfigError("found no row with a time and a value; if the file has some, name its --separator");
+  throw new NoRows("found no row with a time and a value; if the file has some, name its --separator");
 }
 
 function isUnitRow(cells: readonly string[]): boolean {

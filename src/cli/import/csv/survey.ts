@@ -33,9 +33,14 @@ export class ColumnEvidence {
     return this.#hasLargeNegative ? undefined : this.#sentinel;
   }
 
-  add(cell: string, line: number): void {
+  /** Counts a cell. `type` is the type that the file states for it, if any. */
+  add(cell: string, line: number, type: string | undefined): void {
     this.#firstCell ??= cell;
     this.varies ||= cell !== this.#firstCell;
+    if (type === "tag") {
+      this.texts += 1;
+      return;
+    }
     if (SENTINEL.test(cell)) this.#sentinel ??= cell;
     else this.#hasLargeNegative ||= /^-\d{3}/.test(cell);
     // More digits than a double can hold are an identifier, such as the number of a metering point.
@@ -43,8 +48,8 @@ export class ColumnEvidence {
     if (number !== null || isState(cell)) this.values += 1;
     else if (isClock(cell) || isDate(cell)) this.times += 1;
     else this.texts += 1;
-    if (number === null || number.point === number.comma) return;
-    if (Number.isNaN(number.comma)) this.point += 1;
+    if (number === null || number.point === number.comma || type === "string") return;
+    if (Number.isNaN(number.comma) || type === "double") this.point += 1;
     else if (Number.isNaN(number.point)) this.comma += 1;
     else this.ambiguous ??= { line, cell };
   }
@@ -69,9 +74,10 @@ export class Survey {
     this.#addTime(row);
     if (!row.isSelected) return;
     for (const [at, cell] of row.cells.entries()) {
-      if (this.#table.layout.timeColumns.includes(at) || this.#table.isMissing(cell)) continue;
+      if (this.#table.layout.timeColumns.includes(at) || this.#table.isMissing(cell, row.types?.[at]))
+        continue;
       this.columns[at] ??= new ColumnEvidence();
-      this.columns[at].add(cell, row.line);
+      this.columns[at].add(cell, row.line, row.types?.[at]);
     }
   }
 

@@ -3,6 +3,7 @@ import { quoted } from "../../../../common/format.js";
 import { RowFilter } from "../readings/mapping.js";
 import type { CsvOptions } from "../readings/options.js";
 import type { SourceFile } from "../readings/source.js";
+import { Annotations, isTextType } from "./annotations.js";
 import {
   COLUMNS_MAX,
   HOME_ASSISTANT_COLUMNS,
@@ -22,6 +23,8 @@ export interface DataRow extends CsvRecord {
   readonly time: WrittenTime;
   /** Whether the row meets the conditions of `--where`. */
   readonly isSelected: boolean;
+  /** The type of each cell, if the file states it. See `Annotations`. */
+  readonly types: readonly string[] | undefined;
 }
 
 export interface RowVisitor {
@@ -47,10 +50,14 @@ export class Table {
     this.#missing = given.missing ?? [];
   }
 
-  /** Returns whether a cell has no value. `--missing=-999` also covers `-999.0`. */
-  isMissing(cell: string): boolean {
+  /**
+   * Returns whether a cell has no value. `--missing=-999` also covers `-999.0`. In a column of the
+   * type text, a word such as `none` is a value.
+   */
+  isMissing(cell: string, type: string | undefined): boolean {
     return (
-      isMissing(cell) || this.#missing.some((text) => text === cell || text === cell.replace(/[.,]00?$/, ""))
+      (isTextType(type) ? cell === "" : isMissing(cell)) ||
+      this.#missing.some((text) => text === cell || text === cell.replace(/[.,]00?$/, ""))
     );
   }
 
@@ -61,24 +68,28 @@ export class Table {
     const cellsMin = isHomeAssistant(this.names) ? HOME_ASSISTANT_COLUMNS.length : width;
     let header = this.layout.names;
     let order: readonly number[] | undefined;
+    const annotations = new Annotations();
+    const ordered = (cells: readonly string[]): readonly string[] =>
+      order?.map((at) => cells[at] ?? "") ?? cells;
     for await (const records of recordsOf(this.#file, separator, width)) {
       for (const { line, cells: written } of records) {
-        if (line <= headerLine) continue;
-        const cells = order?.map((at) => written[at] ?? "") ?? written;
+        if (annotations.take(written) || line <= headerLine) continue;
+        const cells = ordered(annotations.withDefaults(written));
         const timeText = timeTextOf(cells, timeColumns);
         const time = parseTime(timeText);
         const isSelected = this.filter.accepts((name) => cells[this.names.indexOf(name)]);
         if (time !== null) {
+          const types = annotations.types && ordered(annotations.types);
           const isShort = written.length < Math.min(header.length, cellsMin);
           if (!isShort && written.findLastIndex(Boolean) < header.length)
-            visitor.row({ line, cells, timeText, time, isSelected });
+            visitor.row({ line, cells, timeText, time, isSelected, types });
           else
             visitor.bad?.(
               line,
               `the row has ${written.length} cells, but the file has ${header.length} columns`,
             );
         } else if (this.#isHeader(written)) {
-          header = namesOf(written);
+          header = namesOf(this.layout.omitsFirstName ? ["", ...written] : written);
           order = this.#orderOf(header);
         } else if (written[0]?.startsWith("#") || preambleTexts.has(written.join())) continue;
         else if (isRemark(written, timeText)) visitor.skipped?.(line, isTotal(written, timeText));

@@ -54,7 +54,9 @@ const ZONE_HOURS: Readonly<Record<string, number>> = {
   PST: -8,
   PDT: -7,
 };
-const WEEKDAY = /^(?:mon|tue|wed|thu|fri|sat|sun)[a-z]*,? /i;
+const WEEKDAY = /^(?:mon|tue|wed|thu|fri|sat|sun)[a-z]*,? | \((?:mon|tue|wed|thu|fri|sat|sun)[a-z]*\)/i;
+/** Matches minutes or seconds without a leading zero, as in the `16:5:20` of an Arduino logger. */
+const UNPADDED = /(?<=\d:)\d(?!\d)/g;
 const DATE =
   /^(\d{1,4}|\p{L}{3,10})(?:st|nd|rd|th)?(?:[-/ 年]|\. ?)(\d\d?|\p{L}{3,10})(?:st|nd|rd|th)?(?:[-/ 月]|\. ?|, )(\d{4}|\d\d?)[.日]?(?:(?:[T_]|,? (?:at |- )?)(.+))?$/u;
 const COMPACT_DATE = /^(19[7-9]\d|20\d\d)(\d\d)(\d\d)(?:[T _:-]?(\d.*))?$/;
@@ -65,7 +67,11 @@ const INTERVAL_END = /(?<=:\d\d(?: ?[AP]M)?) (?:-|–|to) \d.*$/i;
 
 /** Parses a date with an optional time of day. For an interval, it returns the start. */
 export function parseTime(cell: string): WrittenTime | null {
-  const text = cell.replace(/\s+/g, " ").replace(WEEKDAY, "").replace(INTERVAL_END, "");
+  const text = cell
+    .replace(/\s+/g, " ")
+    .replace(WEEKDAY, "")
+    .replace(UNPADDED, "0$&")
+    .replace(INTERVAL_END, "");
   if (/^\d+(?:[.,]\d+)?$/.test(text)) return numericTime(text);
   // Read "04:00-05:00" as an interval. Refuse it after an ISO date, where it could also have a UTC offset.
   const start = text.replace(/(?<= \d\d?:\d\d)[-–]\d\d?:\d\d$/, "");
@@ -81,7 +87,7 @@ export function isDate(cell: string): boolean {
 
 /** Returns whether the cell begins with a time of day. */
 export function isClock(cell: string): boolean {
-  return /^\d\d?[:h]\d\d(?::\d\d)?(?![\d:])/.test(cell);
+  return /^\d\d?[:h]\d\d(?::\d\d)?(?![\d:])/.test(cell.replace(UNPADDED, "0$&"));
 }
 
 /** Joins the cells of a row's time: one cell, a date and a time of day, or year, month, day and so on. */

@@ -2,7 +2,7 @@
 import { ConfigError } from "../../../base/errors.js";
 import { note } from "../../base/output.js";
 import { importReadings } from "../readings/pipeline.js";
-import type { RowSink } from "../readings/source.js";
+import type { RowReader, RowSink } from "../readings/source.js";
 import { type LineHandler, type Point, parseLineProtocol } from "./line-protocol.js";
 import type { InfluxOptions } from "./options.js";
 
@@ -16,14 +16,17 @@ const PLAUSIBLE_MS = { min: 1e11, max: 1e14 } as const;
 const CONTEXT = /^# CONTEXT-(DATABASE|RETENTION-POLICY):\s*(.*)$/;
 /** Matches the first line of the CSV that InfluxDB 2.x returns for a query. */
 const ANNOTATED_CSV = /^#(?:group|datatype|default),/;
+const EMPTY_REMEDY =
+  "InfluxDB exports nothing, without an error, if a path or name is wrong, so check --engine-path and --bucket-id (2.x), or -datadir, -waldir and -database (1.x)";
 
-export function importInflux(path: string, given: InfluxOptions): Promise<void> {
+export function importInflux(paths: readonly string[], given: InfluxOptions): Promise<void> {
   const { precision = "ns" } = given;
-  // In InfluxDB, the last write of a point wins. An export can list it after the value that it replaced.
-  return importReadings(path, { ...given, duplicates: given.duplicates ?? "last" }, (file, sink) => {
+  const read: RowReader = (file, sink) => {
     sink.describe(`precision: ${precision}`);
     return parseLineProtocol(file.chunks(), new PointRows(sink, precision));
-  });
+  };
+  // In InfluxDB, the last write of a point wins. An export can list it after the value that it replaced.
+  return importReadings(paths, { ...given, duplicates: given.duplicates ?? "last" }, read, EMPTY_REMEDY);
 }
 
 class PointRows implements LineHandler {

@@ -24,8 +24,8 @@ const lineSchema = z.object(
   SYNTAX,
 );
 
-export function importJson(path: string, given: ReadingOptions): Promise<void> {
-  return importReadings(path, { ...given, topic: given.topic ?? "{topic}" }, readLines);
+export function importJson(paths: readonly string[], given: ReadingOptions): Promise<void> {
+  return importReadings(paths, { ...given, topic: given.topic ?? "{topic}" }, readLines);
 }
 
 async function readLines(file: SourceFile, sink: RowSink): Promise<void> {

@@ -2,6 +2,7 @@
 import { isDeepStrictEqual } from "node:util";
 import { quoted } from "../../../../common/format.js";
 import { ConfigError } from "../../../base/errors.js";
+import { type FileLines, placeText } from "./file-lines.js";
 import type { TargetField, TargetTopic } from "./mapping.js";
 import type { ReadingOptions } from "./options.js";
 import type { Entry } from "./sorter.js";
@@ -12,7 +13,7 @@ const BATCH_BYTES = 400_000;
 const VALUE_BYTES = 80;
 
 export interface FileReading {
-  /** The first line that contributes to the reading. */
+  /** The first line that contributes to the reading, as `FileLines` numbers it. */
   readonly line: number;
   readonly time: number;
   readonly value: unknown;
@@ -33,6 +34,7 @@ export function* batchesOf(
   sorted: Iterator<Entry>,
   topics: readonly TargetTopic[],
   duplicates: ReadingOptions["duplicates"],
+  lines: FileLines,
 ): Generator<ReadingBatch> {
   let entry: Entry | undefined = sorted.next().value;
   while (entry !== undefined) {
@@ -45,7 +47,7 @@ export function* batchesOf(
         const [, , , field, value] = entry;
         const earlier = byField.get(field);
         if (earlier && duplicates === undefined && !isSame(earlier[4], value))
-          throw conflict(topic, earlier, entry);
+          throw conflict(topic, earlier, entry, lines);
         if (!earlier || duplicates === "last") byField.set(field, entry);
         if (earlier) batch.repeated += 1;
         batch.values += 1;
@@ -89,10 +91,21 @@ function payloadOf(entries: Iterable<Entry>, fields: readonly TargetField[]): un
   return payload;
 }
 
-function conflict(topic: TargetTopic, earlier: Entry, [, timeMs, line, field]: Entry): ConfigError {
+function conflict(
+  topic: TargetTopic,
+  earlier: Entry,
+  [, timeMs, line, field]: Entry,
+  lines: FileLines,
+): ConfigError {
+  const one = lines.placeOf(earlier[2]);
+  const other = lines.placeOf(line);
+  const places =
+    one.file === undefined
+      ? `lines ${one.line} and ${other.line}`
+      : `${placeText(one)} and ${placeText(other)}`;
   const name = quoted(topic.fields[field]?.source ?? "");
   return new ConfigError(
-    `lines ${earlier[2]} and ${line} have different values of ${name} for ${new Date(timeMs).toISOString()}. ` +
+    `${places} have different values of ${name} for ${new Date(timeMs).toISOString()}. ` +
       "If a column tells sensors apart, put it in --topic as {COLUMN}. If the time of day is in a column of its own, " +
       "name both columns with --time. Otherwise choose with --duplicates first or --duplicates last",
   );

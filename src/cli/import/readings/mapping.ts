@@ -96,9 +96,9 @@ export class Mapping {
     this.#ignored = new Set(given.ignore?.filter((name) => !placeholders.includes(name)));
   }
 
-  /** Returns the values to store for a row, or the reason why the row is bad. */
-  entriesOf(row: SourceRow): Entry[] | string {
-    const { line, timeMs, labels, fields } = row;
+  /** Returns the values to store for a row, or the reason why the row is bad. `line` is its number in all files. */
+  entriesOf(row: SourceRow, line: number): Entry[] | string {
+    const { timeMs, labels, fields } = row;
     let sensor = "";
     for (const [name, value] of labels) {
       this.#see(name);

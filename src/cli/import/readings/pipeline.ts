@@ -1,23 +1,25 @@
 /**
- * Imports readings from a file of any format. The whole file is read, sorted and checked before anything is
- * sent, so a file that is refused leaves nothing on the node.
+ * Imports readings from files of any format. All files are read, sorted and checked before anything is sent,
+ * so an import that is refused leaves nothing on the node.
  */
 import { setImmediate } from "node:timers/promises";
 import { Imports } from "../../../../clients/js/src/imports.js";
 import { EARLIEST_MS } from "../../../../common/device-time.js";
-import { formatCount } from "../../../../common/format.js";
+import { formatCount, quoted } from "../../../../common/format.js";
+import { ConfigError } from "../../../base/errors.js";
 import { DAY_MS } from "../../../config/units.js";
 import { ClientFailure } from "../../base/failure.js";
-import { deferOutputErrors, note, oneLine } from "../../base/output.js";
+import { deferOutputErrors, note, noteWarning, oneLine } from "../../base/output.js";
 import { ProgressLine } from "../../base/progress.js";
 import { retryingSender } from "../../pub/publisher.js";
 import { selectNode } from "../../remote/select-node.js";
 import { batchesOf, type ReadingBatch } from "./batches.js";
+import { FileLines, placeText } from "./file-lines.js";
 import { InputFile } from "./input-file.js";
 import { Mapping } from "./mapping.js";
 import type { ReadingOptions } from "./options.js";
 import { Sorter } from "./sorter.js";
-import type { RowReader, RowSink, SourceRow } from "./source.js";
+import { NoRows, type RowReader, type RowSink, type SourceRow } from "./source.js";
 import { Summary } from "./summary.js";
 
 const BAD_ROWS_SHOWN = 20;
@@ -25,12 +27,18 @@ const CAUSE_LENGTH_MAX = 400;
 const SIGNALS = ["SIGINT", "SIGTERM"] as const;
 const HOW_TO_RESUME = "the same command adds the rest, and nothing twice";
 
-export async function importReadings(path: string, given: ReadingOptions, read: RowReader): Promise<void> {
-  const job = new ImportJob(given);
+/** Imports the files that `read` can read. `emptyRemedy` says what to check if a file has no rows at all. */
+export async function importReadings(
+  paths: readonly string[],
+  given: ReadingOptions,
+  read: RowReader,
+  emptyRemedy?: string,
+): Promise<void> {
+  const job = new ImportJob(paths, given, emptyRemedy);
   const imports = given["dry-run"] ? undefined : new Imports(retryingSender(await selectNode(given)));
   deferOutputErrors();
   try {
-    await job.read(path, read);
+    await job.read(read);
     if (imports === undefined) await job.preview();
     else await job.send(imports);
   } finally {
@@ -46,7 +54,10 @@ function endInterrupted(signal: NodeJS.Signals): void {
 }
 
 class ImportJob implements RowSink {
+  readonly #paths: readonly string[];
   readonly #given: ReadingOptions;
+  readonly #emptyRemedy: string;
+  readonly #lines: FileLines;
   readonly #mapping: Mapping;
   readonly #summary: Summary;
   readonly #sorter = new Sorter();
@@ -54,15 +65,25 @@ class ImportJob implements RowSink {
   readonly #causes: string[] = [];
   /** The latest time that a node accepts for an imported reading. */
   readonly #latestMs = Date.now() + DAY_MS;
+  /** The warnings so far. Each is printed once, however many files cause it. */
+  readonly #warnings = new Set<string>();
+  /** The lines that describe how the current file is read. */
+  #format: string[] = [];
+  /** Whether the current file has any row, even a bad one or one that is not selected. */
+  #hasRows = false;
 
-  constructor(given: ReadingOptions) {
+  constructor(paths: readonly string[], given: ReadingOptions, emptyRemedy: string | undefined) {
+    this.#paths = paths;
     this.#given = given;
+    this.#emptyRemedy = emptyRemedy === undefined ? "" : `; ${emptyRemedy}`;
+    this.#lines = new FileLines(paths);
     this.#mapping = new Mapping(given);
-    this.#summary = new Summary(given);
+    this.#summary = new Summary(given, this.#lines);
   }
 
   add(row: SourceRow): void {
-    const entries = this.#mapping.entriesOf(row);
+    this.#hasRows = true;
+    const entries = this.#mapping.entriesOf(row, this.#lines.numberOf(row.line));
     if (typeof entries === "string") this.reject(row.line, entries);
     else if (entries.length > 0 && !(row.timeMs >= EARLIEST_MS && row.timeMs <= this.#latestMs))
       this.reject(
@@ -73,28 +94,25 @@ class ImportJob implements RowSink {
   }
 
   reject(line: number, cause: string): void {
+    const place = this.#lines.placeOf(this.#lines.numberOf(line));
+    this.#hasRows = true;
     this.#summary.badRows += 1;
     if (this.#causes.length < BAD_ROWS_SHOWN)
-      this.#causes.push(`line ${line}: ${oneLine(cause.slice(0, CAUSE_LENGTH_MAX))}`);
+      this.#causes.push(`${placeText(place)}: ${oneLine(cause.slice(0, CAUSE_LENGTH_MAX))}`);
   }
 
   describe(text: string): void {
-    this.#summary.format.push(text);
+    this.#format.push(text);
   }
 
-  async read(path: string, read: RowReader): Promise<void> {
-    const file = await InputFile.open(path, this.#given.encoding);
-    const progress = new ProgressLine(
-      () => ({ published: this.#sorter.count, fraction: file.fraction }),
-      "values read",
-    );
-    try {
-      this.describe(`encoding: ${file.encoding}`);
-      await read(file, this);
-    } finally {
-      progress.end();
-      file.close();
-    }
+  warn(text: string): void {
+    if (!this.#warnings.has(text)) noteWarning(text);
+    this.#warnings.add(text);
+  }
+
+  async read(read: RowReader): Promise<void> {
+    for (const path of this.#paths)
+      await (this.#paths.length === 1 ? this.#readFile(path, read) : this.#readOneOfSeveral(path, read));
     for (const cause of this.#causes) note(cause);
     this.#mapping.checkNames();
     await this.#eachBatch("values checked", async (batch) => {
@@ -102,6 +120,8 @@ class ImportJob implements RowSink {
       // Let the timer of the progress line run.
       await setImmediate();
     });
+    const alternation = this.#lines.alternationIn(this.#sorter.sorted(), this.#mapping.topics);
+    if (alternation !== undefined) this.warn(alternation);
   }
 
   async preview(): Promise<void> {
@@ -133,6 +153,41 @@ class ImportJob implements RowSink {
     this.#sorter.close();
   }
 
+  async #readFile(path: string, read: RowReader): Promise<void> {
+    const file = await InputFile.open(path, this.#given.encoding);
+    const progress = new ProgressLine(
+      () => ({ published: this.#sorter.count, fraction: file.fraction }),
+      "values read",
+    );
+    this.#lines.beginFile();
+    this.#format = [`encoding: ${file.encoding}`];
+    this.#hasRows = false;
+    try {
+      await read(file, this);
+    } finally {
+      progress.end();
+      file.close();
+    }
+    this.#summary.describeFile(path, this.#format);
+  }
+
+  /** Reads one of several files. It names the file in any error, and skips it with a warning if it has no rows. */
+  async #readOneOfSeveral(path: string, read: RowReader): Promise<void> {
+    const name = quoted(path);
+    try {
+      await this.#readFile(path, read);
+      if (!this.#hasRows) this.warn(`${name} is skipped: it has no readings${this.#emptyRemedy}`);
+    } catch (error) {
+      if (error instanceof NoRows) return this.warn(`${name} is skipped: ${error.message}`);
+      if (
+        (error instanceof ConfigError || error instanceof ClientFailure) &&
+        !error.message.startsWith(`${path} cannot`)
+      )
+        error.message = `${name}: ${error.message}`;
+      throw error;
+    }
+  }
+
   #refuseUnreadable(): void {
     const { badRows } = this.#summary;
     if (badRows > 0 && !this.#given["skip-bad-rows"])
@@ -140,11 +195,14 @@ class ImportJob implements RowSink {
         "input_failed",
         `${formatCount(badRows, "row")} cannot be read, so nothing is imported; correct the file, or pass --skip-bad-rows`,
       );
-    if (this.#sorter.count === 0)
-      throw new ClientFailure(
-        "input_failed",
-        `the file has no readings${this.#given.where?.length ? " that match --where" : ""}`,
-      );
+    if (this.#sorter.count > 0) return;
+    const unmatched = this.#given.where?.length ? " that match --where" : "";
+    throw new ClientFailure(
+      "input_failed",
+      this.#paths.length > 1
+        ? `the files have no readings${unmatched}`
+        : `the file has no readings${this.#hasRows ? unmatched : this.#emptyRemedy}`,
+    );
   }
 
   async #eachBatch(label: string, handle: (batch: ReadingBatch) => Promise<void>): Promise<void> {
@@ -154,7 +212,12 @@ class ImportJob implements RowSink {
       label,
     );
     try {
-      for (const batch of batchesOf(this.#sorter.sorted(), this.#mapping.topics, this.#given.duplicates)) {
+      for (const batch of batchesOf(
+        this.#sorter.sorted(),
+        this.#mapping.topics,
+        this.#given.duplicates,
+        this.#lines,
+      )) {
         await handle(batch);
         done += batch.values;
       }

@@ -1,4 +1,5 @@
 /** The interface between the readers of file formats and the pipeline that imports their rows. */
+import { ConfigError } from "../../../base/errors.js";
 
 export type SourceValue = number | string | boolean | readonly unknown[];
 
@@ -40,7 +41,12 @@ export interface RowSink {
   reject(line: number, cause: string): void;
   /** Adds a line to the description of how the file is read, such as "separator: semicolon". */
   describe(text: string): void;
+  /** Reports a likely mistake that does not stop the import. */
+  warn(text: string): void;
 }
+
+/** Thrown by a reader that finds nothing to import. If there are several files, this one is skipped. */
+export class NoRows extends ConfigError {}
 
 /** Reads all rows of a file. Throws `ConfigError` if the file is ambiguous or has an unsupported layout. */
 export type RowReader = (file: SourceFile, sink: RowSink) => Promise<void>;

@@ -3,11 +3,13 @@ import type { ImportResult } from "../../../../clients/js/src/imports.js";
 import { formatCount, formatSpan, quoted } from "../../../../common/format.js";
 import { noteWarning, report } from "../../base/output.js";
 import type { FileReading, ReadingBatch } from "./batches.js";
+import { type FileLines, placeText } from "./file-lines.js";
 import { pathText } from "./mapping.js";
 import type { ReadingOptions } from "./options.js";
 
 const READINGS_SHOWN = 10;
 const TOPICS_SHOWN = 20;
+const FORMATS_SHOWN = 20;
 
 interface TopicSummary {
   readonly topic: string;
@@ -19,9 +21,10 @@ interface TopicSummary {
 }
 
 export class Summary {
-  /** The lines that describe how the file is read. */
-  readonly format: string[] = [];
   badRows = 0;
+  /** The files that are read in each way, keyed by the lines that describe it. */
+  readonly #formats = new Map<string, { readonly lines: readonly string[]; readonly paths: string[] }>();
+  readonly #lines: FileLines;
   readonly #given: ReadingOptions;
   readonly #topics = new Map<string, TopicSummary>();
   readonly #stored = { added: 0, duplicates: 0, conflicts: 0, overlapping: 0 };
@@ -33,8 +36,15 @@ export class Summary {
   /** How long each topic keeps its live messages, for the topics that have an age limit. */
   readonly #liveRetentionMs = new Map<string, number>();
 
-  constructor(given: ReadingOptions) {
+  constructor(given: ReadingOptions, lines: FileLines) {
     this.#given = given;
+    this.#lines = lines;
+  }
+
+  describeFile(path: string, lines: readonly string[]): void {
+    const format = this.#formats.get(lines.join("\n")) ?? { lines, paths: [] };
+    this.#formats.set(lines.join("\n"), format);
+    format.paths.push(path);
   }
 
   countRead({ topic: { name, fields }, readings, repeated }: ReadingBatch): void {
@@ -63,11 +73,13 @@ export class Summary {
   }
 
   printPreview(): Promise<void> {
-    const first = this.#first.map((reading) => ({ ...reading, time: timeText(reading.time) }));
+    const first = this.#first.map((reading) => ({
+      ...reading,
+      ...this.#lines.placeOf(reading.line),
+      time: timeText(reading.time),
+    }));
     return this.#print({ first }, [
-      ...first.map(
-        ({ line, time, topic, value }) => `line ${line}: ${time} ${topic} ${JSON.stringify(value)}`,
-      ),
+      ...first.map((it) => `${placeText(it)}: ${it.time} ${it.topic} ${JSON.stringify(it.value)}`),
       "This was a dry run, so nothing is imported.",
     ]);
   }
@@ -95,9 +107,27 @@ export class Summary {
     return `imported readings are kept, but live messages of ${topic} are removed after ${formatSpan(ageMs)}; to keep them too, run jangada retention set ${quoted(topic)} --age forever${more}`;
   }
 
+  /** Describes how the files are read. Of several files, those that are read alike are described once. */
+  #formatLines(): readonly string[] {
+    const formats = [...this.#formats.values()];
+    const [first] = formats;
+    if (formats.length === 1 && first?.paths.length === 1) return first.lines;
+    const omitted = formats.slice(FORMATS_SHOWN).flatMap(({ paths }) => paths).length;
+    return [
+      ...formats
+        .slice(0, FORMATS_SHOWN)
+        .flatMap(({ lines, paths: [path = "", ...others] }) => [
+          `${quoted(path)}${others.length === 0 ? "" : ` and ${formatCount(others.length, "other file")}`}:`,
+          ...lines.map((line) => `  ${line}`),
+        ]),
+      ...(omitted === 0 ? [] : [`and ${formatCount(omitted, "more file")}`]),
+    ];
+  }
+
   #print(result: object, lines: readonly string[]): Promise<void> {
     const topics = [...this.#topics.values()];
-    const { format, badRows } = this;
+    const { badRows } = this;
+    const format = this.#formatLines();
     return report(this.#given, { format, topics, badRows, repeated: this.#repeated, ...result }, [
       ...format,
       "",
