@@ -10,7 +10,10 @@ export interface LiveTopic {
   readonly failure: unknown;
 }
 
-export function useTopic(filter: string, { from = "earliest", keep = 100 } = {}): LiveTopic {
+export function useTopic(
+  filter: string,
+  { from = "earliest", keep = 100, publisher = false } = {},
+): LiveTopic {
   const [live, setLive] = useState<LiveTopic>({ messages: [], isOpen: false, failure: null });
   useEffect(() => {
     const ending = new AbortController();
@@ -19,7 +22,8 @@ export function useTopic(filter: string, { from = "earliest", keep = 100 } = {})
     const follow = async (): Promise<void> => {
       const onConnection = ({ state }: { state: string }): void =>
         change(() => ({ isOpen: state === "open" }));
-      for await (const message of jangada.subscribe(filter, { from, signal: ending.signal, onConnection })) {
+      const options = { from, publisher, signal: ending.signal, onConnection };
+      for await (const message of jangada.subscribe(filter, options)) {
         change(({ messages }) => ({ messages: [...messages, message].slice(-keep) }));
       }
       // The subscription has ended without an error. Unless this hook aborted it, that means its topic was
@@ -29,6 +33,6 @@ export function useTopic(filter: string, { from = "earliest", keep = 100 } = {})
     change(() => ({ messages: [], isOpen: false, failure: null }));
     follow().catch((failure: unknown) => change(() => ({ failure })));
     return () => ending.abort();
-  }, [filter, from, keep]);
+  }, [filter, from, keep, publisher]);
   return live;
 }

@@ -13,7 +13,7 @@ import { DelayedMessages } from "./delayed-messages.js";
 import type { Delayed, DelayOptions, NoDelay } from "./delays.js";
 import { JangadaError } from "./errors.js";
 import type { Request } from "./exchange.js";
-import { type HistoryOptions, historyMessages, retainedMessages } from "./history.js";
+import { type HistoryOptions, historyMessages, type RetainedOptions, retainedMessages } from "./history.js";
 import { Imports } from "./imports.js";
 import { type CloseOptions, Lifetime } from "./lifetime.js";
 import { type Identity, identityAt, logIn, logOut } from "./login.js";
@@ -458,21 +458,21 @@ export class Jangada {
    */
   retainedMessages<Of extends Schema>(
     filters: string | readonly string[],
-    options: Cancellable & WithSchema<Of> & InvalidOptions,
+    options: RetainedOptions & WithSchema<Of> & InvalidOptions,
   ): AsyncGenerator<Checked<TopicMessage, OutputOf<Of>>, void, void>;
   /** Yields the retained messages of the matching topics. */
   retainedMessages(
     filters: string | readonly string[],
-    options?: Cancellable,
+    options?: RetainedOptions,
   ): AsyncGenerator<TopicMessage, void, void>;
   retainedMessages(
     filters: string | readonly string[],
-    options: Cancellable = {},
+    options: RetainedOptions = {},
     extra?: unknown,
   ): AsyncGenerator<TopicMessage, void, void> {
     warnOfMisuse("retainedMessages", [options, extra]);
     return onlyValid(
-      retainedMessages((path, query) => this.#get(path, query, options.signal), filters),
+      retainedMessages((path, query) => this.#get(path, query, options.signal), filters, options),
       { ...options, throwsOnAbort: true },
     );
   }
@@ -483,14 +483,14 @@ export class Jangada {
    */
   retained<Of extends Schema>(
     topic: string,
-    options: Cancellable & WithSchema<Of>,
+    options: RetainedOptions & WithSchema<Of>,
   ): Promise<Checked<TopicMessage, OutputOf<Of>> | undefined>;
   /**
    * Returns a topic's retained message, or `undefined` if there is none. Pass its `version` as `ifVersion`
    * for a compare-and-swap.
    */
-  retained(topic: string, options?: Cancellable): Promise<TopicMessage | undefined>;
-  retained(topic: string, options: Cancellable & AnySchema = {}): Promise<TopicMessage | undefined> {
+  retained(topic: string, options?: RetainedOptions): Promise<TopicMessage | undefined>;
+  retained(topic: string, options: RetainedOptions & AnySchema = {}): Promise<TopicMessage | undefined> {
     return this.#run(options, async (own) => {
       checkSchema(own.schema);
       const message = await readRetained(this.#ask, topic, own);

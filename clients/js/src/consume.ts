@@ -9,9 +9,10 @@ import type { ConnectionState } from "./follow.js";
 import { JobCalls } from "./job-calls.js";
 import { closedError, type Lifetime } from "./lifetime.js";
 import type { Send } from "./managing.js";
-import { TopicMessage } from "./message.js";
+import { type PublisherOptions, TopicMessage } from "./message.js";
 import type { Nodes } from "./nodes.js";
 import { checkOptions, type OptionChecks, refuse } from "./options.js";
+import { publisherQuery } from "./publisher-option.js";
 import type { Payload, Published, PublishOptions } from "./publishing.js";
 import { PullCoordinator } from "./pull-coordinator.js";
 import { consumerPath, type HeldJob, type JobSource, pullJobs } from "./pulling.js";
@@ -29,7 +30,7 @@ import {
 import { type AnyPublish, type Conditional, PUBLISH_OPTIONS, type Transaction } from "./transactions.js";
 import type { WriteOrder } from "./write-order.js";
 
-export interface ConsumeOptions {
+export interface ConsumeOptions extends PublisherOptions {
   /**
    * The maximum number of jobs to pull at a time, up to 1,000. Defaults to 1. A higher value increases
    * throughput, but prefetched jobs are unavailable to other workers.
@@ -46,6 +47,7 @@ export interface ConsumeOptions {
 
 const CONSUME_OPTIONS: OptionChecks<ConsumeOptions & AnySchema & InvalidOptions> = {
   max: "a number",
+  publisher: "true or false",
   signal: "an AbortSignal",
   onConnection: "any",
   schema: "any",
@@ -242,17 +244,28 @@ async function* jobs(
 function sourceOf(
   { nodes, credentials, lifetime, ask }: Worker,
   name: string,
-  { max = 1, onConnection }: ConsumeOptions,
+  options: ConsumeOptions,
   signal: AbortSignal,
 ): JobSource {
+  const { max = 1, onConnection } = options;
   const path = consumerPath(name);
+  const { publisher } = publisherQuery(options);
   let node = nodes.current;
+  /** The nodes that have ignored `publisher` since the last node that applied it. */
+  const tooOld = new Set<URL>();
   return {
     coordinator: coordinatorOf(nodes, name),
+    needsPublisher: publisher === true,
     pull(wait) {
       node = nodes.current;
       const responseMsMax = wait * 1_000 + RESPONSE_MS_MAX;
-      const request = { path: `${path}/pull`, query: { max, wait }, responseMsMax, credentials, signal };
+      const request = {
+        path: `${path}/pull`,
+        query: { max, wait, publisher },
+        responseMsMax,
+        credentials,
+        signal,
+      };
       return askAt(node, { ...request, method: "POST", isLongPoll: true });
     },
     ack: (acks, extension) =>
@@ -263,14 +276,19 @@ function sourceOf(
         body: new TextEncoder().encode(JSON.stringify(acks)),
         ...extension,
       }),
-    onHold: (held, abandon) => void lifetime.run(undefined, () => held, abandon).catch(abandon),
+    onHold(held, abandon) {
+      tooOld.clear();
+      void lifetime.run(undefined, () => held, abandon).catch(abandon);
+    },
     onOpen: () => onConnection?.({ state: "open", node: node.origin }),
     onLost(attempt, failure) {
       if (failure.code === "not_found") {
         const advice = `the node at ${node.origin} has no consumers: upgrade it, or check the address`;
         throw new JangadaError(failure.code, advice, { status: failure.status });
       }
-      if (!isRetryable(failure)) throw failure;
+      // During a rolling upgrade, another node may be newer.
+      const isOneOld = failure.code === "unsupported" && tooOld.add(node).size < nodes.count;
+      if (!isOneOld && !isRetryable(failure)) throw failure;
       nodes.leave(node);
       const retryInMs = (failure.retryAfterMs ?? 0) + fullJitterMs(attempt, FIRST_WAIT_MS_MAX);
       onConnection?.({ state: "lost", code: failure.code, reason: failure.message, retryInMs });

@@ -10,8 +10,9 @@ import type {
 import { JangadaError } from "./errors.js";
 import type { Request } from "./exchange.js";
 import { awaitRemoval, CANCELLABLE, type Cancellable, json, paged, type Send, signalOf } from "./managing.js";
-import { checkedRecord, TopicMessage } from "./message.js";
+import { checkedRecord, type PublisherOptions, TopicMessage } from "./message.js";
 import { checkOptions } from "./options.js";
+import { publisherQuery, withPublisher } from "./publisher-option.js";
 import { consumerPath } from "./pulling.js";
 import { shaped } from "./shape.js";
 import type * as Wire from "./wire.js";
@@ -100,25 +101,32 @@ export class Consumers {
   }
 
   /** Yields the jobs that have failed and will be retried, oldest first. */
-  async *failing(name: string, { signal }: Cancellable = {}): AsyncGenerator<FailedJob, void, void> {
-    yield* paged<FailedJob>(this.#send, { path: consumerPath(name, "/failing"), signal }, "jobs", JOB);
+  async *failing(
+    name: string,
+    options: PublisherOptions & Cancellable = {},
+  ): AsyncGenerator<FailedJob, void, void> {
+    yield* this.#jobs(consumerPath(name, "/failing"), options);
   }
 
   /**
    * Yields a consumer's dead letters, oldest first. Those that have been requeued or discarded are left out.
    */
-  async *dead(name: string, { signal }: Cancellable = {}): AsyncGenerator<FailedJob, void, void> {
-    yield* paged<FailedJob>(this.#send, { path: consumerPath(name, "/dead"), signal }, "jobs", JOB);
+  async *dead(
+    name: string,
+    options: PublisherOptions & Cancellable = {},
+  ): AsyncGenerator<FailedJob, void, void> {
+    yield* this.#jobs(consumerPath(name, "/dead"), options);
   }
 
   /** Returns a failing, in-progress or dead-lettered job, with its message. Throws `job_not_found`. */
   async job(
     name: string,
     id: string,
-    { signal }: Cancellable = {},
+    options: PublisherOptions & Cancellable = {},
   ): Promise<FailedJob & { readonly message: TopicMessage }> {
-    const response = await this.#send({ method: "GET", path: jobPath(name, id), signal });
-    const job = shaped<FailedJob & { message: unknown }>(response, JOB);
+    const request = { path: jobPath(name, id), query: publisherQuery(options), signal: options.signal };
+    const response = await this.#send({ ...request, method: "GET" });
+    const job = withPublisher(shaped<FailedJob & { message: unknown }>(response, JOB), options);
     return { ...job, message: new TopicMessage(checkedRecord(job.message)) };
   }
 
@@ -146,6 +154,12 @@ export class Consumers {
     const signal = signalOf("consumers.discardAll", options, "takes many");
     const response = await this.#post(consumerPath(name, "/discard"), signal);
     return shaped<Wire.Discarded>(response, { discarded: "number" }).discarded;
+  }
+
+  async *#jobs(path: string, options: PublisherOptions & Cancellable): AsyncGenerator<FailedJob, void, void> {
+    const request = { path, query: publisherQuery(options), signal: options.signal };
+    for await (const job of paged<FailedJob>(this.#send, request, "jobs", JOB))
+      yield withPublisher(job, options);
   }
 
   #post(path: string, signal: AbortSignal | undefined): Promise<unknown> {

@@ -15,7 +15,7 @@ import { warn } from "./warnings.js";
 
 export type { JangadaError } from "./errors.js";
 export type { ConnectionState } from "./follow.js";
-export type { MessageRecord } from "./message.js";
+export type { MessageRecord, Publisher } from "./message.js";
 
 /**
  * The URL of a stream, or a function that returns one, such as a new ticket. The function is called again
@@ -53,6 +53,11 @@ export interface FollowOptions {
     | Readonly<Record<string, string>>
     | (() => Record<string, string> | Promise<Record<string, string>>)
     | undefined;
+  /**
+   * Whether to ask a node for each message's `publisher`, by adding `publisher=true` to the URL. A ticket, or
+   * an app's own route, needs that option on the server instead.
+   */
+  readonly publisher?: boolean | undefined;
   /** Whether to send cookies to another origin. */
   readonly withCredentials?: boolean | undefined;
   /** Aborting this signal closes the stream. */
@@ -76,6 +81,7 @@ const OPTION_NAMES: readonly string[] = [
   "onError",
   "lastEventId",
   "headers",
+  "publisher",
   "withCredentials",
   "signal",
   "fetch",
@@ -135,7 +141,8 @@ class Follower {
     for await (const signal of activePeriods(this.#closed.signal)) {
       while (!signal.aborted) {
         try {
-          await this.#follow(await resolveUrl(this.#source, signal), signal);
+          const url = await resolveUrl(this.#source, signal);
+          await this.#follow(this.#options.publisher ? withPublisherParameter(url) : url, signal);
         } catch (failure) {
           if (!signal.aborted) await this.#retryOrStop(toJangadaError(failure), signal);
         }
@@ -289,6 +296,12 @@ function withLastEventId(base: URL, id: string): { url: URL; headers?: Record<st
     .filter((part) => part && !part.startsWith("lastEventId="));
   url.search = [...others, `lastEventId=${encodeURIComponent(id)}`].join("&");
   return { url };
+}
+
+/** Appends to the query as text, because `URLSearchParams` would re-encode the other parameters. */
+function withPublisherParameter(url: URL): URL {
+  if (!url.searchParams.has("publisher")) url.search += `${url.search === "" ? "" : "&"}publisher=true`;
+  return url;
 }
 
 /** Returns the absolute URL for the next connection. Throws `invalid_request` if it is not an HTTP URL. */

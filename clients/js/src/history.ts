@@ -3,8 +3,9 @@
 import { type Query, topicPath } from "./address.js";
 import type { Request } from "./exchange.js";
 import type { Cancellable } from "./managing.js";
-import { checkedRecord, type MessageRecord, TopicMessage } from "./message.js";
+import { checkedRecord, type MessageRecord, type PublisherOptions, TopicMessage } from "./message.js";
 import { refuse } from "./options.js";
+import { publisherQuery, withPublisher } from "./publisher-option.js";
 import { shaped } from "./shape.js";
 import type { Gap } from "./stream-item.js";
 import {
@@ -48,7 +49,9 @@ export function rangeQuery(range: RangeOptions): Query {
   return { ...replayQuery(range), before: plainCursor(timeInQuery(range.before)) };
 }
 
-export interface HistoryOptions extends RangeOptions, Cancellable {
+export interface RetainedOptions extends PublisherOptions, Cancellable {}
+
+export interface HistoryOptions extends RangeOptions, PublisherOptions, Cancellable {
   /** The event id after which to start reading. It overrides `since` and `last`. */
   readonly after?: string;
   /**
@@ -87,7 +90,14 @@ export async function* historyRecords(
   // Yield at most `last` messages, even if more are published while the pages are being read.
   let left = (after === undefined ? options.last : undefined) ?? Number.POSITIVE_INFINITY;
   do {
-    const query = { ...(after === undefined && first), after, before, notBefore, limit: PAGE_MESSAGES };
+    const query = {
+      ...(after === undefined && first),
+      after,
+      before,
+      notBefore,
+      limit: PAGE_MESSAGES,
+      ...publisherQuery(options),
+    };
     const page = pageIn(
       await (isOneTopic
         ? get(topicPath(filters, "/messages"), query)
@@ -101,7 +111,7 @@ export async function* historyRecords(
     if (page.gap !== undefined) options.onGap?.(page.gap);
     // Apply `notBefore` here too, because a 1.0.0 node ignores it.
     for (const record of page.messages.slice(0, left))
-      if (checkedRecord(record).timestamp >= (notBefore ?? 0)) yield record;
+      if (checkedRecord(record).timestamp >= (notBefore ?? 0)) yield withPublisher(record, options);
     left -= page.messages.length;
     after = page.next ?? undefined;
   } while (after !== undefined && left > 0);
@@ -110,14 +120,16 @@ export async function* historyRecords(
 export async function* retainedMessages(
   get: Get,
   filters: string | readonly string[],
+  options: PublisherOptions,
 ): AsyncGenerator<TopicMessage, void, void> {
   let cursor: string | undefined;
   do {
-    const query = { topic: filters, cursor, limit: PAGE_MESSAGES };
+    const query = { topic: filters, cursor, limit: PAGE_MESSAGES, ...publisherQuery(options) };
     const page = pageIn(
       await get("retained", query).catch(orUnsupported("the retained messages of filters")),
     );
-    for (const record of page.messages) yield new TopicMessage(checkedRecord(record), true);
+    for (const record of page.messages)
+      yield new TopicMessage(withPublisher(checkedRecord(record), options), true);
     cursor = page.next ?? undefined;
   } while (cursor !== undefined);
 }

@@ -52,13 +52,13 @@ export type {
 export type { Delayed, DelayOptions } from "./delays.js";
 export { type ClientErrorCode, JangadaError, type SchemaIssue } from "./errors.js";
 export type { ConnectionState } from "./follow.js";
-export type { HistoryOptions } from "./history.js";
+export type { HistoryOptions, RetainedOptions } from "./history.js";
 export type { ImportedReading, ImportedTopic, ImportOptions, ImportResult, Imports } from "./imports.js";
 export type { CloseOptions } from "./lifetime.js";
 export type { Identity } from "./login.js";
 export { onLoginChange } from "./login-changes.js";
 export type { Cancellable } from "./managing.js";
-export { type MessageRecord, TopicMessage } from "./message.js";
+export { type MessageRecord, type Publisher, type PublisherOptions, TopicMessage } from "./message.js";
 export type { PositionOptions } from "./position.js";
 export type { Presence } from "./presences.js";
 export type {

@@ -7,6 +7,20 @@ import type * as Wire from "./wire.js";
 /** A message in the JSON format that a node sends. */
 export interface MessageRecord extends Wire.Envelope {}
 
+/**
+ * Who published a message, as the broker recorded it. Only `user` identifies a user: a client chooses its own
+ * `clientId`. All fields are absent for an anonymous HTTP client.
+ */
+export interface Publisher extends Wire.Publisher {}
+
+export interface PublisherOptions {
+  /**
+   * Whether each message has its `publisher`. This requires the `publisher` permission for all topics that the
+   * call can return.
+   */
+  readonly publisher?: boolean | undefined;
+}
+
 /** A message received from a topic. Read its payload with `bytes()`, `text()` or `json()`. */
 export class TopicMessage {
   /** The message's opaque event id. Pass it as `from` to resume a subscription on any node. */
@@ -50,6 +64,11 @@ export class TopicMessage {
    * an empty payload.
    */
   readonly version: string | null;
+  /**
+   * Who published the message. It is `undefined` unless the reader has the option `publisher`, and `null` if
+   * none was recorded.
+   */
+  readonly publisher: Publisher | null | undefined;
   readonly #record: MessageRecord;
 
   constructor(record: MessageRecord, isRetained = false) {
@@ -68,6 +87,7 @@ export class TopicMessage {
     this.end = record.end ?? propertyOf(record, "jangada-end") === "true";
     this.isRetained = isRetained;
     this.version = (this.retain || isRetained) && (record.payload || record.payloadBase64) ? id : null;
+    this.publisher = record.publisher;
     this.#record = record;
   }
 

@@ -1,17 +1,24 @@
 /** Maintains the list of who is online, based on the retained messages that match a set of filters. */
 
 import type { ConnectionState } from "./follow.js";
-import { type MessageRecord, TopicMessage } from "./message.js";
+import { type MessageRecord, type Publisher, TopicMessage } from "./message.js";
 import { pause } from "./retry.js";
 import type { Cursor, StreamItem } from "./stream-item.js";
 
 export interface Presence {
   readonly topic: string;
   /**
-   * The name of the user who is present. It is empty for an unauthenticated client, and for a retained
-   * message that is not in the broker's presence format.
+   * The authenticated user who published the entry. It is empty for an anonymous client. Without the option
+   * `publisher`, it is also empty if neither the topic nor the payload's `user` has that user's name.
    */
   readonly user: string;
+  /**
+   * Set if `user` is only what the payload says, because no publisher was recorded: the entry was stored by
+   * release 1.1.0 or while recording was off, or the node is too old.
+   */
+  readonly isUnverified?: true;
+  /** Who published the entry. It is present only with the option `publisher`. */
+  readonly publisher?: Publisher | null;
   readonly since: Date;
   /**
    * The data that the online client passed in its subscription's `info` option. If a device announced itself
@@ -49,7 +56,7 @@ export async function* presenceLists(
     const present = new Map<string, Presence>();
     const apply = (record: MessageRecord): boolean => {
       if (record.payload === "") return present.delete(record.topic);
-      present.set(record.topic, presenceIn(new TopicMessage(record)));
+      present.set(record.topic, presenceIn(record));
       return true;
     };
     const list = (): Presence[] =>
@@ -80,15 +87,30 @@ export async function* presenceLists(
   }
 }
 
-function presenceIn(message: TopicMessage): Presence {
-  const { topic } = message;
+function presenceIn(record: MessageRecord): Presence {
+  const message = new TopicMessage(record);
+  const { topic, publisher, publishedAt } = message;
+  const text = message.text();
+  const { user: claimed, since, info } = announcementIn(text) ?? { user: "", since: publishedAt, info: text };
+  const verified = publisher ? (publisher.user ?? "") : record.presenceUser;
+  return {
+    topic,
+    user: verified ?? claimed,
+    since,
+    info,
+    ...(verified === undefined && claimed !== "" && { isUnverified: true }),
+    ...(publisher !== undefined && { publisher }),
+  };
+}
+
+/** Parses a payload in the format of the broker's announcements. A client may publish any other text too. */
+function announcementIn(text: string): Pick<Presence, "user" | "since" | "info"> | undefined {
   try {
-    const { user, since, info }: Readonly<Record<string, unknown>> = JSON.parse(message.text());
-    if (typeof user === "string" && typeof since === "number" && (typeof info === "string" || info === null))
-      return { topic, user, since: new Date(since), info };
+    const { user, since, info }: Readonly<Record<string, unknown>> = JSON.parse(text);
+    const date = new Date(typeof since === "number" ? since : Number.NaN);
+    if (typeof user !== "string" || Number.isNaN(date.getTime())) return undefined;
+    return typeof info === "string" || info === null ? { user, since: date, info } : undefined;
   } catch {
-    // The broker announces an online client with a JSON payload, but a client may also publish its own
-    // announcement in any format. This one is not the broker's JSON, so return it as plain text.
+    return undefined;
   }
-  return { topic, user: "", since: message.publishedAt, info: message.text() };
 }

@@ -12,7 +12,7 @@ import { type Cursor, RETAINED_PENDING, type StreamItem } from "./stream-item.js
 import {
   APPLIED_HEADER,
   checkApplied,
-  type StreamOptions,
+  type StreamParameters,
   streamQuery,
   unsupported,
 } from "./stream-options.js";
@@ -22,7 +22,7 @@ export interface StreamRequest {
   readonly filters: readonly string[];
   /** Whether the stream begins with the retained messages of the subscribed topics. */
   readonly retained: boolean;
-  readonly more?: StreamOptions;
+  readonly more?: StreamParameters;
   /**
    * Whether to yield an event of kind `place` when the node sends an SSE `id:` line without a message. Such a
    * line tells the client the event id from which to resume.

@@ -1,7 +1,7 @@
 /** Implements `Jangada.respond`, which replies to the requests that arrive on a subscription. */
 import { JangadaError } from "./errors.js";
 import type { Lifetime } from "./lifetime.js";
-import type { TopicMessage } from "./message.js";
+import type { PublisherOptions, TopicMessage } from "./message.js";
 import type { OptionChecks } from "./options.js";
 import { CALL_OPTIONS, MESSAGE_OPTIONS, type PublishOptions } from "./publishing.js";
 import type { ReplyTopicOptions } from "./reply-topics.js";
@@ -27,7 +27,10 @@ export const REPLY_OPTIONS: OptionChecks<ReplyOptions & AnySchema> = {
   replyTopics: "any",
 };
 
-export interface RespondOptions extends Pick<LoopOptions, "signal" | "onConnection">, ReplyTopicOptions {
+export interface RespondOptions
+  extends Pick<LoopOptions, "signal" | "onConnection">,
+    ReplyTopicOptions,
+    PublisherOptions {
   /**
    * The maximum number of requests to handle concurrently. Defaults to 1,000. Additional requests fail
    * immediately.

@@ -5,6 +5,7 @@
  */
 import type { Query } from "./address.js";
 import { hasCode, JangadaError } from "./errors.js";
+import type { PublisherOptions } from "./message.js";
 import type { Gap } from "./stream-item.js";
 
 export interface ReplayOptions {
@@ -38,7 +39,7 @@ export interface PresenceOptions {
   readonly grace?: number | string | undefined;
 }
 
-export interface StreamOptions extends ReplayOptions, PresenceOptions {
+export interface StreamOptions extends ReplayOptions, PresenceOptions, PublisherOptions {
   /**
    * Ends the subscription after a message that was published with `end`. A subscription that starts after
    * that message ends immediately.
@@ -51,12 +52,18 @@ export interface StreamOptions extends ReplayOptions, PresenceOptions {
   readonly latest?: string | undefined;
 }
 
+/** A stream's options, with those that only the client itself sets. */
+export interface StreamParameters extends StreamOptions {
+  /** Whether the node verifies the user of each retained message, for a presence list. */
+  readonly presenceUser?: boolean | undefined;
+}
+
 /**
  * The SSE response header in which a node confirms which of the parameters `last`, `since`, `presence`,
- * `until` and `latest` it applied. It lets the client detect an older node that ignores them.
+ * `until`, `latest` and `publisher` it applied. It lets the client detect an older node that ignores them.
  */
 export const APPLIED_HEADER = "jangada-applied";
-const CHECKED = ["last", "since", "presence", "until", "latest"] as const;
+const CHECKED = ["last", "since", "presence", "until", "latest", "publisher"] as const;
 
 export function isReplay({ last, since }: ReplayOptions): boolean {
   return last !== undefined || since !== undefined;
@@ -90,12 +97,14 @@ export function checkPresence({ presence, info, grace }: PresenceOptions): void 
  * Converts subscription options to query parameters. `last` and `since`, which replay past messages, are sent
  * only on the first connection. A reconnect resumes from the last event id instead.
  */
-export function streamQuery(options: StreamOptions, isFirst: boolean): Query {
+export function streamQuery(options: StreamParameters, isFirst: boolean): Query {
   return {
     ...(isFirst && replayQuery(options)),
     ...presenceFields(options),
     until: options.until,
     latest: options.latest,
+    publisher: options.publisher ? true : undefined,
+    presenceUser: options.presenceUser,
   };
 }
 

@@ -20,7 +20,13 @@ import {
   RETAINED_PENDING,
   type StreamItem,
 } from "./stream-item.js";
-import { checkPresence, isReplay, presenceFields, type StreamOptions } from "./stream-options.js";
+import {
+  checkPresence,
+  isReplay,
+  presenceFields,
+  type StreamOptions,
+  type StreamParameters,
+} from "./stream-options.js";
 import type { LoopOptions } from "./subscription.js";
 import { streamName, type Tabs, tabs } from "./tabs.js";
 import { type TicketSource, ticketCredentials } from "./tickets.js";
@@ -44,7 +50,7 @@ export interface SubscribeOptions extends StreamOptions, LoopOptions {
    */
   readonly retained?: boolean;
   /**
-   * Whether browser tabs with the same filters and `presence` options share one connection. Defaults to
+   * Whether browser tabs with the same filters, `presence` and `publisher` share one connection. Defaults to
    * `true`. A tab that needs past or retained messages still opens its own connection for a few seconds.
    *
    * Subscriptions that use a password, a ticket, a `token` function, `until` or `latest` never share a
@@ -153,12 +159,16 @@ export class Subscriber {
     // second announces this client as online, so only it gets the presence options. But a signed URL (ticket)
     // can make the first connection announce the client already. That one then needs the options too, or
     // other clients would not see this client's `info`.
-    const more = this.#credentials.isTicket ? presenceFields(this.#options) : {};
+    const own = this.#credentials.isTicket ? presenceFields(this.#options) : {};
+    const verified = { presenceUser: true };
+    const more = { ...own, ...verified, publisher: this.#options.publisher };
     return presenceLists(
       {
         snapshot: (onRetained, onOpen) => this.#place({ retained: true, more }, onRetained, onOpen),
         changes: (cursor, signal, onConnection) =>
-          whilePageActive({ cursor, retained: false, signal }, (start) => this.#read(start, onConnection)),
+          whilePageActive({ cursor, retained: false, signal }, (start) =>
+            this.#read(start, onConnection, verified),
+          ),
       },
       this.#signal,
       this.#onConnection,
@@ -202,12 +212,12 @@ export class Subscriber {
   #read(
     { cursor: start, retained, signal, onStart }: StreamStart,
     onConnection: OnConnection,
-    replay: StreamOptions = {},
+    extra: StreamParameters = {},
   ): AsyncGenerator<StreamItem, void, void> {
     const nodes = this.#nodes;
     const credentials = this.#credentials;
-    const { until, latest } = this.#options;
-    const more = { ...replay, ...presenceFields(this.#options), until, latest };
+    const { until, latest, publisher } = this.#options;
+    const more = { ...extra, ...presenceFields(this.#options), until, latest, publisher };
     const request = { filters: this.#filters, credentials, more };
     if (page.location !== undefined && usesCookie(credentials))
       return followWithCookie(

@@ -5,7 +5,7 @@ import type { Nodes } from "./nodes.js";
 import { type Channel, page } from "./page.js";
 import { type ReadFrom, SharedStream, type TabPorts } from "./shared-stream.js";
 import type { StreamItem } from "./stream-item.js";
-import type { PresenceOptions } from "./stream-options.js";
+import type { StreamParameters } from "./stream-options.js";
 
 /**
  * Returns a name for a subscription. Browser tabs that compute the same name share one SSE connection.
@@ -16,13 +16,15 @@ export function streamName(
   nodes: Nodes,
   identity: string | null,
   filters: readonly string[],
-  { presence, info, grace }: PresenceOptions = {},
+  { presence, info, grace, publisher, presenceUser }: StreamParameters = {},
 ): string {
   // Add the presence options, which control how the user is shown as online, to the name. A connection can
   // have only one set of them. Tabs with different options must therefore get different names, so that they
   // do not share a connection.
   const held = (presence ?? info ?? grace) === undefined ? [] : [presence, info, grace];
-  return JSON.stringify(["jangada", nodes.key, identity, [...filters].sort(), ...held]);
+  // These options change the records, so streams that differ in them cannot be shared either.
+  const fields = [publisher && "publisher", presenceUser && "presenceUser"].filter(Boolean);
+  return JSON.stringify(["jangada", nodes.key, identity, [...filters].sort(), ...held, ...fields]);
 }
 
 export class Tabs {

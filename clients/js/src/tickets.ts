@@ -6,15 +6,17 @@ import { ask } from "./ask.js";
 import type { Credentials } from "./credentials.js";
 import { JangadaError } from "./errors.js";
 import { CANCELLABLE, type Cancellable } from "./managing.js";
+import type { PublisherOptions } from "./message.js";
 import type { Nodes } from "./nodes.js";
 import type { OptionChecks } from "./options.js";
+import { publisherQuery } from "./publisher-option.js";
 import { shaped } from "./shape.js";
 import { checkPresence, orUnsupported, type PresenceOptions, presenceFields } from "./stream-options.js";
 import type * as Wire from "./wire.js";
 
 export interface Ticket extends Wire.Ticket {}
 
-export interface TicketOptions extends PresenceOptions, Cancellable {
+export interface TicketOptions extends PresenceOptions, PublisherOptions, Cancellable {
   readonly expiresSeconds?: number | undefined;
 }
 
@@ -23,6 +25,7 @@ export const TICKET_OPTIONS: OptionChecks<TicketOptions> = {
   presence: "text",
   info: "any",
   grace: "a number or text",
+  publisher: "true or false",
   ...CANCELLABLE,
 };
 
@@ -43,7 +46,7 @@ export function ticketBody(topics: readonly string[], options: TicketOptions): o
   checkPresence(options);
   const { presence: topic, info, grace } = presenceFields(options);
   const presence = topic === undefined ? undefined : { topic, info, grace };
-  return { topics, presence, expiresSeconds: options.expiresSeconds };
+  return { topics, presence, expiresSeconds: options.expiresSeconds, ...publisherQuery(options) };
 }
 
 export async function createTicket(

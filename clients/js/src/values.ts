@@ -4,9 +4,10 @@ import { TIMEOUT_MS } from "./ask.js";
 import type { ContentionBackoff } from "./contention-backoff.js";
 import { hasCode, JangadaError } from "./errors.js";
 import type { Request } from "./exchange.js";
-import type { Cancellable } from "./managing.js";
+import type { RetainedOptions } from "./history.js";
 import { checkedRecord, type MessageRecord, TopicMessage } from "./message.js";
 import { type OptionChecks, refuse } from "./options.js";
+import { publisherQuery, withPublisher } from "./publisher-option.js";
 import {
   CALL_OPTIONS,
   type CallOptions,
@@ -64,12 +65,13 @@ export interface Updated<Value> {
 export async function readRetained(
   ask: Ask,
   topic: string,
-  { signal }: Cancellable,
+  options: RetainedOptions,
   timeoutMs?: number,
 ): Promise<TopicMessage | undefined> {
   try {
-    const record = await ask({ method: "GET", path: topicPath(topic, "/retained"), signal }, timeoutMs);
-    return new TopicMessage(checkedRecord(record), true);
+    const request = { path: topicPath(topic, "/retained"), query: publisherQuery(options) };
+    const record = await ask({ ...request, method: "GET", signal: options.signal }, timeoutMs);
+    return new TopicMessage(withPublisher(checkedRecord(record), options), true);
   } catch (failure) {
     if (hasCode(failure, "topic_not_found", "retained_not_found")) return undefined;
     throw failure;
@@ -207,7 +209,7 @@ async function compareAndSwapLoop<Value>(
     const waitMs = Math.min(leftMs() / 2, backoff.waitMs(topic, losses));
     if (waitMs > 0) await pause(waitMs, signal);
     const startMs = performance.now();
-    const current = await readRetained(ask, topic, options, leftMs());
+    const current = await readRetained(ask, topic, { signal }, leftMs());
     const version = current?.id ?? null;
     let write = version === null ? creation : undefined;
     if (write === undefined) {

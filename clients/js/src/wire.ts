@@ -1,6 +1,6 @@
 /**
  * The named schemas of /openapi.json, by openapi-typescript. `npm run suite snippets -- wire --update` writes this file.
- * Hash of the schemas and these types: f4a61fd0c3055e9eab39d3367a21285d296f8803e54ff0cf1b414a5187fbb6dd
+ * Hash of the schemas and these types: 82bdfc9f518804a240180feacd8fced044f2f60201e6a2ae6ebb70a2b45ff6cf
  */
 export interface components {
     schemas: {
@@ -441,6 +441,8 @@ export interface components {
             readonly retain?: boolean;
             /** Who published the message. Present only with `publisher=true`, and null if none was recorded. */
             readonly publisher?: components["schemas"]["Publisher"] | null;
+            /** The user who published this retained message, if its topic or its payload's `user` has that name, and otherwise empty. Present only with `presenceUser=true`, and only if a publisher was recorded. */
+            readonly presenceUser?: string;
             /** When the message expires, in milliseconds since 1970. Omitted if it has no TTL, which a publish sets with `expires`. */
             readonly expiresAt?: number;
             /** The event name, set with `?event=` or the user property `jangada-event`. */
@@ -507,6 +509,8 @@ export interface components {
             readonly retain?: boolean;
             /** Who published the message. Present only with `publisher=true`, and null if none was recorded. */
             readonly publisher?: components["schemas"]["Publisher"] | null;
+            /** The user who published this retained message, if its topic or its payload's `user` has that name, and otherwise empty. Present only with `presenceUser=true`, and only if a publisher was recorded. */
+            readonly presenceUser?: string;
             /** Accepted so that a received record can be republished. It sets no expiry; use `expires` for that. */
             readonly expiresAt?: number;
             /** The SSE event name, used by streams with `event=name`. In a batch, it applies to every message without its own name. The names gap, deleted, binary, position, end, error and open are reserved. */
@@ -1069,6 +1073,8 @@ export interface components {
             readonly retain?: boolean;
             /** Who published the message. Present only with `publisher=true`, and null if none was recorded. */
             readonly publisher?: components["schemas"]["Publisher"] | null;
+            /** The user who published this retained message, if its topic or its payload's `user` has that name, and otherwise empty. Present only with `presenceUser=true`, and only if a publisher was recorded. */
+            readonly presenceUser?: string;
             /** When the message expires, in milliseconds since 1970. Omitted if it has no TTL, which a publish sets with `expires`. */
             readonly expiresAt?: number;
             /** The event name, set with `?event=` or the user property `jangada-event`. */

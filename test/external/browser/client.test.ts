@@ -50,7 +50,10 @@ async function openTab(
     `globalThis.texts = [];
     import("@jangada/client").then(async ({ Jangada }) => {
       const jangada = new Jangada(${JSON.stringify(urlOf(server))});
-      for await (const message of jangada.subscribe(${how})) texts.push(message.text());
+      for await (const message of jangada.subscribe(${how})) {
+        globalThis.last = message;
+        texts.push(message.text());
+      }
     });
     undefined`,
   );
@@ -105,6 +108,17 @@ it("tabs that subscribe from different positions merge into one connection, even
   await client.publish("quiet", "new");
   for (const tab of tabs) await expect.poll(async () => (await textsIn(tab)).at(-1)).toBe("new");
   expect(await Promise.all(tabs.map(textsIn))).toEqual([["new"], ["new"], ["new"], ["kept", "new"]]);
+});
+
+it("tabs share a connection only if they agree on the option publisher", async () => {
+  const asked = { from: "earliest", publisher: true };
+  await client.publish("signed", "1");
+  const tabs = [await openTab("signed"), await openTab("signed", asked), await openTab("signed", asked)];
+  for (const tab of tabs) await expect.poll(() => textsIn(tab)).toEqual(["1"]);
+  await expect.poll(() => openStreams("signed")).toBe(2);
+  const publishers = await Promise.all(tabs.map((tab) => tab.evaluate("last.publisher")));
+  expect(publishers).toEqual([undefined, {}, {}]);
+  for (const tab of tabs) await tab.close();
 });
 
 it("when BroadcastChannel is blocked, each tab opens its own connection", async () => {

@@ -32,7 +32,7 @@ it("the guides' scripts for presence, named events, streamed responses and histo
   };
 
   await run("Reading the list");
-  await seen("online.get('online/ana')").toBe("Ana");
+  await seen("online.get('online/ana')").toBe("ana");
 
   await run("Named events and htmx");
   await expect.poll(() => said, PATIENCE).toContain("Why?");

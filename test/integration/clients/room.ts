@@ -4,7 +4,7 @@ import { useTopic } from "../../../clients/js/examples/use-topic.js";
 
 /** Renders the connection state and the messages of the topic "room". */
 export function Room(): ReactNode {
-  const { messages, isOpen } = useTopic("room");
-  const texts = messages.map((message) => message.text());
+  const { messages, isOpen } = useTopic("room", { publisher: true });
+  const texts = messages.map((message) => (message.publisher ? message.text() : "no publisher"));
   return createElement("p", null, `${isOpen ? "open" : "lost"}: ${texts.join(", ")}`);
 }

@@ -77,6 +77,12 @@ it("a subscription is an async iterable of messages", () => {
   });
 });
 
+it("a message's publisher has an optional user", () => {
+  expectTypeOf(
+    async () => (await client.retained("a", { publisher: true }))?.publisher?.user,
+  ).returns.resolves.toEqualTypeOf<string | undefined>();
+});
+
 it("json() returns unknown, so a payload must be checked before use", () => {
   expectTypeOf<ReturnType<TopicMessage["json"]>>().toBeUnknown();
 });

@@ -7,6 +7,7 @@ import * as z from "zod";
 import type { StoredMessage, TopicRef } from "../../../state-machine/message.js";
 import type { Dates } from "../../../state-machine/stream/calendar.js";
 import { publisherJson } from "../../publisher-json.js";
+import { presenceUserSchema } from "./presence-user.js";
 import { base64Text, propertiesJson } from "./properties.js";
 
 export const eventId = z
@@ -50,6 +51,7 @@ export const envelopeSchema = z
       .optional()
       .describe("True if the publisher set the retain flag, and otherwise omitted."),
     publisher: publisherSchema,
+    presenceUser: presenceUserSchema,
     expiresAt: z
       .int()
       .optional()

@@ -14,6 +14,7 @@ import { type HttpContext, identityOf } from "../context.js";
 import { findPage } from "../history/find-page.js";
 import type { HistorySource } from "../history/source.js";
 import { envelopeSchema } from "../message/envelope.js";
+import { presenceUserQuery } from "../message/presence-user.js";
 import { cursorOfKey, keyOfCursor, nextCursor, pageQuery } from "../request/query.js";
 import { filtersOf } from "../stream/stream-plan.js";
 import {
@@ -35,7 +36,13 @@ export const topicsParameter = z
   .describe("A topic or topic filter; may be repeated. Encode `#` as `%23`.");
 
 const messagesQuery = { topic: topicsParameter, ...historyQuery };
-const retainedQuery = { topic: topicsParameter, ...pageQuery, consistency, ...publisherQuery };
+const retainedQuery = {
+  topic: topicsParameter,
+  ...pageQuery,
+  consistency,
+  ...publisherQuery,
+  ...presenceUserQuery,
+};
 
 /**
  * Returns the start of a link to another page, to which the caller appends the cursor. The link is only a
@@ -125,13 +132,16 @@ async function retained(
   const last = hasMore ? messages.at(-1) : undefined;
   const local = query.consistency === "local" ? "&consistency=local" : "";
   const publisher = query.publisher ? "&publisher=true" : "";
+  const presenceUser = query.presenceUser ? "&presenceUser=true" : "";
   reply.headers(position);
   return pageText(context, reply, acceptedType(request), {
     messages,
     withPublisher: query.publisher === true,
+    withPresenceUser: query.presenceUser === true,
     next: last === undefined ? null : cursorOfKey(last.topic.name),
     nextAfter: ({ topic }) => cursorOfKey(topic.name),
-    linkTo: (next) => `${linkPrefixOf(filters)}cursor=${next}&limit=${query.limit}${local}${publisher}`,
+    linkTo: (next) =>
+      `${linkPrefixOf(filters)}cursor=${next}&limit=${query.limit}${local}${publisher}${presenceUser}`,
     gap: null,
   });
 }

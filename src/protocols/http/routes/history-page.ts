@@ -21,6 +21,7 @@ import type { FoundPage, HistoryPageQuery } from "../history/find-page.js";
 import type { HistorySource } from "../history/source.js";
 import { envelopeJson, envelopeSchema, eventId } from "../message/envelope.js";
 import { gapLine } from "../message/ndjson.js";
+import { presenceUserField } from "../message/presence-user.js";
 import { preferredType } from "../request/accept.js";
 import { Query, type ValuesOf } from "../request/query.js";
 import { parseReplayQuery, replayQuery } from "../request/replay.js";
@@ -34,6 +35,7 @@ export const JSON_TYPE = "application/json";
 interface HistoryPage {
   readonly messages: readonly StoredMessage[];
   readonly withPublisher: boolean;
+  readonly withPresenceUser?: boolean;
   /** The cursor of the next page, or `null` if this is the last page. */
   readonly next: string | null;
   /**
@@ -86,7 +88,10 @@ export function pageText(
   let { next } = page;
   for (const [at, message] of messages.entries()) {
     if (!isLines && at > 0) text.add(",");
-    text.add(envelopeJson(message, broker.eventId(message.position), broker.state.calendar, withPublisher));
+    const more = page.withPresenceUser ? presenceUserField(message) : "";
+    text.add(
+      envelopeJson(message, broker.eventId(message.position), broker.state.calendar, withPublisher, more),
+    );
     if (isLines) text.add("\n");
     if (text.length < limits.historyTextBytesMax || at === messages.length - 1 || nextAfter === null)
       continue;

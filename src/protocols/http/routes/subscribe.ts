@@ -24,6 +24,7 @@ import {
 import { caughtUp, POSITION_HEADER, positionHeader } from "../consistency.js";
 import type { HttpContext } from "../context.js";
 import { marksOf } from "../message/marks.js";
+import { presenceUserQuery } from "../message/presence-user.js";
 import { parseJsonBody } from "../request/json-body.js";
 import { type CorsHeaders, exposing } from "../request/origins.js";
 import { flagAlias } from "../request/query.js";
@@ -340,6 +341,7 @@ const streamQuery = {
     ),
   retain: flagAlias("retained"),
   ...publisherQuery,
+  ...presenceUserQuery,
   presence: z
     .string()
     .optional()

@@ -3,6 +3,7 @@
  * and 9.2.6), and JSON records as NDJSON. An HTTP server has one encoder per `StreamStyle`, and subscribers
  * with the same encoder share a batch's encoded bytes.
  */
+
 import { isUtf8 } from "node:buffer";
 import type { IncomingHttpHeaders } from "node:http";
 import { limits } from "../../../base/limits/limits.js";
@@ -13,6 +14,7 @@ import type { BatchEncoder } from "../../../topics/subscriber.js";
 import { asBuffer, envelopeJson } from "../message/envelope.js";
 import { isEventName, marksOf } from "../message/marks.js";
 import { BLANK_LINE, deletedLine, endLine, gapJson, gapLine } from "../message/ndjson.js";
+import { presenceUserField } from "../message/presence-user.js";
 import { BatchBuffer, chunkOfWritten, type SharedBytes } from "./chunked.js";
 import { withEndToCome } from "./cursor.js";
 import { LargeEvents } from "./large-events.js";
@@ -270,6 +272,8 @@ export interface StreamStyle {
   readonly untilEnd: boolean;
   /** Whether each JSON record has the message's publisher. */
   readonly withPublisher?: boolean;
+  /** Whether the JSON records of retained messages have `presenceUser`. */
+  readonly withPresenceUser?: boolean;
 }
 
 export interface StreamFormats {
@@ -337,21 +341,25 @@ const NAMINGS: Readonly<Record<StreamStyle["naming"], (message: StoredMessage) =
   topic: ({ topic: { name } }) => (isEventName(name) ? name : null),
 };
 
-function writerOf({ body, naming, withPublisher }: StreamStyle, broker: Pick<NodeBroker, "state">): WriteOne {
+function writerOf(style: StreamStyle, broker: Pick<NodeBroker, "state">): WriteOne {
+  const { body, naming, withPublisher, withPresenceUser } = style;
+  const recordOf = (message: StoredMessage, id: string): string =>
+    envelopeJson(
+      message,
+      id,
+      broker.state.calendar,
+      withPublisher,
+      withPresenceUser ? presenceUserField(message) : "",
+    );
   const nameOf = NAMINGS[naming];
   if (body === "raw")
     return (out, message, id, setsId) =>
       writePayload(out, setsId ? id : null, message.payload, nameOf(message));
   if (body === "json")
     return (out, message, id, setsId) =>
-      writeRecordEvent(
-        out,
-        setsId ? id : null,
-        envelopeJson(message, id, broker.state.calendar, withPublisher),
-        nameOf(message),
-      );
+      writeRecordEvent(out, setsId ? id : null, recordOf(message, id), nameOf(message));
   return (out, message, id) => {
-    out.utf8(envelopeJson(message, id, broker.state.calendar, withPublisher));
+    out.utf8(recordOf(message, id));
     out.byte(LF);
   };
 }
@@ -431,8 +439,8 @@ export function createStreamFormats(broker: Pick<NodeBroker, "eventId" | "nowMs"
   const formats = new Map<string, StreamFormat>();
   return {
     of(style, reader = "standard") {
-      const { body, naming, untilEnd, withPublisher = false } = style;
-      const key = `${body} ${body === "lines" ? "none" : naming} ${untilEnd} ${withPublisher}`;
+      const { body, naming, untilEnd, withPublisher = false, withPresenceUser = false } = style;
+      const key = `${body} ${body === "lines" ? "none" : naming} ${untilEnd} ${withPublisher} ${withPresenceUser}`;
       return getOrCreate(formats, `${key} ${reader}`, () => {
         const frame = body === "lines" ? lineFrame : SSE_FRAMES[reader];
         const encoding = getOrCreate(encodings, key, () => encodingOf(broker, writer, style));

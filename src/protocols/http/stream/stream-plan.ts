@@ -141,8 +141,10 @@ function styleOf(request: IncomingMessage, query: Query, isBare: boolean): Strea
   const withPublisher = query.flag("publisher");
   if (withPublisher && asked === "raw")
     throw invalid("?format=raw sends only payloads, so it cannot have ?publisher=: leave one of them out");
-  const style = { naming, untilEnd, withPublisher } as const;
-  if (type !== NDJSON_TYPE) return { body: asked ?? (isBare && !withPublisher ? "raw" : "json"), ...style };
+  const withPresenceUser = query.flag("presenceUser");
+  const style = { naming, untilEnd, withPublisher, withPresenceUser } as const;
+  const isRawByDefault = isBare && !withPublisher && !withPresenceUser;
+  if (type !== NDJSON_TYPE) return { body: asked ?? (isRawByDefault ? "raw" : "json"), ...style };
   if (asked !== "raw") return { body: "lines", ...style };
   throw invalid("?format=raw needs Accept: text/event-stream; a line of NDJSON is a record");
 }
