@@ -92,6 +92,7 @@ export const MISSING_FIELDS_SINCE = 9;
 export const READING_TIMES_SINCE = 10;
 export const WILDCARD_SCHEDULES_SINCE = 10;
 export const PUBLISHERS_SINCE = 10;
+export const DROPS_SINCE = 10;
 export const PUBLISHER_PERMISSION_SINCE = 10;
 export const TOKEN_GRANTS_SINCE = 10;
 export const DISCONNECT_REASONS_SINCE = 10;

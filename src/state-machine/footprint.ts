@@ -37,7 +37,11 @@ export const COSTS = Object.freeze({
    */
   keysOfUser: 400,
   holding: 200,
-  session: 480,
+  session: 530,
+  /** Bytes per entry in a list of dropped messages. */
+  drop: 110,
+  /** Bytes per remembered session that has ended, in addition to its encoded form. */
+  discardedSession: 300,
   endedConnection: 350,
   subscription: 70,
   /**
@@ -46,7 +50,8 @@ export const COSTS = Object.freeze({
    */
   pass: 400,
   passFilter: 100,
-  share: 2_500,
+  /** Bytes per shared subscription, and per subscriber. The first includes half a list of dropped messages. */
+  share: 3_400,
   member: 700,
   /**
    * Bytes per message that a shared subscription has assigned to a subscriber. An unassigned message costs

@@ -14,6 +14,7 @@ import type { HookLists, MessageHooks } from "./hooks.js";
 import { PresenceTable } from "./presence/presences.js";
 import type { FormerTag } from "./records/records.js";
 import { RetentionRules } from "./retention/retention-rules.js";
+import { DiscardedSessions } from "./sessions/discarded-sessions.js";
 import { EndedConnections } from "./sessions/ended-connections.js";
 import { Nodes, Origins } from "./sessions/nodes.js";
 import { OpenPasses } from "./sessions/open-passes.js";
@@ -22,6 +23,7 @@ import { Sessions } from "./sessions/sessions.js";
 import { SharedGroups } from "./shared-subscriptions/shared-groups.js";
 import { Calendar } from "./stream/calendar.js";
 import { MissedDowntime } from "./stream/missed-downtime.js";
+import { RecordingStart } from "./stream/recording-start.js";
 import { ForgottenNames } from "./topics/forgotten-names.js";
 import { IdempotencyTable } from "./topics/idempotency.js";
 import { PastTopics } from "./topics/past-topics.js";
@@ -79,6 +81,7 @@ export class State {
   readonly sessions = new Sessions(this.holdings, this.topics);
   readonly passes = new OpenPasses(this.sessions);
   readonly endedConnections = new EndedConnections();
+  readonly discardedSessions = new DiscardedSessions();
   readonly nodes = new Nodes();
   readonly access = new AccessRules();
   readonly accessRecords = new AccessRecords(this.access);
@@ -88,6 +91,7 @@ export class State {
   readonly retention = new RetentionRules();
   readonly calendar = new Calendar();
   readonly missedDowntime = new MissedDowntime();
+  readonly recordingStart = new RecordingStart();
   readonly alarms: Alarms = new Alarms(this);
   /** The cluster version currently in effect, which only increases. See cluster-version.ts. */
   clusterVersion = 1;
@@ -168,8 +172,7 @@ export class State {
         backlogMax: options.sharedBacklogMax ?? limits.sharedBacklogMax,
         waitingMax: options.sharedWaitingMax ?? limits.sharedWaitingInStateMax,
       },
-      () => this.takeSource(),
-      () => this.clusterVersion,
+      this,
     );
   }
 

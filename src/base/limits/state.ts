@@ -64,6 +64,23 @@ export const stateLimits = {
   sharedHeldInStateMax: 1_000_000,
   sharedWaitingInStateMax: 1_000_000,
 
+  /** The most entries in the list of dropped messages of a session, shared subscription or consumer. */
+  dropsMax: 16,
+  /**
+   * The number of entries in the lists of all sessions from which no list grows beyond `dropsMin` entries. A
+   * drop cannot be refused when memory is full, so the total needs its own limit.
+   */
+  dropsInStateMax: 100_000,
+  dropsMin: 2,
+  /**
+   * The limits on the ended persistent sessions that are remembered for traces: their number and their encoded
+   * size, in total and for one client id or session.
+   */
+  discardedSessionsMax: 20_000,
+  discardedBytesMax: 3 * MIB,
+  discardedSessionsPerClientMax: 4,
+  discardedSessionBytesMax: 64 * KIB,
+
   /**
    * How long, by default, a client is still shown as online after its last connection closes. The delay keeps
    * a browser from appearing offline during a page reload, which takes a second or two.

@@ -255,7 +255,7 @@ export class Client
       case PacketType.Pubcomp: {
         const { exchanges } = this.delivery;
         const { packetId, reason } = decodeAck(this.level, type, bytes, start, end);
-        if (type === PacketType.Puback) exchanges.puback(packetId);
+        if (type === PacketType.Puback) exchanges.puback(packetId, reason);
         else if (type === PacketType.Pubrec) exchanges.pubrec(packetId, reason);
         else exchanges.pubcomp(packetId);
         break;

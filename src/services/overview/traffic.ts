@@ -10,8 +10,8 @@ import type { OverviewProblem } from "./report.js";
  */
 const OVERLOADED_STEPS_MIN = 3;
 const DROPPED = "messages_dropped ";
-/** MQTT does not keep QoS 0 messages for an offline session, so dropping those is no problem. */
-const EXPECTED_DROP = `${DROPPED}offline`;
+/** These drops are no problem: MQTT keeps no QoS 0 message for an offline session, and a publisher asks for expiry. */
+const EXPECTED_DROPS = [`${DROPPED}offline`, `${DROPPED}expired`];
 
 export function* overloadProblems(
   node: string,
@@ -29,7 +29,7 @@ export function* overloadProblems(
 
 export function* droppedProblems(node: string, history: Pick<History, "events">): Iterable<OverviewProblem> {
   const drops = Object.entries(history.events(MINUTE_MS))
-    .filter(([counter]) => counter.startsWith(DROPPED) && counter !== EXPECTED_DROP)
+    .filter(([counter]) => counter.startsWith(DROPPED) && !EXPECTED_DROPS.includes(counter))
     .sort(([, one], [, other]) => other - one)
     .map(([counter, count]) => `${whole(count)} for the reason ${counter.slice(DROPPED.length)}`);
   if (drops.length === 0) return;

@@ -23,6 +23,8 @@
  *     aside              failingSinceMs probeAtMs leaderlessSinceMs isDoomed count (after through)... count
  *                        (job lease after through)...
  *
+ * Format version 10 adds `history` (queue-history.ts) after `aside`.
+ *
  * `bridge` is the status of an MQTT bridge, and `pull` is a worker's waiting request for jobs. `owner` names
  * the broker process that pushes the jobs or holds that request; an empty `node` means none:
  *
@@ -39,6 +41,7 @@ import {
   openRecord,
   openUsersRecord,
   RECORD_VERSION,
+  RECORD_VERSION_DROPS,
   RECORD_VERSION_PAGED,
   recordKey,
   recordNumberOf,
@@ -159,8 +162,9 @@ function writeConsumer(out: RecordBatch, consumer: ConsumerState): void {
 }
 
 function encodeConsumer(writer: ByteWriter, consumer: ConsumerState): void {
-  const { lastError, table, pulls, letters, setsAside } = consumer;
-  writer.byte(setsAside ? RECORD_VERSION_PAGED : RECORD_VERSION);
+  const { lastError, table, pulls, letters, setsAside, history } = consumer;
+  if (history.isEmpty) writer.byte(setsAside ? RECORD_VERSION_PAGED : RECORD_VERSION);
+  else writer.byte(RECORD_VERSION_DROPS);
   writer.text(consumer.name);
   writer.varint(consumer.createdAtMs);
   writeConsumerSettings(writer, consumer.settings);
@@ -184,6 +188,7 @@ function encodeConsumer(writer: ByteWriter, consumer: ConsumerState): void {
     writer.varint(table.size);
     for (const job of table.all()) writeJob(writer, job, false);
   }
+  if (!history.isEmpty) history.write(writer);
   writer.varint(pulls.length);
   for (const { owner, pull, max, untilMs } of pulls) {
     writeOwner(writer, owner);
@@ -203,7 +208,9 @@ export function decodeConsumer(
   create: (made: Pick<Consumer, "number" | "name" | "createdAtMs" | "settings">) => ConsumerState,
 ): ConsumerState {
   const isPaged = (value[0] ?? 0) >= RECORD_VERSION_PAGED;
-  const reader = isPaged ? openRecord(value, RECORD_VERSION_PAGED) : openUsersRecord(value);
+  const hasHistory = (value[0] ?? 0) >= RECORD_VERSION_DROPS;
+  const newest = hasHistory ? RECORD_VERSION_DROPS : RECORD_VERSION_PAGED;
+  const reader = isPaged ? openRecord(value, newest) : openUsersRecord(value);
   const number = recordNumberOf("c", key);
   const made = {
     number,
@@ -225,6 +232,7 @@ export function decodeConsumer(
   consumer.table.nextNumber = reader.varint();
   if (isPaged) readAside(reader, consumer);
   else loadJobs(consumer, reader.list(readJob));
+  if (hasHistory) consumer.history.read(reader);
   consumer.pulls = reader.list(readPull);
   if (reader.remaining > 0) {
     consumer.counts.received = reader.varint();

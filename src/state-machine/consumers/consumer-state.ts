@@ -13,9 +13,11 @@ import { ALL_PERMISSIONS, type Permissions } from "../../base/access/permissions
 import type { AccessRules } from "../../base/access/rules.js";
 import { limits } from "../../base/limits/limits.js";
 import { consumerOfDeadTopic, DEAD_PREFIX, filterMatches } from "../../base/topic-names/topic-name.js";
+import { type DropReason, dropAt, gapBetween } from "../drops.js";
 import { type Lease, leaseOf, type SessionOwner } from "../effects.js";
 import { COSTS } from "../footprint.js";
 import { bodyBytes, type StoredMessage } from "../message.js";
+import { QueueHistory } from "../queue-history.js";
 import {
   type ConsumerSettings,
   type FillCommand,
@@ -62,6 +64,8 @@ interface Others {
    * other jobs. It is true from cluster version 7.
    */
   readonly setsAside: boolean;
+  /** Whether dropped messages are recorded, as they are from cluster version 10. */
+  readonly isRecording: boolean;
   stretched(durationMs: number): number;
   byName(name: string): Pick<Consumer, "settings"> | undefined;
 }
@@ -82,6 +86,7 @@ export class ConsumerState implements Consumer {
   readonly createdAtMs: number;
   readonly table = new JobTable();
   readonly letters = new DeadLetters();
+  readonly history = new QueueHistory(() => this.#others.isRecording);
   revision = 0;
   settings: ConsumerSettings;
   isPaused = false;
@@ -176,8 +181,9 @@ export class ConsumerState implements Consumer {
 
   get memoryBytes(): number {
     const { table, pulls, letters } = this;
+    const lettersBytes = COSTS.lane * (letters.settled.length + letters.late.size);
     return (
-      table.memoryBytes + COSTS.job * pulls.length + COSTS.lane * (letters.settled.length + letters.late.size)
+      table.memoryBytes + COSTS.job * pulls.length + lettersBytes + COSTS.drop * this.history.drops.length
     );
   }
 
@@ -250,6 +256,11 @@ export class ConsumerState implements Consumer {
     return this.table.get(number);
   }
 
+  jobAt(position: number): ConsumerJob | undefined {
+    for (const job of this.table.all()) if (job.position === position && job.state !== "bookmark") return job;
+    return undefined;
+  }
+
   *failing(): Iterable<ConsumerJob> {
     for (const job of this.table.all()) if (job.reason !== "") yield job;
   }
@@ -285,9 +296,10 @@ export class ConsumerState implements Consumer {
 
   /**
    * Recomputes the consumer's permissions. Call it after every change to the settings or to the user's
-   * permissions.
+   * permissions. Returns whether the topics that it may read have changed.
    */
-  refreshPermissions(access: AccessRules): void {
+  refreshPermissions(access: AccessRules): boolean {
+    const before = this.#permissions;
     const { user, filters } = this.settings;
     const permissions = user === "" ? ALL_PERMISSIONS : permissionsOfUser(access, user);
     this.#permissions = permissions;
@@ -296,6 +308,8 @@ export class ConsumerState implements Consumer {
         ? permissions.write.length === 0
         : filters.every((filter) => permissions.within(filter)?.length === 0);
     if (this.isUnauthorized) this.link = null;
+    // Sort the filters, because their order can differ between a restarted node and its peers.
+    return before.read.toSorted().join("\0") !== permissions.read.toSorted().join("\0");
   }
 
   maySeePublisher(topic: string): boolean {
@@ -343,6 +357,8 @@ export class ConsumerState implements Consumer {
    */
   seek(position: number, head: number): void {
     this.table.removeAll(({ isRedriven }) => !isRedriven);
+    this.history.beginAfter(position);
+    this.history.noteReturned(this.cursor);
     this.cursor = position;
     this.newest = head;
     this.trimmedThrough = position < head ? UNKNOWN : head;
@@ -364,6 +380,9 @@ export class ConsumerState implements Consumer {
       return;
     }
     this.cursor = through;
+    this.history.noteUnconfirmed(through);
+    if (trimmedThrough > after)
+      this.history.noteDrop(gapBetween(after, Math.min(trimmedThrough, through), nowMs));
     const known = this.trimmedThrough === UNKNOWN ? 0 : this.trimmedThrough;
     this.trimmedThrough = Math.max(known, trimmedThrough);
   }
@@ -383,6 +402,7 @@ export class ConsumerState implements Consumer {
     // out of date (see `FillCommand.asOf`).
     table.nextNumber += 1;
     for (const job of jobs) table.add(job, false);
+    this.history.noteUnconfirmed(through);
     if (through < Math.min(newest, this.cursor)) this.#bookmark(bookmark.topicId, through + 1);
   }
 
@@ -482,6 +502,14 @@ export class ConsumerState implements Consumer {
 
   note(message: string, atMs: number): void {
     this.lastError = { message, atMs };
+  }
+
+  /**
+   * Records that a job ends without having been done. `deliveries` is the number of its leases in which a
+   * worker or endpoint may have received it. A redriven job is left out, because its message is a dead letter.
+   */
+  noteDrop(job: ConsumerJob, reason: DropReason, deliveries: number, atMs: number): void {
+    if (!job.isRedriven) this.history.noteDrop(dropAt(job.position, reason, deliveries === 0, atMs));
   }
 
   noteLoss(atMs: number): void {

@@ -16,6 +16,7 @@ import {
 } from "../../base/topic-names/topic-name.js";
 import type { SessionOwner } from "../effects.js";
 import type { BacklogCursor } from "../holdings.js";
+import type { QueueHistoryView } from "../queue-history.js";
 import { SESSION_PUBLISHERS_MAX } from "../topics/publisher-ids.js";
 import type { ConsumerSettings, JobSource } from "./commands.js";
 
@@ -143,6 +144,9 @@ export interface Consumer {
   readonly open: ReadonlySet<ConsumerJob>;
   readonly dying: ReadonlySet<ConsumerJob>;
   job(number: number): ConsumerJob | undefined;
+  /** Returns the unfinished job for the message at `position`, if there is one. It scans the whole table. */
+  jobAt(position: number): ConsumerJob | undefined;
+  readonly history: QueueHistoryView;
   /**
    * The number of stored messages that the leader should now read from disk and turn into jobs for this
    * consumer.

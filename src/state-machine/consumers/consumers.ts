@@ -6,7 +6,7 @@
 
 import { limits } from "../../base/limits/limits.js";
 import { TopicTrie } from "../../base/topic-names/topic-trie.js";
-import { LASTING_PROBES_SINCE, SET_ASIDE_SINCE } from "../cluster-version.js";
+import { DROPS_SINCE, LASTING_PROBES_SINCE, SET_ASIDE_SINCE } from "../cluster-version.js";
 import { DueTimes } from "../due-times.js";
 import type { EffectList, SessionOwner } from "../effects.js";
 import type { BacklogCursor } from "../holdings.js";
@@ -71,6 +71,10 @@ export class Consumers {
 
   get setsAside(): boolean {
     return this.#clusterVersion() >= SET_ASIDE_SINCE;
+  }
+
+  get isRecording(): boolean {
+    return this.#clusterVersion() >= DROPS_SINCE;
   }
 
   /** The estimated memory use of all consumers and their jobs, in bytes. See footprint.ts. */

@@ -72,6 +72,9 @@ export function finish(
   nowMs: number,
 ): void {
   consumer.table.remove(job);
+  // The current lease has delivered nothing if its message is skipped or lost.
+  if (outcome !== "done")
+    consumer.noteDrop(job, outcome === "skip" ? "skipped" : "removed", job.lease - 1, nowMs);
   if (outcome === "skip") return;
   consumer.counts[outcome] += 1;
   if (outcome === "lost") consumer.noteLoss(nowMs);

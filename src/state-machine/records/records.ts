@@ -91,6 +91,8 @@ export const RECORD_VERSION_PAGED = 8;
  * cluster version 10.
  */
 export const RECORD_VERSION_PUBLISHER = 10;
+/** The format version of every record that has data for traces, such as dropped messages. Added in cluster version 10. */
+export const RECORD_VERSION_DROPS = 10;
 
 export const META_KEY = "m";
 
@@ -98,7 +100,7 @@ export const META_KEY = "m";
  * The key prefixes of numbered records: presences (v), consumers (c), delayed publishes (d), topics (t),
  * removed empty topics (e) and the hashes of their names (f), retained messages (r), idempotency keys (i),
  * sessions (s) and their progress (p), shared subscriptions (g) with their members (m) and backlog chunks
- * (q), retention rules (k) and alarms (w).
+ * (q), retention rules (k), alarms (w) and discarded sessions (x).
  */
 export type NumberedKind =
   | "v"
@@ -115,7 +117,8 @@ export type NumberedKind =
   | "m"
   | "q"
   | "k"
-  | "w";
+  | "w"
+  | "x";
 
 /**
  * The number of base-36 digits in a record key, enough for about 2.8 * 10^12 numbers. The fixed width makes

@@ -11,7 +11,7 @@
  *     unsubscribe  session epoch count (filter share)...
  *     release      session epoch packetId
  *     progress     count (flags session epoch [source] [through] [sentThrough] [count received...]
- *                  [count done...] [inflight] [window] [count begun...])...
+ *                  [count done...] [inflight] [window] [count begun...] [drops])...   (drops.ts)
  *     inflight     through count exchange...   (open-exchange.ts)
  *     node-up      mqtt
  *     node-down    node incarnation
@@ -30,6 +30,7 @@ import type { ByteWriter } from "../../base/codec/byte-writer.js";
 import type { CommandCodec } from "../../base/codec/command-codec.js";
 import { readPacketId, writePacketId } from "../../base/codec/packet-id.js";
 import { readIdentity, writeIdentity } from "../access/codec.js";
+import { NO_DROPS, readDrops, writeDrops } from "../drops.js";
 import { createMessage } from "../message.js";
 import {
   flagsOfMessage,
@@ -94,6 +95,9 @@ const SUBSCRIPTION_RETAIN_AS_PUBLISHED = 0x08;
 const SUBSCRIPTION_RETAIN_HANDLING_SHIFT = 4;
 const SUBSCRIPTION_SHARE = 0x40;
 const SUBSCRIPTION_ID = 0x80;
+
+/** The flag bit in the `progress` command code that says that every entry ends with a list of drops. */
+const PROGRESS_WITH_DROPS = 0x80;
 
 /** The flag bits that indicate which fields are present in one session's encoded progress. */
 const PROGRESS_SOURCE = 0x01;
@@ -171,8 +175,12 @@ export const RELEASE_CODEC: CommandCodec<ReleaseCommand> = {
 
 export const PROGRESS_CODEC: CommandCodec<ProgressCommand> = {
   code: [0x3e],
+  flagBits: PROGRESS_WITH_DROPS,
   write: encodeProgress,
-  read: (reader) => ({ kind: "progress", entries: readList(reader, ENTRY_BYTES_MIN, decodeEntry) }),
+  read(reader, first) {
+    const decode = (first & PROGRESS_WITH_DROPS) === 0 ? decodeEntry : decodeEntryWithDrops;
+    return { kind: "progress", entries: readList(reader, ENTRY_BYTES_MIN, decode) };
+  },
 };
 
 export const NODE_UP_CODEC: CommandCodec<NodeUpCommand> = {
@@ -280,8 +288,13 @@ function encodeUnsubscribe(writer: ByteWriter, command: UnsubscribeCommand): voi
 }
 
 function encodeProgress(writer: ByteWriter, command: ProgressCommand): void {
+  const hasDrops = command.entries.some(({ drops }) => drops !== undefined);
+  if (hasDrops) writer.addFlags(PROGRESS_WITH_DROPS);
   writer.varint(command.entries.length);
-  for (const entry of command.entries) encodeEntry(writer, entry);
+  for (const entry of command.entries) {
+    encodeEntry(writer, entry);
+    if (hasDrops) writeDrops(writer, entry.drops ?? NO_DROPS);
+  }
 }
 
 function encodeEntry(writer: ByteWriter, entry: SessionProgress): void {
@@ -440,6 +453,12 @@ function decodeEntry(reader: ByteReader): SessionProgress {
   if ((flags & PROGRESS_WINDOW) !== 0) entry = { ...entry, window: reader.varint() };
   if ((flags & PROGRESS_BEGUN) !== 0) entry = { ...entry, begun: readPositions(reader) };
   return entry;
+}
+
+function decodeEntryWithDrops(reader: ByteReader): SessionProgress {
+  const entry = decodeEntry(reader);
+  const drops = readDrops(reader);
+  return drops.length === 0 ? entry : { ...entry, drops };
 }
 
 function readInflightTable(reader: ByteReader, source: number): InflightTable {

@@ -1,6 +1,7 @@
 /** Defines the commands for MQTT sessions and for the nodes that serve them. */
 
 import type { Identity } from "../../base/access/model.js";
+import type { Drop } from "../drops.js";
 import type { OutgoingMessage } from "../message.js";
 
 /**
@@ -225,6 +226,11 @@ export interface SessionProgress extends OfSession {
    * subscribers can get them. Added in cluster version 6.
    */
   readonly begun?: readonly number[];
+  /**
+   * The QoS 1 and 2 messages that were dropped instead of acknowledged. A drop must be reported no later than
+   * the progress that passes it. Added in cluster version 10.
+   */
+  readonly drops?: readonly Drop[];
 }
 
 /**

@@ -28,17 +28,20 @@
  *
  * Format version 5 adds the client's identity before the subscriptions, the permitted parts of the filter
  * (`flag [count part...]`) after each subscription and option, and a flag before `inflight`. Version 7 adds
- * the start of a replay of stored messages (`flag [historyAfter]`) after each list of options.
+ * the start of a replay of stored messages (`flag [historyAfter]`) after each list of options. Version 10 of a
+ * progress record ends with `startedAt changedThrough retainedThrough replayedThrough drops` (drops.ts).
  */
 
 import type { ByteReader } from "../../base/codec/byte-reader.js";
 import type { ByteWriter } from "../../base/codec/byte-writer.js";
 import { readIdentity, writeIdentity } from "../access/codec.js";
+import { NO_DROPS, readDrops, writeDrops } from "../drops.js";
 import { checkedQos, flagsOfDelivery, readDelivery } from "../message-codec.js";
 import {
   openRecord,
   RECORD_VERSION,
   RECORD_VERSION_ACCESS,
+  RECORD_VERSION_DROPS,
   RECORD_VERSION_GONE,
   RECORD_VERSION_HISTORY,
   RECORD_VERSION_INFLIGHT,
@@ -48,6 +51,7 @@ import type { OpenExchange, SubscriptionOptions, Will } from "./commands.js";
 import { DeliveryProgress, PassProgress } from "./delivery-progress.js";
 import { readExchange, writeExchange } from "./open-exchange.js";
 import { ownedWill, SessionState } from "./session-state.js";
+import type { SessionHistory } from "./session-view.js";
 import { StoredSubscription, termsOf } from "./subscription.js";
 
 const SESSION_PERSISTENT = 1;
@@ -55,7 +59,9 @@ const SESSION_OWNED = 2;
 const SESSION_ENDS = 4;
 const SESSION_WILL = 8;
 const SESSION_WILL_WAITS = 16;
-const SESSION_BITS = 31;
+/** Added in cluster version 10, without a new format version. */
+const SESSION_LACKS_EXPIRY = 32;
+const SESSION_BITS = 63;
 
 const SUBSCRIPTION_SHARE = 64;
 const SUBSCRIPTION_ID = 128;
@@ -78,7 +84,8 @@ export function encodeSession(writer: ByteWriter, session: SessionState): void {
       (owner === null ? 0 : SESSION_OWNED) |
       (endsAtMs === 0 ? 0 : SESSION_ENDS) |
       (will === null ? 0 : SESSION_WILL) |
-      (willAtMs === 0 ? 0 : SESSION_WILL_WAITS),
+      (willAtMs === 0 ? 0 : SESSION_WILL_WAITS) |
+      (session.lacksExpiry ? SESSION_LACKS_EXPIRY : 0),
   );
   writer.text(session.clientId);
   writer.varint(session.epoch);
@@ -110,6 +117,7 @@ export function decodeSession(number: number, value: Uint8Array): LoadedSession 
   const epoch = reader.varint();
   const expirySeconds = reader.varint();
   const session = new SessionState(number, clientId, (flags & SESSION_PERSISTENT) !== 0, reader.varint(), 0);
+  session.lacksExpiry = (flags & SESSION_LACKS_EXPIRY) !== 0;
   session.epoch = epoch;
   session.expirySeconds = expirySeconds;
   session.sinceMs = reader.varint();
@@ -206,6 +214,25 @@ export interface ProgressRecord {
   readonly passes: readonly PassProgress[];
   readonly incoming: readonly number[];
   readonly inflight: readonly OpenExchange[] | null;
+  readonly history: SessionHistory;
+}
+
+const NO_HISTORY: SessionHistory = Object.freeze({
+  startedAt: 0,
+  changedThrough: 0,
+  retainedThrough: 0,
+  replayedThrough: 0,
+  drops: NO_DROPS,
+});
+
+/** Adds a decoded progress record to the session that was decoded from the main record. */
+export function restoreProgress(session: SessionState, progress: ProgressRecord): void {
+  session.sentThrough = progress.sentThrough;
+  session.live = progress.live;
+  session.inflight = progress.inflight;
+  if (progress.passes.length > 0) session.passes = progress.passes;
+  for (const packetId of progress.incoming) session.addIncoming(packetId);
+  Object.assign(session, progress.history);
 }
 
 export function encodeProgress(writer: ByteWriter, session: SessionState): void {
@@ -216,15 +243,42 @@ export function encodeProgress(writer: ByteWriter, session: SessionState): void 
   encodePasses(writer, session.passes, version);
   encodeIncoming(writer, session.incoming);
   if (version >= RECORD_VERSION_ACCESS) writer.byte(session.inflight === null ? 0 : 1);
-  if (session.inflight === null) return;
+  if (session.inflight !== null) encodeInflight(writer, session, session.inflight);
+  if (version === RECORD_VERSION_DROPS) encodeHistory(writer, session);
+}
+
+function encodeInflight(writer: ByteWriter, session: SessionState, inflight: readonly OpenExchange[]): void {
   writer.varint(session.live.inflightThrough);
   if (session.passes.length > 0) for (const pass of session.passes) writer.varint(pass.inflightThrough);
-  writer.varint(session.inflight.length);
-  if (session.inflight.length === 0) return;
-  for (const exchange of session.inflight) {
+  writer.varint(inflight.length);
+  if (inflight.length === 0) return;
+  for (const exchange of inflight) {
     writer.varint(exchange.source);
     writeExchange(writer, exchange);
   }
+}
+
+function encodeHistory(writer: ByteWriter, history: SessionHistory): void {
+  writer.varint(history.startedAt);
+  writer.varint(history.changedThrough);
+  writer.varint(history.retainedThrough);
+  writer.varint(history.replayedThrough);
+  writeDrops(writer, history.drops);
+}
+
+function decodeHistory(reader: ByteReader): SessionHistory {
+  return {
+    startedAt: reader.varint(),
+    changedThrough: reader.varint(),
+    retainedThrough: reader.varint(),
+    replayedThrough: reader.varint(),
+    drops: readDrops(reader),
+  };
+}
+
+function hasHistory(history: SessionHistory): boolean {
+  const { startedAt, changedThrough, retainedThrough, replayedThrough, drops } = history;
+  return startedAt + changedThrough + retainedThrough + replayedThrough + drops.length > 0;
 }
 
 function encodePasses(writer: ByteWriter, passes: readonly PassProgress[], version: number): void {
@@ -247,7 +301,9 @@ function encodeIncoming(writer: ByteWriter, incoming: ReadonlySet<number>): void
 }
 
 /** Returns the oldest record format version that can represent the session's delivery progress. */
-function progressVersion({ inflight, passes }: SessionState): number {
+function progressVersion(session: SessionState): number {
+  const { inflight, passes } = session;
+  if (hasHistory(session)) return RECORD_VERSION_DROPS;
   if (passes.length === 0) return inflight === null ? RECORD_VERSION : RECORD_VERSION_INFLIGHT;
   if (passes.some(({ historyAfter }) => historyAfter !== undefined)) return RECORD_VERSION_HISTORY;
   if (passes.some(hasNarrowed)) return RECORD_VERSION_ACCESS;
@@ -257,12 +313,9 @@ function progressVersion({ inflight, passes }: SessionState): number {
 
 export function decodeProgress(value: Uint8Array): ProgressRecord {
   const version = value[0] ?? 0;
-  // Reject format version 6, which was never used for a session's delivery progress. Versions up to 5, and
-  // version 7, are valid.
-  const reader = openRecord(
-    value,
-    version < RECORD_VERSION_HISTORY ? RECORD_VERSION_ACCESS : RECORD_VERSION_HISTORY,
-  );
+  // Reject format versions 6, 8 and 9, which were never used for a session's delivery progress.
+  const newest = [RECORD_VERSION_DROPS, RECORD_VERSION_HISTORY].find((known) => known <= version);
+  const reader = openRecord(value, newest ?? RECORD_VERSION_ACCESS);
   const sentThrough = reader.varint();
   const live = decodeState(reader, new DeliveryProgress(0));
   const passes = reader.list(() => decodePass(reader, version));
@@ -270,8 +323,9 @@ export function decodeProgress(value: Uint8Array): ProgressRecord {
   const hasInflightTable =
     version >= RECORD_VERSION_ACCESS ? flagsOf(reader, 1) === 1 : version === RECORD_VERSION_INFLIGHT;
   const inflight = hasInflightTable ? decodeInflight(reader, [live, ...passes]) : null;
+  const history = version === RECORD_VERSION_DROPS ? decodeHistory(reader) : NO_HISTORY;
   reader.end();
-  return { sentThrough, live, passes, incoming, inflight };
+  return { sentThrough, live, passes, incoming, inflight, history };
 }
 
 function decodeInflight(reader: ByteReader, sources: readonly DeliveryProgress[]): readonly OpenExchange[] {
@@ -309,8 +363,8 @@ function decodePass(reader: ByteReader, version: number): PassProgress {
       ...decodeWithin(reader, version),
     });
   });
-  const hasHistory = version >= RECORD_VERSION_HISTORY && flagsOf(reader, 1) === 1;
-  const pass = new PassProgress(source, asOf, subscriptions, hasHistory ? reader.varint() : undefined);
+  const hasReplay = version >= RECORD_VERSION_HISTORY && flagsOf(reader, 1) === 1;
+  const pass = new PassProgress(source, asOf, subscriptions, hasReplay ? reader.varint() : undefined);
   pass.take(state);
   if (version >= RECORD_VERSION_GONE) pass.gone = decodeGone(reader, pass);
   return pass;

@@ -5,6 +5,7 @@
 
 import { type Identity, OPEN_IDENTITY } from "../../base/access/model.js";
 import { ownedCopy } from "../../base/codec/owned-copy.js";
+import { NO_DROPS } from "../drops.js";
 import type { SessionOwner, SharedItem } from "../effects.js";
 import { clientPublisher, type Publisher } from "../publisher.js";
 import { NO_PROPERTIES } from "../topics/commands.js";
@@ -80,6 +81,12 @@ export class SessionState implements Session {
   openedAt = 0;
   closedAt = 0;
   sentThrough = 0;
+  lacksExpiry = false;
+  startedAt = 0;
+  changedThrough = 0;
+  retainedThrough = 0;
+  replayedThrough = 0;
+  drops = NO_DROPS;
   marks = 0;
   #incoming: Set<number> | null = null;
   #publisher: Publisher | null = null;

@@ -3,6 +3,7 @@
  * copies, and are valid only until the next log entry is applied.
  */
 import type { Identity } from "../../base/access/model.js";
+import type { Drop } from "../drops.js";
 import type { SessionOwner, SharedItem } from "../effects.js";
 import type { OpenExchange, SubscriptionOptions, Will } from "./commands.js";
 
@@ -89,7 +90,24 @@ export interface SharedMembership {
   readonly window: number;
 }
 
-export interface Session {
+/**
+ * What a trace needs to know about a persistent session besides its cursor. The numbers are stream positions.
+ * Before cluster version 10, they are 0 and the list is empty.
+ */
+export interface SessionHistory {
+  /** The newest position when the session began. Earlier messages may have gone to another session. */
+  readonly startedAt: number;
+  /** Messages up to here may have matched a subscription that has since been removed or replaced. */
+  readonly changedThrough: number;
+  /** Retained messages up to here may have been sent in response to a SUBSCRIBE. */
+  readonly retainedThrough: number;
+  /** Any message up to here may have been sent in response to a SUBSCRIBE that asked for history. */
+  readonly replayedThrough: number;
+  /** The QoS 1 and 2 messages of non-shared subscriptions that the cursor passed without an acknowledgement. */
+  readonly drops: readonly Drop[];
+}
+
+export interface Session extends SessionHistory {
   readonly number: number;
   readonly clientId: string;
   /**
@@ -120,6 +138,11 @@ export interface Session {
    * rest stays on the node that the client is connected to.
    */
   readonly isPersistent: boolean;
+  /**
+   * Whether the session is not persistent although the client connected without Clean Start, which is a common
+   * mistake in MQTT 5. It is always false before cluster version 10.
+   */
+  readonly lacksExpiry: boolean;
   /**
    * The session's replicated subscriptions. Every change replaces the array, so comparing by identity detects
    * a change.

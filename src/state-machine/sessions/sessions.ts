@@ -5,7 +5,10 @@
 
 import { firstIndex } from "../../../common/search.js";
 import type { Identity } from "../../base/access/model.js";
+import { limits } from "../../base/limits/limits.js";
+import { type Drop, withDrop } from "../drops.js";
 import { DueTimes } from "../due-times.js";
+import { COSTS } from "../footprint.js";
 import type { Holdings } from "../holdings.js";
 import type { RecordBatch } from "../records/record-batch.js";
 import { corruptStateError, recordKey } from "../records/records.js";
@@ -33,6 +36,8 @@ export class Sessions {
   #connected = 0;
   #subscriptions = 0;
   #willBytes = 0;
+  /** The number of entries in the lists of dropped messages of all sessions. */
+  #drops = 0;
   #memoryBytes = 0;
   readonly #holdings: Holdings;
   readonly #topics: Pick<Topics, "expect">;
@@ -67,7 +72,7 @@ export class Sessions {
 
   /** The estimated memory use of all sessions, in bytes. See footprint.ts. */
   get memoryBytes(): number {
-    return this.#memoryBytes;
+    return this.#memoryBytes + COSTS.drop * this.#drops;
   }
 
   /**
@@ -120,6 +125,7 @@ export class Sessions {
   delete(session: SessionState): void {
     this.setWill(session, null);
     this.#memoryBytes -= costOf(session);
+    this.#drops -= session.drops.length;
     this.#charge(session, -1);
     this.countSubscriptions(-standing(session));
     if (session.owner !== null) this.#connected -= 1;
@@ -169,6 +175,14 @@ export class Sessions {
     // no spare capacity.
     session.subscriptions = subscriptions.slice();
     this.#charge(session, 1);
+  }
+
+  /** Adds an entry to a session's list of dropped messages. */
+  noteDrop(session: SessionState, drop: Drop): void {
+    const { length } = session.drops;
+    const max = this.#drops < limits.dropsInStateMax ? limits.dropsMax : Math.max(length, limits.dropsMin);
+    session.drops = withDrop(session.drops, drop, max);
+    this.#drops += session.drops.length - length;
   }
 
   /**
@@ -255,6 +269,7 @@ export class Sessions {
     this.#byClientId.set(session.clientId, session);
     this.#ordered.push(session);
     this.#memoryBytes += costOf(session);
+    this.#drops += session.drops.length;
     this.#charge(session, 1);
     this.#countAway(session, 1);
   }

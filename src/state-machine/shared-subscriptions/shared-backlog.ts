@@ -66,6 +66,11 @@ export class SharedBacklog {
     } else this.#insert(item);
   }
 
+  has(position: number): boolean {
+    const chunk = this.#chunks.find((one) => lastPosition(one) >= position);
+    return chunk?.items.some((item, index) => item.position === position && index >= chunk.start) ?? false;
+  }
+
   shift(): UnassignedMessage | undefined {
     const chunk = this.#chunks[0];
     const item = chunk?.items[chunk.start];

@@ -3,8 +3,10 @@
  * assigned to one member or waiting in the backlog.
  */
 
+import { type Drop, dropAt } from "../drops.js";
 import type { EffectList } from "../effects.js";
 import type { StoredMessage } from "../message.js";
+import { QueueHistory } from "../queue-history.js";
 import type { RecordBatch } from "../records/record-batch.js";
 import { recordKey } from "../records/records.js";
 import type { SubscriptionOptions } from "../sessions/commands.js";
@@ -53,6 +55,10 @@ export interface SharedTally {
    * are below the limit `waitingMax`.
    */
   readonly shedLargest: () => void;
+  /** Returns whether dropped messages are recorded, as they are from cluster version 10. */
+  readonly isRecording: () => boolean;
+  /** Returns the current log time. */
+  readonly nowMs: () => number;
   held: number;
   waiting: number;
   /**
@@ -79,6 +85,7 @@ export class SharedGroup {
   readonly filter: string;
   readonly backlog = new SharedBacklog();
   readonly ring = new SharedRing();
+  readonly history: QueueHistory;
   readonly #tally: SharedTally;
   readonly #members = new Map<number, SharedMember>();
   #subscribers = 0;
@@ -97,6 +104,7 @@ export class SharedGroup {
     this.number = number;
     this.share = share;
     this.filter = filter;
+    this.history = new QueueHistory(tally.isRecording);
     this.#tally = tally;
   }
 
@@ -125,10 +133,13 @@ export class SharedGroup {
 
   /** Drops the oldest messages from the backlog until at most `size` remain. */
   shedTo(size: number): void {
-    while (this.backlog.size > size && this.backlog.shift() !== undefined) {
-      this.#tally.lost += 1;
-      this.#tally.waiting -= 1;
-    }
+    while (this.backlog.size > size) this.#loseOldest();
+  }
+
+  /** Returns the member to which the message at `position` is assigned, if it is still unacknowledged. */
+  holderOf(position: number): SharedMember | undefined {
+    for (const member of this.#members.values()) if (member.holds(position)) return member;
+    return undefined;
   }
 
   memberOf(session: SessionState): SharedMember | undefined {
@@ -207,6 +218,7 @@ export class SharedGroup {
   releaseAll(member: SharedMember): void {
     if (!this.hasSubscribers) return;
     const items = member.takeReturnable();
+    for (const { position } of items) this.history.noteReturned(position);
     this.#putBack(member, items, member.session.number);
   }
 
@@ -228,6 +240,8 @@ export class SharedGroup {
   end(member: SharedMember): void {
     this.#setTerms(member, false, 0);
     this.releaseAll(member);
+    for (const { position, received } of member.items())
+      if (!received) this.history.noteDrop(dropAt(position, "session_ended", false, this.#tally.nowMs()));
     this.#tally.held -= member.count;
     this.#tally.ended += member.count;
     this.#remove(member);
@@ -240,8 +254,12 @@ export class SharedGroup {
     if (this.backlog.size > 0) this.drain(position, effects);
     const item = { position, topicId: message.topic.id, qos, holder: 0 };
     if (this.#give(item, position, false, effects)) return;
-    if (qos === 0 || this.#acknowledging === 0) this.#tally.unheard += 1;
-    else this.#wait({ ...item, qos });
+    if (qos !== 0 && this.#acknowledging > 0) {
+      this.#wait({ ...item, qos });
+      return;
+    }
+    this.#tally.unheard += 1;
+    if (qos !== 0) this.history.noteUnconfirmed(position);
   }
 
   /**
@@ -254,6 +272,14 @@ export class SharedGroup {
       this.backlog.shift();
       this.#tally.waiting -= 1;
     }
+  }
+
+  /**
+   * Records the messages that a member's node dropped. Call it before `progress`. A message that was taken back
+   * from the member meanwhile is not lost, and is left out.
+   */
+  noteDrops(member: SharedMember, drops: readonly Drop[]): void {
+    for (const drop of drops) if (!drop.isCertain || member.holds(drop.through)) this.history.noteDrop(drop);
   }
 
   progress(member: SharedMember, received: readonly number[], done: readonly number[]): void {
@@ -336,6 +362,7 @@ export class SharedGroup {
     const qos = Math.min(item.qos, member.qos);
     const messageQos = item.qos;
     if (qos === 0 || messageQos === 0) {
+      if (messageQos !== 0) this.history.noteUnconfirmed(position);
       effects.assigned(session, { source, topicId, position, asOf, received: false, again, qos: 0 });
       return true;
     }
@@ -386,12 +413,26 @@ export class SharedGroup {
     if (tally.waiting >= tally.waitingMax && this.backlog.size < tally.backlogMax && tally.isFair())
       tally.shedLargest();
     if (this.backlog.size >= tally.backlogMax || tally.waiting >= tally.waitingMax) {
-      tally.lost += 1;
-      if (this.backlog.shift() === undefined) return;
-      tally.waiting -= 1;
+      if (this.backlog.size === 0) {
+        this.#lose(item);
+        return;
+      }
+      this.#loseOldest();
     }
     this.backlog.add(item);
     tally.waiting += 1;
+  }
+
+  #loseOldest(): void {
+    const oldest = this.backlog.shift();
+    if (oldest === undefined) return;
+    this.#tally.waiting -= 1;
+    this.#lose(oldest);
+  }
+
+  #lose({ position }: UnassignedMessage): void {
+    this.#tally.lost += 1;
+    this.history.noteDrop(dropAt(position, "backlog_full", true, this.#tally.nowMs()));
   }
 
   #setTerms(member: SharedMember, isSubscribed: boolean, qos: 0 | 1 | 2): void {
@@ -429,8 +470,12 @@ export class SharedGroup {
   }
 
   #write(out: RecordBatch): void {
-    const { share, filter, backlog, ring } = this;
-    encodeSharedGroup(out.writer, { share, filter, lastGiven: ring.last, nextChunk: backlog.nextChunk });
+    const { share, filter, backlog, ring, history } = this;
+    encodeSharedGroup(
+      out.writer,
+      { share, filter, lastGiven: ring.last, nextChunk: backlog.nextChunk },
+      history,
+    );
     out.put(recordKey("g", this.number));
   }
 }

@@ -6,15 +6,16 @@
 
 import { maxMinFairCap } from "../../base/limits/limits.js";
 import { TopicTrie } from "../../base/topic-names/topic-trie.js";
-import { FAIR_QUOTAS_SINCE, SHARED_WINDOWS_SINCE } from "../cluster-version.js";
+import { DROPS_SINCE, FAIR_QUOTAS_SINCE, SHARED_WINDOWS_SINCE } from "../cluster-version.js";
 import type { EffectList } from "../effects.js";
 import { COSTS } from "../footprint.js";
 import type { BacklogCursor } from "../holdings.js";
 import type { StoredMessage, TopicRef } from "../message.js";
+import type { QueueHistoryView } from "../queue-history.js";
 import type { RecordBatch } from "../records/record-batch.js";
 import type { SessionProgress, SubscriptionOptions } from "../sessions/commands.js";
 import type { SessionState } from "../sessions/session-state.js";
-import type { SessionSubscription } from "../sessions/session-view.js";
+import type { Session, SessionSubscription } from "../sessions/session-view.js";
 import { SharedGroup, type SharedTally } from "./shared-group.js";
 import type { SharedMember } from "./shared-member.js";
 
@@ -38,14 +39,27 @@ const SHED_PART = 1 / 1_000;
  */
 export type SharedGroupLimits = Pick<SharedTally, "outstandingMax" | "heldMax" | "backlogMax" | "waitingMax">;
 
-export type SharedGroupView = Pick<SharedGroup, "share" | "filter"> & {
-  readonly backlog: { readonly size: number };
+export type SharedGroupView = Pick<SharedGroup, "number" | "share" | "filter" | "hasSubscribers"> & {
+  readonly backlog: Pick<SharedGroup["backlog"], "size" | "has">;
+  readonly history: QueueHistoryView;
+  holderOf(position: number): { readonly session: Session } | undefined;
 };
+
+/** The values of the whole state on which shared subscriptions depend. */
+interface Surroundings {
+  readonly clusterVersion: number;
+  readonly timeMs: number;
+  readonly head: number;
+  /**
+   * Returns the id for a new shared subscription. The same counter numbers the deliveries of retained messages.
+   * An acknowledgement refers to either by id alone, so the ids must never collide.
+   */
+  takeSource(): number;
+}
 
 export class SharedGroups {
   readonly #tally: SharedTally;
-  readonly #takeNumber: () => number;
-  readonly #clusterVersion: () => number;
+  readonly #state: Surroundings;
   readonly #byNumber = new Map<number, SharedGroup>();
   readonly #byKey = new Map<string, SharedGroup>();
   /** The shared subscriptions that have subscribers, indexed by topic filter. */
@@ -73,15 +87,12 @@ export class SharedGroups {
    */
   #wasFull = false;
 
-  /**
-   * Creates an empty set of shared subscriptions. `takeNumber` returns the id for each new one. It must use
-   * the counter that also numbers the deliveries of retained messages. An acknowledgement refers to either by
-   * id alone, so the ids must never collide.
-   */
-  constructor(ceilings: SharedGroupLimits, takeNumber: () => number, clusterVersion: () => number) {
+  constructor(ceilings: SharedGroupLimits, state: Surroundings) {
     this.#tally = {
       ...ceilings,
-      isFair: () => clusterVersion() >= FAIR_QUOTAS_SINCE,
+      isFair: () => state.clusterVersion >= FAIR_QUOTAS_SINCE,
+      isRecording: () => state.clusterVersion >= DROPS_SINCE,
+      nowMs: () => state.timeMs,
       shedLargest: () => this.#shedLargest(),
       held: 0,
       waiting: 0,
@@ -89,8 +100,7 @@ export class SharedGroups {
       ended: 0,
       unheard: 0,
     };
-    this.#takeNumber = takeNumber;
-    this.#clusterVersion = clusterVersion;
+    this.#state = state;
   }
 
   get size(): number {
@@ -120,7 +130,7 @@ export class SharedGroups {
     return this.#byNumber;
   }
 
-  get counts(): Omit<SharedTally, keyof SharedGroupLimits | "isFair" | "shedLargest"> {
+  get counts(): Pick<SharedTally, "held" | "waiting" | "lost" | "ended" | "unheard"> {
     const { held, waiting, lost, ended, unheard } = this.#tally;
     return { held, waiting, lost, ended, unheard };
   }
@@ -135,7 +145,10 @@ export class SharedGroups {
     if (this.#hasWindows && group.memberOf(session) === undefined)
       group.setWindow(group.ensureMember(session), FIRST_WINDOW);
     group.subscribe(session, options);
-    if (!hadSubscribers) this.#listen(group, true);
+    if (!hadSubscribers) {
+      this.#listen(group, true);
+      group.history.beginAfter(this.#state.head);
+    }
     this.#changed.add(group);
     this.#toDrain.add(group);
     return group.number;
@@ -224,12 +237,14 @@ export class SharedGroups {
    * on its unacknowledged messages (`window`). Acknowledgements of messages that are not assigned to the
    * session are ignored.
    */
-  progress(session: SessionState, { source, received, done, window, begun }: SessionProgress): void {
+  progress(session: SessionState, entry: SessionProgress): void {
+    const { source, received, done, window, begun, drops } = entry;
     const group = this.#byNumber.get(source);
     const member = group?.memberOf(session);
     if (group === undefined || member === undefined) return;
     this.#noteFull();
     if (this.#hasWindows && window !== undefined) group.setWindow(member, window);
+    if (drops !== undefined) group.noteDrops(member, drops);
     group.progress(member, received, done);
     if (this.#hasWindows && begun !== undefined) group.takeBackUnsent(member, begun);
     this.#tidy(group);
@@ -325,7 +340,7 @@ export class SharedGroups {
   }
 
   get #hasWindows(): boolean {
-    return this.#clusterVersion() >= SHARED_WINDOWS_SINCE;
+    return this.#state.clusterVersion >= SHARED_WINDOWS_SINCE;
   }
 
   /** Returns a snapshot of a session's memberships, which later changes do not affect. */
@@ -340,7 +355,7 @@ export class SharedGroups {
   #ensureGroup(share: string, filter: string): SharedGroup {
     const present = this.#byKey.get(keyOf(share, filter));
     if (present !== undefined) return present;
-    const group = this.newGroup(this.#takeNumber(), share, filter);
+    const group = this.newGroup(this.#state.takeSource(), share, filter);
     this.loadGroup(group);
     return group;
   }

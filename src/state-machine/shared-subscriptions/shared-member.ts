@@ -49,6 +49,10 @@ export class SharedMember implements HoldingMembership {
     yield* this.#sent.values();
   }
 
+  holds(position: number): boolean {
+    return this.#sent.has(position) || this.#received.has(position);
+  }
+
   hold(item: HeldItem): void {
     (item.received ? this.#received : this.#sent).set(item.position, item);
   }

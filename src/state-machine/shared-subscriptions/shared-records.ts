@@ -3,11 +3,12 @@
  * is saved with the sessions instead. Each row shows a key, and then the fields of its value in order. `[x]`
  * is optional, and `count x...` is a list preceded by its length.
  *
- *     g/<share>               share filter lastGiven nextChunk
+ *     g/<share>               share filter lastGiven nextChunk [history]
  *     g/<share>/m/<session>   [window] count (flags asOf behind topicId)...
  *     g/<share>/q/<chunk>     count (flags positionStep topicId [holder])...
  *
  * - The first record is the subscription itself. `lastGiven` is the session that got the last message.
+ *   It has format version 10 only with a `history` (queue-history.ts).
  * - An `m` record has one subscriber's unacknowledged messages, and its limit on them (`window`). It exists
  *   only while there is a message or a limit, and has format version 6 only with a limit. A message's stream
  *   position is `asOf - behind`.
@@ -17,9 +18,11 @@
 import type { ByteReader } from "../../base/codec/byte-reader.js";
 import type { ByteWriter } from "../../base/codec/byte-writer.js";
 import type { SharedItem } from "../effects.js";
+import type { QueueHistory } from "../queue-history.js";
 import {
   openRecord,
   RECORD_VERSION,
+  RECORD_VERSION_DROPS,
   RECORD_VERSION_WINDOW,
   recordKey,
   recordNumberOf,
@@ -84,24 +87,35 @@ export interface SharedGroupRecord {
   readonly nextChunk: number;
 }
 
-export function encodeSharedGroup(writer: ByteWriter, record: SharedGroupRecord): void {
-  writer.byte(RECORD_VERSION);
+export function encodeSharedGroup(
+  writer: ByteWriter,
+  record: SharedGroupRecord,
+  history: QueueHistory,
+): void {
+  writer.byte(history.isEmpty ? RECORD_VERSION : RECORD_VERSION_DROPS);
   writer.text(record.share);
   writer.text(record.filter);
   writer.varint(record.lastGiven);
   writer.varint(record.nextChunk);
+  if (!history.isEmpty) history.write(writer);
 }
 
-export function decodeSharedGroup(value: Uint8Array): SharedGroupRecord {
-  const reader = openRecord(value);
-  const record = {
+/** Decodes a shared subscription's main record. `create` builds the subscription, which then gets its history. */
+export function decodeSharedGroup<Group extends { readonly history: QueueHistory }>(
+  value: Uint8Array,
+  create: (record: SharedGroupRecord) => Group,
+): Group {
+  const hasHistory = (value[0] ?? 0) >= RECORD_VERSION_DROPS;
+  const reader = openRecord(value, hasHistory ? RECORD_VERSION_DROPS : RECORD_VERSION);
+  const group = create({
     share: reader.text(),
     filter: reader.text(),
     lastGiven: reader.varint(),
     nextChunk: reader.varint(),
-  };
+  });
+  if (hasHistory) group.history.read(reader);
   reader.end();
-  return record;
+  return group;
 }
 
 /**

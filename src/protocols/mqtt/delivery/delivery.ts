@@ -151,7 +151,7 @@ export class MqttDelivery implements OutboxOwner, LiveOwner, RetainedOwner {
 
   expired(packetId: number): void {
     const { table } = this.#outbox;
-    this.exchanges.reporter.abandon(table.exchangeAt(table.find(packetId)));
+    this.exchanges.reporter.abandon(table.exchangeAt(table.find(packetId)), "expired");
   }
 
   /**

@@ -47,8 +47,8 @@ export class Exchanges {
    * awaits a different acknowledgement, such as PUBREC (MQTT 5.0, 4.13). `pubrec` and `pubcomp` make the same
    * check.
    */
-  puback(packetId: number): void {
-    if (this.#end(packetId, Stage.AwaitsPuback)) this.#outbox.acknowledged(packetId);
+  puback(packetId: number, reason = 0): void {
+    if (this.#end(packetId, Stage.AwaitsPuback, reason)) this.#outbox.acknowledged(packetId);
   }
 
   /**
@@ -60,7 +60,7 @@ export class Exchanges {
     const slot = this.#table.find(packetId);
     const stage = slot < 0 ? Stage.Done : this.#table.stageAt(slot);
     if (stage === Stage.AwaitsPubrec) {
-      if (reason >= FAILURE_MIN) this.reporter.done(slot, packetId);
+      if (reason >= FAILURE_MIN) this.#end(packetId, stage, reason);
       else this.reporter.received(slot, packetId);
       this.#outbox.acknowledged(packetId);
     } else if (stage === Stage.AwaitsPubcomp) this.#outbox.release(packetId);
@@ -198,7 +198,7 @@ export class Exchanges {
     if (mayBeHeld && !this.isTaken(position)) {
       const exchange = this.#canonical(progress.source, position, false);
       this.open(exchange);
-      this.reporter.abandon(exchange);
+      this.reporter.giveUp(exchange);
       progress.sentAgain();
       return;
     }
@@ -208,14 +208,15 @@ export class Exchanges {
   }
 
   /**
-   * Handles the final acknowledgement of a message: PUBACK or PUBCOMP. Throws if the message is in flight but
-   * not at the stage `expected`. Returns false if no sent message with `packetId` awaits an acknowledgement.
+   * Handles the final acknowledgement of a message: PUBACK, PUBCOMP or a PUBREC with a failure code. Throws
+   * if the message is in flight but not at the stage `expected`. Returns false if no sent message with `packetId` awaits an acknowledgement.
    */
-  #end(packetId: number, expected: Stage): boolean {
+  #end(packetId: number, expected: Stage, reason = 0): boolean {
     const slot = this.#table.find(packetId);
     const stage = slot < 0 ? Stage.Done : this.#table.stageAt(slot);
     if (stage === Stage.Done || stage === Stage.Unsent) return false;
     if (stage !== expected) throw outOfTurn(packetId);
+    if (reason >= FAILURE_MIN) this.reporter.dropped(this.#table.exchangeAt(slot), "rejected", true);
     this.reporter.done(slot, packetId);
     return true;
   }

@@ -3,6 +3,7 @@
  * client has fallen behind. For a persistent session, each message is matched against the filters that the
  * session had when it was published. Other sessions use their connection's filters.
  */
+import { gapBetween } from "../../../state-machine/drops.js";
 import type { StoredMessage } from "../../../state-machine/message.js";
 import type { Session } from "../../../state-machine/sessions/session-view.js";
 import { type Filter, FilterSet } from "../../../topics/filter-set.js";
@@ -200,6 +201,8 @@ export class LiveSource implements SubscriberSink {
 
   gap(after: number, resumedAt: number): void {
     reportGap(this.#options, after, resumedAt);
+    const nowMs = Math.floor(this.#options.context.broker.nowMs());
+    this.#sender.exchanges.reporter.noteDrop(LIVE, gapBetween(after, resumedAt, nowMs));
     // Retention has deleted the messages up to `resumedAt` on this node. Remember to commit that the client
     // skips them, or a node that still has them would send them after a reconnect. This is not done for a
     // session that is still in an older release's format (`hasInflightTable` is false).

@@ -283,6 +283,7 @@ export class Outbox {
       if (first.isCounted) this.#options.outlet.release(packet.payload);
       // Check the expiry again, because the packet may have waited for a commit throughout a leader election.
       if (packet.expiresAtMs !== 0 && packet.expiresAtMs <= this.#options.context.broker.nowMs()) {
+        this.#options.context.metrics.dropped("expired", 1);
         if (packetId !== 0) this.#delivery.expired(packetId);
         continue;
       }

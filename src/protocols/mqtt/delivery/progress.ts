@@ -13,7 +13,9 @@
 import { append, dropFirst, EMPTY } from "../../../../common/lists.js";
 import { limits } from "../../../base/limits/limits.js";
 import type { OpenExchange, SessionProgress } from "../../../state-machine/command.js";
+import { type Drop, type DropReason, withDrop } from "../../../state-machine/drops.js";
 import type { DeliveryState } from "../../../state-machine/sessions/session-view.js";
+import { LIVE } from "./exchange-table.js";
 import type { SharedSubscriptionWindows } from "./shared-subscription-windows.js";
 
 /**
@@ -97,6 +99,13 @@ export class SourceProgress {
   #done: readonly number[] = EMPTY;
   /** The positions of the open QoS 2 exchanges that have had their PUBREC, in order of its arrival. */
   #pubrecOrder: Set<number> | null;
+  /** The dropped messages that the cluster has not committed yet. */
+  #drops: readonly Drop[] = EMPTY;
+  /**
+   * The run of messages that were dropped last, or `null` if a later message was not. A backlog of a thousand
+   * expired messages thus takes one entry in the session's list.
+   */
+  #run: Drop | null = null;
   #persistsAsked = 0;
   /**
    * The client has acknowledged every message up to this sequence number. Only acknowledgements that the
@@ -221,14 +230,32 @@ export class SourceProgress {
    * Messages are resent in order. So if sending has reached message 10 and message 7 is still waiting,
    * message 7 no longer exists.
    */
-  abandonOrphans(reporter: { abandon(exchange: OpenExchange): void }): void {
+  abandonOrphans(reporter: { abandon(exchange: OpenExchange, reason: DropReason): void }): void {
     if (this.#toResend === null || this.#ordered === null) return;
     const cursor = this.#ordered.reader.progressCursor();
     for (const [position, exchanges] of this.#toResend) {
       if (position > cursor) continue;
       this.resent(position);
-      for (const exchange of exchanges) reporter.abandon(exchange);
+      for (const exchange of exchanges) reporter.abandon(exchange, "removed");
     }
+  }
+
+  /**
+   * Records dropped messages, so that they are committed together with the progress that passes them. Those
+   * of a retained pass are not recorded, because a trace never takes them for acknowledged.
+   */
+  dropped(drop: Drop): void {
+    if (this.#ordered !== null && this.source !== LIVE) return;
+    // A rejection arrives out of turn, so the messages since the previous drop may have been accepted.
+    const isInTurn = this.source === LIVE && drop.messages === 1 && drop.reason !== "rejected";
+    const run = isInTurn ? continued(this.#run, drop) : drop;
+    this.#run = isInTurn ? run : null;
+    this.#drops = withDrop(this.#drops, run);
+  }
+
+  /** Ends the current run of dropped messages. Call it for every QoS 1 or 2 message that is not dropped. */
+  endDropRun(): void {
+    this.#run = null;
   }
 
   /** Records that PUBREC was received for the message at `position`. */
@@ -281,6 +308,7 @@ export class SourceProgress {
         ...entry,
         inflight: { through: inflightThrough, exchanges: this.#toSave(open, inflightThrough) },
       };
+    if (this.#drops.length > 0) entry = { ...entry, drops: this.#drops };
     this.#reported = {
       entry,
       received: this.#received.length,
@@ -301,6 +329,7 @@ export class SourceProgress {
     this.#received = dropFirst(this.#received, received);
     this.#done = dropFirst(this.#done, done);
     this.#persistsAsked -= persists;
+    if (entry.drops !== undefined) this.#drops = this.#drops.filter((drop) => !entry.drops?.includes(drop));
     this.#through = Math.max(this.#through, entry.through);
     if (entry.inflight !== undefined) {
       this.#inflightThrough = entry.inflight.through;
@@ -349,8 +378,15 @@ export class SourceProgress {
   }
 
   get #hasUnreported(): boolean {
-    return this.#received.length + this.#done.length + this.#persistsAsked > 0;
+    return this.#received.length + this.#done.length + this.#drops.length + this.#persistsAsked > 0;
   }
+}
+
+/** Returns `run` extended by the next dropped message, or `drop` itself if it begins a new run. */
+function continued(run: Drop | null, drop: Drop): Drop {
+  if (run?.reason !== drop.reason || run.isCertain !== drop.isCertain || run.through > drop.after)
+    return drop;
+  return { ...drop, after: run.after, messages: run.messages + 1 };
 }
 
 function beforeExchange(through: number, { position }: OpenExchange): number {

@@ -6,7 +6,9 @@
  * - Reusing a packet identifier waits until the PUBACK or PUBCOMP is committed.
  */
 import { append, dropFirst, EMPTY } from "../../../../common/lists.js";
+import { DROPS_SINCE } from "../../../state-machine/cluster-version.js";
 import type { OpenExchange, SessionProgress } from "../../../state-machine/command.js";
+import { type Drop, type DropReason, dropAt } from "../../../state-machine/drops.js";
 import { currentSession, type DeliveryOptions, type Pump } from "./context.js";
 import { LIVE, Stage } from "./exchange-table.js";
 import type { Outbox } from "./outbox.js";
@@ -94,10 +96,38 @@ export class Reporter implements ProgressReporter {
    * Gives up on an in-flight message that can no longer be sent, for example because it expired. At QoS 2,
    * the client may have received it earlier, so PUBREL is sent to make it free the packet identifier.
    */
-  abandon({ packetId, qos }: OpenExchange): void {
+  abandon(exchange: OpenExchange, reason: DropReason): void {
+    this.dropped(exchange, reason, false);
+    this.giveUp(exchange);
+  }
+
+  /** Like `abandon`, for a message whose drop is recorded already. */
+  giveUp({ packetId, qos }: OpenExchange): void {
     const slot = this.#outbox.table.find(packetId);
     if (qos === 2) this.received(slot, packetId);
     else this.done(slot, packetId);
+  }
+
+  /**
+   * Records that a QoS 1 or 2 message is finished without the client having accepted it. Call it before
+   * finishing the message. `isCertain` is false if the client may have received it nevertheless.
+   */
+  dropped(
+    { source, position }: Pick<OpenExchange, "source" | "position">,
+    reason: DropReason,
+    isCertain: boolean,
+  ): void {
+    this.noteDrop(
+      source,
+      dropAt(position, reason, isCertain, Math.floor(this.#options.context.broker.nowMs())),
+    );
+  }
+
+  noteDrop(source: number, drop: Drop): void {
+    const { session, context } = this.#options;
+    const isReplicated = session.isPersistent || source !== LIVE;
+    if (isReplicated && context.broker.state.clusterVersion >= DROPS_SINCE)
+      this.progressOf(source).dropped(drop);
   }
 
   track(progress: SourceProgress): SourceProgress {

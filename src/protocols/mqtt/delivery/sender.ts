@@ -5,6 +5,7 @@
 import type { Permissions } from "../../../base/access/permissions.js";
 import { limits } from "../../../base/limits/limits.js";
 import type { OpenExchange } from "../../../state-machine/command.js";
+import type { DropReason } from "../../../state-machine/drops.js";
 import type { StoredMessage } from "../../../state-machine/message.js";
 import type { FilterSet, Match } from "../../../topics/filter-set.js";
 import type { DeliveryBatch } from "../../../topics/subscriber.js";
@@ -81,12 +82,19 @@ export class Sender {
     if (!this.outbox.isWritable) return false;
     const inflight = progress?.persistedAt(position);
     if (inflight !== undefined) return this.#resend(offer, inflight);
-    if (progress?.isDone(position) === true) return true;
+    if (progress?.isDone(position) === true) {
+      progress.endDropRun();
+      return true;
+    }
     if (offer.order === "later") return false;
     const qos = message === null ? match.qos : deliveryQosOf(message, match);
     if (qos > 0 && !this.exchanges.canTrack(progress, offer.again)) return false;
-    if (!this.#canSend(message)) {
-      this.#skip(offer, qos);
+    const obstacle = this.#obstacleTo(message);
+    if (message === null || obstacle !== null) {
+      // An expired retained message is not counted, because it would be counted again for every SUBSCRIBE.
+      const isDue = !offer.isRetained && (qos > 0 || progress?.dropsQos0(position) !== true);
+      if (obstacle === "expired" && isDue) this.#options.context.metrics.dropped("expired", 1);
+      this.#skip(offer, qos, obstacle ?? "removed", !offer.again);
       return true;
     }
     if (qos === 0 && progress?.dropsQos0(position) === true) {
@@ -110,11 +118,14 @@ export class Sender {
     if (isMostlyLarge(batch.messages)) return 0;
     const encoded = batch.encodedBy(outbox.encoder);
     if (encoded.hasCopies || encoded.packetBytesMax > this.#options.packetBytesMax) return 0;
+    const leavesOut = encoded.packets < encoded.ends.length;
+    // Expired messages are left to `offer`, which counts them.
+    if (leavesOut && batch.messages.some((message) => this.#hasExpired(message))) return 0;
     if (progress !== null) {
-      const leavesOut = encoded.packets < encoded.ends.length;
       const dropsQos0 = encoded.packets > encoded.exchanges.length && progress.dropsQos0(batch.after + 1);
       if (leavesOut || dropsQos0 || progress.isFull) return 0;
       if (encoded.exchanges.some(({ qos }) => this.#mustRecord(progress, qos))) return 0;
+      if (encoded.exchanges.length > 0) progress.endDropRun();
     }
     return outbox.writeShared(encoded);
   }
@@ -158,10 +169,12 @@ export class Sender {
     const packetId = qos === 0 ? 0 : this.exchanges.freeIdentifier(position);
     const packet = this.outbox.encode(message, match, offer.isRetained, packetId);
     if (packet === null) {
-      this.#skip(offer, qos);
+      // Another copy of the message may be small enough.
+      this.#skip(offer, qos, "packet_too_large", !again && match === offer.match);
       return;
     }
     if (qos !== 0) {
+      progress?.endDropRun();
       const [first = 0, second] = match.subscriptionIds;
       const subscriptionId = second === undefined ? first : null;
       this.exchanges.open({
@@ -186,20 +199,31 @@ export class Sender {
     inflight: readonly OpenExchange[],
   ): boolean {
     if (this.outbox.capacity <= 0) return false;
+    const obstacle = this.#obstacleTo(message);
+    if (obstacle === "expired") this.#options.context.metrics.dropped("expired", 1);
+    progress?.endDropRun();
     for (const exchange of inflight) {
       const { packetId } = exchange;
-      const packet = this.#canSend(message)
-        ? this.outbox.encode(message, matchOf(exchange, match), isRetained, packetId)
-        : null;
-      if (packet === null) this.exchanges.reporter.abandon(exchange);
+      const packet =
+        message !== null && obstacle === null
+          ? this.outbox.encode(message, matchOf(exchange, match), isRetained, packetId)
+          : null;
+      if (packet === null) this.exchanges.reporter.abandon(exchange, obstacle ?? "packet_too_large");
       else this.outbox.add(packet, packetId, true);
     }
     progress?.resent(position);
     return true;
   }
 
-  #skip({ progress, position, again }: DeliveryOffer, qos: 0 | 1 | 2): void {
-    if (progress !== null && qos > 0) this.exchanges.skip(progress, position, again && qos === 2);
+  #skip(
+    { progress, position, again }: DeliveryOffer,
+    qos: 0 | 1 | 2,
+    reason: DropReason,
+    isCertain: boolean,
+  ): void {
+    if (progress === null || qos === 0) return;
+    this.exchanges.reporter.dropped({ source: progress.source, position }, reason, isCertain);
+    this.exchanges.skip(progress, position, again && qos === 2);
   }
 
   /**
@@ -218,12 +242,15 @@ export class Sender {
     return true;
   }
 
-  #canSend(message: StoredMessage | null): message is StoredMessage {
-    return (
-      message !== null &&
-      this.#options.access.permissions.mayRead(message.topic.name) &&
-      (message.expiresAtMs === 0 || !isExpired(message, this.#options.context.broker.nowMs()))
-    );
+  /** Returns why a message must not be sent, or `null` if it may be. */
+  #obstacleTo(message: StoredMessage | null): DropReason | null {
+    if (message === null) return "removed";
+    if (!this.#options.access.permissions.mayRead(message.topic.name)) return "not_authorized";
+    return this.#hasExpired(message) ? "expired" : null;
+  }
+
+  #hasExpired(message: StoredMessage): boolean {
+    return message.expiresAtMs !== 0 && isExpired(message, this.#options.context.broker.nowMs());
   }
 }
 

@@ -46,7 +46,7 @@ export function applyChangeAccess(
     const { by, user } = session.identity;
     // End the sessions of removed users, so that a new user with the same name cannot inherit them.
     if (by === "password" && !session.isOver && state.access.user(user) === undefined)
-      endSession(state, session, effects);
+      endSession(state, session, "session_removed", effects);
   }
   return DONE;
 }

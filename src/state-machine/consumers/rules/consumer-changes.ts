@@ -28,7 +28,10 @@ export function refreshConsumerPermissions(state: State, removed: ReadonlySet<st
       consumer.revision = state.takeSource();
       consumer.note(`its user ${JSON.stringify(settings.user)} was removed: give it another`, timeMs);
     }
-    consumer.refreshPermissions(access);
+    if (consumer.refreshPermissions(access) && consumers.isRecording) {
+      consumers.touch(consumer);
+      consumer.history.beginAfter(state.head);
+    }
     if (consumer.isUnauthorized !== isUnauthorized) consumers.touch(consumer);
   }
 }

@@ -3,6 +3,7 @@
 import { limits } from "../../../base/limits/limits.js";
 import { ALARMS_PREFIX } from "../../../base/topic-names/topic-name.js";
 import { ALARMS_SINCE, CONSUMERS_SINCE, SET_ASIDE_SINCE } from "../../cluster-version.js";
+import { dropAt, gapBetween } from "../../drops.js";
 import {
   type CommandResult,
   DONE,
@@ -116,8 +117,9 @@ export function applyPut(state: State, command: PutConsumerCommand): CommandResu
   // A consumer that is behind reads stored messages up to `newest`, the last one that matched its topic
   // filters. The filters may be changing now, so make it read to the end of the stream (`head`).
   if (consumer.backlog !== null) consumer.newest = head;
+  const hasOtherFilters = settings.filters.join("\0") !== consumer.settings.filters.join("\0");
   consumers.configure(consumer, settings);
-  consumer.refreshPermissions(state.access);
+  if (consumer.refreshPermissions(state.access) || hasOtherFilters) consumer.history.beginAfter(head);
   consumer.revision = state.takeSource();
   if (seek !== null) consumer.seek(Math.min(seek, head), head);
   if (isPaused !== null) consumer.isPaused = isPaused;
@@ -208,6 +210,7 @@ export function applyFillLanes(
     const bookmark = consumer.table.get(lane.bookmark);
     if (bookmark?.state !== "bookmark" || lane.through < bookmark.position || lane.through > consumer.cursor)
       continue;
+    if (command.hasLoss) consumer.history.noteDrop(gapBetween(bookmark.position - 1, lane.through, timeMs));
     consumer.fillLane(bookmark, lane, topics.byId(bookmark.topicId)?.newestPosition ?? 0);
   }
   if (command.hasLoss) consumer.noteLoss(timeMs);
@@ -254,6 +257,11 @@ export function applyBury(
   );
   if (result.kind !== "published") return result;
   consumer.table.remove(job);
+  if (!job.isRedriven)
+    consumer.history.noteDrop({
+      ...dropAt(job.position, "dead_letter", true, state.timeMs),
+      letter: result.firstPosition,
+    });
   consumer.letters.isDoomed = false;
   if (job.isAlone)
     consumer.letters.expectLate(number, { lease: job.lease, after, through: result.firstPosition });

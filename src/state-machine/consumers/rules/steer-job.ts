@@ -20,7 +20,7 @@ export function applySteerJob(
   consumer: ConsumerState,
   { action, target }: SteerJobCommand,
 ): CommandResult {
-  if (typeof target === "number") return steerUnfinished(consumer, target, action);
+  if (typeof target === "number") return steerUnfinished(state, consumer, target, action);
   if (target !== "letters") return steerLetter(state, consumer, target, action);
   if (action === "redrive") redriveLetters(state, consumer);
   else discardLetters(consumer, state.head);
@@ -33,12 +33,18 @@ export function redriveLetters({ head }: State, { counts, letters }: ConsumerSta
   counts.dead = 0;
 }
 
-function steerUnfinished(consumer: ConsumerState, number: number, action: Action): CommandResult {
+function steerUnfinished(
+  { timeMs }: State,
+  consumer: ConsumerState,
+  number: number,
+  action: Action,
+): CommandResult {
   const { table } = consumer;
   const job = table.get(number);
   if (job === undefined || job.state === "bookmark") return NOT_FOUND;
   if (action === "discard") {
     table.remove(job);
+    consumer.noteDrop(job, "discarded", job.lease, timeMs);
     if (job.state === "held" && table.held.size === 0) consumer.endFailing();
   } else if (job.state !== "leased") table.move(job, "waiting");
   return DONE;

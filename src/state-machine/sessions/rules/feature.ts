@@ -8,6 +8,7 @@ import {
   ACCESS_SINCE,
   DEADLINES_SINCE,
   DISCONNECT_REASONS_SINCE,
+  DROPS_SINCE,
   EDGES_SINCE,
   FIRST_CLUSTER_VERSION,
   HISTORY_SINCE,
@@ -55,6 +56,7 @@ interface SessionQueries {
     /** Returns up to `limit` sessions with a number above `after`, in ascending order. */
     page(after: number, limit: number): readonly Session[];
   };
+  readonly discardedSessions: Pick<State["discardedSessions"], "of" | "next">;
   readonly wills: Readonly<State["wills"]>;
   readonly nodes: Pick<State["nodes"], "up" | "edgeCount">;
   readonly origins: Pick<State["origins"], "lastOf">;
@@ -147,16 +149,17 @@ export const SESSIONS = {
       apply: applyAdmitEdge,
     },
   },
-  stored: ["origins", "sessions", "endedConnections", "nodes"],
+  stored: ["origins", "sessions", "endedConnections", "discardedSessions", "nodes"],
   loader: (state, loading) => new SessionLoader(state, loading),
-  memoryBytes: ({ sessions, passes, endedConnections }) =>
-    sessions.memoryBytes + passes.memoryBytes + endedConnections.memoryBytes,
+  memoryBytes: ({ sessions, passes, endedConnections, discardedSessions }) =>
+    sessions.memoryBytes + passes.memoryBytes + endedConnections.memoryBytes + discardedSessions.memoryBytes,
   outsideBytes: ({ sessions }) => sessions.willBytes,
   nextDueMs: ({ sessions }) => sessions.nextDueMs(),
   expire: ({ endedConnections, timeMs }) => endedConnections.expire(timeMs),
   runDue: settleDue,
-  queries: ({ sessions, wills, nodes, origins }): SessionQueries => ({
+  queries: ({ sessions, discardedSessions, wills, nodes, origins }): SessionQueries => ({
     sessions,
+    discardedSessions,
     wills,
     nodes,
     origins,
@@ -199,6 +202,7 @@ function sinceOfOpen({ arrivedMs, withoutTopic, identity, isOwnerUnreachable }: 
 }
 
 function sinceOfProgress({ entries }: ProgressCommand): number {
+  if (entries.some(({ drops }) => drops !== undefined)) return DROPS_SINCE;
   if (entries.some(({ window, begun }) => window !== undefined || begun !== undefined))
     return SHARED_WINDOWS_SINCE;
   return entries.some(({ inflight }) => inflight !== undefined)

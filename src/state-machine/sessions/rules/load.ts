@@ -2,6 +2,7 @@ import type { Loader, Loading } from "../../feature.js";
 import { corruptStateError, type Meta, recordNumberOf, type StateRecord } from "../../records/records.js";
 import type { State } from "../../state.js";
 import { sessionCost, subscriptionsCost, willCost } from "../costs.js";
+import { DISCARDED_SESSION_PREFIX } from "../discarded-sessions.js";
 import { ENDED_CONNECTIONS_PREFIX } from "../ended-connections.js";
 import { NODE_PREFIX, ORIGIN_PREFIX } from "../nodes.js";
 import {
@@ -11,6 +12,7 @@ import {
   decodeSession,
   type LoadedSession,
   type ProgressRecord,
+  restoreProgress,
 } from "../session-records.js";
 import { willBytesOf } from "../sessions.js";
 
@@ -31,10 +33,11 @@ export class SessionLoader implements Loader {
 
   take(record: StateRecord): boolean {
     const { key, value } = record;
-    const { endedConnections, nodes, origins } = this.#state;
+    const { discardedSessions, endedConnections, nodes, origins } = this.#state;
     if (key.startsWith("s/")) this.#takeSession(decodeSession(recordNumberOf("s", key), value));
     else if (key.startsWith("p/")) this.#progress.set(recordNumberOf("p", key), decodeProgress(value));
     else if (key.startsWith(ENDED_CONNECTIONS_PREFIX)) endedConnections.load(record);
+    else if (key.startsWith(DISCARDED_SESSION_PREFIX)) discardedSessions.load(record);
     else if (key.startsWith(NODE_PREFIX)) nodes.load(key.slice(NODE_PREFIX.length), decodeNode(value));
     else if (key.startsWith(ORIGIN_PREFIX))
       origins.load(key.slice(ORIGIN_PREFIX.length), decodeOrigin(value));
@@ -72,13 +75,8 @@ export class SessionLoader implements Loader {
     this.#progress.delete(number);
     if ((progress !== undefined) !== session.isPersistent)
       throw corruptStateError(`session ${number} and its progress differ`);
-    if (progress !== undefined) {
-      session.sentThrough = progress.sentThrough;
-      session.live = progress.live;
-      session.inflight = progress.inflight;
-      if (progress.passes.length > 0) session.passes = progress.passes;
-      for (const packetId of progress.incoming) session.addIncoming(packetId);
-    } else session.live.through = session.openedAt;
+    if (progress !== undefined) restoreProgress(session, progress);
+    else session.live.through = session.openedAt;
     if (node !== null) {
       const owner = nodes.get(node);
       if (owner === undefined)

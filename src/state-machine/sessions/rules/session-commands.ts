@@ -3,6 +3,7 @@ import { type Identity, OPEN_IDENTITY } from "../../../base/access/model.js";
 import {
   ADMISSION_SINCE,
   CORRECTIONS_SINCE,
+  DROPS_SINCE,
   INFLIGHT_TABLE_SINCE,
   REVOCATIONS_SINCE,
 } from "../../cluster-version.js";
@@ -90,10 +91,7 @@ export function applyOpen(
   const cleanStart = command.cleanStart || (known !== undefined && isOfAnother(known, identity));
   const present = known && takeOver(state, known, { ...command, cleanStart }, effects);
   publishWaitingWill(state, clientId, effects);
-  const isPersistent = command.expirySeconds > 0;
-  const session = present ?? state.sessions.create(clientId, isPersistent, arrivedMs, state.head);
-  if (present === undefined && isPersistent && state.clusterVersion >= INFLIGHT_TABLE_SINCE)
-    session.setInflight(0, []);
+  const session = present ?? createSession(state, command, arrivedMs);
   state.sessions.setIdentity(session, identity);
   restrictToPermissions(state, session);
   session.epoch += 1;
@@ -109,6 +107,18 @@ export function applyOpen(
   state.shares.online(session);
   state.presences.noteClient(session, null, { makesTopic: command.withoutTopic !== true });
   return { kind: "opened", session: session.number, epoch: session.epoch, present: present !== undefined };
+}
+
+function createSession(state: State, command: OpenSessionCommand, createdAtMs: number): SessionState {
+  const { clusterVersion, head } = state;
+  const isPersistent = command.expirySeconds > 0;
+  const session = state.sessions.create(command.clientId, isPersistent, createdAtMs, head);
+  if (isPersistent && clusterVersion >= INFLIGHT_TABLE_SINCE) session.setInflight(0, []);
+  if (clusterVersion < DROPS_SINCE) return session;
+  if (isPersistent) session.startedAt = head;
+  else session.lacksExpiry = !command.cleanStart;
+  state.discardedSessions.noteSuccessor(command.clientId, head);
+  return session;
 }
 
 /**
@@ -193,7 +203,7 @@ function takeOver(
   if (!settle(state, known, effects)) return undefined;
   displace(state, known, "taken_over", effects, isOwnerUnreachable && "node_down");
   if (cleanStart || known.expirySeconds === 0) {
-    endSession(state, known, effects);
+    endSession(state, known, "clean_start", effects);
     return undefined;
   }
   if (known.owner !== null) replaceConnection(state, known, effects);
@@ -227,7 +237,7 @@ export function applyDisplace(
   const wasConnected = session.owner !== null;
   displace(state, session, "administrative", effects);
   session.sentThrough = wasConnected ? state.head : session.sentThrough;
-  if (command.forget) endSession(state, session, effects);
+  if (command.forget) endSession(state, session, "session_removed", effects);
   else if (wasConnected) endConnection(state, session, effects);
   return DONE;
 }
@@ -258,6 +268,8 @@ function takeLive(state: State, session: SessionState, entry: SessionProgress): 
   session.sentThrough = Math.max(session.sentThrough, Math.min(entry.sentThrough, state.head));
   const inflightThrough = Math.min(entry.inflight?.through ?? 0, state.head);
   session.live.take({ through, inflightThrough, received: entry.received, done: entry.done });
+  if (entry.drops !== undefined && state.clusterVersion >= DROPS_SINCE)
+    for (const drop of entry.drops) state.sessions.noteDrop(session, drop);
   state.sessions.touch(session, CHANGED_PROGRESS);
   forgetPassed(state, session);
 }

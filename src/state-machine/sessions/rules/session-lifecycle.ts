@@ -3,7 +3,7 @@
  * notifies the node that has the connection.
  */
 
-import { ADMISSION_SINCE, DEADLINES_SINCE, REVOCATIONS_SINCE } from "../../cluster-version.js";
+import { ADMISSION_SINCE, DEADLINES_SINCE, DROPS_SINCE, REVOCATIONS_SINCE } from "../../cluster-version.js";
 import { encodeBody } from "../../delays/delay-records.js";
 import { willKeyOf } from "../../delays/delays.js";
 import type { DisplacedReason, EffectList } from "../../effects.js";
@@ -12,6 +12,7 @@ import { DUE_BYTES_PER_ENVELOPE_MAX } from "../../needs.js";
 import type { State } from "../../state.js";
 import { applyPublish, type Publishing } from "../../topics/rules/publish.js";
 import { SESSION_NEVER_EXPIRES, type Will } from "../commands.js";
+import type { SessionEndReason } from "../discarded-sessions.js";
 import { CHANGED_PROGRESS, CHANGED_SESSION, type SessionState } from "../session-state.js";
 
 /**
@@ -52,7 +53,7 @@ export function loseConnections(state: State, sessions: readonly SessionState[],
 function afterConnection(state: State, session: SessionState, effects: EffectList): void {
   const after = (seconds: number): number => state.timeMs + state.stretched(seconds * 1000);
   if (session.expirySeconds === 0) {
-    endSession(state, session, effects);
+    endSession(state, session, "session_expired", effects);
     return;
   }
   session.endsAtMs = session.expirySeconds === SESSION_NEVER_EXPIRES ? 0 : after(session.expirySeconds);
@@ -96,10 +97,18 @@ export function displace(
 }
 
 /** Deletes a session, and publishes its will message if that is still pending (MQTT 5.0, 3.1.2.5). */
-export function endSession(state: State, session: SessionState, effects: EffectList): void {
+export function endSession(
+  state: State,
+  session: SessionState,
+  reason: SessionEndReason,
+  effects: EffectList,
+): void {
+  if (session.owner !== null) session.sentThrough = state.head;
   detach(state, session);
   state.shares.offline(session, true);
   publishWill(state, session, effects);
+  if (session.isPersistent && session.subscriptions.length > 0 && state.clusterVersion >= DROPS_SINCE)
+    state.discardedSessions.add(session, { reason, endedAt: state.head, endedAtMs: state.timeMs });
   state.passes.end(session);
   state.sessions.delete(session);
 }
@@ -120,7 +129,7 @@ export function settleDue(state: State, effects: EffectList): void {
 export function settle(state: State, session: SessionState, effects: EffectList): boolean {
   const { timeMs } = state;
   if (session.endsAtMs !== 0 && session.endsAtMs <= timeMs) {
-    endSession(state, session, effects);
+    endSession(state, session, "session_expired", effects);
     return false;
   }
   if (session.willAtMs !== 0 && session.willAtMs <= timeMs) {

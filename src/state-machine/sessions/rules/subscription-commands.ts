@@ -8,7 +8,7 @@ import { isSubscriptionDenied, narrowedBytes, type Permissions } from "../../../
 import type { ErrorCode } from "../../../base/errors.js";
 import { limits } from "../../../base/limits/limits.js";
 import { isShareName, isTopicFilter, isWildcard } from "../../../base/topic-names/topic-name.js";
-import { HIGHER_LIMITS_SINCE, HISTORY_SINCE } from "../../cluster-version.js";
+import { DROPS_SINCE, HIGHER_LIMITS_SINCE, HISTORY_SINCE } from "../../cluster-version.js";
 import { type CommandResult, DISPLACED, type EffectList, UPGRADE_PENDING } from "../../effects.js";
 import { connectedSession, type State } from "../../state.js";
 import type { SubscribeCommand, SubscriptionOptions, UnsubscribeCommand } from "../commands.js";
@@ -222,11 +222,11 @@ class SubscriptionChange {
     const options = permissions.narrow({ ...present.terms, filter: present.filter });
     this.#isChanged = true;
     if (this.#hasPlace && this.#takeNarrowed(options)) this.#replace(present, options);
-    else
-      present.terms = termsOf(
-        { ...options, within: present.within?.filter((part) => permissions.mayRead(part)) ?? [] },
-        0,
-      );
+    else {
+      const within = present.within?.filter((part) => permissions.mayRead(part)) ?? [];
+      present.terms = termsOf({ ...options, within }, 0);
+      this.#noteHistory("changedThrough");
+    }
   }
 
   /**
@@ -349,6 +349,7 @@ class SubscriptionChange {
     if (present.since >= this.#head) this.#dropped.add(present);
     else {
       present.end = this.#head;
+      this.#noteHistory("changedThrough");
       if (present.qos === 0) [this.#droppable, this.#droppableFrom] = [this.#droppable + 1, 0];
     }
   }
@@ -398,6 +399,14 @@ class SubscriptionChange {
       this.#pastAfter,
     );
     this.#state.passes.begin(this.#session, pass);
+    this.#noteHistory(this.#pastAfter === undefined ? "retainedThrough" : "replayedThrough");
+  }
+
+  /** Records that the session's remaining subscriptions no longer tell which earlier messages it was sent. */
+  #noteHistory(field: "changedThrough" | "retainedThrough" | "replayedThrough"): void {
+    if (this.#state.clusterVersion < DROPS_SINCE) return;
+    this.#session[field] = this.#head;
+    this.#state.sessions.touch(this.#session, CHANGED_PROGRESS);
   }
 }
 

@@ -10,6 +10,7 @@ import {
   type MemberRecord,
   parseSharedGroupKey,
   SHARED_GROUP_PREFIX,
+  type SharedGroupRecord,
 } from "../shared-records.js";
 
 /**
@@ -43,11 +44,7 @@ export class SharedLoader implements Loader {
     if (!key.startsWith(SHARED_GROUP_PREFIX)) return false;
     const { share, part, number } = parseSharedGroupKey(key);
     if (part === "share") {
-      const record = decodeSharedGroup(value);
-      const group = this.#state.shares.newGroup(share, record.share, record.filter);
-      group.ring.last = record.lastGiven;
-      group.backlog.nextChunk = record.nextChunk;
-      this.#groups.push(group);
+      this.#groups.push(decodeSharedGroup(value, (record) => this.#newGroup(share, record)));
     } else if (part === "member") {
       listOf(this.#held, share).push({ session: number, ...decodeMember(value, share) });
     } else listOf(this.#chunks, share).push({ number, items: decodeWaiting(value) });
@@ -73,6 +70,13 @@ export class SharedLoader implements Loader {
     }
     if (this.#held.size + this.#chunks.size > 0)
       throw corruptStateError("a share is missing whose messages are there");
+  }
+
+  #newGroup(number: number, { share, filter, lastGiven, nextChunk }: SharedGroupRecord): SharedGroup {
+    const group = this.#state.shares.newGroup(number, share, filter);
+    group.ring.last = lastGiven;
+    group.backlog.nextChunk = nextChunk;
+    return group;
   }
 
   #joinAll(): void {

@@ -1,7 +1,7 @@
 /**
  * Registers the commands that change cluster-wide values: the replicated clock, the cluster version and the
  * suffix of event ids. `Machine` saves those values to disk, so this feature saves only the history of clock
- * corrections and outages.
+ * corrections and outages, and where the recording of dropped messages began.
  */
 
 import {
@@ -23,12 +23,14 @@ import {
 } from "../codec.js";
 import type { StreamCommand } from "../commands.js";
 import type { MissedDowntime } from "../missed-downtime.js";
+import type { RecordingStart } from "../recording-start.js";
 import { applyCountDowntime } from "./count-downtime.js";
 import { applyAdopt, applyCorrectDates, applyGenesis } from "./stream-commands.js";
 
 interface StreamQueries {
   readonly calendar: CalendarView;
   readonly missedDowntime: Pick<MissedDowntime, "current" | "expiryOf" | "lastStopMs">;
+  readonly recordingStart: Pick<RecordingStart, "position">;
 }
 
 export const STREAM = {
@@ -79,11 +81,15 @@ export const STREAM = {
       apply: applyCountDowntime,
     },
   },
-  stored: ["calendar", "missedDowntime"],
-  loader: ({ calendar, missedDowntime }) => ({
-    take: (record) => calendar.take(record) || missedDowntime.take(record),
+  stored: ["calendar", "missedDowntime", "recordingStart"],
+  loader: ({ calendar, missedDowntime, recordingStart }) => ({
+    take: (record) => calendar.take(record) || missedDowntime.take(record) || recordingStart.take(record),
     finish: () => undefined,
   }),
   memoryBytes: () => 0,
-  queries: ({ calendar, missedDowntime }): StreamQueries => ({ calendar, missedDowntime }),
+  queries: ({ calendar, missedDowntime, recordingStart }): StreamQueries => ({
+    calendar,
+    missedDowntime,
+    recordingStart,
+  }),
 } satisfies Feature<StreamCommand, StreamQueries>;

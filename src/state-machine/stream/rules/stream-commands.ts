@@ -6,6 +6,7 @@ import {
   CORRECTIONS_SINCE,
   DEADLINES_SINCE,
   DEFERRED_SYNC_SINCE,
+  DROPS_SINCE,
   NEWEST_CLUSTER_VERSION,
   unknownClusterVersion,
 } from "../../cluster-version.js";
@@ -21,6 +22,8 @@ import type { AdoptClusterVersionCommand, CorrectDatesCommand, GenesisCommand } 
  */
 export function applyAdopt(state: State, { clusterVersion }: AdoptClusterVersionCommand): CommandResult {
   if (clusterVersion > NEWEST_CLUSTER_VERSION) throw unknownClusterVersion("command_version", clusterVersion);
+  if (state.clusterVersion < DROPS_SINCE && clusterVersion >= DROPS_SINCE)
+    state.recordingStart.set(state.head);
   if (clusterVersion > state.clusterVersion) state.clusterVersion = clusterVersion;
   return DONE;
 }

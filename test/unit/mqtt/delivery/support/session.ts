@@ -41,6 +41,12 @@ export function keptSession(more: Partial<Session> = {}): Session {
     openedAt: 0,
     closedAt: 0,
     sentThrough: 0,
+    lacksExpiry: false,
+    startedAt: 0,
+    changedThrough: 0,
+    retainedThrough: 0,
+    replayedThrough: 0,
+    drops: [],
     incoming: new Set(),
     ...more,
   };
