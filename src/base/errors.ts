@@ -183,6 +183,10 @@ export const REQUEST_ERRORS = {
     text: "the limit of retention rules is reached; remove some, or replace many by one with a wildcard",
     manual: "The limit is 1,000.",
   },
+  message_not_found: {
+    status: 404,
+    text: "there is no stored message with that id in the topic: check both, or retention has removed it",
+  },
   retained_not_found: {
     status: 404,
     text: "the topic has no retained message",

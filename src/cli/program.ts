@@ -40,6 +40,7 @@ import { sub } from "./sub/sub.js";
 import { ticket } from "./ticket.js";
 import { top } from "./top/top.js";
 import { topics } from "./topics.js";
+import { trace } from "./trace.js";
 
 /** Runs the CLI and resolves with the exit code: 0 for success, 1 for a failure, or 2 for a usage error. */
 export function runProgram(argv: readonly string[]): Promise<number> {
@@ -97,6 +98,7 @@ const COMMANDS: readonly CliCommand[] = [
   delayedCommand,
   clients,
   sessions,
+  trace,
   presence,
   cluster,
   backup,

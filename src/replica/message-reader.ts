@@ -150,13 +150,19 @@ export class MessageReader {
   }
 
   /**
-   * Returns the stored, unexpired messages of all topics that match the filters, with positions above `after`
-   * and up to `through`.
+   * Returns the stored messages of all topics that match the filters, with positions above `after`
+   * and up to `through`. Expired messages are included only with `hasExpired`.
    */
-  matching(filters: FilterSet, after: number, limit: number, through: number): Promise<ReadPage> {
+  matching(
+    filters: FilterSet,
+    after: number,
+    limit: number,
+    through: number,
+    hasExpired = false,
+  ): Promise<ReadPage> {
     const topics = this.#options.brokers.selection(filters);
     const names = filters.filters.map(({ filter }) => filter);
-    return this.#page(names, { topics, after, through, messagesMax: limit });
+    return this.#page(names, { topics, after, through, messagesMax: limit }, hasExpired);
   }
 
   /**

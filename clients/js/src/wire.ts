@@ -1,6 +1,6 @@
 /**
  * The named schemas of /openapi.json, by openapi-typescript. `npm run suite snippets -- wire --update` writes this file.
- * Hash of the schemas and these types: 82bdfc9f518804a240180feacd8fced044f2f60201e6a2ae6ebb70a2b45ff6cf
+ * Hash of the schemas and these types: 7d17f75f22f163bbb5355cfac2dd307576c202e9b4d3b1faf0b3a0d5f81e3d3c
  */
 export interface components {
     schemas: {
@@ -65,7 +65,7 @@ export interface components {
             readonly type: string;
             readonly title: string;
             readonly status: number;
-            readonly code: "invalid_topic" | "invalid_filter" | "invalid_request" | "invalid_cursor" | "forbidden" | "login_required" | "login_failed" | "not_authorized" | "user_exists" | "user_not_found" | "grant_not_found" | "issuer_not_found" | "access_full" | "upgrade_pending" | "quota_exceeded" | "rate_limited" | "misdirected_request" | "topic_not_found" | "topic_exists" | "session_not_found" | "session_displaced" | "too_many_sessions" | "consumer_not_found" | "consumer_exists" | "consumer_changed" | "consumer_pushed" | "job_not_found" | "too_many_consumers" | "alarm_not_found" | "too_many_alarms" | "rule_not_found" | "too_many_rules" | "retained_not_found" | "retained_not_json" | "precondition_failed" | "lease_lost" | "delayed_not_found" | "no_reply" | "client_not_connected" | "not_found" | "method_not_allowed" | "upgrade_required" | "payload_too_large" | "batch_too_large" | "too_many_topics" | "too_many_connections" | "too_many_subscriptions" | "retained_full" | "delayed_full" | "retention_full" | "idempotency_conflict" | "unsupported_media_type" | "not_acceptable" | "member_unknown" | "member_exists" | "member_removed" | "change_pending" | "quorum_at_risk" | "give_up_refused" | "transfer_failed" | "no_leader" | "outcome_unknown" | "not_ready" | "overloaded" | "disk_full" | "memory_full" | "shutting_down" | "internal";
+            readonly code: "invalid_topic" | "invalid_filter" | "invalid_request" | "invalid_cursor" | "forbidden" | "login_required" | "login_failed" | "not_authorized" | "user_exists" | "user_not_found" | "grant_not_found" | "issuer_not_found" | "access_full" | "upgrade_pending" | "quota_exceeded" | "rate_limited" | "misdirected_request" | "topic_not_found" | "topic_exists" | "session_not_found" | "session_displaced" | "too_many_sessions" | "consumer_not_found" | "consumer_exists" | "consumer_changed" | "consumer_pushed" | "job_not_found" | "too_many_consumers" | "alarm_not_found" | "too_many_alarms" | "rule_not_found" | "too_many_rules" | "message_not_found" | "retained_not_found" | "retained_not_json" | "precondition_failed" | "lease_lost" | "delayed_not_found" | "no_reply" | "client_not_connected" | "not_found" | "method_not_allowed" | "upgrade_required" | "payload_too_large" | "batch_too_large" | "too_many_topics" | "too_many_connections" | "too_many_subscriptions" | "retained_full" | "delayed_full" | "retention_full" | "idempotency_conflict" | "unsupported_media_type" | "not_acceptable" | "member_unknown" | "member_exists" | "member_removed" | "change_pending" | "quorum_at_risk" | "give_up_refused" | "transfer_failed" | "no_leader" | "outcome_unknown" | "not_ready" | "overloaded" | "disk_full" | "memory_full" | "shutting_down" | "internal";
             readonly detail: string;
             /** For status 412, the part of the transaction that failed, such as `if[0]`. */
             readonly part?: string;
@@ -1620,6 +1620,50 @@ export interface components {
             /** The nodes and edges that did not respond because they, or one of their workers, are down, timed out or run an older release. Only session data is available for their clients. */
             readonly unanswered: readonly string[];
         };
+        readonly Trace: {
+            readonly message: components["schemas"]["TracedMessage"];
+            /** The id of the topic's previous message, or null if none is stored. */
+            readonly previous: string | null;
+            readonly deliveries: readonly components["schemas"]["TracedDelivery"][];
+            /** The `cursor` value for the next page, or null on the last page. */
+            readonly next: string | null;
+        };
+        readonly TracedMessage: {
+            /** An opaque event id, which identifies a message's position across all topics. */
+            readonly id: string;
+            readonly topic: string;
+            /** A Unix timestamp in milliseconds. */
+            readonly timestamp: number;
+            readonly qos: number;
+            readonly retain: boolean;
+            /** The size of the payload. */
+            readonly bytes: number;
+            /** The start of the payload. Omitted if it is not valid UTF-8, or if the message has expired. */
+            readonly preview?: string;
+            /** A Unix timestamp in milliseconds. */
+            readonly expiresAt?: number;
+            readonly expired: boolean;
+            /** Who published the message, or null if that was not recorded. Omitted without the `publisher` permission. */
+            readonly publisher?: components["schemas"]["Publisher"] | null;
+        };
+        readonly TracedDelivery: {
+            readonly kind: "session" | "shared" | "consumer";
+            /** The client id. For a shared subscription, it is the subscriber that holds the message now. */
+            readonly client?: string;
+            /** The share name of a shared subscription. */
+            readonly share?: string;
+            /** Its topic filter, if the caller may read all that it matches. */
+            readonly filter?: string;
+            /** The name of a consumer, webhook or bridge. */
+            readonly consumer?: string;
+            /** `unknown` means that the cluster's state proves none of the others. An acknowledgement is recorded within a second, and the state is `pending` until then. */
+            readonly state: "pending" | "acknowledged" | "dropped" | "not_subscribed" | "unknown";
+            readonly reason: "acknowledged" | "offline" | "unacknowledged" | "queued" | "retrying" | "paused" | "expired" | "packet_too_large" | "not_authorized" | "rejected" | "removed" | "backlog_full" | "session_ended" | "skipped" | "discarded" | "dead_letter" | "qos0_publish" | "qos0_subscription" | "session_expired" | "clean_start" | "session_removed" | "clean_session" | "no_session_expiry" | "no_session" | "event_stream" | "no_subscription" | "subscribed_later" | "no_local" | "subscription_changed" | "retained" | "aged_out" | "not_recorded";
+            readonly explanation: string;
+            readonly remedy: string | null;
+            /** When the message was dropped, or the client's session ended. */
+            readonly time?: number;
+        };
         readonly Cluster: {
             readonly nodeId: string;
             readonly leaderId: string;
@@ -2145,6 +2189,9 @@ export type ClientPage = components['schemas']['ClientPage'];
 export type Client = components['schemas']['Client'];
 export type ClientList = components['schemas']['ClientList'];
 export type ClientReport = components['schemas']['ClientReport'];
+export type Trace = components['schemas']['Trace'];
+export type TracedMessage = components['schemas']['TracedMessage'];
+export type TracedDelivery = components['schemas']['TracedDelivery'];
 export type Cluster = components['schemas']['Cluster'];
 export type Member = components['schemas']['Member'];
 export type Edge = components['schemas']['Edge'];

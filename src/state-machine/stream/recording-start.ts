@@ -1,24 +1,28 @@
 /**
- * The stream position at which the cluster reached the version that records dropped messages. Whether an
- * earlier message was dropped is not known. The record exists only if there are such messages:
+ * The stream positions after which the records that a trace relies on are complete. They are set from cluster
+ * version 10, and stored only if one of them is above 0:
  *
- *     drops-since   position
+ *     recording   drops clientEvents
  */
 import type { RecordBatch } from "../records/record-batch.js";
 import { openRecord, RECORD_VERSION_DROPS, type StateRecord } from "../records/records.js";
 
-const KEY = "drops-since";
+const KEY = "recording";
 
 export class RecordingStart {
-  #position = 0;
+  /** Where the cluster reached the version that records dropped messages. */
+  drops = 0;
+  /** The same position, or a later one at which the events under `$clients/` were last turned on. */
+  clientEvents = 0;
   #isChanged = false;
 
-  get position(): number {
-    return this.#position;
+  beginDrops(head: number): void {
+    this.drops = head;
+    this.beginClientEvents(head);
   }
 
-  set(position: number): void {
-    this.#position = position;
+  beginClientEvents(head: number): void {
+    this.clientEvents = head;
     this.#isChanged = true;
   }
 
@@ -28,9 +32,10 @@ export class RecordingStart {
   }
 
   writeAll(out: RecordBatch): void {
-    if (this.#position === 0) return;
+    if (this.clientEvents === 0) return;
     out.writer.byte(RECORD_VERSION_DROPS);
-    out.writer.varint(this.#position);
+    out.writer.varint(this.drops);
+    out.writer.varint(this.clientEvents);
     out.put(KEY);
   }
 
@@ -38,7 +43,8 @@ export class RecordingStart {
   take({ key, value }: StateRecord): boolean {
     if (key !== KEY) return false;
     const reader = openRecord(value, RECORD_VERSION_DROPS);
-    this.#position = reader.varint();
+    this.drops = reader.varint();
+    this.clientEvents = reader.varint();
     reader.end();
     return true;
   }

@@ -174,6 +174,7 @@ export const ROUTES: Readonly<Record<string, RouteRow>> = {
   "GET /client": ["metrics", 200, "id=unknown"],
   "GET /clients/{id}": ["metrics", 200],
   "GET /cluster/clients": ["metrics", 200],
+  "GET /trace": ["metrics", 400],
   "GET /cluster": ["metrics", 200],
   "DELETE /sessions/{id}": ["manage", 404],
   "DELETE /clients/{id}": ["manage", 404],

@@ -85,6 +85,7 @@ describe("integer query parameters", () => {
       "GET /topics/a/series?last",
       "GET /topics/a/stream?last",
       "GET /topics?limit",
+      "GET /trace?limit",
       "GET /tree?limit",
       "GET /tree?offset",
       "GET /tree?unfold",

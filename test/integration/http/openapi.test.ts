@@ -104,6 +104,7 @@ it("the OpenAPI document lists every route of the API", () => {
       "GET /clients",
       "GET /clients/{id}",
       "GET /cluster/clients",
+      "GET /trace",
       "GET /cluster",
       "GET /healthz",
       "GET /messages",

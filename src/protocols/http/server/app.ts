@@ -57,6 +57,7 @@ import { sessionRoutes } from "../routes/sessions.js";
 import { streamRoutes } from "../routes/subscribe.js";
 import { ticketRoute } from "../routes/tickets.js";
 import { topicRoutes } from "../routes/topics.js";
+import { traceRoutes } from "../routes/trace.js";
 import { treeRoutes } from "../routes/tree.js";
 import { assertNoUndeclaredInput, ignoresIdempotencyKey } from "../routes/undeclared-input.js";
 import { userRoutes } from "../routes/users.js";
@@ -104,6 +105,7 @@ const ROUTES: readonly Route[] = [
   ...sessionRoutes,
   ...clientRoutes,
   ...clientSearchRoutes,
+  ...traceRoutes,
   ...clusterRoutes,
   backupRoute,
   confirmBackupRoute,

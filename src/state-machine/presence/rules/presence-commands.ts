@@ -6,7 +6,7 @@
 import { limits } from "../../../base/limits/limits.js";
 import { CLIENTS_PREFIX, clientTopicOf } from "../../../base/topic-names/topic-name.js";
 import type { CommandActor } from "../../access/commands.js";
-import { PRESENCE_SINCE } from "../../cluster-version.js";
+import { DROPS_SINCE, PRESENCE_SINCE } from "../../cluster-version.js";
 import type { Envelope } from "../../command.js";
 import { type CommandResult, DONE, type EffectList, ownerOf, UPGRADE_PENDING } from "../../effects.js";
 import { createMessage } from "../../message.js";
@@ -97,6 +97,7 @@ export function applyAnnounceClients(state: State, { isOn }: AnnounceClientsComm
   if (state.clusterVersion < PRESENCE_SINCE) return UPGRADE_PENDING;
   if (isOn === presences.announcesClients) return DONE;
   presences.announcesClients = isOn;
+  if (isOn && state.clusterVersion >= DROPS_SINCE) state.recordingStart.beginClientEvents(state.head);
   if (isOn)
     for (const session of sessions.page(0, sessions.size))
       presences.noteClient(session, null, { makesTopic: true });

@@ -203,7 +203,7 @@ function takeOver(
   if (!settle(state, known, effects)) return undefined;
   displace(state, known, "taken_over", effects, isOwnerUnreachable && "node_down");
   if (cleanStart || known.expirySeconds === 0) {
-    endSession(state, known, "clean_start", effects);
+    endSession(state, known, cleanStart ? "clean_start" : "session_expired", effects);
     return undefined;
   }
   if (known.owner !== null) replaceConnection(state, known, effects);

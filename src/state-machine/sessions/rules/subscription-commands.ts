@@ -346,10 +346,10 @@ class SubscriptionChange {
 
   #end(present: StoredSubscription): void {
     this.#isChanged = true;
+    this.#noteHistory("changedThrough");
     if (present.since >= this.#head) this.#dropped.add(present);
     else {
       present.end = this.#head;
-      this.#noteHistory("changedThrough");
       if (present.qos === 0) [this.#droppable, this.#droppableFrom] = [this.#droppable + 1, 0];
     }
   }

@@ -30,7 +30,7 @@ import { applyAdopt, applyCorrectDates, applyGenesis } from "./stream-commands.j
 interface StreamQueries {
   readonly calendar: CalendarView;
   readonly missedDowntime: Pick<MissedDowntime, "current" | "expiryOf" | "lastStopMs">;
-  readonly recordingStart: Pick<RecordingStart, "position">;
+  readonly recordingStart: Readonly<Pick<RecordingStart, "drops" | "clientEvents">>;
 }
 
 export const STREAM = {

@@ -23,7 +23,7 @@ import type { AdoptClusterVersionCommand, CorrectDatesCommand, GenesisCommand } 
 export function applyAdopt(state: State, { clusterVersion }: AdoptClusterVersionCommand): CommandResult {
   if (clusterVersion > NEWEST_CLUSTER_VERSION) throw unknownClusterVersion("command_version", clusterVersion);
   if (state.clusterVersion < DROPS_SINCE && clusterVersion >= DROPS_SINCE)
-    state.recordingStart.set(state.head);
+    state.recordingStart.beginDrops(state.head);
   if (clusterVersion > state.clusterVersion) state.clusterVersion = clusterVersion;
   return DONE;
 }

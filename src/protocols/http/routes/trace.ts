@@ -1,0 +1,260 @@
+/** The route that says what became of a message at each session, shared subscription and consumer. */
+import { isUtf8 } from "node:buffer";
+import * as z from "zod";
+import type { Permissions } from "../../../base/access/permissions.js";
+import { invalid, JangadaError } from "../../../base/errors.js";
+import { isWildcard } from "../../../base/topic-names/topic-name.js";
+import { consumerReaders } from "../../../services/consumers/consumer-trace.js";
+import { messageAt, newestMessage } from "../../../services/trace/find-message.js";
+import {
+  type Delivery,
+  type DeliveryPage,
+  deliveriesTo,
+  MQTT_READERS,
+  pageOfDeliveries,
+  type TraceCursor,
+} from "../../../services/trace/trace.js";
+import { TRACE_REASONS, TRACE_STATES, unknown, wordingOf } from "../../../services/trace/verdict.js";
+import type { StoredMessage } from "../../../state-machine/message.js";
+import { publisherJson } from "../../publisher-json.js";
+import { mayName } from "../access/readable-topics.js";
+import { accessError, assertMet } from "../access/requirement.js";
+import { awaitConsistency, consistency, isLost } from "../consistency.js";
+import { identityOf, requestPermissionsOf } from "../context.js";
+import { asBuffer, eventId, publisherSchema, timestamp } from "../message/envelope.js";
+import { cursorOfKey, keyOfCursor, nextCursor, pageQuery, type ValuesOf } from "../request/query.js";
+import { assertStored } from "../request/topic-path.js";
+import { type Call, countSchema, type Json, type Route, type RouteContext, route } from "./route.js";
+import { topicNamed } from "./topics.js";
+
+const READERS = [consumerReaders, ...MQTT_READERS];
+const PREVIEW_LENGTH = 80;
+/** A cursor holds the message's position, so that a newer message does not take over between two pages. */
+const CURSOR = /^\d{1,15} \d \d{1,15}$/;
+
+const traceQuery = {
+  id: z
+    .string()
+    .min(1)
+    .optional()
+    .describe("The message's event id. Defaults to the topic's newest message."),
+  topic: z.string().min(1).optional().describe("The message's topic. It is required if `id` is omitted."),
+  client: z
+    .string()
+    .min(1)
+    .optional()
+    .describe(
+      "Traces the message only to this MQTT client id. A client without a persistent session appears only if it is named here.",
+    ),
+  state: z.enum(TRACE_STATES).optional().describe("Returns only the deliveries in this state."),
+  ...pageQuery,
+  consistency,
+};
+
+const messageSchema = z
+  .object({
+    id: eventId,
+    topic: z.string(),
+    timestamp,
+    qos: z.int().min(0).max(2),
+    retain: z.boolean(),
+    bytes: countSchema.describe("The size of the payload."),
+    preview: z
+      .string()
+      .optional()
+      .describe("The start of the payload. Omitted if it is not valid UTF-8, or if the message has expired."),
+    expiresAt: timestamp.optional(),
+    expired: z.boolean(),
+    publisher: publisherSchema.describe(
+      "Who published the message, or null if that was not recorded. Omitted without the `publisher` permission.",
+    ),
+  })
+  .meta({ id: "TracedMessage" });
+
+const deliverySchema = z
+  .object({
+    kind: z.enum(["session", "shared", "consumer"]),
+    client: z
+      .string()
+      .optional()
+      .describe("The client id. For a shared subscription, it is the subscriber that holds the message now."),
+    share: z.string().optional().describe("The share name of a shared subscription."),
+    filter: z.string().optional().describe("Its topic filter, if the caller may read all that it matches."),
+    consumer: z.string().optional().describe("The name of a consumer, webhook or bridge."),
+    state: z
+      .enum(TRACE_STATES)
+      .describe(
+        "`unknown` means that the cluster's state proves none of the others. An acknowledgement is recorded within a second, and the state is `pending` until then.",
+      ),
+    reason: z.enum(TRACE_REASONS),
+    explanation: z.string(),
+    remedy: z.string().nullable(),
+    time: timestamp.optional().describe("When the message was dropped, or the client's session ended."),
+  })
+  .meta({ id: "TracedDelivery" });
+
+const traceSchema = z
+  .object({
+    message: messageSchema,
+    previous: eventId
+      .nullable()
+      .describe("The id of the topic's previous message, or null if none is stored."),
+    deliveries: z.array(deliverySchema),
+    next: nextCursor,
+  })
+  .meta({ id: "Trace" });
+
+type TraceQuery = ValuesOf<typeof traceQuery>;
+
+function parseCursor(text: string | undefined): (TraceCursor & { readonly position: number }) | null {
+  const key = keyOfCursor(text, (it) => CURSOR.test(it));
+  if (key === null) return null;
+  const [position = 0, list = 0, after = 0] = key.split(" ").map(Number);
+  return { position, list, after };
+}
+
+/** Returns the message that a request names. `paged` is the position in its cursor, if it has one. */
+async function findMessage(
+  { broker }: RouteContext,
+  { id, topic }: TraceQuery,
+  paged?: number,
+): Promise<StoredMessage> {
+  const position = id === undefined ? paged : broker.positionOf(id);
+  if (id !== undefined && isLost(id, position ?? 0))
+    throw new JangadaError("message_not_found", "that message was lost when the cluster was restored");
+  const message =
+    position === undefined
+      ? await newestMessage(broker, topicNamed(broker, topic ?? "").name, broker.head)
+      : await messageAt(broker, Math.min(position, broker.head), topic);
+  if (message !== undefined) return message;
+  if (position !== undefined) throw new JangadaError("message_not_found");
+  throw new JangadaError(
+    "message_not_found",
+    "the topic has no stored message: none was published, or retention removed them",
+  );
+}
+
+function messageJson(
+  { broker }: RouteContext,
+  permissions: Permissions,
+  message: StoredMessage,
+): Json<typeof messageSchema> {
+  const { position, topic, qos, retain, expiresAtMs } = message;
+  const { calendar } = broker.state;
+  const payload = asBuffer(message.payload);
+  const expired = expiresAtMs !== 0 && expiresAtMs <= broker.nowMs();
+  return {
+    id: broker.eventId(position),
+    topic: topic.name,
+    timestamp: calendar.dateOf(message.timestampMs),
+    qos,
+    retain,
+    bytes: payload.length,
+    ...(!expired && isUtf8(payload) && { preview: previewOf(payload) }),
+    ...(expiresAtMs !== 0 && { expiresAt: calendar.dateOf(expiresAtMs) }),
+    expired,
+    ...(permissions.maySeePublisher(topic.name) && {
+      publisher: JSON.parse(publisherJson(message.publisher)),
+    }),
+  };
+}
+
+function previewOf(payload: Buffer): string {
+  // A character has at most four bytes, so one that is cut in two lies beyond the preview.
+  return [...payload.toString("utf8", 0, 4 * PREVIEW_LENGTH)].slice(0, PREVIEW_LENGTH).join("");
+}
+
+function deliveryJson(
+  { broker }: RouteContext,
+  permissions: Permissions,
+  delivery: Delivery,
+): Json<typeof deliverySchema> {
+  const { verdict, filter, ...reader } = { filter: undefined, ...delivery };
+  return {
+    ...reader,
+    ...(filter !== undefined && mayName(permissions, filter) && { filter }),
+    state: verdict.state,
+    reason: verdict.reason,
+    ...wordingOf(verdict),
+    ...(verdict.atMs !== undefined && { time: broker.state.calendar.dateOf(verdict.atMs) }),
+  };
+}
+
+async function deliveriesToClient(
+  context: RouteContext,
+  message: StoredMessage,
+  client: string,
+): Promise<Delivery[]> {
+  const deliveries = await deliveriesTo(context.broker, message, client);
+  const isStream =
+    context.streams.has(client) || context.monitoring.nodeClients.ownerOfStream(client) !== undefined;
+  const isOnlyStream = isStream && deliveries[0]?.verdict.reason === "no_session";
+  return isOnlyStream ? [{ kind: "session", client, verdict: unknown("event_stream") }] : deliveries;
+}
+
+async function trace(
+  { query, request }: Call<Record<never, never>, typeof traceQuery>,
+  context: RouteContext,
+): Promise<Json<typeof traceSchema>> {
+  const { broker, clock, gate } = context;
+  const { id, topic, client, state, limit } = query;
+  if (id === undefined && topic === undefined)
+    throw invalid("name a message with ?id=, or its topic with ?topic=");
+  const identity = await identityOf(context, request);
+  if (topic !== undefined) {
+    if (isWildcard(topic))
+      throw invalid("a trace follows one topic, so it cannot have the wildcards + and #");
+    assertStored(topic);
+    assertMet(gate, identity, "read", topic);
+  }
+  const cursor = parseCursor(query.cursor);
+  await awaitConsistency(context, query);
+  const message = await findMessage(context, query, cursor?.position);
+  const permissions = await requestPermissionsOf(context, request);
+  // The error does not name the topic, which the caller may not know.
+  const assertReadable = (): void => {
+    if (!permissions().mayRead(message.topic.name)) throw accessError(identity, "read that message's topic");
+  };
+  assertReadable();
+  const { deliveries, next } =
+    client === undefined
+      ? await pageOfDeliveries(broker, clock.scheduler, message, {
+          lists: READERS,
+          cursor: cursor ?? { list: 0, after: 0 },
+          limit,
+          state,
+          owner: identity,
+        })
+      : pageOfClient(await deliveriesToClient(context, message, client), query, cursor?.after ?? 0);
+  const previous = await newestMessage(broker, message.topic.name, message.position - 1);
+  assertReadable();
+  return {
+    message: messageJson(context, permissions(), message),
+    previous: previous === undefined ? null : broker.eventId(previous.position),
+    deliveries: deliveries.map((delivery) => deliveryJson(context, permissions(), delivery)),
+    next: next && cursorOfKey(`${message.position} ${next.list} ${next.after}`),
+  };
+}
+
+/** Pages through the deliveries to one client, who may be a member of many shared subscriptions. */
+function pageOfClient(all: readonly Delivery[], { state, limit }: TraceQuery, after: number): DeliveryPage {
+  const wanted = all.filter(({ verdict }) => state === undefined || verdict.state === state);
+  const end = after + limit;
+  return { deliveries: wanted.slice(after, end), next: end < wanted.length ? { list: 0, after: end } : null };
+}
+
+export const traceRoutes: readonly Route[] = [
+  route({
+    operationId: "trace",
+    method: "GET",
+    path: "/trace",
+    tag: "operations",
+    summary:
+      "Shows what became of a message at each session, shared subscription and consumer; also requires permission to read its topic",
+    requires: "monitor",
+    query: traceQuery,
+    response: { status: 200, description: "The message, and a page of its deliveries.", body: traceSchema },
+    errors: ["invalid_topic", "invalid_cursor", "topic_not_found", "message_not_found", "no_leader"],
+    handle: trace,
+  }),
+];

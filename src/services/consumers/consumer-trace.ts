@@ -1,0 +1,83 @@
+/** Derives what became of a message at a consumer, webhook or bridge. See src/services/trace/. */
+import { consumerOfDeadTopic, filterMatches } from "../../base/topic-names/topic-name.js";
+import {
+  type Consumer,
+  type ConsumersView,
+  publisherOf,
+} from "../../state-machine/consumers/consumer-view.js";
+import { type Drop, findDrop } from "../../state-machine/drops.js";
+import type { StoredMessage } from "../../state-machine/message.js";
+import type { ReaderList } from "../trace/trace.js";
+import {
+  CLOCK_SPREAD_MS,
+  notSubscribed,
+  pending,
+  type TraceSource,
+  unknown,
+  type Verdict,
+  verdictOfDrop,
+  verdictOfPassed,
+} from "../trace/verdict.js";
+
+/** Lists the consumers whose filters match the message's topic. */
+export const consumerReaders: ReaderList = (source, message, after) => {
+  for (const consumer of source.state.consumers.all()) {
+    const { number, name, settings } = consumer;
+    if (number <= after || !settings.filters.some((filter) => filterMatches(filter, message.topic.name)))
+      continue;
+    return {
+      number,
+      delivery: { kind: "consumer", consumer: name, verdict: traceConsumer(source, message, consumer) },
+    };
+  }
+  return undefined;
+};
+
+export function traceConsumer(source: TraceSource, message: StoredMessage, consumer: Consumer): Verdict {
+  const { position, topic, expiresAtMs } = message;
+  const { history } = consumer;
+  if (message.sessionNumber === publisherOf(consumer)) return notSubscribed("no_local");
+  const waiting = traceUnfinished(message, consumer);
+  if (waiting !== undefined) return waiting;
+  if (position <= Math.max(history.since, writerChangedAt(source.state.consumers, topic.name)))
+    return unknown("subscription_changed");
+  const drop = findDrop(history.drops, position);
+  if (drop !== undefined && drop.reason !== "forgotten") return traceDrop(message, consumer, drop);
+  const passed = verdictOfPassed(source, message, history.drops);
+  if (passed.state !== "acknowledged") return passed;
+  if (!consumer.reads(topic.name)) return notSubscribed("not_authorized");
+  // The leader leaves expired messages out when it reads a backlog, without saying which.
+  const mayHaveExpired = expiresAtMs !== 0 && expiresAtMs - CLOCK_SPREAD_MS <= source.nowMs();
+  if (mayHaveExpired && position <= history.unconfirmedThrough)
+    return { ...unknown("expired"), detail: "The consumer had a backlog, and may have done it in time." };
+  return passed;
+}
+
+/** Returns "pending" if the message has a job, or if the consumer has yet to read it from the store. */
+function traceUnfinished({ position, topic }: StoredMessage, consumer: Consumer): Verdict | undefined {
+  const { backlog, bookmarks, isPaused, isUnauthorized } = consumer;
+  const job = consumer.jobAt(position);
+  const isInBacklog = backlog !== null && position > backlog.after && position <= backlog.through;
+  const isUnread = isInBacklog || position >= (bookmarks.get(topic.id)?.position ?? Number.POSITIVE_INFINITY);
+  if (job === undefined && !(isUnread && (isUnauthorized || consumer.reads(topic.name)))) return undefined;
+  if (job?.state === "leased") return pending("unacknowledged");
+  if (isPaused || isUnauthorized) return pending("paused");
+  return pending(job !== undefined && job.reason !== "" ? "retrying" : "queued");
+}
+
+function traceDrop({ expiresAtMs }: StoredMessage, consumer: Consumer, drop: Drop): Verdict {
+  if (drop.reason === "dead_letter" && !consumer.isDead(drop.letter))
+    return { ...unknown("dead_letter"), detail: "The dead letter has since been redriven or discarded." };
+  const isExpiry =
+    drop.reason === "skipped" && expiresAtMs !== 0 && expiresAtMs - CLOCK_SPREAD_MS <= drop.atMs;
+  return verdictOfDrop(isExpiry ? { ...drop, reason: "expired" } : drop);
+}
+
+/**
+ * Whether a dead letter may be read depends on the filters of the consumer that wrote it. Returns the position
+ * up to which those may have been different, or 0 for any other topic.
+ */
+function writerChangedAt(consumers: Pick<ConsumersView, "byName">, topic: string): number {
+  const writer = consumerOfDeadTopic(topic);
+  return writer === null ? 0 : (consumers.byName(writer)?.history.since ?? Number.POSITIVE_INFINITY);
+}

@@ -1,0 +1,124 @@
+/**
+ * Traces a message to an MQTT client id, which may have had several sessions. It uses the current session, the
+ * discarded ones that are remembered, and the client's events under `$clients/`.
+ */
+import { clientTopicOf } from "../../base/topic-names/topic-name.js";
+import type { StoredMessage } from "../../state-machine/message.js";
+import type { DiscardedSession } from "../../state-machine/sessions/discarded-sessions.js";
+import type { Session } from "../../state-machine/sessions/session-view.js";
+import { newestMessage } from "./find-message.js";
+import { droppedOffline, traceSession } from "./session-trace.js";
+import {
+  isRecorded,
+  notSubscribed,
+  type TraceReason,
+  type TraceSource,
+  unknown,
+  type Verdict,
+} from "./verdict.js";
+
+/** The reasons for "unknown" that the client's events may be able to settle. */
+const WITHOUT_SESSION: readonly TraceReason[] = ["clean_session", "no_session_expiry", "no_session"];
+const AT_QOS_0: readonly TraceReason[] = ["qos0_publish", "qos0_subscription"];
+
+export async function traceClient(
+  source: TraceSource,
+  message: StoredMessage,
+  clientId: string,
+): Promise<Verdict> {
+  const first = traceSessions(source, message, clientId);
+  const needsEvents = first.state === "unknown" && [...WITHOUT_SESSION, ...AT_QOS_0].includes(first.reason);
+  const verdict = needsEvents ? await withEvents(source, message, clientId, first) : first;
+  return allowingForSubscribe(source, message, clientId, verdict);
+}
+
+/** Returns whether a message was published during a discarded session, or before the client's next one. */
+export function isInTimeOf({ session, succeededAt }: DiscardedSession, { position }: StoredMessage): boolean {
+  return position > session.startedAt && position <= (succeededAt ?? position);
+}
+
+function traceSessions(source: TraceSource, message: StoredMessage, clientId: string): Verdict {
+  const { sessions, discardedSessions } = source.state;
+  const { position } = message;
+  const current = sessions.byClientId(clientId);
+  if (current?.isPersistent === true && position > current.startedAt)
+    return traceSession(source, message, current);
+  if (current?.isPersistent === false && position > current.openedAt)
+    return unknown(whyNotPersistent(current));
+  const ended = discardedSessions.of(clientId).find((discarded) => isInTimeOf(discarded, message));
+  if (ended !== undefined) {
+    if (position <= ended.endedAt) return traceSession(source, message, ended.session, ended);
+    const detail = "The message was published after that.";
+    return { ...notSubscribed(ended.reason), detail, atMs: ended.endedAtMs };
+  }
+  if (current?.isPersistent === false) {
+    const detail =
+      "It connected after the message was published, so only an earlier connection can have got it.";
+    return { ...unknown(whyNotPersistent(current)), detail };
+  }
+  return unknown(isRecorded(source, message) ? "no_session" : "not_recorded");
+}
+
+function whyNotPersistent({ lacksExpiry }: Session): TraceReason {
+  return lacksExpiry ? "no_session_expiry" : "clean_session";
+}
+
+/** Settles an "unknown" if `$clients/` proves that the client was offline when the message was published. */
+async function withEvents(
+  source: TraceSource,
+  message: StoredMessage,
+  clientId: string,
+  verdict: Verdict,
+): Promise<Verdict> {
+  const event = await newestMessage(source, clientTopicOf(clientId), message.position - 1);
+  // A connect may be missing after an event from before the events were last turned on.
+  const { presences, recordingStart } = source.state;
+  const isComplete = presences.announcesClients && isRecorded(source, message);
+  if (event === undefined || !isComplete || event.position <= recordingStart.clientEvents) return verdict;
+  const isConnected = isConnectEvent(event);
+  if (isConnected === undefined) return verdict;
+  if (isConnected) {
+    const detail = "The client was connected when it was published.";
+    return { ...unknown(verdict.reason), detail };
+  }
+  if (AT_QOS_0.includes(verdict.reason)) return droppedOffline(verdict.reason, message);
+  // Only the disconnect event of a session that ended with its connection has an expiry.
+  if (event.expiresAtMs === 0) return verdict;
+  const reason = verdict.reason === "no_session" ? "clean_session" : verdict.reason;
+  const detail = "It was offline when the message was published.";
+  return { ...notSubscribed(reason), detail, atMs: event.timestampMs };
+}
+
+/** Returns `undefined` for the empty message that stands for an event which could not be stored. */
+function isConnectEvent({ payload }: StoredMessage): boolean | undefined {
+  if (payload.length === 0) return undefined;
+  return (JSON.parse(Buffer.from(payload).toString()) as { connected?: boolean }).connected;
+}
+
+/**
+ * Withdraws the claim that a client did not get a message, if a later SUBSCRIBE may have delivered it as a
+ * retained message or as history. Those deliveries are not recorded.
+ */
+function allowingForSubscribe(
+  { state }: TraceSource,
+  { position, retain }: StoredMessage,
+  clientId: string,
+  verdict: Verdict,
+): Verdict {
+  const isLoss = verdict.state === "dropped" || verdict.state === "not_subscribed";
+  if (!isLoss || verdict.reason === "no_subscription") return verdict;
+  const current = state.sessions.byClientId(clientId);
+  const discarded = state.discardedSessions.of(clientId);
+  const known = [...discarded.map(({ session }) => session), ...(current === undefined ? [] : [current])];
+  const isReplayed = known.some(({ replayedThrough }) => position <= replayedThrough);
+  // Any other session since then may have subscribed, even one of which nothing is remembered.
+  const isOnlySession =
+    current === undefined
+      ? discarded.some((one) => one.succeededAt === null && position > one.session.startedAt)
+      : current.isPersistent && position > current.startedAt;
+  const isSentRetained = retain && (!isOnlySession || known.some((one) => position <= one.retainedThrough));
+  if (!isReplayed && !isSentRetained) return verdict;
+  if (verdict.reason === "subscribed_later") return unknown(isReplayed ? "subscription_changed" : "retained");
+  const detail = `A later SUBSCRIBE may have delivered it as ${isReplayed ? "history" : "a retained message"}.`;
+  return { ...verdict, state: "unknown", detail };
+}

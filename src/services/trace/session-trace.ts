@@ -1,0 +1,109 @@
+/**
+ * Derives what became of a message at one persistent session, from the session's subscriptions, its cursor and
+ * its list of drops. Shared subscriptions are left to shared-trace.ts.
+ */
+import { filterMatches } from "../../base/topic-names/topic-name.js";
+import { clientNumberOf } from "../../state-machine/effects.js";
+import type { StoredMessage } from "../../state-machine/message.js";
+import type { DiscardedSession } from "../../state-machine/sessions/discarded-sessions.js";
+import type { Session, SessionSubscription } from "../../state-machine/sessions/session-view.js";
+import {
+  dropped,
+  hasExpiredEverywhere,
+  isRecorded,
+  notSubscribed,
+  pending,
+  type TraceSource,
+  unknown,
+  type Verdict,
+  verdictOfPassed,
+} from "./verdict.js";
+
+/** Returns the non-shared subscriptions whose filter matches the topic, whenever they were made. */
+export function subscriptionsTo({ subscriptions }: Session, topic: string): readonly SessionSubscription[] {
+  return subscriptions.filter(({ share, filter }) => share === "" && filterMatches(filter, topic));
+}
+
+/** Traces a message that was published during the session's lifetime. Pass `end` if the session is over. */
+export function traceSession(
+  source: TraceSource,
+  message: StoredMessage,
+  session: Session,
+  end?: DiscardedSession,
+): Verdict {
+  const { position } = message;
+  const matching = subscriptionsTo(session, message.topic.name);
+  // Only a subscription that is still active is certain to have been served. UNSUBSCRIBE cancels a backlog.
+  const active = matching.filter(
+    ({ since, until }) => since < position && until === Number.POSITIVE_INFINITY,
+  );
+  const permitted = active.filter((subscription) => isPermitted(subscription, message));
+  const served = permitted.filter(({ noLocal }) => !(noLocal && isOwn(message, session)));
+  if (message.qos > 0 && served.some(({ qos }) => qos > 0)) return traceQueued(source, message, session, end);
+  if (!isRecorded(source, message)) return unknown("not_recorded");
+  if (message.qos === 0 && served.length > 0) return traceQos0("qos0_publish", message, session);
+  if (position <= session.changedThrough) return unknown("subscription_changed");
+  if (served.length > 0) return traceQos0("qos0_subscription", message, session);
+  if (permitted.length > 0) return notSubscribed("no_local");
+  if (active.length > 0) return notSubscribed("not_authorized");
+  const isLater = matching.some(({ since }) => since >= position);
+  return notSubscribed(isLater ? "subscribed_later" : "no_subscription");
+}
+
+function isPermitted({ within }: SessionSubscription, { topic }: StoredMessage): boolean {
+  return within === undefined || within.some((part) => filterMatches(part, topic.name));
+}
+
+/** A message that is only left as a retained message names its publisher by a hash of the client id. */
+function isOwn({ sessionNumber }: StoredMessage, { number, clientId }: Session): boolean {
+  return sessionNumber === number || sessionNumber === clientNumberOf(clientId);
+}
+
+/** Traces a message that the session has to receive at QoS 1 or 2. */
+function traceQueued(
+  source: TraceSource,
+  message: StoredMessage,
+  session: Session,
+  end: DiscardedSession | undefined,
+): Verdict {
+  if (hasPassed(session, message.position)) return verdictOfPassed(source, message, session.drops);
+  if (session.owner !== null) return pending("unacknowledged");
+  const { expiresAtMs, position } = message;
+  const isUnsent = position > session.sentThrough;
+  if (end !== undefined) {
+    const hasExpiredFirst = expiresAtMs !== 0 && expiresAtMs <= end.endedAtMs;
+    return hasExpiredFirst
+      ? dropped("expired", isUnsent, expiresAtMs)
+      : dropped(end.reason, isUnsent, end.endedAtMs);
+  }
+  // The drop is recorded only when the client comes back, but it is certain already.
+  return hasExpiredEverywhere(source, message)
+    ? dropped("expired", isUnsent, expiresAtMs)
+    : pending("offline");
+}
+
+/** Returns whether the message was acknowledged or dropped. At QoS 2, PUBREC is the acknowledgement. */
+function hasPassed({ live, inflight }: Session, position: number): boolean {
+  const open = inflight?.filter((exchange) => exchange.source === 0 && exchange.position === position) ?? [];
+  if (open.length > 0) return open.every(({ received }) => received);
+  return (
+    position <= Math.max(live.through, live.inflightThrough) ||
+    live.done.includes(position) ||
+    live.received.includes(position)
+  );
+}
+
+/** A QoS 0 message is known to be lost if it was published during the client's latest time offline. */
+function traceQos0(
+  reason: "qos0_publish" | "qos0_subscription",
+  message: StoredMessage,
+  { owner, closedAt, openedAt }: Session,
+): Verdict {
+  const { position } = message;
+  const wasOffline = position > closedAt && (owner === null || position <= openedAt);
+  return wasOffline ? droppedOffline(reason, message) : unknown(reason);
+}
+
+export function droppedOffline(reason: Verdict["reason"], { timestampMs }: StoredMessage): Verdict {
+  return { ...dropped(reason, true, timestampMs), detail: "The client was offline when it was published." };
+}

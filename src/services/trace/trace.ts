@@ -1,0 +1,142 @@
+/** Lists what became of a message at each of its readers, one page at a time. */
+import type { Scheduler, WorkOwner } from "../../../common/scheduler.js";
+import { filterMatches } from "../../base/topic-names/topic-name.js";
+import type { StoredMessage } from "../../state-machine/message.js";
+import type { SharedGroupView } from "../../state-machine/shared-subscriptions/shared-groups.js";
+import { isInTimeOf, traceClient } from "./client-trace.js";
+import { subscriptionsTo } from "./session-trace.js";
+import { traceShared } from "./shared-trace.js";
+import type { TraceSource, TraceState, Verdict } from "./verdict.js";
+
+/** A reader of the traced message, and what became of the message there. */
+export type Delivery = { readonly verdict: Verdict } & (
+  | { readonly kind: "session"; readonly client: string }
+  | { readonly kind: "shared"; readonly share: string; readonly filter: string; readonly client?: string }
+  | { readonly kind: "consumer"; readonly consumer: string }
+);
+
+/**
+ * One kind of reader, such as the sessions. It examines the reader that follows the one with the number
+ * `after`, and returns `undefined` if there is none. `delivery` is absent if the message does not concern it.
+ */
+export type ReaderList = (
+  source: TraceSource,
+  message: StoredMessage,
+  after: number,
+) => { readonly number: number; readonly delivery?: Delivery | Promise<Delivery> } | undefined;
+
+/** A place in the readers: the index of a `ReaderList`, and the last number that was examined in it. */
+export interface TraceCursor {
+  readonly list: number;
+  readonly after: number;
+}
+
+export interface PageQuery {
+  readonly lists: readonly ReaderList[];
+  readonly cursor: TraceCursor;
+  readonly limit: number;
+  /** If given, only the deliveries in this state are returned. */
+  readonly state: TraceState | undefined;
+  readonly owner: WorkOwner;
+}
+
+export interface DeliveryPage {
+  readonly deliveries: readonly Delivery[];
+  readonly next: TraceCursor | null;
+}
+
+/** Returns the deliveries to one client: that to its session, and those to its shared subscriptions. */
+export async function deliveriesTo(
+  source: TraceSource,
+  message: StoredMessage,
+  client: string,
+): Promise<Delivery[]> {
+  const { sessions, shares } = source.state;
+  const shared = (sessions.byClientId(client)?.memberships ?? []).flatMap(({ source: number }) => {
+    const group = shares.byNumber.get(number);
+    return (group && sharedDelivery(source, message, group)) ?? [];
+  });
+  const own = await clientDelivery(source, message, client);
+  // The session's own row would be misleading if the client gets the topic only through a shared subscription.
+  return shared.length > 0 && own.verdict.reason === "no_subscription" ? shared : [own, ...shared];
+}
+
+/**
+ * Returns a page of the deliveries to all matching readers. There is no index from topics to sessions, which
+ * would cost memory for each, so all sessions are examined while other work goes on.
+ */
+export async function pageOfDeliveries(
+  source: TraceSource,
+  scheduler: Scheduler,
+  message: StoredMessage,
+  { lists, cursor, limit, state, owner }: PageQuery,
+): Promise<DeliveryPage> {
+  const deliveries: Delivery[] = [];
+  let { list, after } = cursor;
+  for (let readers = lists[list]; readers !== undefined; readers = lists[list]) {
+    const reader = readers(source, message, after);
+    const delivery = reader?.delivery && (await reader.delivery);
+    if (delivery !== undefined && (state === undefined || delivery.verdict.state === state)) {
+      if (deliveries.length === limit) return { deliveries, next: { list, after } };
+      deliveries.push(delivery);
+    }
+    if (reader === undefined) list += 1;
+    after = reader?.number ?? 0;
+    if (scheduler.isDue()) await scheduler.nextTurn(owner);
+  }
+  return { deliveries, next: null };
+}
+
+const sessions: ReaderList = (source, message, after) => {
+  const [session] = source.state.sessions.page(after, 1);
+  if (session === undefined) return undefined;
+  const { number, clientId } = session;
+  if (subscriptionsTo(session, message.topic.name).length === 0) return { number };
+  return { number, delivery: clientDelivery(source, message, clientId) };
+};
+
+/** Lists the clients whose matching session has ended, unless their current session lists them already. */
+const discardedSessions: ReaderList = (source, message, after) => {
+  const found = source.state.discardedSessions.next(after);
+  if (found === undefined) return undefined;
+  const { number, discarded } = found;
+  const { name } = message.topic;
+  const { clientId } = discarded.session;
+  if (!isInTimeOf(discarded, message) || subscriptionsTo(discarded.session, name).length === 0)
+    return { number };
+  const current = source.state.sessions.byClientId(clientId);
+  if (current !== undefined && subscriptionsTo(current, name).length > 0) return { number };
+  return { number, delivery: clientDelivery(source, message, clientId) };
+};
+
+const sharedSubscriptions: ReaderList = (source, message, after) => {
+  // The map is in order of the numbers. Those that do not match are passed here, to keep a page linear.
+  for (const group of source.state.shares.byNumber.values()) {
+    const delivery = group.number > after ? sharedDelivery(source, message, group) : undefined;
+    if (delivery !== undefined) return { number: group.number, delivery };
+  }
+  return undefined;
+};
+
+/** The kinds of MQTT readers, in the order in which a trace lists them. */
+export const MQTT_READERS: readonly ReaderList[] = [sharedSubscriptions, sessions, discardedSessions];
+
+async function clientDelivery(
+  source: TraceSource,
+  message: StoredMessage,
+  client: string,
+): Promise<Delivery> {
+  return { kind: "session", client, verdict: await traceClient(source, message, client) };
+}
+
+function sharedDelivery(
+  source: TraceSource,
+  message: StoredMessage,
+  group: SharedGroupView,
+): Delivery | undefined {
+  const { share, filter } = group;
+  if (!filterMatches(filter, message.topic.name)) return undefined;
+  const client = group.holderOf(message.position)?.session.clientId;
+  const verdict = traceShared(source, message, group);
+  return { kind: "shared", share, filter, ...(client !== undefined && { client }), verdict };
+}
