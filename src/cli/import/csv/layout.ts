@@ -81,7 +81,7 @@ function layoutOf(records: readonly CsvRecord[], separator: string, given: CsvOp
     header === undefined ? !cells.some((cell) => /^\d/.test(cell)) : line <= headerLine || isUnitRow(cells);
   const preamble = above.filter(isPreamble);
   const rows = records.filter(({ line }) => line >= first.line).map(({ cells }) => cells);
-  const omitsFirstName = header !== undefined && isShifted(header.cells, first.cells);
+  const omitsFirstName = header !== undefined && isShifted(header.cells, rows);
   const aligned = (cells: readonly string[]): readonly string[] => (omitsFirstName ? ["", ...cells] : cells);
   const names = namesOf(aligned(header?.cells ?? first.cells.map(() => "")));
   const hasRowNames = omitsFirstName || (ROW_NAMES.test(header?.cells[0] ?? "-") && areRowNumbers(rows));
@@ -105,12 +105,17 @@ function layoutOf(records: readonly CsvRecord[], separator: string, given: CsvOp
   };
 }
 
-/** Returns whether a header is one cell short, so that the time's name stands to the left of the time. */
-function isShifted(header: readonly string[], row: readonly string[]): boolean {
-  const dateAt = row.findIndex((cell, at) => at > 0 && isDate(cell));
-  const [first = ""] = row;
-  if (header.length !== row.length - 1 || row.at(-1) === "" || isDate(first) || isClock(first)) return false;
-  return dateAt > 0 && header.findIndex(isTimeName) === dateAt - 1;
+/**
+ * Returns whether a header lacks the first column's name: the rows have one cell more, and the names of the
+ * time's columns stand one to the left of the times. Empty cells at the end of a line do not count.
+ */
+function isShifted(header: readonly string[], rows: readonly (readonly string[])[]): boolean {
+  const [row = []] = rows;
+  const isTime = (cell = ""): boolean => isDate(cell) || isClock(cell);
+  const nameAt = header.findIndex(isTimeName);
+  if (nameAt === -1 || isTime(row[nameAt]) || !isTime(row[nameAt + 1])) return false;
+  if (isTimeName(header[nameAt + 1] ?? "") && !isTime(row[nameAt + 2])) return false;
+  return rows.some((cells) => cells.findLastIndex(Boolean) === header.findLastIndex(Boolean) + 1);
 }
 
 /** Returns whether the rows begin with distinct whole numbers. Lines without a number are not rows. */
@@ -118,7 +123,7 @@ function areRowNumbers(rows: readonly (readonly string[])[]): boolean {
   const numbers = rows.map(([first = ""]) => first).filter((cell) => parseNumber(cell) !== null);
   return (
     numbers.length > 0 &&
-    numbers.every((cell) => /^\d+$/.test(cell)) &&
+    numbers.every((cell) => /^\d+(?:\.0)?$/.test(cell)) &&
     new Set(numbers).size === numbers.length
   );
 }
