@@ -3,7 +3,7 @@
  * recording when they were finished, so each process watches those counts, from its own start.
  */
 import type { Clock } from "../../base/runtime/clock.js";
-import type { Consumer } from "../../state-machine/consumers/consumer-view.js";
+import { type Consumer, isBridgeDestination } from "../../state-machine/consumers/consumer-view.js";
 import type { Machine } from "../../state-machine/machine.js";
 import { MINUTE_MS } from "./problems.js";
 
@@ -15,8 +15,18 @@ interface StalledConsumersSources {
 }
 
 /** A consumer that is paused, unauthorized or down has a problem of its own, which says why it stands still. */
-function shouldProgress({ size, backlog, isPaused, isUnauthorized, downSinceMs }: Consumer): boolean {
-  return (size > 0 || backlog !== null) && !isPaused && !isUnauthorized && downSinceMs === 0;
+function shouldProgress(consumer: Consumer): boolean {
+  const { isPaused, isUnauthorized, downSinceMs } = consumer;
+  return hasWork(consumer) && !isPaused && !isUnauthorized && downSinceMs === 0;
+}
+
+/**
+ * The jobs that a webhook has leased do not count as work. Their requests end by a timeout, or they are
+ * notifications that wait on purpose because an alarm is flapping.
+ */
+function hasWork({ size, backlog, open, settings: { destination } }: Consumer): boolean {
+  const isWebhook = destination !== "" && !isBridgeDestination(destination);
+  return backlog !== null || size > (isWebhook ? open.size : 0);
 }
 
 export class StalledConsumers {

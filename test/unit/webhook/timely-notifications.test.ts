@@ -1,6 +1,7 @@
 /** Tests that a notification is true when it is read: its age, flapping, and rejected credentials. */
 import { describe, expect, it } from "vitest";
 import { PRESET_NAMES } from "../../../common/notification-presets.js";
+import { StalledConsumers } from "../../../src/services/overview/stalled-consumers.js";
 import type { Command } from "../../../src/state-machine/command.js";
 import { TIME_PROPERTY, withUserProperty } from "../../../src/state-machine/message-properties.js";
 import { Chance } from "../../sim/world/chance.js";
@@ -113,6 +114,18 @@ describe("a flapping alarm", () => {
       await pass(300, 300);
     }
     expect(statuses.length).toBeLessThan((2 * 250) / 3);
+  });
+
+  it("whose clear waits does not make the overview report the webhook as stalled", async () => {
+    const { node, run, pass } = await house();
+    const stalled = new StalledConsumers({ clock: node.clock, machine: () => node.driver.machine });
+    for (const value of "10101010") {
+      await run(publishOf("door/a", value));
+      await pass(60, 60);
+    }
+    stalled.step();
+    await pass(1_020, 60);
+    expect([node.consumer.open.size, stalled.has(node.consumer)]).toEqual([1, false]);
   });
 
   it("is not assumed for a door that opens every 50 minutes all day", async () => {
