@@ -12,6 +12,7 @@ import { type Cursor, RETAINED_PENDING, type StreamItem } from "./stream-item.js
 import {
   APPLIED_HEADER,
   checkApplied,
+  isUnknownInput,
   type StreamParameters,
   streamQuery,
   unsupported,
@@ -89,6 +90,12 @@ export async function* readStream(
     yield { kind: "open", id: startOf(request, cursor, newest) };
     const itemsIn = streamParser(request.tellsPlaces);
     for await (const part of exchange.textOf(response, SILENCE_MS_MAX)) yield* itemsIn(part);
+  } catch (failure) {
+    if (isUnknownInput(failure, "publisher")) throw unsupported('"publisher"');
+    if (!request.more?.presenceUser || !isUnknownInput(failure, "presenceUser")) throw failure;
+    // An older node still serves the presence list, whose entries are then marked as unverified.
+    exchange.end();
+    yield* readStream(node, { ...request, more: { ...request.more, presenceUser: false } }, cursor);
   } finally {
     exchange.end();
   }

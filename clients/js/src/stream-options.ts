@@ -137,11 +137,22 @@ export function unsupported(what: string): JangadaError {
 }
 
 /**
- * Returns a `catch` handler that throws `unsupported` if the node is too old to have the route or method, and
- * rethrows any other error.
+ * Returns whether an older node has rejected a request for a query parameter or a body field that it does not
+ * know. It does so in most POST requests, and ignores the parameter in a GET.
+ */
+export function isUnknownInput(failure: unknown, name: string): boolean {
+  if (!(failure instanceof JangadaError) || failure.code !== "invalid_request") return false;
+  const { message } = failure;
+  return message.startsWith(`?${name}= is unknown`) || message.endsWith(`Unrecognized key: "${name}"`);
+}
+
+/**
+ * Returns a `catch` handler that throws `unsupported` if the node is too old to have the route, the method or
+ * the option `publisher`, and rethrows any other error.
  */
 export function orUnsupported(what: string): (failure: unknown) => never {
   return (failure) => {
+    if (isUnknownInput(failure, "publisher")) throw unsupported('"publisher"');
     throw hasCode(failure, "not_found", "method_not_allowed") ? unsupported(what) : failure;
   };
 }

@@ -111,6 +111,29 @@ describe("a node that is too old for publishers", () => {
     await expect(call(new Jangada(old.url))).rejects.toMatchObject({ code: "unsupported" });
   });
 
+  // The error texts are those of release 1.1.0, which rejects unknown input in a POST.
+  const rejects = (detail: string) => answer(400, { code: "invalid_request", detail });
+  const manyFilters = Array.from({ length: 70 }, (_, nth) => `t/${nth}`);
+
+  it("makes createTicket, and a subscription with many filters, throw unsupported", async () => {
+    const old = await playNode(
+      rejects('the body: Unrecognized key: "publisher"'),
+      rejects("?publisher= is unknown to this route, so nothing was changed: leave it out"),
+    );
+    const client = new Jangada(old.url);
+    await expect(client.createTicket("t", asked)).rejects.toMatchObject({ code: "unsupported" });
+    await expect(read(client.subscribe(manyFilters, asked))).rejects.toMatchObject({ code: "unsupported" });
+  });
+
+  it("still serves a presence list with many filters", async () => {
+    const old = await playNode(
+      rejects("?presenceUser= is unknown to this route, so nothing was changed: write ?presence="),
+      stream("id: 5-0-a~retained\n\nid: 5-0-a\n\n"),
+    );
+    expect(await first(new Jangada(old.url).presences(manyFilters))).toEqual([]);
+    expect(old.asked.map((url) => url.includes("presenceUser"))).toEqual([true, false]);
+  });
+
   it("makes a worker release its jobs, and throw unsupported", async () => {
     const pulled = { messages: [{ ...record, receipt: "r", attempt: 1 }], ackWaitSeconds: 30 };
     const old = await playNode(answer(200, pulled), answer(200, { stale: [] }));
