@@ -1,3 +1,4 @@
+import { z } from "zod";
 import type { RaftNode } from "../../../cluster/node.js";
 import { formatBytes, formatSpan } from "../../../common/format.js";
 import { FatalError } from "../../base/errors.js";
@@ -18,7 +19,8 @@ import type { MemberService } from "../service.js";
 
 export interface MemberSettingsOptions {
   readonly nodeId: string;
-  readonly config: Pick<ServeConfig, RetentionKey | "explicitRetention" | "configuredNodeId">;
+  readonly config: Pick<ServeConfig, RetentionKey | "explicitRetention" | "configuredNodeId"> &
+    Partial<Pick<ServeConfig, "recordPublishers">>;
   readonly directory: Pick<DataDirectory, "inheritedRetention" | "ticket" | "keepTicket">;
   readonly raft: RaftNode;
   readonly clock: Clock;
@@ -36,20 +38,29 @@ const INHERIT_ATTEMPTS_MAX = 10;
 const COMPARISON_PERIOD_MS = 30_000;
 const REMEDY =
   "Give all members the same retention settings, or set a rule with `jangada retention set`, which applies on all of them.";
+const RECORDING_REMEDY = "Give all members the same setting, and restart those that you change.";
+/** What members compare. Releases up to 1.1.0 do not send `recordPublishers`. */
+const comparedShape = retentionSettingsShape.extend({ recordPublishers: z.boolean().optional() });
+
+interface Difference {
+  /** A sentence that lists every member's value. */
+  readonly cause: string;
+  readonly remedy: string;
+}
 
 export class MemberSettings implements MemberService {
   readonly #options: MemberSettingsOptions;
   readonly #askMembers;
-  /**
-   * The retention settings that differ between members. Maps each flag, such as `--retention-age`, to a
-   * sentence that lists every member's value.
-   */
-  #differences = new Map<string, string>();
+  /** The settings that differ between members, by their flags, such as `--retention-age`. */
+  #differences = new Map<string, Difference>();
   #cancel: Cancel = () => undefined;
 
   constructor(options: MemberSettingsOptions) {
     this.#options = options;
-    this.#askMembers = createMemberQuery(options, CALL, retentionSettingsShape, async () => this.current());
+    this.#askMembers = createMemberQuery(options, CALL, comparedShape, async () => ({
+      ...this.current(),
+      recordPublishers: options.config.recordPublishers ?? true,
+    }));
   }
 
   /** Asks another member for its retention settings. Resolves to `null` if it does not respond quickly. */
@@ -92,16 +103,16 @@ export class MemberSettings implements MemberService {
   }
 
   /**
-   * Returns a warning for each retention setting that differs between members. All members see the same
+   * Returns a warning for each setting that differs between members. All members see the same
    * differences, so only the member that serves GET /overview reports them.
    */
   overview(): { readonly problems: OverviewProblem[] } {
-    const common = { kind: "settings_differ", severity: "warning", node: null, remedy: REMEDY } as const;
+    const common = { kind: "settings_differ", severity: "warning", node: null } as const;
     return {
-      problems: Array.from(this.#differences, ([subject, cause]) => ({
+      problems: Array.from(this.#differences, ([subject, difference]) => ({
         ...common,
         subject,
-        cause,
+        ...difference,
         topics: [],
       })),
     };
@@ -132,16 +143,26 @@ export class MemberSettings implements MemberService {
 
   async #compare(): Promise<void> {
     const { members } = await this.#askMembers({});
-    const differences = new Map<string, string>();
+    const differences = new Map<string, Difference>();
     for (const key of RETENTION_KEYS) {
       if (new Set(members.map((member) => member[key])).size <= 1) continue;
       const flag = `--${SETTINGS[key].name}`;
       const format = key === "retentionAgeMs" ? formatSpan : formatBytes;
       const values = members.map((member) => `${format(member[key])} on node ${member.node}`).join(", ");
       const cause = `The members keep different histories, because ${flag} is ${values}.`;
-      if (!this.#differences.has(flag)) this.#options.logger.warn({ setting: flag }, `${cause} ${REMEDY}`);
-      differences.set(flag, cause);
+      differences.set(flag, { cause, remedy: REMEDY });
     }
+    const nodesWith = (value: boolean): string =>
+      members
+        .flatMap(({ node, recordPublishers }) => (recordPublishers === value ? `node ${node}` : []))
+        .join(", ");
+    if (nodesWith(true) !== "" && nodesWith(false) !== "") {
+      const flag = `--${SETTINGS.recordPublishers.name}`;
+      const cause = `Whether messages get a publisher depends on which member leads, because ${flag} is on at ${nodesWith(true)} and off at ${nodesWith(false)}.`;
+      differences.set(flag, { cause, remedy: RECORDING_REMEDY });
+    }
+    for (const [flag, { cause, remedy }] of differences)
+      if (!this.#differences.has(flag)) this.#options.logger.warn({ setting: flag }, `${cause} ${remedy}`);
     this.#differences = differences;
   }
 }
