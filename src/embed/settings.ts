@@ -139,6 +139,11 @@ export interface BrokerSettings {
   /** Create a topic when the first message is published to it. Default: true. */
   readonly autoCreate?: boolean | undefined;
   /**
+   * Store the publisher's user name and MQTT client id with each message; the leader's setting applies, so give
+   * every member the same one. Default: true.
+   */
+  readonly recordPublishers?: boolean | undefined;
+  /**
    * Fsync syncs every message to disk before delivering or acknowledging it; acked, for a single node, delivers
    * QoS 0 messages at once and syncs them within five seconds; os waits for no sync, so a power cut loses
    * acknowledged messages too. Default: fsync.

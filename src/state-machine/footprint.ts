@@ -14,7 +14,7 @@ import type { Publisher } from "./publisher.js";
 export const COSTS = Object.freeze({
   /** Bytes per topic: 290 in the state machine, and the rest in the message store's tables. */
   topic: 500,
-  retained: 178,
+  retained: 170,
   /** Bytes per publisher of a retained message or a closed connection, excluding its names. */
   publisher: 48,
   /** Bytes per expiring item, for its entry in the heap of due times. */
@@ -116,18 +116,14 @@ export interface Sized {
   readonly properties: Uint8Array;
   readonly contentType: string;
   readonly expiresAtMs: number;
-  readonly publisher?: Publisher | null;
 }
 
 type Body = Omit<Sized, "expiresAtMs">;
 
-/** Returns the estimated memory of a retained message in bytes, excluding its entry in the topic tree. */
+/** Returns the estimated memory of a retained message in bytes, excluding its publisher and its entry in the topic tree. */
 export function retainedCost(message: Sized): number {
   return (
-    COSTS.retained +
-    publisherCost(message.publisher ?? null) +
-    bodyCost(message, INLINE_BYTES_MAX) +
-    (message.expiresAtMs === 0 ? 0 : COSTS.expiry)
+    COSTS.retained + bodyCost(message, INLINE_BYTES_MAX) + (message.expiresAtMs === 0 ? 0 : COSTS.expiry)
   );
 }
 

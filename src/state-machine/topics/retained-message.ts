@@ -61,8 +61,8 @@ export class RetainedMessage implements StoredMessage {
 
   /** The fields that determine the message's memory cost, obtained without copying the payload. */
   get sized(): Sized {
-    const { properties, contentType, expiresAtMs, publisher } = this;
-    return { payload: { byteLength: this.#payload.length }, properties, contentType, expiresAtMs, publisher };
+    const { properties, contentType, expiresAtMs } = this;
+    return { payload: { byteLength: this.#payload.length }, properties, contentType, expiresAtMs };
   }
 
   /** Returns the message as a plain object for delivery, with the payload as a field instead of a getter. */

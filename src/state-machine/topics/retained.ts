@@ -6,7 +6,7 @@
 
 import { TopicTrie } from "../../base/topic-names/topic-trie.js";
 import { type Due, DueTimes } from "../due-times.js";
-import { retainedCost, retainedOutside, type Sized, treeCostMax } from "../footprint.js";
+import { publisherCost, retainedCost, retainedOutside, type Sized, treeCostMax } from "../footprint.js";
 import type { Holdings } from "../holdings.js";
 import { bodyBytes, type StoredMessage } from "../message.js";
 import type { RecordBatch } from "../records/record-batch.js";
@@ -310,9 +310,9 @@ export class RetainedMessages {
     this.#add(message);
   }
 
-  #count({ sized, user }: RetainedMessage, sign: 1 | -1): void {
+  #count({ sized, user, publisher }: RetainedMessage, sign: 1 | -1): void {
     const bytes = sign * (sized.payload.byteLength + sized.properties.byteLength);
-    const memoryBytes = sign * retainedCost(sized);
+    const memoryBytes = sign * (retainedCost(sized) + publisherCost(publisher));
     const outsideBytes = sign * retainedOutside(sized);
     this.#bytes += bytes;
     this.#memoryBytes += memoryBytes;

@@ -490,7 +490,7 @@ export function codeOf(bytes: Uint8Array): string {
 
 /** The bytes of a whole envelope, from a fresh encoder unless one is given. */
 export function encodeEnvelope(envelope: Envelope, encoder = new EnvelopeEncoder(0)): Uint8Array {
-  encoder.begin(envelope.origin, envelope.incarnation, envelope.deadline);
+  encoder.begin(envelope.origin, envelope.incarnation, envelope.deadline, envelope.recordsPublishers);
   for (const command of envelope.commands) encoder.add(command);
   return encoder.finish(envelope.sequence, envelope.timeMs);
 }

@@ -1,5 +1,12 @@
 /** Generates messages as the state machine does: contiguous positions and offsets, and increasing timestamps. */
+
 import type { StoredMessage, TopicRef } from "../../../src/state-machine/message.js";
+import {
+  BROKER_PUBLISHER,
+  bridgePublisher,
+  clientPublisher,
+  type Publisher,
+} from "../../../src/state-machine/publisher.js";
 import type { MemberStore } from "../../../src/store/member-store.js";
 import type { MessageStore, ReadPage, ReadQuery, StoreMark } from "../../../src/store/message-store.js";
 import type { RetentionPolicy, RewritePolicy } from "../../../src/store/retention-store.js";
@@ -9,11 +16,25 @@ export const EMPTY_MARK: StoreMark = { segment: 0, bytes: 0, position: 0 };
 
 export const topicOf = (id: number): TopicRef => ({ id, name: `topic/${id}` });
 
+/** A publisher for each form of the encoding. The last needs lengths of two bytes. */
+export const PUBLISHERS: readonly (Publisher | null)[] = [
+  null,
+  clientPublisher("ana", "phone-1"),
+  clientPublisher("sensor-7", "sensor-7"),
+  clientPublisher("zoë", ""),
+  clientPublisher("", "guest"),
+  clientPublisher("", ""),
+  bridgePublisher("plant"),
+  BROKER_PUBLISHER,
+  clientPublisher("語".repeat(85), "c".repeat(256)),
+];
+
 export interface Detail {
   readonly payload?: string | Uint8Array;
   readonly contentType?: string;
   readonly properties?: Uint8Array;
   readonly sessionNumber?: number;
+  readonly publisher?: Publisher | null;
   readonly qos?: 0 | 1 | 2;
   readonly retain?: boolean;
   readonly expiresAtMs?: number;
@@ -46,7 +67,7 @@ export class Stream {
       expiresAtMs: detail.expiresAtMs ?? 0,
       properties: detail.properties ?? new Uint8Array(0),
       sessionNumber: detail.sessionNumber ?? 0,
-      publisher: null,
+      publisher: detail.publisher ?? null,
     };
     this.timeMs += 1;
     this.all.push(message);
@@ -66,7 +87,11 @@ export class Stream {
 /** A message as text, with every field that a reader can see. */
 export function show(message: StoredMessage): string {
   const { position, offset, topic, timestampMs, payload, contentType, qos, retain, expiresAtMs } = message;
-  const more = [Buffer.from(message.properties).toString("latin1"), message.sessionNumber];
+  const more = [
+    Buffer.from(message.properties).toString("latin1"),
+    message.sessionNumber,
+    JSON.stringify(message.publisher),
+  ];
   const rest = [
     timestampMs,
     Buffer.from(payload).toString("latin1"),

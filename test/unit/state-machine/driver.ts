@@ -10,6 +10,8 @@ export const START_MS = 1_790_000_000_000;
 export class Driver {
   machine: Machine;
   timeMs = START_MS;
+  /** Whether the envelopes ask for publishers, as a node's do from cluster version 10. */
+  recordsPublishers = false;
   #index = 0;
   /** Each node's incarnation and the sequence number of its last proposal. */
   readonly #origins = new Map<string, { incarnation: number; sequence: number }>();
@@ -31,7 +33,8 @@ export class Driver {
     const origin = this.#origin(node);
     origin.sequence += 1;
     const { timeMs } = this;
-    return this.applyEnvelope({ origin: node, ...origin, timeMs, commands });
+    const envelope = { origin: node, ...origin, timeMs, commands };
+    return this.applyEnvelope(this.recordsPublishers ? { ...envelope, recordsPublishers: true } : envelope);
   }
 
   applyEnvelope(envelope: Envelope): Applied {

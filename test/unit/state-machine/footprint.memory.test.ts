@@ -61,6 +61,12 @@ const LOADS: Record<string, (n: number) => Command[]> = {
   schedules: (n) => [cronOf(name(n % 10), `key-${n}`, `${n % 60} ${n % 23} * * *`, 1_800_000_000_000)],
   "large delayed messages": (n) => [delayOf(name(n % 10), `key-${n}`, {}, { payload: new Uint8Array(600) })],
   sessions: (n) => [open(n)],
+  "sessions that have published": (n) => [open(n), publishOf("one", "1", { sessionNumber: n + 1 })],
+  "retained messages of clients that have left": (n) => [
+    open(n),
+    publishOf(name(n), "1", { sessionNumber: n + 1 }, { retain: true }),
+    { ...close(n), expirySeconds: 0 } as Command,
+  ],
   "sessions of ten subscriptions": (n) => [
     open(n),
     subscribe(
@@ -92,6 +98,7 @@ const LOADS: Record<string, (n: number) => Command[]> = {
 
 function started(): Driver {
   const driver = new Driver();
+  driver.recordsPublishers = true;
   driver.apply({ kind: "adopt-behaviour", clusterVersion: NEWEST_CLUSTER_VERSION });
   return driver;
 }

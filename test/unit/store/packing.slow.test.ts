@@ -6,7 +6,15 @@ import { COMPRESSION_SIZES } from "../../../src/store/retention/compressor.js";
 import { Chance } from "../../sim/world/chance.js";
 import { sample } from "../../support/effort.js";
 import { formatsWith } from "../../support/formats.js";
-import { FOREVER, policy, query, readAll, Stream, show } from "../contracts/message-store.stream.js";
+import {
+  FOREVER,
+  PUBLISHERS,
+  policy,
+  query,
+  readAll,
+  Stream,
+  show,
+} from "../contracts/message-store.stream.js";
 import { fleet, PackedStore } from "./packed-store.js";
 
 const noise = (chance: Chance, length: number) =>
@@ -20,6 +28,7 @@ function anyMessages(stream: Stream, chance: Chance, ids: readonly number[], cou
       contentType: chance.pick(["", "", "text/ü"]),
       properties: noise(chance, chance.pick([0, 0, 5])),
       sessionNumber: chance.pick([0, 3, 2 ** 40]),
+      publisher: chance.of(0.5) ? PUBLISHERS[1]! : chance.pick(PUBLISHERS),
       qos: chance.pick([0, 1, 2] as const),
       retain: chance.of(0.2),
       expiresAtMs: chance.of(0.2) ? stream.timeMs + chance.whole(1, 1e7) : 0,

@@ -9,6 +9,7 @@ import { formatsWith } from "../../support/formats.js";
 import { SimulatedDisk } from "../../support/simulated-disk.js";
 import {
   EMPTY_MARK,
+  PUBLISHERS,
   policy,
   query,
   readAll,
@@ -30,6 +31,7 @@ function newStream(): Stream {
       payload: `<${at}>`,
       contentType: "a/b",
       sessionNumber: at % 2,
+      publisher: PUBLISHERS[at % 4]!,
     });
   return stream;
 }

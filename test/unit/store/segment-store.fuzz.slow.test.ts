@@ -15,6 +15,7 @@ import { seededRandom } from "../../support/seeded-random.js";
 import { SimulatedDisk } from "../../support/simulated-disk.js";
 import {
   EMPTY_MARK,
+  PUBLISHERS,
   query,
   readAll,
   rewriteAll,
@@ -74,6 +75,7 @@ function append(
         contentType: chance.below(3) === 0 ? `type/${chance.below(3)}` : "",
         expiresAtMs: chance.below(5) === 0 ? stream.timeMs + chance.below(1e9) : 0,
         sessionNumber: chance.below(3) === 0 ? chance.below(1_000) : 0,
+        publisher: PUBLISHERS[chance.below(2) === 0 ? 1 : chance.below(PUBLISHERS.length)]!,
         properties: new Uint8Array(chance.below(4) === 0 ? chance.below(300) : 0).fill(7),
         retain: chance.below(9) === 0,
         qos: chance.below(2) === 0 ? 0 : 1,

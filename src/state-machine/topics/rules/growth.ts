@@ -1,14 +1,16 @@
 /** Estimates, for admission control, the resources that publishes and new topics need. */
 
 import { topicPoolOf } from "../../../base/topic-names/topic-pool.js";
+import { PUBLISHERS_SINCE } from "../../cluster-version.js";
 import type { GrowthRules } from "../../feature.js";
-import { COSTS, keyCost, newTopicCost } from "../../footprint.js";
+import { COSTS, keyCost, newTopicCost, publisherCost } from "../../footprint.js";
 import type { OutgoingMessage } from "../../message.js";
 import { bodyBytes } from "../../message.js";
 import { JITTER_BYTES, type Needs, type TopicWrite } from "../../needs.js";
 import type { State } from "../../state.js";
 import type { CreateTopicCommand, PublishCommand } from "../commands.js";
 import type { Topic } from "../topics.js";
+import { type Attributed, publisherOfCommand } from "./command-publisher.js";
 
 export const PUBLISH_GROWTH: GrowthRules<PublishCommand> = {
   // Allow an empty retained message on a full disk, because it deletes the stored one (MQTT 5.0, 3.3.1.3).
@@ -79,7 +81,7 @@ export function checkIdempotencyKey(
  * Adds to `needs` the resources that an immediate publish to one topic would use, such as the memory for a
  * new topic or a larger retained message.
  */
-export function checkWrite(state: State, write: TopicWrite, needs: Needs): void {
+export function checkWrite(state: State, write: TopicWrite | (TopicWrite & Attributed), needs: Needs): void {
   const { topic: name, messages } = write;
   needs.addWrite(write);
   const topic = state.topics.byName(name);
@@ -91,13 +93,23 @@ export function checkWrite(state: State, write: TopicWrite, needs: Needs): void 
   checkSharedSubscriptions(state, write, topic, needs);
   const retained = lastRetained(messages);
   if (retained === undefined) return;
-  const bytes = state.retained.growthBy(topic?.id, name, retained);
+  const presentBytes = state.retained.bytesOf(topic?.id ?? 0);
+  // Count the publisher only for a topic's first retained message. A later one replaces a publisher of about
+  // the same size, and a node that is short of memory must keep accepting a device's status updates.
+  const isFirst = presentBytes === 0 && retained.payload.byteLength > 0;
+  const bytes =
+    state.retained.growthBy(topic?.id, name, retained) + (isFirst ? expectedPublisherCost(state, write) : 0);
   // Check whether the new retained message is more than `JITTER_BYTES` longer than the old one. Even a node
   // that is short of memory accepts smaller growth, because a device's status updates vary slightly in
   // length. Such growth can cost twice its size in memory, since a large message is copied while it is saved.
-  const isLonger = bodyBytes(retained) - state.retained.bytesOf(topic?.id ?? 0) > JITTER_BYTES;
+  const isLonger = bodyBytes(retained) - presentBytes > JITTER_BYTES;
   needs.grow(bytes > (isLonger ? 1 : 2) * JITTER_BYTES ? "lasting" : "passing", bytes);
   demandRetained(state, topic, retained, needs);
+}
+
+function expectedPublisherCost(state: State, write: TopicWrite | (TopicWrite & Attributed)): number {
+  const isRecorded = "sessionNumber" in write && state.clusterVersion >= PUBLISHERS_SINCE;
+  return isRecorded ? publisherCost(publisherOfCommand(state, write)) : 0;
 }
 
 export function checkSharedSubscriptions(

@@ -4,7 +4,7 @@
  */
 import { ownedCopy } from "../../../base/codec/owned-copy.js";
 import type { Loader, Loading } from "../../feature.js";
-import { COSTS, keyCost, retainedCost, retainedOutside } from "../../footprint.js";
+import { COSTS, keyCost, publisherCost, retainedCost, retainedOutside } from "../../footprint.js";
 import { corruptStateError, recordNumberOf, type StateRecord } from "../../records/records.js";
 import type { State } from "../../state.js";
 import { NO_TOPIC_ID } from "../idempotency.js";
@@ -26,7 +26,10 @@ export function topicLoader(state: State, loading: Loading): Loader {
         const id = recordNumberOf("r", key);
         const message = decodeRetained(value);
         retained.push(new RetainedMessage({ id, name: "" }, message, message.user));
-        loading.waits(retainedCost(message) + COSTS.leaf, retainedOutside(message));
+        loading.waits(
+          retainedCost(message) + publisherCost(message.publisher) + COSTS.leaf,
+          retainedOutside(message),
+        );
       } else if (key.startsWith("i/") || key.startsWith("u/")) {
         const entry = keyEntryOf(record);
         idempotency.push(entry);
