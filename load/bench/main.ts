@@ -32,6 +32,7 @@ await launch("bench", {
   http2: comparison("http2,http2-rates", "fan-out over HTTP/2, beside HTTP/1.1 with TLS and Centrifugo"),
   qos2: comparison("mqtt-qos2", "QoS 2 across nodes, beside mosquitto"),
   history: comparison("history", "the size of two million readings, and the time to read them"),
+  publishers: comparison("publishers", "the disk space and CPU time that recording publishers costs a fleet"),
   series: comparison("series", "charts of five years of readings, beside InfluxDB 1"),
   demo: comparison("live-app", "one live app, built in three ways"),
   edges: here("edges/main", "100,000 clients on the edges of three members, while an edge is killed"),

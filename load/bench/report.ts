@@ -25,6 +25,7 @@ const FIGURES = {
   memory: [unit(" MiB"), -1],
   processor: [(share: number): string => `${formatNumber(share * 100)}%`, -1],
   bytesEach: [unit(" B"), -1],
+  packedEach: [(bytes: number): string => `${bytes.toFixed(2)} B`, -1],
   liveEach: [unit(" B"), -1],
   allocatedEach: [unit(" B"), -1],
   peakMemory: [unit(" MiB"), -1],

@@ -85,6 +85,8 @@ export interface HistoryRecord {
   readonly timestamp: number | string;
   readonly payload?: string;
   readonly userProperties?: readonly (readonly [name: string, value: string])[];
+  /** Present only if the request has `?publisher=true`. */
+  readonly publisher?: object | null;
 }
 
 export interface Page {
@@ -99,6 +101,8 @@ export interface HistoryStart {
   readonly after: string | null;
   /** The number of records in a page. Lower it for large payloads. */
   readonly pageLimit?: number | undefined;
+  /** Further query parameters, each with its leading `&`. */
+  readonly query?: string;
 }
 
 /** Calls `onRecord` for each message, oldest first. A missing topic has none. Rejects for any other error status. */
@@ -112,7 +116,10 @@ export async function readHistory(
   const limit = start.pageLimit ?? PAGE_LIMIT;
   for (;;) {
     const cursor: string = after === null ? "" : `&after=${encodeURIComponent(after)}`;
-    const answer = await connection.ask("GET", `${topicPath(topic)}/messages?limit=${limit}${cursor}`);
+    const answer = await connection.ask(
+      "GET",
+      `${topicPath(topic)}/messages?limit=${limit}${cursor}${start.query ?? ""}`,
+    );
     if (answer.status === 404) return;
     if (answer.status !== 200) {
       throw new Error(`history of ${topic}: ${answer.status} ${answer.body.slice(0, 200)}`);

@@ -1,4 +1,5 @@
 /** The benchmarks ("parts") by name, in the order of the results page. */
+
 import { canPin } from "../../lib/children.js";
 import { setDeadline, temporaryIsMemory } from "../../lib/support.js";
 import { renderText } from "../../lib/table.js";
@@ -17,6 +18,7 @@ import { http } from "./http.js";
 import { http2, http2Rates } from "./http2.js";
 import { liveApp } from "./live-app.js";
 import { fanout, qos1, qos2 } from "./mqtt.js";
+import { publishers } from "./publishers.js";
 import { burst, heap, writes } from "./resources.js";
 import { series } from "./series.js";
 import { subscribers } from "./subscribers.js";
@@ -44,6 +46,7 @@ export const PARTS = {
   series,
   grants,
   logins,
+  publishers,
   writes,
   heap,
   burst,

@@ -58,7 +58,8 @@ const LAST_TOPICS = {
   http: ["upgrade/last/1", "upgrade/last/2"],
   mqtt: ["upgrade/last/3", "upgrade/last/4"],
 };
-const ALL_TOPICS = [...TOPICS, ...LAST_TOPICS.http, ...LAST_TOPICS.mqtt, WILLS_TOPIC];
+export const RETAINED_TOPICS = [...LAST_TOPICS.http, ...LAST_TOPICS.mqtt];
+export const ALL_TOPICS = [...TOPICS, ...RETAINED_TOPICS, WILLS_TOPIC];
 const FILTER = "upgrade/#";
 const SHARE = `$share/crew/${FILTER}`;
 const SESSIONS = [
@@ -185,7 +186,7 @@ export class Crowd {
 
   /** Checks that a new subscriber at this node gets each topic's last acknowledged retained message, or a later message. */
   async checkRetained({ id, mqtt }: ClusterNode): Promise<void> {
-    const topics = [...LAST_TOPICS.http, ...LAST_TOPICS.mqtt];
+    const topics = RETAINED_TOPICS;
     const due = new Map(topics.map((topic) => [topic, this.book.lastOf(topic)]));
     const given = new Map<string, Attempt | undefined>();
     const onMessage: ClientEvents["onMessage"] = (payload, { topic, retain }) => {

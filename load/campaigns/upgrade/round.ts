@@ -21,10 +21,11 @@ import { type Feature, lacks } from "./feature.js";
 import { OPEN_JOBS } from "./open-jobs.js";
 import { patchAtAll } from "./patches.js";
 import { presence } from "./presence.js";
+import { publishers } from "./publishers.js";
 import { retentionRules } from "./rules.js";
 import { transactions } from "./transactions.js";
 
-const FEATURES = [consumersAndDelays, presence, retentionRules, transactions, alarms];
+const FEATURES = [consumersAndDelays, presence, retentionRules, transactions, alarms, publishers];
 const WORKS = "works";
 /** The timeout for adopting the new cluster version. The leader asks the members for their versions every second. */
 const ADOPTED_TIMEOUT_MS = 120_000;

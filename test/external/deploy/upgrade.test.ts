@@ -21,6 +21,19 @@ describe("the upgrade campaign", () => {
     expect(said.split("\n").at(-1)).toBe("violations 0");
   });
 
+  it("rolls back and upgrades again with edges, and records publishers only after the upgrade", async () => {
+    await run("npm", ["run", "build"], {}, COMMAND_MS_MAX);
+    const said = await run(
+      "node",
+      ["dist/load/campaigns/upgrade/main.js", "--only", "rollback", "--seed", "1"],
+      {},
+      COMMAND_MS_MAX,
+    );
+    expect(said).toContain("all nodes ran the new build, and are back on the old one");
+    expect(said).toMatch(/have no publisher, and \d+ later ones have the right one/);
+    expect(said.split("\n").at(-1)).toBe("violations 0");
+  });
+
   it("fails if the old build does not exist", async () => {
     const command = run(
       "node",

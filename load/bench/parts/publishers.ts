@@ -1,0 +1,135 @@
+/** Measures what recording the publisher of each message costs an authenticated fleet, in disk space and CPU time. */
+import { closeSync, openSync, readdirSync, readSync, statSync } from "node:fs";
+import { join } from "node:path";
+import { Administrator } from "../../lib/accounts.js";
+import { PUBACK, publishPacket } from "../../lib/mqtt-packets.js";
+import { connectMqtt } from "../../lib/mqtt-socket.js";
+import type { Server } from "../../lib/server.js";
+import { inParallel, seededRandom } from "../../lib/support.js";
+import { formatNumber } from "../../lib/table.js";
+import { cpuMeter } from "../clients/meter.js";
+import { type Contestant, SERVER_CPU } from "../contestants.js";
+import { readingsOf } from "../history/fill.js";
+import { KEEP_ALL, settle } from "../history/reader.js";
+import { OURS } from "../report.js";
+import { contest, type Measure, type Part } from "../rounds.js";
+
+const DEVICES = 2_000;
+/** The number of readings in a run. They fill at least one segment file, which is then compressed. */
+const MESSAGES = 1_200_000;
+const CONNECTING_AT_ONCE = 50;
+const READINGS_PER_DAY = 1_440;
+
+/** Where a segment's header has its format version and the position before its first message. */
+const VERSION_AT = 8;
+const BASE_POSITION_AT = 24;
+const COMPRESSED_VERSION = 2;
+
+/** Devices that each have their own user, client id, topic and connection. */
+class Fleet {
+  readonly #devices: { readonly topic: string; send(packet: Buffer): void }[] = [];
+  readonly #readingOf = readingsOf();
+  #onAck: () => void = () => undefined;
+  #onClose: (error: Error) => void = () => undefined;
+
+  static async connect({ http, mqtt }: Server, count: number): Promise<Fleet> {
+    const fleet = new Fleet();
+    const administrator = await Administrator.first(http);
+    await administrator.grant("@devices", ["write"], "fleet/%u/#");
+    const random = seededRandom(1);
+    // The client ids are MAC addresses, which compression cannot shorten.
+    const ids = Array.from(
+      { length: count },
+      () => `esp32-${Math.floor(2 ** 47 * (1 + random())).toString(16)}`,
+    );
+    await inParallel(count, CONNECTING_AT_ONCE, async (device) => {
+      const account = await administrator.addUser(`sensor-${device}`, ["@devices"]);
+      const { socket } = await connectMqtt({
+        ...mqtt,
+        account,
+        clientId: ids[device] ?? "",
+        onPacket: (firstByte) => firstByte >> 4 === PUBACK && fleet.#onAck(),
+        onClose: () => fleet.#onClose(new Error(`${account.name} was disconnected`)),
+      });
+      fleet.#devices[device] = {
+        topic: `fleet/${account.name}/reading`,
+        send: (packet) => socket.write(packet),
+      };
+    });
+    return fleet;
+  }
+
+  /** Publishes one reading of each device at QoS 1, and resolves when all are acknowledged. */
+  publishRound(round: number): Promise<void> {
+    return new Promise((resolve, reject) => {
+      let left = this.#devices.length;
+      this.#onClose = reject;
+      this.#onAck = () => {
+        left -= 1;
+        if (left === 0) resolve();
+      };
+      for (const [device, { topic, send }] of this.#devices.entries()) {
+        const reading = JSON.stringify(this.#readingOf(device, round / READINGS_PER_DAY));
+        send(publishPacket(topic, Buffer.from(reading), 1));
+      }
+    });
+  }
+}
+
+function headerOf(path: string): Buffer {
+  const header = Buffer.alloc(BASE_POSITION_AT + 8);
+  const file = openSync(path, "r");
+  readSync(file, header);
+  closeSync(file);
+  return header;
+}
+
+/** Returns the size of the compressed segments and their indexes for each message in them, or NaN if there are none. */
+function compressedBytesEach(dataDir: string): number {
+  const directory = join(dataDir, "messages");
+  const segments = readdirSync(directory).filter((name) => name.endsWith(".seg"));
+  let bytes = 0;
+  for (const path of segments.sort().map((name) => join(directory, name))) {
+    const header = headerOf(path);
+    if (header.readUInt32LE(VERSION_AT) !== COMPRESSED_VERSION)
+      return bytes / header.readDoubleLE(BASE_POSITION_AT);
+    bytes += statSync(path).size + statSync(path.replace(/seg$/, "idx")).size;
+  }
+  return Number.NaN;
+}
+
+interface Target {
+  readonly node: Server;
+  readonly fleet: Fleet;
+}
+
+export const publishers: Part = {
+  title: "Recording publishers",
+  columns: { packedEach: "compressed size of a reading", cpuEach: "CPU time each" },
+  note: "Each device has its own user, client id and connection, and sends readings of about 60 bytes at QoS 1. Both nodes share one core at the same time, so that noise hits both alike. The CPU time includes compression. Proof: every reading is acknowledged, and a segment is compressed.",
+  run(settings) {
+    const devices = settings.given.number("devices", DEVICES);
+    const rounds = Math.ceil(MESSAGES / devices);
+    const contestantOf = (name: string, flags: readonly string[]): Contestant<Target> => ({
+      key: "jangada",
+      name: `${OURS}, ${name}`,
+      async start(group) {
+        const node = await group.serve({ cpu: SERVER_CPU, flags: [...KEEP_ALL, ...flags] });
+        return { node, fleet: await Fleet.connect(node, devices) };
+      },
+    });
+    const measure: Measure<Target> = async ({ node, fleet }, group) => {
+      const used = cpuMeter(group.pids);
+      for (let round = 0; round < rounds; round += 1) await fleet.publishRound(round);
+      await settle(node);
+      const packedEach = compressedBytesEach(group.directory(0));
+      const proof = packedEach > 0 ? "ok" : "NOT COMPRESSED";
+      return { packedEach, cpuEach: (used() / (rounds * devices)) * 1e6, proof };
+    };
+    return contest(settings, {
+      contestants: [contestantOf("recording", []), contestantOf("not recording", ["--no-record-publishers"])],
+      works: [[`${formatNumber(devices)} devices, ${formatNumber(rounds)} readings each`, measure]],
+      together: true,
+    });
+  },
+};
