@@ -6,6 +6,7 @@ import { JangadaError, NO_MEMORY_FOR_CLIENTS } from "../../base/errors.js";
 import type { ClientAccess } from "./authentication.js";
 import type { Connection } from "./connection.js";
 import type { ClientSession, DeliveryContext, DeliveryOptions } from "./delivery/context.js";
+import type { PublisherStamps } from "./delivery/publisher-stamps.js";
 import type { ProtocolLevel } from "./packets/protocol.js";
 import type { SubscribingClient } from "./subscriptions.js";
 
@@ -62,6 +63,10 @@ export class ClientDeliveryOptions implements DeliveryOptions {
 
   get wantsVersions(): boolean {
     return this.#client.connect.wantsVersions;
+  }
+
+  get publisherStamps(): PublisherStamps | undefined {
+    return this.#client.subscriptions.publisherStamps;
   }
 
   onFailed(error: unknown): void {

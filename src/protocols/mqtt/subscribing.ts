@@ -16,6 +16,7 @@ import { SubscribeLatestRequest } from "./latest-request.js";
 import { Reason } from "./packets/reason-codes.js";
 import { isTransient, isUnanswerable, reasonFor } from "./packets/refusal.js";
 import { decodeSubscribe, encodeSuback } from "./packets/subscribe.js";
+import { SubscribePublisherRequest } from "./publisher-request.js";
 import { clientWarningLogger, logRefused } from "./refusal-notices.js";
 import { fullFilterOf, type SubscribingClient, wantsRetained } from "./subscriptions.js";
 import { isSysFilter } from "./sys/sys-board.js";
@@ -38,6 +39,7 @@ interface Request {
   readonly subscriptions: readonly (SubscriptionOptions | null)[];
   readonly history: SubscribeHistoryRequest | null;
   readonly latest?: SubscribeLatestRequest | null;
+  readonly publisher: SubscribePublisherRequest | null;
 }
 
 /** A subscription that the cluster has to commit, and the index of its reason code in SUBACK. */
@@ -54,13 +56,14 @@ export function handleSubscribe(client: SubscribingClient, bytes: Buffer, start:
   const { packetId, subscriptions: asked, userProperties } = decodeSubscribe(client.level, bytes, start, end);
   const subscriptions = client.connect.isBridge ? asked.map(subscriptionOfBridge) : asked;
   const latest = SubscribeLatestRequest.in(userProperties, client);
+  const publisher = SubscribePublisherRequest.in(userProperties);
   const history =
     latest !== null ? null : SubscribeHistoryRequest.in(userProperties, clientWarningLogger(client));
-  if (history === null) subscribeWithinQuota(client, { packetId, subscriptions, history, latest });
+  if (history === null) subscribeWithinQuota(client, { packetId, subscriptions, history, latest, publisher });
   else
     void subscribeWithHistory(
       client,
-      { packetId, subscriptions: subscriptions.map(withRetainedOnce), history },
+      { packetId, subscriptions: subscriptions.map(withRetainedOnce), history, publisher },
       history,
     );
 }
@@ -138,29 +141,32 @@ function subscribeWithinQuota(client: SubscribingClient, request: Request): void
 }
 
 function subscribeTo(client: SubscribingClient, request: Request): void {
-  const { subscriptions, history, latest } = request;
+  const { subscriptions, history, latest, publisher } = request;
   const extension = latest ?? history;
   const replicated: Replicated[] = [];
   const added: SubscriptionOptions[] = [];
   const quota = new Quota(client, subscriptions.length);
   const sys = new SysPart();
   const codes = subscriptions.map((wanted, at): Reason => {
-    if (wanted === null) return refused(client, extension, "invalid_filter", "");
+    if (wanted === null) return refused(client, request, "invalid_filter", "");
     const options = client.access.permissions.narrow(wanted);
     const { filter, share, qos } = options;
     if (isSubscriptionDenied(options) || client.context.denySubscribe.includes(filter))
-      return refused(client, extension, "not_authorized", filter);
-    const failure = extension?.failureFor(options);
-    if (failure) return refused(client, extension, failure.code, fullFilterOf(options), failure.message);
+      return refused(client, request, "not_authorized", filter);
+    const failure =
+      extension?.failureFor(options) ?? publisher?.failureFor(options, client.access.permissions);
+    if (failure) return refused(client, request, failure.code, fullFilterOf(options), failure.message);
     const isLocal = !client.session.isPersistent && share === "";
     const existed = isLocal && client.subscriptions.has(filter);
     const noMemory = isLocal ? client.context.broker.memory.lackFor(client.access.identity.user, at) : null;
     const lack = existed ? null : noMemory === null ? quota.take(options) : "memory_full";
     if (lack !== null)
-      return refused(client, extension, lack, fullFilterOf(options), noMemory ?? LIMIT_MESSAGES[lack]);
+      return refused(client, request, lack, fullFilterOf(options), noMemory ?? LIMIT_MESSAGES[lack]);
+    if (publisher !== null) client.subscriptions.askForPublishers();
     if (isLocal) {
-      client.subscriptions.add(withInterval(options, request), history !== null);
+      client.subscriptions.add(localSubscription(options, request), history !== null);
       extension?.granted(existed);
+      publisher?.granted();
       if (!existed) added.push(options);
       sys.add(options, existed);
     } else replicated.push({ at, options });
@@ -174,8 +180,9 @@ function subscribeTo(client: SubscribingClient, request: Request): void {
   sys.watchAt(client);
 }
 
-function withInterval(options: SubscriptionOptions, { latest }: Request): LocalSubscription {
-  return latest ? { ...options, latestMs: latest.intervalMs } : options;
+function localSubscription(options: SubscriptionOptions, { latest, publisher }: Request): LocalSubscription {
+  const asked = publisher ? { ...options, withPublisher: true } : options;
+  return latest ? { ...asked, latestMs: latest.intervalMs } : asked;
 }
 
 /**
@@ -186,12 +193,13 @@ function withInterval(options: SubscriptionOptions, { latest }: Request): LocalS
  */
 function acknowledge(
   client: SubscribingClient,
-  { packetId, subscriptions: asked, history, latest }: Request,
+  { packetId, subscriptions: asked, history, latest, publisher }: Request,
   codes: readonly Reason[],
 ): void {
   const { wantsProblemInformation, packetBytesMax } = client.connect;
+  const others = (latest ?? history)?.details;
   // Include properties only if the client requested problem information (MQTT-3.1.2-29).
-  const details = wantsProblemInformation ? (latest ?? history)?.details : undefined;
+  const details = wantsProblemInformation ? (publisher?.addTo(others) ?? others) : undefined;
   const said = client.connect.isMqtt31
     ? codes.map((code, at) => (code === Reason.NotAuthorized ? (asked[at]?.qos ?? 0) : code))
     : codes;
@@ -263,15 +271,18 @@ function subscribe(
   replicated: readonly Replicated[],
   codes: Reason[],
 ): void {
-  const { history } = request;
+  const { history, publisher } = request;
   const { context, session, connection } = client;
   const { number, epoch } = session;
   const subscriptions = replicated.map(({ options }) => options);
   client.beforeSubscribe();
   client.subscriptions.commandSubmitted(replicated.length);
   client.subscriptions.filtersAsked += replicated.length;
-  const start = history?.after === undefined ? {} : { historyAfter: history.after };
-  context.broker.submit({ kind: "subscribe", session: number, epoch, subscriptions, ...start }, (result) => {
+  const extras = {
+    ...(history?.after !== undefined && { historyAfter: history.after }),
+    ...(publisher !== null && { withPublisher: true }),
+  };
+  context.broker.submit({ kind: "subscribe", session: number, epoch, subscriptions, ...extras }, (result) => {
     client.subscriptions.filtersAsked -= replicated.length;
     client.subscriptions.commandCompleted(replicated.length);
     if (!connection.isOpen) return;
@@ -282,11 +293,12 @@ function subscribe(
     const sys = new SysPart();
     for (const [index, { at, options }] of replicated.entries()) {
       const code = subscriptionErrorAt(result, index);
-      if (code !== null) codes[at] = refused(client, history, code, fullFilterOf(options));
+      if (code !== null) codes[at] = refused(client, request, code, fullFilterOf(options));
       else {
         const existed = result.kind === "subscribed" && result.subscriptions[index]?.existed === true;
         sys.add(options, existed);
         history?.granted(existed);
+        publisher?.granted();
       }
     }
     acknowledge(client, request, codes);
@@ -310,12 +322,12 @@ function subscriptionErrorAt(result: CommandResult, index: number): ErrorCode | 
  */
 function refused(
   client: SubscribingClient,
-  extension: SubscribeHistoryRequest | SubscribeLatestRequest | null,
+  { history, latest, publisher }: Request,
   code: ErrorCode,
   filter: string,
   detail?: string,
 ): Reason {
-  extension?.refused(code, detail);
+  for (const extension of [history, latest, publisher]) extension?.refused(code, detail);
   client.context.metrics.refused(code);
   logRefused(client, code, { filter, detail }, "subscribe_refused");
   return reasonFor("suback", code);

@@ -17,6 +17,7 @@ import type { ServerContext } from "./context.js";
 import type { ClientSession } from "./delivery/context.js";
 import type { MqttDelivery } from "./delivery/delivery.js";
 import type { LocalSubscription } from "./delivery/latest-source.js";
+import { PublisherStamps } from "./delivery/publisher-stamps.js";
 import type { RequestedHistory } from "./delivery/retained-source.js";
 import type { ConnectFields } from "./packets/connect.js";
 import { LEVEL_3_1_1, type ProtocolLevel } from "./packets/protocol.js";
@@ -76,6 +77,13 @@ const SMALL_PACKET_BYTES = 256;
 
 type Handler = (client: SubscribingClient, bytes: Buffer, start: number, end: number) => void;
 
+interface PublisherState {
+  /** The stamps, or `null` if they must be built again because a local subscription has changed. */
+  stamps: PublisherStamps | null;
+  /** The session's list of subscriptions, which the state machine replaces with every change. */
+  replicated: readonly SubscriptionOptions[] | undefined;
+}
+
 export class Subscriptions {
   /** The number of filters in SUBSCRIBE packets that are waiting for commit. */
   filtersAsked = 0;
@@ -92,6 +100,11 @@ export class Subscriptions {
   #wanted: Map<string, SubscriptionOptions> | null = null;
   #isChanged = false;
   #cancelWait: Cancel | null = null;
+  /**
+   * What `publisherStamps` was last built from. It is `null` if the client has never asked for publishers, and
+   * `undefined` until its session has been checked for such a subscription.
+   */
+  #publishers: PublisherState | null | undefined;
 
   constructor(client: SubscribingClient) {
     this.#client = client;
@@ -111,6 +124,29 @@ export class Subscriptions {
 
   local(): readonly LocalSubscription[] {
     return this.#byFilter === null ? [] : [...this.#byFilter.values()];
+  }
+
+  /** Adds publishers to the client's messages. It is `undefined` unless the client has asked for them. */
+  get publisherStamps(): PublisherStamps | undefined {
+    if (this.#publishers === null) return undefined;
+    const { context, level, session } = this.#client;
+    const replicated = context.broker.state.sessions.byNumber(session.number)?.subscriptions;
+    if (this.#publishers === undefined) {
+      const hasAsked = level !== LEVEL_3_1_1 && replicated?.some(({ withPublisher }) => withPublisher);
+      this.#publishers = hasAsked ? { stamps: null, replicated } : null;
+      return this.publisherStamps;
+    }
+    const state = this.#publishers;
+    if (state.stamps === null || state.replicated !== replicated) {
+      state.stamps = new PublisherStamps(this.all());
+      state.replicated = replicated;
+    }
+    return state.stamps;
+  }
+
+  /** Records that the client asks for publishers. Call it before the subscription takes effect. */
+  askForPublishers(): void {
+    this.#publishers ??= { stamps: null, replicated: undefined };
   }
 
   /** Returns how many different latest-value intervals the client would have if it also used `latestMs`. */
@@ -135,6 +171,7 @@ export class Subscriptions {
     this.#countInterval(options.latestMs, 1);
     this.#byFilter.set(filter, options);
     this.#isChanged = true;
+    if (this.#publishers) this.#publishers.stamps = null;
     if (!isWanted) return;
     this.#wanted ??= new Map();
     this.#wanted.set(filter, options);
@@ -145,6 +182,7 @@ export class Subscriptions {
     this.#countInterval(this.#byFilter?.get(filter)?.latestMs, -1);
     if (this.#byFilter?.delete(filter) !== true) return false;
     this.#isChanged = true;
+    if (this.#publishers) this.#publishers.stamps = null;
     this.#wanted?.delete(filter);
     return true;
   }

@@ -100,7 +100,7 @@ function contentOf(
       ? typed("application/json", JSON.stringify(json))
       : typed("text/plain; charset=utf-8", push.text);
   }
-  const withPublisher = publisher === true && push.maySeePublisher === true;
+  const withPublisher = publisher === true;
   if (body === "payload")
     return { headers: payloadHeaders(push, forms, withPublisher), body: push.message.payload };
   return typed("application/json", forms.envelopeJson(push.message, push.id, push.dates, withPublisher));

@@ -30,16 +30,7 @@ export function sendTestMessage(
   const id = `test-${randomUUID()}`;
   return new Promise((resolve) =>
     sender.send(
-      {
-        ...webhook,
-        message,
-        id,
-        text: TEXT,
-        attempt: 1,
-        timeoutMs: TIMEOUT_MS,
-        isTest: true,
-        maySeePublisher: true,
-      },
+      { ...webhook, message, id, text: TEXT, attempt: 1, timeoutMs: TIMEOUT_MS, isTest: true },
       resolve,
     ),
   );

@@ -15,6 +15,7 @@ import {
   hasOwnRetries,
 } from "../../state-machine/consumers/consumer-view.js";
 import { type Lease, leaseOf } from "../../state-machine/effects.js";
+import { copyMessage } from "../../state-machine/message.js";
 import { evaluateLease, hasExpired, readJobs } from "./job-reader.js";
 import { ackOf, beforeRetry, type ConsumerParts, pushReportOf, sanitizeReason, submit } from "./parts.js";
 import type { PushOutcome, PushSender } from "./sender.js";
@@ -284,14 +285,15 @@ export class PushRun {
     const verdict = evaluateLease(parts, consumer, lease, messages.get(lease.position));
     if (verdict === null || typeof verdict === "string") return verdict;
     const { destination, ackWaitMs: timeoutMs } = consumer.settings;
-    const maySeePublisher = consumer.maySeePublisher(verdict.message.topic.name);
+    const isHidden = !consumer.maySeePublisher(verdict.message.topic.name);
+    const message = isHidden ? copyMessage(verdict.message, { publisher: null }) : verdict.message;
     const push = {
       ...verdict,
+      message,
       attempt: lease.attempt,
       consumer: consumer.name,
       destination,
       timeoutMs,
-      maySeePublisher,
     };
     return new Promise((resolve) => {
       // Check the message's expiry again once connected, because connecting may take seconds.

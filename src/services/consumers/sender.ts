@@ -8,6 +8,7 @@ import type { StoredMessage } from "../../state-machine/message.js";
 import type { Dates } from "../../state-machine/stream/calendar.js";
 
 export interface Push {
+  /** The message. Its publisher is null if the consumer's user may not see it. */
   readonly message: StoredMessage;
   /** The message's event id, which is the same for every attempt. */
   readonly id: string;
@@ -17,8 +18,6 @@ export interface Push {
   readonly consumer: string;
   /** The consumer's destination, in the format of `ConsumerSettings.destination`. */
   readonly destination: string;
-  /** Whether the consumer's user may see the message's publisher, if the destination asks for it. */
-  readonly maySeePublisher?: boolean;
   /** The escaped text that a destination with a preset gets in place of the message. */
   readonly text?: string;
   /** The time within which the sender must report the push's outcome. */

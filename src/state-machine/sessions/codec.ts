@@ -85,6 +85,8 @@ const DISPLACE_FORGET = 0x01;
 
 /** The flag bit in the `subscribe` command code that marks a subscription that replays history. */
 const SUBSCRIBE_HISTORY = 0x80;
+/** The flag bit in the `subscribe` command code that marks subscriptions that ask for publishers. */
+const SUBSCRIBE_PUBLISHER = 0x40;
 
 /**
  * The flag bits of an encoded subscription. Bits 0 and 1 hold the QoS, and bits 4 and 5 hold Retain Handling.
@@ -144,13 +146,14 @@ export const DISPLACE_SESSION_CODEC: CommandCodec<DisplaceSessionCommand> = {
 
 export const SUBSCRIBE_CODEC: CommandCodec<SubscribeCommand> = {
   code: [0x26],
-  flagBits: SUBSCRIBE_HISTORY,
+  flagBits: SUBSCRIBE_HISTORY | SUBSCRIBE_PUBLISHER,
   write: encodeSubscribe,
   read: (reader, first) => ({
     kind: "subscribe",
     ...readConnection(reader),
     subscriptions: readList(reader, SUBSCRIPTION_BYTES_MIN, decodeSubscription),
     ...((first & SUBSCRIBE_HISTORY) !== 0 && { historyAfter: reader.varint() }),
+    ...((first & SUBSCRIBE_PUBLISHER) !== 0 && { withPublisher: true }),
   }),
 };
 
@@ -259,6 +262,7 @@ function encodeClose(writer: ByteWriter, command: CloseSessionCommand): void {
 function encodeSubscribe(writer: ByteWriter, command: SubscribeCommand): void {
   const { historyAfter } = command;
   if (historyAfter !== undefined) writer.addFlags(SUBSCRIBE_HISTORY);
+  if (command.withPublisher) writer.addFlags(SUBSCRIBE_PUBLISHER);
   writeConnection(writer, command);
   writer.varint(command.subscriptions.length);
   for (const subscription of command.subscriptions) encodeSubscription(writer, subscription);

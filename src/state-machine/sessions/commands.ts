@@ -45,6 +45,11 @@ export interface SubscriptionOptions {
    * state machine computes them; commands do not carry them.
    */
   readonly within?: readonly string[] | undefined;
+  /**
+   * Whether the client asked for the publishers of messages. A command has this flag once, for all of its
+   * subscriptions.
+   */
+  readonly withPublisher?: boolean | undefined;
 }
 
 /**
@@ -155,6 +160,8 @@ export interface SubscribeCommand extends OfSession {
    * Added in cluster version 7.
    */
   readonly historyAfter?: number;
+  /** Whether the subscriptions ask for the publishers of messages. Added in cluster version 10. */
+  readonly withPublisher?: boolean;
 }
 
 export interface UnsubscribeCommand extends OfSession {

@@ -66,6 +66,10 @@ const SESSION_BITS = 63;
 const SUBSCRIPTION_SHARE = 64;
 const SUBSCRIPTION_ID = 128;
 
+/** The flags that follow a subscription from format version 5. The second exists since cluster version 10. */
+const ACCESS_WITHIN = 1;
+const ACCESS_PUBLISHER = 2;
+
 /**
  * A decoded session and the name of the node that it is connected to, whose record may not have been read
  * yet.
@@ -77,7 +81,7 @@ export interface LoadedSession {
 
 export function encodeSession(writer: ByteWriter, session: SessionState): void {
   const { owner, endsAtMs, will, willAtMs } = session;
-  const hasAccess = session.identity.by !== "open" || hasNarrowed(session);
+  const hasAccess = session.identity.by !== "open" || hasAccessFields(session);
   writer.byte(hasAccess ? RECORD_VERSION_ACCESS : RECORD_VERSION);
   writer.byte(
     (session.isPersistent ? SESSION_PERSISTENT : 0) |
@@ -102,7 +106,7 @@ export function encodeSession(writer: ByteWriter, session: SessionState): void {
   writer.varint(session.subscriptions.length);
   for (const subscription of session.subscriptions) {
     encodeSubscription(writer, subscription);
-    if (hasAccess) encodeWithin(writer, subscription);
+    if (hasAccess) encodeAccess(writer, subscription);
   }
 }
 
@@ -190,7 +194,7 @@ function decodeSubscription(reader: ByteReader, version: number): StoredSubscrip
   const isShared = (flags & SUBSCRIPTION_SHARE) !== 0;
   const share = isShared ? reader.sharedText() : "";
   const source = isShared ? reader.varint() : 0;
-  const terms = termsOf({ ...decodeOptions(reader, flags), ...decodeWithin(reader, version), share }, source);
+  const terms = termsOf({ ...decodeOptions(reader, flags), ...decodeAccess(reader, version), share }, source);
   return new StoredSubscription(filter, terms, since, end);
 }
 
@@ -306,7 +310,7 @@ function progressVersion(session: SessionState): number {
   if (hasHistory(session)) return RECORD_VERSION_DROPS;
   if (passes.length === 0) return inflight === null ? RECORD_VERSION : RECORD_VERSION_INFLIGHT;
   if (passes.some(({ historyAfter }) => historyAfter !== undefined)) return RECORD_VERSION_HISTORY;
-  if (passes.some(hasNarrowed)) return RECORD_VERSION_ACCESS;
+  if (passes.some(hasAccessFields)) return RECORD_VERSION_ACCESS;
   if (inflight !== null) return RECORD_VERSION_INFLIGHT;
   return passes.some(({ gone }) => gone.length > 0) ? RECORD_VERSION_GONE : RECORD_VERSION;
 }
@@ -342,7 +346,7 @@ function encodePass(writer: ByteWriter, pass: PassProgress, version: number): vo
     writer.byte(optionFlags(options));
     writer.text(options.filter);
     if (options.subscriptionId !== 0) writer.varint(options.subscriptionId);
-    if (version >= RECORD_VERSION_ACCESS) encodeWithin(writer, options);
+    if (version >= RECORD_VERSION_ACCESS) encodeAccess(writer, options);
   }
   if (version < RECORD_VERSION_HISTORY) return;
   writer.byte(pass.historyAfter === undefined ? 0 : 1);
@@ -360,7 +364,7 @@ function decodePass(reader: ByteReader, version: number): PassProgress {
       filter,
       share: "",
       ...decodeOptions(reader, flags),
-      ...decodeWithin(reader, version),
+      ...decodeAccess(reader, version),
     });
   });
   const hasReplay = version >= RECORD_VERSION_HISTORY && flagsOf(reader, 1) === 1;
@@ -430,17 +434,24 @@ export function decodeNode(value: Uint8Array): NodeRecord {
   return record;
 }
 
-function encodeWithin(writer: ByteWriter, { within }: SubscriptionOptions): void {
-  writer.byte(within === undefined ? 0 : 1);
+function encodeAccess(writer: ByteWriter, { within, withPublisher }: SubscriptionOptions): void {
+  writer.byte((within === undefined ? 0 : ACCESS_WITHIN) | (withPublisher ? ACCESS_PUBLISHER : 0));
   if (within !== undefined) writer.texts(within);
 }
 
-function decodeWithin(reader: ByteReader, version: number): Pick<SubscriptionOptions, "within"> {
-  return version >= RECORD_VERSION_ACCESS && flagsOf(reader, 1) === 1 ? { within: reader.texts() } : {};
+function decodeAccess(
+  reader: ByteReader,
+  version: number,
+): Pick<SubscriptionOptions, "within" | "withPublisher"> {
+  const flags = version >= RECORD_VERSION_ACCESS ? flagsOf(reader, ACCESS_WITHIN | ACCESS_PUBLISHER) : 0;
+  return {
+    ...((flags & ACCESS_WITHIN) !== 0 && { within: reader.texts() }),
+    ...((flags & ACCESS_PUBLISHER) !== 0 && { withPublisher: true }),
+  };
 }
 
-function hasNarrowed({ subscriptions }: Pick<PassProgress, "subscriptions">): boolean {
-  return subscriptions.some(({ within }) => within !== undefined);
+function hasAccessFields({ subscriptions }: Pick<PassProgress, "subscriptions">): boolean {
+  return subscriptions.some(({ within, withPublisher }) => within !== undefined || withPublisher);
 }
 
 function flagsOf(reader: ByteReader, known: number): number {

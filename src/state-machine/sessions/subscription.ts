@@ -21,6 +21,7 @@ const recentTerms: (SubscriptionTerms | undefined)[] = new Array(TERM_SLOTS).fil
 
 export function termsOf(options: Omit<SubscriptionOptions, "filter">, source: number): SubscriptionTerms {
   const { share, qos, noLocal, retainAsPublished, retainHandling, subscriptionId, within } = options;
+  const { withPublisher } = options;
   const flags = qos | (retainHandling << 2) | (noLocal ? 16 : 0) | (retainAsPublished ? 32 : 0);
   const slot = (flags ^ (subscriptionId << 4)) & (TERM_SLOTS - 1);
   const known = recentTerms[slot];
@@ -29,18 +30,19 @@ export function termsOf(options: Omit<SubscriptionOptions, "filter">, source: nu
     known.source === source &&
     known.share === share &&
     areSameTerms(known, options) &&
-    known.retainHandling === retainHandling
+    known.retainHandling === retainHandling &&
+    known.withPublisher === withPublisher
   ) {
     return known;
   }
   const terms = { share, qos, noLocal, retainAsPublished, retainHandling, subscriptionId, source, within };
-  recentTerms[slot] = Object.freeze(terms);
-  return terms;
+  recentTerms[slot] = Object.freeze(withPublisher ? { ...terms, withPublisher } : terms);
+  return recentTerms[slot];
 }
 
 /**
  * Returns whether two sets of subscription options produce the same packets for the same messages. Retain
- * Handling is irrelevant to that.
+ * Handling is irrelevant to that. So is `withPublisher`, which applies to earlier messages too.
  */
 export function areSameTerms(
   a: Omit<SubscriptionOptions, "filter" | "share">,
@@ -106,6 +108,10 @@ export class StoredSubscription implements SessionSubscription {
 
   get within(): readonly string[] | undefined {
     return this.terms.within;
+  }
+
+  get withPublisher(): boolean | undefined {
+    return this.terms.withPublisher;
   }
 
   get source(): number {

@@ -134,6 +134,7 @@ const sessionCommand: fc.Arbitrary<SessionCommand | TickCommand> = fc.oneof(
       ...connection,
       subscriptions: fc.array(subscription, { maxLength: 4 }),
       historyAfter: safeNumber,
+      withPublisher: fc.constant(true),
     },
     { requiredKeys: ["kind", "session", "epoch", "subscriptions"] },
   ),

@@ -13,6 +13,7 @@ import type { Session } from "../../../state-machine/sessions/session-view.js";
 import { PACKET_IDS } from "./packet-id.js";
 import { ProgressGatherer } from "./progress-gatherer.js";
 import { PublishEncoder } from "./publish-encoder.js";
+import type { PublisherStamps } from "./publisher-stamps.js";
 import { VersionedEncoder } from "./stamp.js";
 import type { AliasQuota } from "./topic-aliases.js";
 
@@ -98,6 +99,8 @@ export interface DeliveryOptions {
   /** The client's Topic Alias Maximum from CONNECT (MQTT 5.0, 3.1.2.11.5). Defaults to 0. */
   readonly topicAliasMax: number;
   readonly wantsVersions?: boolean;
+  /** Present once the client has asked for the publishers of messages. */
+  readonly publisherStamps?: PublisherStamps | undefined;
   /**
    * Called when delivery cannot continue, for example after a store failure. It must close the connection.
    */

@@ -10,6 +10,7 @@ import { append, dropFirst, EMPTY } from "../../../../common/lists.js";
 import { limits } from "../../../base/limits/limits.js";
 import type { StoredMessage } from "../../../state-machine/message.js";
 import type { Match } from "../../../topics/filter-set.js";
+import type { DeliveryBatch } from "../../../topics/subscriber.js";
 import { encodeAck } from "../packets/acknowledgement.js";
 import { PacketType } from "../packets/protocol.js";
 import { Reason } from "../packets/reason-codes.js";
@@ -133,12 +134,21 @@ export class Outbox {
     );
   }
 
+  /** Returns a batch in the bytes that all clients like this one share, or `null` if there are none. */
+  sharedEncoding(batch: DeliveryBatch): EncodedPublishes | null {
+    const { publisherStamps } = this.#options;
+    if (publisherStamps === undefined) return batch.encodedBy(this.encoder);
+    const encoder = publisherStamps.encoderFor(batch, this.#options.access.permissions, this.encoder);
+    return encoder && batch.encodedBy(encoder);
+  }
+
   /**
    * Encodes a PUBLISH for this client, which must be the next packet passed to `add`. Returns `null` and
    * counts a dropped message if it exceeds the client's Maximum Packet Size (MQTT-3.1.2-24).
    */
-  encode(message: StoredMessage, match: Match, isRetained: boolean, packetId: number): Packet | null {
-    const { packetBytesMax, context } = this.#options;
+  encode(stored: StoredMessage, match: Match, isRetained: boolean, packetId: number): Packet | null {
+    const { access, packetBytesMax, context, publisherStamps } = this.#options;
+    const message = publisherStamps?.stamped(stored, access.permissions) ?? stored;
     const retain = isRetained || (message.retain && match.retainAsPublished);
     const mayExpire =
       message.expiresAtMs !== 0 && (this.#queued.length > 0 || this.#mustWait(packetId, this.#awaitedReport));

@@ -116,8 +116,9 @@ export class Sender {
     if (progress?.isNewAbove(batch.after) === false || !outbox.takesSharedBytes) return 0;
     if (!this.#mayRead(batch.filters)) return 0;
     if (isMostlyLarge(batch.messages)) return 0;
-    const encoded = batch.encodedBy(outbox.encoder);
-    if (encoded.hasCopies || encoded.packetBytesMax > this.#options.packetBytesMax) return 0;
+    const encoded = outbox.sharedEncoding(batch);
+    if (encoded === null || encoded.hasCopies || encoded.packetBytesMax > this.#options.packetBytesMax)
+      return 0;
     const leavesOut = encoded.packets < encoded.ends.length;
     // Expired messages are left to `offer`, which counts them.
     if (leavesOut && batch.messages.some((message) => this.#hasExpired(message))) return 0;

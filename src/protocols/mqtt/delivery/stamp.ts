@@ -71,7 +71,8 @@ export class VersionedEncoder extends PublishEncoder {
   }
 }
 
-function withStamp(message: StoredMessage, stamp: string): StoredMessage {
+/** Returns a copy of the message with user properties from `pair` appended. */
+export function withStamp(message: StoredMessage, stamp: string): StoredMessage {
   const properties = Buffer.allocUnsafe(message.properties.length + stamp.length);
   properties.set(message.properties);
   properties.write(stamp, message.properties.length, "latin1");
@@ -80,13 +81,13 @@ function withStamp(message: StoredMessage, stamp: string): StoredMessage {
 
 /**
  * Encodes a user property (MQTT 5.0, 1.5.7) as a string with one character per byte. The name and value must
- * be ASCII and shorter than 256 characters.
+ * be ASCII, and the name shorter than 256 characters.
  */
-function pair(name: string, value: string): string {
+export function pair(name: string, value: string): string {
   return (
     String.fromCharCode(Property.UserProperty, 0, name.length) +
     name +
-    String.fromCharCode(0, value.length) +
+    String.fromCharCode(value.length >> 8, value.length & 255) +
     value
   );
 }

@@ -14,6 +14,7 @@ import {
   HISTORY_SINCE,
   INFLIGHT_TABLE_SINCE,
   PRESENCE_SINCE,
+  PUBLISHER_PERMISSION_SINCE,
   SHARED_WINDOWS_SINCE,
 } from "../../cluster-version.js";
 import type { SessionOwner } from "../../effects.js";
@@ -93,7 +94,10 @@ export const SESSIONS = {
       apply: applyDisplace,
     },
     subscribe: {
-      since: ({ historyAfter }) => (historyAfter === undefined ? FIRST_CLUSTER_VERSION : HISTORY_SINCE),
+      since: ({ historyAfter, withPublisher }) => {
+        if (withPublisher) return PUBLISHER_PERMISSION_SINCE;
+        return historyAfter === undefined ? FIRST_CLUSTER_VERSION : HISTORY_SINCE;
+      },
       codec: SUBSCRIBE_CODEC,
       isAuthorized: isAdmin,
       growth: SUBSCRIBE_GROWTH,

@@ -8,7 +8,7 @@ import { isSubscriptionDenied, narrowedBytes, type Permissions } from "../../../
 import type { ErrorCode } from "../../../base/errors.js";
 import { limits } from "../../../base/limits/limits.js";
 import { isShareName, isTopicFilter, isWildcard } from "../../../base/topic-names/topic-name.js";
-import { DROPS_SINCE, HIGHER_LIMITS_SINCE, HISTORY_SINCE } from "../../cluster-version.js";
+import { DROPS_SINCE, HIGHER_LIMITS_SINCE, HISTORY_SINCE, PUBLISHER_PERMISSION_SINCE } from "../../cluster-version.js";
 import { type CommandResult, DISPLACED, type EffectList, UPGRADE_PENDING } from "../../effects.js";
 import { connectedSession, type State } from "../../state.js";
 import type { SubscribeCommand, SubscriptionOptions, UnsubscribeCommand } from "../commands.js";
@@ -24,15 +24,18 @@ type Subscribed = Extract<CommandResult, { kind: "subscribed" }>["subscriptions"
 export function applySubscribe(state: State, command: SubscribeCommand): CommandResult {
   const session = connectedSession(state, command);
   if (session === undefined) return DISPLACED;
-  const { historyAfter } = command;
+  const { historyAfter, withPublisher } = command;
   // Reject a request to replay older messages (`historyAfter`) until both the cluster and the session are
   // upgraded. A replay needs the session's list of unacknowledged messages (`inflight`), which a session from
   // an old cluster version does not have at first.
   if (historyAfter !== undefined && (state.clusterVersion < HISTORY_SINCE || session.inflight === null))
     return UPGRADE_PENDING;
+  if (withPublisher && state.clusterVersion < PUBLISHER_PERMISSION_SINCE) return UPGRADE_PENDING;
   const change = new SubscriptionChange(state, session, historyAfter);
   const permissions = state.access.permissionsOf(session.identity, session.clientId);
-  const subscriptions = command.subscriptions.map((options) => change.subscribe(permissions.narrow(options)));
+  const subscriptions = command.subscriptions.map((options) =>
+    change.subscribe(permissions.narrow(withPublisher ? { ...options, withPublisher } : options)),
+  );
   change.finish();
   return { kind: "subscribed", subscriptions };
 }
