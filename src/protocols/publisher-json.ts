@@ -1,13 +1,9 @@
 /** Encodes a message's publisher as JSON, which is how every protocol shows it to a reader that asks. */
+import type { PublisherFields } from "../../common/publisher-text.js";
 import type { Publisher } from "../state-machine/publisher.js";
 
 /** The header that carries the publisher when the body of a response or webhook request is a raw payload. */
 export const PUBLISHER_HEADER = "Jangada-Publisher";
-
-type PublisherFields =
-  | { readonly user?: string; readonly clientId?: string }
-  | { readonly bridge: string }
-  | { readonly broker: true };
 
 /** Returns the JSON value for a publisher. Only a client ever has `user`, so nothing else can pass for one. */
 export function publisherFields(publisher: Publisher | null): PublisherFields | null {

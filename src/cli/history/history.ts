@@ -2,15 +2,16 @@
 
 import { hasCode } from "../../../clients/js/src/errors.js";
 import { historyRecords } from "../../../clients/js/src/history.js";
+import type * as Wire from "../../../clients/js/src/wire.js";
 import { printable, text, toggle } from "../../config/kinds.js";
 import { type CliCommand, optionsHelp, readArguments, refuseTogether } from "../base/command.js";
 import { print } from "../base/output.js";
 import { checkCount } from "../base/verbs.js";
-import { sendTo } from "../remote/api.js";
+import { call, sendTo } from "../remote/api.js";
 import { missingFeature } from "../remote/http-failure.js";
 import { nodeOptions, selectNode } from "../remote/select-node.js";
 import { noteGap } from "../sub/stream.js";
-import { LETTERS_HELP, linesAs } from "../sub/sub-lines.js";
+import { LETTERS_WITH_PUBLISHER, lettersHelp, linesAs, showsPublisher } from "../sub/sub-lines.js";
 import { rangeFlags } from "./range-flags.js";
 
 const options = {
@@ -21,6 +22,10 @@ const options = {
     help: "print each message's payload (the default), its JSON record, or a template with the placeholders below",
   },
   json: { kind: toggle(), help: "the same as --format json" },
+  publisher: {
+    kind: toggle(),
+    help: "also print who published each message, which needs the permission publisher (default: on for an administrator's payloads in a terminal)",
+  },
   ...nodeOptions,
 };
 
@@ -38,7 +43,7 @@ and then add --before with the event id of the first message that was printed.
 
 ${optionsHelp(options)}
 
-${LETTERS_HELP}`,
+${lettersHelp(LETTERS_WITH_PUBLISHER)}`,
   async run(argv) {
     const { options: given, positionals: filters } = readArguments(argv, options, [
       [["until", "to", "end"], "did you mean --before?"],
@@ -47,18 +52,35 @@ ${LETTERS_HELP}`,
     checkCount("history", takes, filters);
     refuseTogether(given, ["since", "last"], "after");
     refuseTogether(given, ["json"], "format");
-    const lineOf = linesAs(given.format ?? (given.json ? "json" : "payload"), process.stdout.isTTY);
+    const format = given.format ?? (given.json ? "json" : "payload");
+    const { isTTY } = process.stdout;
+    const needsPublisher = given.publisher === true || showsPublisher(format);
+    const lineOf = linesAs(format, isTTY || needsPublisher, LETTERS_WITH_PUBLISHER);
     const base = await selectNode(given);
+    // Output that a program may read has the publisher only on request.
+    const isForPerson = isTTY && format === "payload" && given.publisher === undefined;
+    const asksPublisher = needsPublisher || (isForPerson && (await isAdministrator(base)));
+    const { publisher: _, ...range } = given;
     const records = historyRecords(
-      (path, query) => sendTo(base)({ method: "GET", path, query }),
+      (path, query) => sendTo(base)({ method: "GET", path, query: { ...query, publisher: asksPublisher || undefined } }),
       filters.length === 1 ? String(filters[0]) : filters,
-      { ...given, onGap: noteGap },
+      { ...range, onGap: noteGap },
     );
     try {
-      for await (const record of records) await print(lineOf(record));
+      for await (const record of records) {
+        if (needsPublisher && record.publisher === undefined) throw missingFeature(base, "publishers");
+        await print(lineOf(record));
+      }
     } catch (failure) {
       throw hasCode(failure, "not_found") ? missingFeature(base, "history") : failure;
     }
     return 0;
   },
 };
+
+/** Returns whether the command runs as an administrator of a node that has users. */
+async function isAdministrator(base: URL): Promise<boolean> {
+  // Ignore a failure. The request for the messages reports it, unless the node is only too old for this route.
+  const identity = await call<Wire.Identity>(base, "GET login", {}).catch(() => null);
+  return identity?.admin === true && !identity.open;
+}

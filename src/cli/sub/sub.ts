@@ -25,7 +25,7 @@ import { JobReplies } from "./job-replies.js";
 import { presenceFlags } from "./presence-flags.js";
 import { printJobs } from "./print-jobs.js";
 import { followStream, type StreamRoute, type SubscriptionHandlers, streamRoute } from "./stream.js";
-import { LETTERS_HELP, type LineOf, linesAs } from "./sub-lines.js";
+import { lettersHelp, type LineOf, linesAs } from "./sub-lines.js";
 
 /**
  * The largest value of `--concurrency`, the number of jobs that `jangada sub --exec` processes in parallel.
@@ -128,7 +128,7 @@ JANGADA_TOPIC, JANGADA_ID and JANGADA_ATTEMPT, and TRACEPARENT if the message is
 
 ${optionsHelp(options)}
 
-${LETTERS_HELP}`,
+${lettersHelp()}`,
   async run(argv) {
     const { options: given, positionals: filters } = readArguments(argv, options, ADVICE);
     checkCombination(given);

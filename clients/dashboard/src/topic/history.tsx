@@ -30,6 +30,7 @@ interface Following {
   readonly topic: string;
   readonly from: string;
   readonly isPaused: boolean;
+  readonly withPublisher: boolean;
   /** The event id of the topic's newest message, or `null` if it has none. Omitted for a filter. */
   readonly newestId?: string | null;
   readonly messageBytes?: number;
@@ -38,8 +39,9 @@ interface Following {
 /**
  * Polls the messages of a topic or filter. Changes to `topic` and `from` after the first render are ignored.
  */
-export function useMessageList({ topic, from, isPaused, newestId, messageBytes }: Following): Followed {
-  const [feed] = useState(() => new MessageList(pagesOf(topic), from, messageBytes));
+export function useMessageList(following: Following): Followed {
+  const { topic, from, isPaused, withPublisher, newestId, messageBytes } = following;
+  const [feed] = useState(() => new MessageList(pagesOf(topic, withPublisher), from, messageBytes));
   const [state, setState] = useState<MessageListState | null>(null);
   const look = useCallback(async () => {
     if (!isPaused) setState(await inTurn(() => feed.poll(newestId)));

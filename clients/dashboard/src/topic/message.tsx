@@ -2,6 +2,7 @@
 import type { VNode } from "preact";
 import { useMemo, useState } from "preact/hooks";
 import { formatBytes, formatNumber } from "../../../../common/format.js";
+import { describePublisher } from "../../../../common/publisher-text.js";
 import { rasterOf } from "../../../../common/raster.js";
 import { copy } from "../commands.js";
 import { useRunAction } from "../notice.js";
@@ -66,7 +67,8 @@ function save({ offset }: Stored, bytes: Uint8Array<ArrayBuffer>): void {
 }
 
 /**
- * Shows a message's payload, properties, offset and event id, with buttons to copy or download the payload.
+ * Shows a message's payload, properties, offset, event id and publisher, with buttons to copy or download the
+ * payload.
  */
 export function Payload({ message, form }: { readonly message: Stored; readonly form: PayloadForm }): VNode {
   const runAction = useRunAction();
@@ -76,7 +78,7 @@ export function Payload({ message, form }: { readonly message: Stored; readonly 
   const raster = useMemo(() => (form === "formatted" ? rasterOf(bytes) : null), [bytes, form]);
   const { kind, text } = shown;
   const isCut = shown.isCut && raster === null;
-  const { payload, offset, id } = message;
+  const { payload, offset, id, publisher } = message;
   const isShort = kind !== "hex" && text.length <= 24 && !text.includes("\n");
   const written = (
     <pre class={isShort ? "short" : kind} tabIndex={isShort ? undefined : 0}>
@@ -99,6 +101,7 @@ export function Payload({ message, form }: { readonly message: Stored; readonly 
         <span>{isCut ? `the beginning of ${formatBytes(bytes.length)}` : formatBytes(bytes.length)}</span>
         <span>offset {offset}</span>
         <span>event id {id}</span>
+        {publisher && <bdi>published by {describePublisher(publisher)}</bdi>}
         {isCut && lengthMax < SHOWN.most && (
           <button type="button" onClick={() => setLengthMax(SHOWN.most)}>
             Show more

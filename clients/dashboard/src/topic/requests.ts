@@ -48,12 +48,14 @@ const nowMsOf = ({ headers }: Response): number => Date.parse(headers.get("date"
 /**
  * Returns a function that fetches pages of messages for a topic or topic filter. A single topic is queried as
  * if it were a filter, so that a topic that does not exist gives an empty page instead of an error.
+ * `withPublisher` asks for the publishers, which needs a permission.
  */
 export function pagesOf(
   topic: string,
+  withPublisher = false,
 ): (...asked: Parameters<ReadPage>) => Promise<Page & { readonly nowMs: number }> {
   return async (route, query) => {
-    const response = await request("GET", `${route}?${queryOf({ topic, ...query })}`);
+    const response = await request("GET", `${route}?${queryOf({ topic, ...query, ...(withPublisher && { publisher: "true" }) })}`);
     return {
       ...(await response.json()),
       position: response.headers.get("jangada-position") ?? "",
@@ -86,8 +88,8 @@ const POLLS_BETWEEN_READS = 10;
  * Returns a function that polls a topic's statistics and latest messages. For an unchanged topic, a poll is
  * usually one small request.
  */
-export function watcherOf(name: string): () => Promise<TopicSnapshot> {
-  const pages = pagesOf(name);
+export function watcherOf(name: string, withPublisher = false): () => Promise<TopicSnapshot> {
+  const pages = pagesOf(name, withPublisher);
   const stampOf = (info?: RatedTopic): string => `${info?.createdAt} ${info?.newestId} ${info?.messages}`;
   let sight: TopicSnapshot = {
     info: undefined,

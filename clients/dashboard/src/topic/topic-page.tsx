@@ -179,9 +179,9 @@ function FilterPage(shown: Shown): VNode {
   );
 }
 
-function Matching({ topic, route, form, setForm }: Shown): VNode {
+function Matching({ topic, route, identity, form, setForm }: Shown): VNode {
   const [isPaused, setIsPaused] = useState(false);
-  const followed = useMessageList({ topic, from: route.from, isPaused });
+  const followed = useMessageList({ topic, from: route.from, isPaused, withPublisher: mayManage(identity) });
   const halt = isPaused ? "paused" : followed.state?.hasNewer ? "showing history" : null;
   return (
     <>
@@ -208,7 +208,7 @@ function describeStatistics({ messages, imported, bytes, nextOffset, rates }: Ra
 function SinglePage(shown: Shown): VNode {
   const { topic, identity, route, writable, place, form, setForm } = shown;
   const [isPaused, setIsPaused] = useState(false);
-  const [watch] = useState(() => watcherOf(topic));
+  const [watch] = useState(() => watcherOf(topic, mayManage(identity)));
   const last = useRef<TopicSnapshot | null>(null);
   const look = useCallback(async () => {
     if (!isPaused) last.current = await inTurn(watch);
@@ -272,6 +272,7 @@ function OwnHistory({
   const { topic, route, form } = shown;
   const messageBytes = info === undefined ? 0 : info.bytes / Math.max(1, info.messages);
   const followed = useMessageList({
+    withPublisher: mayManage(shown.identity),
     topic,
     from: route.from,
     isPaused: false,

@@ -41,12 +41,13 @@ function bridgeRows(bridge: Consumer): Rows {
   };
 }
 
-function queueRows({ filters, to, body, order, backoffSeconds, preset, chat }: Consumer): Rows {
+function queueRows({ filters, to, body, order, backoffSeconds, preset, chat, publisher }: Consumer): Rows {
   return {
     Topics: filters,
     Service: preset && PRESETS[preset].label,
     Chat: chat,
     Body: !preset && to !== null && (body === "record" ? "the message as a JSON record" : "the bare payload"),
+    Publisher: publisher === true && "sent with each message",
     Order: !preset && (order === "topic" ? "one message of a topic at a time" : "none"),
     "Retries after": backoffSeconds.map(seconds).join(", "),
   };
