@@ -78,6 +78,10 @@ const message = z
       .describe(
         "Accepted so that a received record can be republished. It sets no expiry; use `expires` for that.",
       ),
+    publisher: z
+      .unknown()
+      .optional()
+      .describe("Accepted so that a received record can be republished. The broker records the real publisher."),
     ...delayQuery,
     delay: numberOrText.describe(delayQuery.delay.description ?? ""),
     at: numberOrText.describe(delayQuery.at.description ?? ""),
