@@ -24,5 +24,8 @@ export function describePublisher(publisher: PublisherFields | null): string {
 /** Quotes a name unless it is one plain word, and escapes invisible characters, which could reorder the text. */
 function quoted(name: string): string {
   if (/^[\w.@/-]+$/.test(name)) return name;
-  return JSON.stringify(name).replace(/[\p{C}\p{Zl}\p{Zp}]/gu, (it) => `\\u{${it.codePointAt(0)?.toString(16)}}`);
+  return JSON.stringify(name).replace(
+    /[\p{C}\p{Zl}\p{Zp}]/gu,
+    (it) => `\\u{${it.codePointAt(0)?.toString(16)}}`,
+  );
 }

@@ -1,6 +1,6 @@
 /**
  * The named schemas of /openapi.json, by openapi-typescript. `npm run suite snippets -- wire --update` writes this file.
- * Hash of the schemas and these types: 7d17f75f22f163bbb5355cfac2dd307576c202e9b4d3b1faf0b3a0d5f81e3d3c
+ * Hash of the schemas and these types: 15761a8bee32e5fe02202c4bb56bd6bac0321ef233f5b297f4b93bbe4eae6486
  */
 export interface components {
     schemas: {
@@ -507,8 +507,8 @@ export interface components {
             readonly contentType?: string;
             /** Whether to retain the message. With an empty payload, this clears the retained message. */
             readonly retain?: boolean;
-            /** Who published the message. Present only with `publisher=true`, and null if none was recorded. */
-            readonly publisher?: components["schemas"]["Publisher"] | null;
+            /** Accepted so that a received record can be republished. The broker records the real publisher. */
+            readonly publisher?: unknown;
             /** The user who published this retained message, if its topic or its payload's `user` has that name, and otherwise empty. Present only with `presenceUser=true`, and only if a publisher was recorded. */
             readonly presenceUser?: string;
             /** Accepted so that a received record can be republished. It sets no expiry; use `expires` for that. */

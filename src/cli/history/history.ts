@@ -62,7 +62,8 @@ ${lettersHelp(LETTERS_WITH_PUBLISHER)}`,
     const asksPublisher = needsPublisher || (isForPerson && (await isAdministrator(base)));
     const { publisher: _, ...range } = given;
     const records = historyRecords(
-      (path, query) => sendTo(base)({ method: "GET", path, query: { ...query, publisher: asksPublisher || undefined } }),
+      (path, query) =>
+        sendTo(base)({ method: "GET", path, query: { ...query, publisher: asksPublisher || undefined } }),
       filters.length === 1 ? String(filters[0]) : filters,
       { ...range, onGap: noteGap },
     );

@@ -25,7 +25,7 @@ import { JobReplies } from "./job-replies.js";
 import { presenceFlags } from "./presence-flags.js";
 import { printJobs } from "./print-jobs.js";
 import { followStream, type StreamRoute, type SubscriptionHandlers, streamRoute } from "./stream.js";
-import { lettersHelp, type LineOf, linesAs } from "./sub-lines.js";
+import { type LineOf, lettersHelp, linesAs } from "./sub-lines.js";
 
 /**
  * The largest value of `--concurrency`, the number of jobs that `jangada sub --exec` processes in parallel.

@@ -26,7 +26,9 @@ test("a filter needs the permission for all the topics that the client may read,
   await stage.grant("ana", "publisher", "rooms/a", "secret");
   expect(await stage.json(ana, "GET /login")).toMatchObject({ publisher: ["rooms/a", "secret"] });
   // The permission reveals publishers, but no further messages.
-  expect(await failure(stage, ana, "GET /messages?topic=secret&publisher=true")).toMatch(/^403 .* may not read/);
+  expect(await failure(stage, ana, "GET /messages?topic=secret&publisher=true")).toMatch(
+    /^403 .* may not read/,
+  );
 
   const narrowed = await streamOf(stage, ana, `/stream?${all}`);
   const plain = await streamOf(stage, ana, "/stream?topic=rooms/%23");
@@ -67,7 +69,9 @@ test("a token's grants give the permission to that token and its tickets, and a 
   const shown = await autoClose(StreamClient.open(`${await ticket(granted, true)}&last=1&publisher=true`));
   expect(JSON.parse((await shown.count(1)).data[0]!).publisher).toEqual({ user: "root" });
   await expect(ticket(await tokenLogin("ana", { grants: grants.slice(0, 1) }), true)).rejects.toThrow(/^403/);
-  await expect(StreamClient.open(`${await ticket(ROOT)}&publisher=true`)).rejects.toThrow(/^403.*ticket decides/);
+  await expect(StreamClient.open(`${await ticket(ROOT)}&publisher=true`)).rejects.toThrow(
+    /^403.*ticket decides/,
+  );
 
   const exposed = async (query: string) => {
     const request = `GET /topic/retained/payload?topic=m/new${query}`;
@@ -98,12 +102,14 @@ test("a webhook gets null once its user loses the permission, and other consumer
 });
 
 test("at cluster version 9, nothing about publishers is stored, and a reader that asks gets null", async () => {
-  const stage = await Stage.start({ maxClusterVersion: 9 });
+  const stage = await Stage.start({ clusterVersionMax: 9 });
   await expect(stage.grant("ana", "publisher", "#")).rejects.toThrow(/upgrade_pending/);
   const webhook = { filters: ["a"], to: (await receiver()).url, publisher: true };
   await expect(stage.ok(ROOT, "PUT /consumers/hook", webhook)).rejects.toThrow(/upgrade_pending/);
   await stage.publish("a");
-  expect(await stage.json(ROOT, "GET /topic/retained?topic=a&publisher=true")).toMatchObject({ publisher: null });
+  expect(await stage.json(ROOT, "GET /topic/retained?topic=a&publisher=true")).toMatchObject({
+    publisher: null,
+  });
 });
 
 test("jangada history prints publishers on request, and a name or payload cannot imitate another line", async () => {

@@ -24,7 +24,9 @@ test("every reader gets the real publisher of every message, and only if it asks
   const stage = await Stage.start();
   await stage.grant("granted", "read,publisher", ...READ);
   await stage.grant("reader", "read", ...READ);
-  const cells = Object.entries(READERS).flatMap(([way, reader]) => ROLES.map((role) => ({ way, reader, ...role })));
+  const cells = Object.entries(READERS).flatMap(([way, reader]) =>
+    ROLES.map((role) => ({ way, reader, ...role })),
+  );
   const opened = await Promise.all(
     cells.map(async (cell, at) => {
       const attempt = { stage, login: await tokenLogin(cell.user), asks: cell.asks, name: `reader-${at}` };
@@ -38,12 +40,15 @@ test("every reader gets the real publisher of every message, and only if it asks
     const seen = finish === "refusal" ? finish : await finish().catch(refusal);
     if (gets === "refusal" || seen === "refusal") expect.soft(seen, way).toBe(gets);
     else {
-      const expected = seen.map(({ topic }) => [topic, gets === "publishers" ? WRITERS[topic]?.publisher : undefined]);
+      const expected = seen.map(({ topic }) => [
+        topic,
+        gets === "publishers" ? WRITERS[topic]?.publisher : undefined,
+      ]);
       expect.soft(byTopic(seen), `${way}: ${gets}`).toEqual(expected);
       // Only the two MQTT readers that say why may lack one of the topics.
-      expect.soft(new Set(seen.map(({ topic }) => topic)).size, way).toBeGreaterThanOrEqual(
-        Object.keys(WRITERS).length - (/resumed|shared/.test(way) ? 1 : 0),
-      );
+      expect
+        .soft(new Set(seen.map(({ topic }) => topic)).size, way)
+        .toBeGreaterThanOrEqual(Object.keys(WRITERS).length - (/resumed|shared/.test(way) ? 1 : 0));
     }
   }
 }, 120_000);

@@ -1,9 +1,10 @@
 /** Tests how an MQTT 5 subscriber asks for publishers, and that it never gets an imitation. */
+import type { Socket } from "node:net";
 import { expect, test } from "vitest";
 import { autoClose } from "../../support/cleanup.js";
 import { eventually } from "../../support/eventually.js";
-import { startTestNode } from "../../support/test-node.js";
 import { connectMqttJs } from "../../support/mqtt-js.js";
+import { startTestNode } from "../../support/test-node.js";
 import { ASKING, FORGED, PERSISTENT, ROOT, receives, Stage, tokenLogin } from "./stage.js";
 
 const BY_ROOT = '{"user":"root"}';
@@ -41,7 +42,11 @@ test("only a client that has never asked gets a property that a publisher wrote"
   await receives(mixed, `a ${BY_ROOT}`, "b");
 
   const writer = await stage.connect(ROOT, { clientId: "c" });
-  const spellings = { "Jangada-Publisher": FORGED, "\ufeffjangada-publisher": FORGED, jangada_publisher: FORGED };
+  const spellings = {
+    "Jangada-Publisher": FORGED,
+    "\ufeffjangada-publisher": FORGED,
+    jangada_publisher: FORGED,
+  };
   const userProperties = { first: "1", "jangada-publisher": [FORGED, FORGED], ...spellings, last: "2" };
   await writer.publishAsync("a", "1", { qos: 1, properties: { userProperties, responseTopic: "r" } });
   await eventually(() => expect(mixed.packets).toHaveLength(3));
@@ -73,23 +78,49 @@ test("a persistent session keeps its request through a restart, and gets null on
   expect(withoutClaim.packets.at(-1)?.properties?.userProperties).toEqual({ "jangada-publisher": "null" });
 });
 
+test("a message that was already queued when the session asked gets the real publisher", async () => {
+  const stage = await Stage.start();
+  const properties = { ...PERSISTENT.properties, receiveMaximum: 1 };
+  const subscriber = await stage.subscriber(ROOT, { clientId: "slow", clean: false, properties });
+  await subscriber.subscribe("a");
+  // Stop reading, so that the first message is not acknowledged and the second waits at the node.
+  const socket = subscriber.client.stream as Socket;
+  socket.pause();
+  await stage.publish("a");
+  await stage.publish("a");
+  void subscriber.subscribe(["a", "marker"], ASKING);
+  await eventually(async () =>
+    expect(await (await stage.ok(ROOT, "GET /sessions/slow")).text()).toContain("marker"),
+  );
+  socket.resume();
+  await receives(subscriber, `a ${FORGED}`, `a ${BY_ROOT}`);
+});
+
 test("without access control, every subscriber may ask, and $SYS messages are from the broker", async () => {
   const { mqttPort } = await autoClose(startTestNode());
   const client = await connectMqttJs(mqttPort, { clientId: "c" });
   const seen = new Map<string, unknown>();
-  client.on("message", (topic, _, { properties }) => seen.set(topic, properties?.userProperties?.["jangada-publisher"]));
+  client.on("message", (topic, _, { properties }) =>
+    seen.set(topic, properties?.userProperties?.["jangada-publisher"]),
+  );
   await client.subscribeAsync(["a", "$SYS/broker/version"], { qos: 0, properties: ASKING });
   // Publish until the new cluster has reached the version that records publishers.
   await eventually(async () => {
     await client.publishAsync("a", "1", { qos: 1 });
-    expect(Object.fromEntries(seen)).toEqual({ a: '{"clientId":"c"}', "$SYS/broker/version": '{"broker":true}' });
+    expect(Object.fromEntries(seen)).toEqual({
+      a: '{"clientId":"c"}',
+      "$SYS/broker/version": '{"broker":true}',
+    });
   });
 });
 
 test("at cluster version 9, a session cannot store the request", async () => {
-  const stage = await Stage.start({ maxClusterVersion: 9 });
+  const stage = await Stage.start({ clusterVersionMax: 9 });
   const subscriber = await stage.subscriber(ROOT, { clientId: "phone", ...PERSISTENT });
   expect(await subscriber.subscribe("a", ASKING)).toMatchObject({
-    properties: { reasonString: expect.stringContaining("upgrade"), userProperties: { "jangada-applied": "none" } },
+    properties: {
+      reasonString: expect.stringContaining("upgrade"),
+      userProperties: { "jangada-applied": "none" },
+    },
   });
 });

@@ -82,7 +82,9 @@ function complete(read: () => readonly Seen[], topics = TOPICS): Promise<readonl
 async function stream(url: string, headers: Record<string, string>, send?: typeof fetch) {
   const client = await autoClose(StreamClient.open(url, headers, send));
   const records = (): unknown[] =>
-    headers["accept"] ? client.lines : client.events.filter(({ event }) => !event).map(({ data }) => JSON.parse(data));
+    headers["accept"]
+      ? client.lines
+      : client.events.filter(({ event }) => !event).map(({ data }) => JSON.parse(data));
   return () => complete(() => records() as Seen[]);
 }
 
@@ -113,7 +115,9 @@ async function pulled(attempt: Attempt, login: Login, query: string) {
   type Pulled = { messages: (Seen & { receipt: string })[] };
   const messages: Pulled["messages"] = [];
   while (messages.length < TOPICS.length)
-    messages.push(...(await stage.json<Pulled>(login, `POST /consumers/${name}/pull?max=99&wait=30${query}`)).messages);
+    messages.push(
+      ...(await stage.json<Pulled>(login, `POST /consumers/${name}/pull?max=99&wait=30${query}`)).messages,
+    );
   return messages;
 }
 
@@ -135,7 +139,8 @@ function webhook(body: "record" | "payload"): Reader {
     const { url, calls } = await receiver();
     const settings = { filters: FILTERS, from: "earliest", to: url, body, as: login.name, publisher: asks };
     const response = await stage.fetch(ROOT, `PUT /consumers/${name}`, settings);
-    if (!response.ok) throw new Error(`${await response.text()}`.replace(/.*may not see the publishers/, "403 $&"));
+    if (!response.ok)
+      throw new Error(`${await response.text()}`.replace(/.*may not see the publishers/, "403 $&"));
     const seenIn = ({ headers, body: bytes }: (typeof calls)[number]): Seen =>
       body === "record"
         ? JSON.parse(String(bytes))
@@ -151,7 +156,11 @@ async function subscribed(attempt: Attempt, options = {}, more = {}, share = "",
   const subscriber = await attempt.stage.subscriber(attempt.login, { clientId: attempt.name, ...options });
   const userProperties = { ...(attempt.asks && ASKING.userProperties), ...more };
   const properties = Object.keys(userProperties).length > 0 ? { userProperties } : {};
-  const { granted } = await subscriber.subscribe(FILTERS.map((filter) => share + filter), properties, qos);
+  const { granted } = await subscriber.subscribe(
+    FILTERS.map((filter) => share + filter),
+    properties,
+    qos,
+  );
   if (granted.every((code) => code === 0x87)) throw new Error("403 in SUBACK");
   return subscriber;
 }
@@ -185,10 +194,15 @@ export const READERS: Readonly<Record<string, Reader>> = {
   "history as NDJSON": afterwards(async (attempt) => {
     const request = `GET /messages?${TOPIC_QUERY}${asking(attempt)}`;
     const text = await (await attempt.stage.ok(attempt.login, request, undefined, NDJSON)).text();
-    return text.trim().split("\n").map((line) => JSON.parse(line));
+    return text
+      .trim()
+      .split("\n")
+      .map((line) => JSON.parse(line));
   }),
   "retained messages": pages("/retained"),
-  "retained message": eachTopic(({ stage, login }, query) => stage.json(login, `GET /topic/retained?${query}`)),
+  "retained message": eachTopic(({ stage, login }, query) =>
+    stage.json(login, `GET /topic/retained?${query}`),
+  ),
   "retained payload": eachTopic(async ({ stage, login }, query) => {
     const { headers } = await stage.ok(login, `GET /topic/retained/payload?${query}`);
     return { publisher: fromHeader(headers.get("jangada-publisher")) };
@@ -207,7 +221,10 @@ export const READERS: Readonly<Record<string, Reader>> = {
       }),
     ),
   async ticket({ stage, login, asks }) {
-    const { url } = await stage.json<{ url: string }>(login, "POST /tickets", { topics: FILTERS, publisher: asks });
+    const { url } = await stage.json<{ url: string }>(login, "POST /tickets", {
+      topics: FILTERS,
+      publisher: asks,
+    });
     return stream(`${url}&from=earliest`, {});
   },
   "app stream": appStream({}),
@@ -255,6 +272,11 @@ export const READERS: Readonly<Record<string, Reader>> = {
   async "MQTT shared subscription"(attempt) {
     const subscriber = await subscribed(attempt, {}, {}, `$share/${attempt.name}/`);
     // A shared subscription gets no retained messages.
-    return () => received(attempt, [subscriber], TOPICS.filter((topic) => topic !== "m/old"));
+    return () =>
+      received(
+        attempt,
+        [subscriber],
+        TOPICS.filter((topic) => topic !== "m/old"),
+      );
   },
 };

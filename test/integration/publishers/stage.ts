@@ -1,6 +1,7 @@
 /** Starts a node for the tests of publishers, and provides its users' HTTP and MQTT clients. */
 import { writeFileSync } from "node:fs";
-import { connect, type IClientOptions, type IPublishPacket, type ISubackPacket, type MqttClient } from "mqtt";
+import { connect, type IClientOptions, type IPublishPacket, type MqttClient } from "mqtt";
+import type { ISubackPacket } from "mqtt-packet";
 import { expect, onTestFinished } from "vitest";
 import type { ServeConfig } from "../../../src/config/config.js";
 import { autoClose, testDirectory } from "../../support/cleanup.js";
@@ -55,7 +56,7 @@ export class Stage {
     const stage = new Stage(await autoClose(startTestNode(config)));
     const issuer = { audience: "broker", algorithms: ["RS256"], keys: [RSA.jwk] };
     // A grants claim needs cluster version 10, so this also waits for the upgrade.
-    const grants = settings.maxClusterVersion === undefined && { grantsClaim: "grants" };
+    const grants = settings.clusterVersionMax === undefined && { grantsClaim: "grants" };
     await eventually(() => stage.json(ROOT, "PUT /access/issuers?name=idp", { ...issuer, ...grants }), 50);
     return stage;
   }
@@ -73,7 +74,11 @@ export class Stage {
     const isJson = typeof body === "object";
     return fetch(this.node.url + path, {
       method,
-      headers: { ...authorizationOf(login), ...(isJson && { "content-type": "application/json" }), ...headers },
+      headers: {
+        ...authorizationOf(login),
+        ...(isJson && { "content-type": "application/json" }),
+        ...headers,
+      },
       body: isJson ? JSON.stringify(body) : (body ?? null),
     });
   }

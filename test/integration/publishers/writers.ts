@@ -93,7 +93,8 @@ export const WRITERS: Readonly<Record<string, Writer>> = {
   },
   "m/patch": {
     publisher: { user: "root" },
-    publish: (stage, topic) => stage.ok(ROOT, `PATCH /topic/retained?topic=${topic}`, { a: 1 }, FORGED_HEADERS),
+    publish: (stage, topic) =>
+      stage.ok(ROOT, `PATCH /topic/retained?topic=${topic}`, { a: 1 }, FORGED_HEADERS),
   },
   "m/bridge": {
     publisher: { bridge: "ana" },

@@ -3,8 +3,9 @@ import fc from "fast-check";
 import { expect, it } from "vitest";
 import { publicRecords } from "../../../src/embed/streams/events.js";
 import { envelopeJson } from "../../../src/protocols/http/message/envelope.js";
-import { createMessage, transientMessage } from "../../../src/state-machine/message.js";
+import { copyMessage, createMessage, transientMessage } from "../../../src/state-machine/message.js";
 import { buildMessageProperties, EMPTY_PROPERTIES } from "../../../src/state-machine/message-properties.js";
+import { clientPublisher } from "../../../src/state-machine/publisher.js";
 
 const DATES = { dateOf: (timeMs: number) => timeMs };
 const HEAD = '{"id":"1-a","topic":"t","offset":0,"timestamp":5,"payload":"x"';
@@ -40,10 +41,14 @@ it("a record sent to a browser has exactly its public fields, whatever text they
       })
       .map((given) => buildMessageProperties({ ...EMPTY_PROPERTIES, ...given })),
   });
-  const property = fc.property(text, messages, (topic, message) => {
-    const record = envelopeJson(transientMessage(topic, 5, createMessage(message)), "1-a", DATES);
+  const property = fc.property(text, messages, fc.boolean(), text, (topic, message, withPublisher, name) => {
+    const stored = copyMessage(transientMessage(topic, 5, createMessage(message)), {
+      publisher: clientPublisher(name, topic),
+    });
+    const record = envelopeJson(stored, "1-a", DATES, withPublisher);
     const { expiresAt, userProperties, responseTopic, correlationData, ...expected } = JSON.parse(record);
-    expect(publicRecords(`${record}\n`.repeat(2))).toBe(`${JSON.stringify(expected)}\n`.repeat(2));
+    const lines = publicRecords(`${record}\n`.repeat(2), withPublisher).split("\n");
+    expect(lines.map((line) => line && JSON.parse(line))).toEqual([expected, expected, ""]);
   });
   fc.assert(property, { seed: 1, numRuns: 500 });
 });

@@ -93,7 +93,9 @@ describe("a message's JSON envelope", () => {
 it("subscribers share an encoder if and only if their options match, whatever their client type", () => {
   const all = (["raw", "json"] as const).flatMap((body) =>
     (["none", "name", "topic"] as const).flatMap((naming) =>
-      [false, true].map((untilEnd) => ({ body, naming, untilEnd })),
+      [false, true].flatMap((untilEnd) =>
+        [false, true].map((withPublisher) => ({ body, naming, untilEnd, withPublisher })),
+      ),
     ),
   );
   for (const style of all)

@@ -55,7 +55,10 @@ export function pagesOf(
   withPublisher = false,
 ): (...asked: Parameters<ReadPage>) => Promise<Page & { readonly nowMs: number }> {
   return async (route, query) => {
-    const response = await request("GET", `${route}?${queryOf({ topic, ...query, ...(withPublisher && { publisher: "true" }) })}`);
+    const response = await request(
+      "GET",
+      `${route}?${queryOf({ topic, ...query, ...(withPublisher && { publisher: "true" }) })}`,
+    );
     return {
       ...(await response.json()),
       position: response.headers.get("jangada-position") ?? "",

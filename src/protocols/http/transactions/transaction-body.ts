@@ -81,7 +81,9 @@ const message = z
     publisher: z
       .unknown()
       .optional()
-      .describe("Accepted so that a received record can be republished. The broker records the real publisher."),
+      .describe(
+        "Accepted so that a received record can be republished. The broker records the real publisher.",
+      ),
     ...delayQuery,
     delay: numberOrText.describe(delayQuery.delay.description ?? ""),
     at: numberOrText.describe(delayQuery.at.description ?? ""),

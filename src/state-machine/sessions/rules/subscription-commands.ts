@@ -8,7 +8,12 @@ import { isSubscriptionDenied, narrowedBytes, type Permissions } from "../../../
 import type { ErrorCode } from "../../../base/errors.js";
 import { limits } from "../../../base/limits/limits.js";
 import { isShareName, isTopicFilter, isWildcard } from "../../../base/topic-names/topic-name.js";
-import { DROPS_SINCE, HIGHER_LIMITS_SINCE, HISTORY_SINCE, PUBLISHER_PERMISSION_SINCE } from "../../cluster-version.js";
+import {
+  DROPS_SINCE,
+  HIGHER_LIMITS_SINCE,
+  HISTORY_SINCE,
+  PUBLISHER_PERMISSION_SINCE,
+} from "../../cluster-version.js";
 import { type CommandResult, DISPLACED, type EffectList, UPGRADE_PENDING } from "../../effects.js";
 import { connectedSession, type State } from "../../state.js";
 import type { SubscribeCommand, SubscriptionOptions, UnsubscribeCommand } from "../commands.js";

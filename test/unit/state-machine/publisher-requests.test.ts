@@ -1,0 +1,56 @@
+/** Tests the stored forms of the `publisher` permission, and of a subscription that asks for publishers. */
+import { expect, it } from "vitest";
+import { decodeEnvelope } from "../../../src/commands/decode.js";
+import { PUBLISHER_PERMISSION_SINCE } from "../../../src/state-machine/cluster-version.js";
+import type { Command } from "../../../src/state-machine/command.js";
+import { decodeSession } from "../../../src/state-machine/sessions/session-records.js";
+import { encodeEnvelope } from "../commands/arbitrary-command.js";
+import { readGolden } from "../golden/read-golden.js";
+import { Driver } from "./driver.js";
+import { open, optionsOf, subscribe } from "./session-script.js";
+
+const GOLDEN = readGolden("publisher-requests-v10.txt");
+const COMMANDS = {
+  grant: { kind: "change-access", changes: [{ op: "grant", to: "ana", right: "publisher", filter: "a/#" }] },
+  subscribe: {
+    kind: "subscribe",
+    session: 1,
+    epoch: 1,
+    subscriptions: [optionsOf({ filter: "a" })],
+    withPublisher: true,
+  },
+} satisfies Record<string, Command>;
+
+function connected(clusterVersion: number): Driver {
+  const driver = new Driver();
+  driver.apply({ kind: "adopt-behaviour", clusterVersion });
+  driver.apply(open("c"));
+  return driver;
+}
+
+it.each(Object.entries(COMMANDS))(
+  "the %s command needs cluster version 10, and matches the golden bytes",
+  (name, command) => {
+    const older = connected(PUBLISHER_PERMISSION_SINCE - 1);
+    expect(older.machine.supports(command)).toBe(false);
+    expect(older.result(command)).toEqual({ kind: "failed", code: "upgrade_pending" });
+    const envelope = { origin: "1", incarnation: 1, sequence: 1, timeMs: 1, commands: [command] };
+    expect(Buffer.from(encodeEnvelope(envelope)).toString("hex")).toBe(GOLDEN.get(name)?.toString("hex"));
+    expect(decodeEnvelope(GOLDEN.get(name)!)).toEqual(envelope);
+  },
+);
+
+it("a session's record keeps the request for publishers until the client subscribes without it", () => {
+  const driver = connected(PUBLISHER_PERMISSION_SINCE);
+  const stored = (): Buffer => {
+    driver.checkpoint();
+    return Buffer.from(driver.records().find(({ key }) => key.startsWith("s/"))!.value);
+  };
+  const requestsIn = (record: Buffer) =>
+    decodeSession(1, record).session.subscriptions.map(({ withPublisher }) => withPublisher);
+  driver.apply(COMMANDS.subscribe);
+  expect(stored().toString("hex")).toBe(GOLDEN.get("session")?.toString("hex"));
+  expect(requestsIn(GOLDEN.get("session")!)).toEqual([true]);
+  driver.apply(subscribe(1, 1, { filter: "a" }));
+  expect(requestsIn(stored())).toEqual([undefined]);
+});
