@@ -5,6 +5,8 @@ import { receiver } from "../../support/endpoints.js";
 import { eventually } from "../../support/eventually.js";
 import { StreamClient } from "../../support/stream-client.js";
 import { jangada } from "../cli/in-process.js";
+import { emptyFolder, inTerminal, needs } from "../cli/pseudo-terminal.js";
+import { PROGRAM } from "../cli/support.js";
 import { authorizationOf, type Login, ROOT, ROOT_PASSWORD, Stage, tokenLogin } from "./stage.js";
 
 function streamOf(stage: Stage, login: Login, path: string): Promise<StreamClient> {
@@ -128,4 +130,19 @@ test("jangada history prints publishers on request, and a name or payload cannot
   expect(JSON.parse(await said("history m/new --json --publisher")).publisher.clientId).toBe("c-1");
   expect(JSON.parse(await said("history m/new --json"))).not.toHaveProperty("publisher");
   expect(await said("history m/new")).toBe("hi\nuser root: bye\n");
+});
+
+test("in a terminal, jangada history shows publishers to an administrator, and plain payloads to others", async (context) => {
+  needs(context, "script");
+  const stage = await Stage.start();
+  await stage.grant("@anonymous", "read", "a");
+  await stage.publish("a", "hello");
+  const screen = (env: Record<string, string>) =>
+    inTerminal(
+      [process.execPath, PROGRAM, "history", "a", "--url", stage.node.url],
+      emptyFolder(),
+      env,
+    ).shows("hello\n");
+  const screens = [screen({ JANGADA_USER: "root", JANGADA_PASSWORD: ROOT_PASSWORD }), screen({})];
+  expect(await Promise.all(screens)).toEqual(["user root: hello\n", "hello\n"]);
 });

@@ -63,8 +63,17 @@ export const work = {
   redrive: (name: string): Promise<unknown> => request("POST", `${pathOf(name)}/redrive`),
   discard: (name: string): Promise<unknown> => request("POST", `${pathOf(name)}/discard`),
   /** Fetches one page of a consumer's failing jobs or dead letters, oldest first. */
-  failedJobs: async (name: string, list: "failing" | "dead", cursor: string): Promise<Page<FailedJob>> => {
-    const query = new URLSearchParams({ limit: String(PAGE_JOBS), cursor });
+  failedJobs: async (
+    name: string,
+    list: "failing" | "dead",
+    cursor: string,
+    withPublisher: boolean,
+  ): Promise<Page<FailedJob>> => {
+    const query = new URLSearchParams({
+      limit: String(PAGE_JOBS),
+      cursor,
+      ...(withPublisher && { publisher: "true" }),
+    });
     const { jobs, next } = await read<Api.FailedJobPage>(`${pathOf(name)}/${list}?${query}`);
     return { rows: jobs, next };
   },

@@ -3,6 +3,7 @@ import type { Identity } from "@jangada/client";
 import type { VNode } from "preact";
 import { useCallback } from "preact/hooks";
 import { formatBytes, formatNumber } from "../../../../common/format.js";
+import { describePublisher } from "../../../../common/publisher-text.js";
 import { ConfirmButton } from "../confirm-button.js";
 import { deadTopicOf, type FailedJob, work } from "../consumers/api.js";
 import { type ActionProps, ago, spanOf, usePaged } from "../consumers/parts.js";
@@ -20,7 +21,7 @@ import { hashOf } from "../route.js";
 const RELOAD_MS = { failing: 3_000, dead: 30_000 };
 
 export function FailingJobs({ consumer: { name }, onChanged }: ActionProps): VNode | null {
-  const load = useCallback((cursor: string) => work.failedJobs(name, "failing", cursor), [name]);
+  const load = useCallback((cursor: string) => work.failedJobs(name, "failing", cursor, true), [name]);
   const { result, failure, refresh, isFirst, pager } = usePaged(load, RELOAD_MS.failing);
   if (failure === null && isFirst && !result?.rows.length) return null;
   const changed = (): void => {
@@ -96,8 +97,12 @@ interface ListProps {
 }
 
 function Letters({ name, dead, onChanged }: ListProps & { readonly dead: number }): VNode {
+  const isAdmin = onChanged !== null;
   // `dead` is a dependency so that the list reloads when the number of dead letters changes.
-  const load = useCallback((cursor: string) => work.failedJobs(name, "dead", cursor), [name, dead]);
+  const load = useCallback(
+    (cursor: string) => work.failedJobs(name, "dead", cursor, isAdmin),
+    [name, dead, isAdmin],
+  );
   const { result, failure, refresh, pager } = usePaged(load, RELOAD_MS.dead);
   const changed = (): void => {
     refresh();
@@ -125,7 +130,7 @@ function whenText({ state, diedAt, nextAttemptAt }: FailedJob): string {
 }
 
 function Job({ name, job, onChanged }: ListProps & { readonly job: FailedJob }): VNode {
-  const { id, topic, attempts, reason, bytes, preview } = job;
+  const { id, topic, attempts, reason, bytes, preview, publisher } = job;
   const start = new TextEncoder().encode(preview ?? "");
   const { text } = shownPayload(start, "formatted", start.length);
   return (
@@ -143,7 +148,10 @@ function Job({ name, job, onChanged }: ListProps & { readonly job: FailedJob }):
       </p>
       {text !== "" && <pre>{start.length < bytes ? `${text}…` : text}</pre>}
       <div class="letter-foot">
-        <small>Id {id}</small>
+        <small>
+          Id {id}
+          {publisher && <bdi>, published by {describePublisher(publisher)}</bdi>}
+        </small>
         {onChanged !== null && <JobActions name={name} job={job} onChanged={onChanged} />}
       </div>
     </li>
