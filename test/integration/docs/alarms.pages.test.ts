@@ -8,12 +8,14 @@ import { Shell } from "./shell.js";
 
 const PAGE = readText("docs/devices/alarms.md");
 const script = parse(/```yaml\n(.*?)```/s.exec(PAGE)![1]!);
+/** The script's template without its condition on the alarm's age, which the test with Home Assistant renders. */
+const TEMPLATE = script.sequence[0].data.message.replace(/\s*\{% if .*\{% endif %\}/s, "");
 
 /** For each service path, renders the notification that a request would produce. */
 const SERVICES: Record<string, (call: Call, json: Record<string, string>) => string | undefined> = {
   [`/api/services/script/${script.alias}`]: ({ headers }, json) =>
     headers.authorization === "Bearer YOUR-TOKEN"
-      ? script.sequence[0].data.message.replace(/\{\{ (\w+) \}\}/g, (_: string, name: string) => json[name])
+      ? TEMPLATE.replace(/\{\{ (\w+) \}\}/g, (_: string, name: string) => json[name])
       : undefined,
 };
 
