@@ -15,8 +15,7 @@ import { OURS } from "../report.js";
 import { contest, type Measure, type Part } from "../rounds.js";
 
 const DEVICES = 2_000;
-/** The number of readings in a run. They fill at least one segment file, which is then compressed. */
-const MESSAGES = 1_200_000;
+const WARM_UP_MESSAGES = 50_000;
 const CONNECTING_AT_ONCE = 50;
 const READINGS_PER_DAY = 1_440;
 
@@ -76,6 +75,13 @@ class Fleet {
   }
 }
 
+/** Returns the paths of a node's segment files, oldest first. */
+function segmentsIn(dataDir: string): string[] {
+  const directory = join(dataDir, "groups", "0", "messages");
+  const names = readdirSync(directory).filter((name) => name.endsWith(".seg"));
+  return names.sort().map((name) => join(directory, name));
+}
+
 function headerOf(path: string): Buffer {
   const header = Buffer.alloc(BASE_POSITION_AT + 8);
   const file = openSync(path, "r");
@@ -86,10 +92,8 @@ function headerOf(path: string): Buffer {
 
 /** Returns the size of the compressed segments and their indexes for each message in them, or NaN if there are none. */
 function compressedBytesEach(dataDir: string): number {
-  const directory = join(dataDir, "messages");
-  const segments = readdirSync(directory).filter((name) => name.endsWith(".seg"));
   let bytes = 0;
-  for (const path of segments.sort().map((name) => join(directory, name))) {
+  for (const path of segmentsIn(dataDir)) {
     const header = headerOf(path);
     if (header.readUInt32LE(VERSION_AT) !== COMPRESSED_VERSION)
       return bytes / header.readDoubleLE(BASE_POSITION_AT);
@@ -109,7 +113,7 @@ export const publishers: Part = {
   note: "Each device has its own user, client id and connection, and sends readings of about 60 bytes at QoS 1. Both nodes share one core at the same time, so that noise hits both alike. The CPU time includes compression. Proof: every reading is acknowledged, and a segment is compressed.",
   run(settings) {
     const devices = settings.given.number("devices", DEVICES);
-    const rounds = Math.ceil(MESSAGES / devices);
+    const warmUpRounds = Math.ceil(WARM_UP_MESSAGES / devices);
     const contestantOf = (name: string, flags: readonly string[]): Contestant<Target> => ({
       key: "jangada",
       name: `${OURS}, ${name}`,
@@ -119,16 +123,19 @@ export const publishers: Part = {
       },
     });
     const measure: Measure<Target> = async ({ node, fleet }, group) => {
+      let round = 0;
+      while (round < warmUpRounds) await fleet.publishRound(round++);
       const used = cpuMeter(group.pids);
-      for (let round = 0; round < rounds; round += 1) await fleet.publishRound(round);
+      // Fill exactly one segment, so that both nodes compress all of their readings.
+      while (segmentsIn(group.directory(0)).length < 2) await fleet.publishRound(round++);
       await settle(node);
       const packedEach = compressedBytesEach(group.directory(0));
       const proof = packedEach > 0 ? "ok" : "NOT COMPRESSED";
-      return { packedEach, cpuEach: (used() / (rounds * devices)) * 1e6, proof };
+      return { packedEach, cpuEach: (used() / ((round - warmUpRounds) * devices)) * 1e6, proof };
     };
     return contest(settings, {
       contestants: [contestantOf("recording", []), contestantOf("not recording", ["--no-record-publishers"])],
-      works: [[`${formatNumber(devices)} devices, ${formatNumber(rounds)} readings each`, measure]],
+      works: [[`${formatNumber(devices)} devices`, measure]],
       together: true,
     });
   },

@@ -329,7 +329,7 @@ function isWhole(value: number): boolean {
 
 /**
  * Decodes a verified block, and passes each message above `after` and up to `through` to `take`, oldest
- * first. Payloads are views of `from`.
+ * first. Payloads are views of `from`. `publisherIn` is called wherever the publisher changes.
  */
 export function decodeBlock(
   from: Scratch,
@@ -338,6 +338,7 @@ export function decodeBlock(
   after: number,
   through: number,
   take: (message: StoredMessage) => void,
+  publisherIn = decodeStoredPublisher,
 ): void {
   const { bytes, view } = from;
   const reader = new RecordReader(bytes, start + BLOCK_HEADER_BYTES, start + view.getUint32(start, true));
@@ -355,7 +356,7 @@ export function decodeBlock(
     const length = reader.varint();
     const moreFlags = (flags & FLAG_QOS) === HAS_MORE_FLAGS ? reader.byte() : flags & FLAG_QOS;
     if ((moreFlags & MORE_FLAG_PUBLISHER) !== 0)
-      publisher = decodeStoredPublisher(bytes, reader.skip(reader.varint()), reader.at);
+      publisher = publisherIn(bytes, reader.skip(reader.varint()), reader.at);
     let expiresAtMs = 0;
     let properties = NO_PROPERTIES;
     if (flags > FLAG_RETAIN + FLAG_QOS) {

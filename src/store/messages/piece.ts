@@ -30,7 +30,7 @@
  * holds the content's uncompressed size.
  */
 
-import { deflateRawSync, inflateRawSync } from "node:zlib";
+import { constants, deflateRawSync, inflateRawSync } from "node:zlib";
 import { assertInvariant } from "../../base/errors.js";
 import { NO_PROPERTIES } from "../../state-machine/command.js";
 import type { StoredMessage, TopicRef } from "../../state-machine/message.js";
@@ -99,12 +99,12 @@ function takeOutput(output: Buffer, chunkSize: number): Buffer {
   return Buffer.from(structuredClone(buffer, { transfer: [buffer as ArrayBuffer] }), byteOffset, length);
 }
 
-export function deflate(content: Buffer): Buffer {
+export function deflate(content: Buffer, finishFlush: number = constants.Z_FINISH): Buffer {
   // Give zlib a small output buffer, because its default is larger than the usual input here. The more buffer
   // memory is allocated, the more often V8 runs a full garbage collection.
   const chunkSize = 1024 + (content.length >>> 2);
   const level = content.length > LONG_BYTES ? 1 : LEVEL;
-  return takeOutput(deflateRawSync(content, { chunkSize, level }), chunkSize);
+  return takeOutput(deflateRawSync(content, { chunkSize, level, finishFlush }), chunkSize);
 }
 
 /** Decompresses the bytes. Returns `null` if they are invalid or the result would exceed `bytesMax`. */
@@ -118,12 +118,24 @@ export function inflate(deflated: Buffer, bytesMax: number): Buffer | null {
   }
 }
 
-function shortened(content: Buffer): Buffer {
+/**
+ * Deflates the sections of `content` that end at the offsets `cuts`, and the rest, into one stream. Each
+ * section gets its own Huffman codes, so that names, numbers and payloads do not lengthen each other's codes.
+ */
+function deflateSections(content: Buffer, cuts: readonly number[]): Buffer {
+  if (cuts.length === 0) return deflate(content);
+  const sections = cuts.map((end, at) =>
+    deflate(content.subarray(cuts[at - 1] ?? 0, end), constants.Z_SYNC_FLUSH),
+  );
+  return Buffer.concat([...sections, deflate(content.subarray(cuts.at(-1)))]);
+}
+
+function shortened(content: Buffer, cuts: readonly number[] = []): Buffer {
   if (content.length > LONG_BYTES) {
     const sample = content.subarray(content.length >>> 1).subarray(0, SAMPLE_BYTES);
     if (shortened(sample) === sample) return content;
   }
-  const deflated = deflate(content);
+  const deflated = deflateSections(content, cuts);
   return deflated.length < content.length * DEFLATED_RATIO_MAX ? deflated : content;
 }
 
@@ -131,8 +143,9 @@ export function encodePiece(
   head: Omit<BlockHead, "bytes" | "firstOffset">,
   content: Buffer,
   [firstTopicId, lastTopicId]: readonly [number, number] = [0, 0],
+  cuts: readonly number[] = [],
 ): Buffer {
-  const stored = shortened(content);
+  const stored = shortened(content, cuts);
   const to = scratch(Buffer.allocUnsafe(CONTENT_AT + stored.length));
   to.view.setUint32(BLOCK_HEADER_BYTES, firstTopicId, true);
   to.view.setUint32(BLOCK_HEADER_BYTES + 4, lastTopicId, true);

@@ -77,11 +77,11 @@ export class RecordTable {
     return this.#bytes.length + this.publishers.bytes.length + (this.#doubles.length / 2) * TABLE_ROW_BYTES;
   }
 
-  add(message: StoredMessage): void {
+  /** Adds a message. `publisherAt` is the offset of its publisher, if that is already in `publishers`. */
+  add(message: StoredMessage, publisherAt = this.publishers.add(message.topic.id, message.publisher)): void {
     this.#reserve(encodedBytesMaxOf(message));
     this.recordBytes = encodePieceRecord(this.#bytes, this.recordBytes, message);
-    const { topic, position, offset, timestampMs, publisher } = message;
-    this.#addRow(topic.id, position, offset, timestampMs, this.publishers.add(topic.id, publisher));
+    this.#addRow(message.topic.id, message.position, message.offset, message.timestampMs, publisherAt);
   }
 
   /** Adds the current message of `cursor`, without decoding it. */

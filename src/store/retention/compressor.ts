@@ -4,7 +4,7 @@
  */
 
 import type { Scheduler } from "../../../common/scheduler.js";
-import type { StoredMessage } from "../../state-machine/message.js";
+import type { StoredMessage, TopicRef } from "../../state-machine/message.js";
 import { BLOCK_HEADER_BYTES, decodeBlock, ROW_BYTES, type Scratch } from "../messages/block.js";
 import { readSegmentBytes } from "../messages/block-reader.js";
 import {
@@ -216,7 +216,8 @@ export class SegmentCompressor {
     const id = from.view.getUint32(at + 8, true);
     if (!isPiece(id)) {
       const topic = { id, name: this.#edit?.topics.get(id) ?? "" };
-      decodeBlock(from, at, topic, this.#floorOf(id), Number.POSITIVE_INFINITY, this.#take);
+      if (this.#edit === undefined) this.#gatherUnedited(from, at, topic);
+      else decodeBlock(from, at, topic, this.#floorOf(id), Number.POSITIVE_INFINITY, this.#take);
     }
     if (id !== MESSAGE_PIECE) return;
     for (const cursor = new PieceCursor(openPiece(from, at)); cursor.next(); ) {
@@ -226,6 +227,31 @@ export class SegmentCompressor {
       else this.#take(decodePieceRecord(cursor, { id: cursor.topicId, name }));
       this.#topicIds.add(cursor.topicId);
     }
+  }
+
+  /**
+   * Collects the messages of an uncompressed block, and copies their publishers without decoding them. A
+   * fleet has about one block for each message, so decoding would slow compression by a quarter.
+   */
+  #gatherUnedited(from: Scratch, at: number, topic: TopicRef): void {
+    const records = this.#records;
+    let publisherAt = NO_PUBLISHER;
+    const take = (message: StoredMessage): void => {
+      records.add(message, publisherAt);
+      this.#topicIds.add(topic.id);
+    };
+    decodeBlock(
+      from,
+      at,
+      topic,
+      this.#floorOf(topic.id),
+      Number.POSITIVE_INFINITY,
+      take,
+      (bytes, start, end) => {
+        publisherAt = records.publishers.addEncoded(topic.id, bytes, start, end);
+        return null;
+      },
+    );
   }
 
   readonly #take = (message: StoredMessage): void => {
@@ -325,7 +351,9 @@ export class SegmentCompressor {
       }
     }
     bytes.writeUInt32LE(at - HEADS_AT + (runs.length > 0 ? HAS_RUNS : 0), 0);
+    const headsEnd = at;
     if (runs.length > 0) at = this.#writeRuns(runs, bytes, at);
+    const cuts = runs.length > 0 ? [headsEnd, at] : [];
     for (const row of rows) at = records.copyRecord(row, bytes, at);
     const content = bytes.subarray(0, at);
     const messages = rows.length;
@@ -337,7 +365,7 @@ export class SegmentCompressor {
       firstTimestampMs,
       newestTimestampMs,
     };
-    const piece = encodePiece(head, content, [records.topicId(rows[0] ?? 0), topicId]);
+    const piece = encodePiece(head, content, [records.topicId(rows[0] ?? 0), topicId], cuts);
     this.#copy.add(piece, { position: firstPosition, timestampMs: firstTimestampMs, content });
   }
 
