@@ -87,12 +87,9 @@ export function displace(
   const { number, epoch, clientId, owner } = session;
   if (owner === null) return;
   state.presences.noteClient(session, announced);
+  const publisher = effects.recordsPublishers ? session.publisher : null;
   if (state.clusterVersion >= DEADLINES_SINCE && reason !== "revoked")
-    state.endedConnections.displaced(
-      session,
-      effects.recordsPublishers ? session.publisher : null,
-      state.timeMs,
-    );
+    state.endedConnections.displaced(session, publisher, state.timeMs);
   effects.displaced({ session: number, epoch, clientId, owner, reason });
 }
 
