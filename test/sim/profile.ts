@@ -22,6 +22,10 @@ export interface Profile {
   readonly roamers: number;
   /** The number of MQTT clients with expiring sessions that are members of one shared subscription. */
   readonly members: number;
+  /** Whether an operator traces messages. In short runs this is off, unless a test or a planted bug turns it on. */
+  readonly hasTraces: boolean;
+  /** The number of MQTT clients that lose messages in the ways that a trace explains. */
+  readonly commandedDevices: number;
   /** The number of MQTT publishers that time out and retry at another node. `writers` is the number of such publishers without a session. */
   readonly movers: number;
   readonly writers: number;
@@ -254,6 +258,11 @@ function workOf(chance: Chance, length: Length): Pick<Profile, "workers" | "hasD
   };
 }
 
+function tracesOf(chance: Chance, length: Length): Pick<Profile, "hasTraces" | "commandedDevices"> {
+  const hasTraces = length === "long" && chance.of(0.7);
+  return { hasTraces, commandedDevices: hasTraces ? chance.whole(1, 3) : 0 };
+}
+
 /** Picks the presence settings. Short runs have no tabs, unless a test or a planted bug asks for them. */
 function presenceOf(chance: Chance, length: Length): Pick<Profile, "tabs" | "announcesClients"> {
   const hasTabs = length === "long" && chance.of(0.4);
@@ -372,6 +381,7 @@ export function profileOf(
     clients: chance.whole(0, 3),
     ...roamersOf(chance.stream("roamers")),
     ...workOf(chance.stream("work"), length),
+    ...tracesOf(chance.stream("traces"), length),
     callers: length === "long" && chance.stream("callers").of(0.4) ? 2 : 0,
     ...presenceOf(chance.stream("presence"), length),
     ...edgesOf(chance.stream("edges"), length, pace.strokeMs),

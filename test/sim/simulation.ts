@@ -42,6 +42,8 @@ import { startCamera } from "./retention/camera.js";
 import { createOfflineSessions } from "./retention/offline-sessions.js";
 import { RuleOperator } from "./retention/rule-operator.js";
 import { bootsWithWrongClocks } from "./time/wrong-boot.js";
+import { CommandedDevice, DEVICE_PREFIX } from "./traces/commanded-device.js";
+import { Tracer } from "./traces/tracer.js";
 import { SimEditor } from "./transactions/sim-editor.js";
 import { SimNetwork } from "./world/sim-network.js";
 import { type Counts, World } from "./world/world.js";
@@ -126,6 +128,7 @@ class Simulation {
     | SimWorker
     | Caller
     | Device
+    | CommandedDevice
     | Mover
     | Writer
   )[];
@@ -136,6 +139,7 @@ class Simulation {
   readonly #tabs: SimTabs | null;
   readonly #lulls: Lulls;
   readonly #fleet: Fleet | null;
+  readonly #tracer: Tracer | null;
 
   constructor(mode: Mode, { skipped = [], seams = SOUND, ...options }: RunOptions) {
     const { seed, nodes, length, profile: given, print } = options;
@@ -203,8 +207,13 @@ class Simulation {
       ...named("q", profile.callers).map((name) => new Caller(name, setting, admitting)),
       ...named("w", profile.workers).map((name) => new SimWorker(name, setting, serving)),
       ...named("d", profile.hasEdges ? DEVICES : 0).map((name) => new Device(name, setting, edges)),
+      ...named(DEVICE_PREFIX, profile.commandedDevices).map(
+        (name) => new CommandedDevice(name, setting, admitting),
+      ),
       ...(profile.hasUsers ? ROLES.map((role) => new SimUser(role, setting, admitting)) : []),
     ];
+    this.#tracer = profile.hasTraces ? new Tracer(setting, serving) : null;
+    this.#tracer?.start();
     const readers = world.chance.stream("readers").whole(1, READERS_MAX);
     this.#readers = named("r", readers).map((name) => new Reader(name, setting, serving));
   }
@@ -357,6 +366,7 @@ class Simulation {
       this.#subscribers.every(({ hasAll }) => hasAll),
     );
     await this.#everyClientHasEverything();
+    await this.#tracer?.sweep(named("c", this.#profile.clients));
     if (this.#world.violation !== null) return;
     for (const { id, life } of group.members)
       if (life !== null) await this.#inspected(life, inspect(this.#setting, id, life));

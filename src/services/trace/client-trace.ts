@@ -75,24 +75,23 @@ async function withEvents(
   const { presences, recordingStart } = source.state;
   const isComplete = presences.announcesClients && isRecorded(source, message);
   if (event === undefined || !isComplete || event.position <= recordingStart.clientEvents) return verdict;
-  const isConnected = isConnectEvent(event);
-  if (isConnected === undefined) return verdict;
-  if (isConnected) {
-    const detail = "The client was connected when it was published.";
-    return { ...unknown(verdict.reason), detail };
+  const { connected, noSessionExpiry } = contentOf(event);
+  if (connected === undefined) return verdict;
+  if (connected) {
+    const reason = noSessionExpiry === true ? "no_session_expiry" : verdict.reason;
+    return { ...unknown(reason), detail: "The client was connected when the message was published." };
   }
   if (AT_QOS_0.includes(verdict.reason)) return droppedOffline(verdict.reason, message);
   // Only the disconnect event of a session that ended with its connection has an expiry.
   if (event.expiresAtMs === 0) return verdict;
-  const reason = verdict.reason === "no_session" ? "clean_session" : verdict.reason;
+  const reason = noSessionExpiry === true ? "no_session_expiry" : "clean_session";
   const detail = "It was offline when the message was published.";
   return { ...notSubscribed(reason), detail, atMs: event.timestampMs };
 }
 
-/** Returns `undefined` for the empty message that stands for an event which could not be stored. */
-function isConnectEvent({ payload }: StoredMessage): boolean | undefined {
-  if (payload.length === 0) return undefined;
-  return (JSON.parse(Buffer.from(payload).toString()) as { connected?: boolean }).connected;
+/** Parses an event under `$clients/`. An empty message stands for an event that could not be stored. */
+function contentOf({ payload }: StoredMessage): { connected?: boolean; noSessionExpiry?: boolean } {
+  return payload.length === 0 ? {} : JSON.parse(Buffer.from(payload).toString());
 }
 
 /**

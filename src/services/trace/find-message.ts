@@ -1,8 +1,8 @@
 /** Finds the message to trace. Unlike other reads, these include a message that has expired. */
 import { ALARMS_PREFIX, CLIENTS_PREFIX, DEAD_PREFIX } from "../../base/topic-names/topic-name.js";
+import type { NodeBroker } from "../../replica/broker.js";
 import type { StoredMessage } from "../../state-machine/message.js";
 import { FilterSet } from "../../topics/filter-set.js";
-import type { TraceSource } from "./verdict.js";
 
 /** The filter `#` does not match the topics that begin with `$`. */
 const ALL_TOPICS = new FilterSet(
@@ -15,7 +15,7 @@ function filtersOf(topic: string): FilterSet {
 
 /** Returns the message at `position`, if it is still stored. With `topic`, it may also be its retained message. */
 export async function messageAt(
-  { messages }: TraceSource,
+  { messages }: Pick<NodeBroker, "messages">,
   position: number,
   topic?: string,
 ): Promise<StoredMessage | undefined> {
@@ -26,7 +26,7 @@ export async function messageAt(
 
 /** Returns a topic's newest stored or retained message with a position up to `through`. */
 export async function newestMessage(
-  { messages }: TraceSource,
+  { messages }: Pick<NodeBroker, "messages">,
   topic: string,
   through: number,
 ): Promise<StoredMessage | undefined> {

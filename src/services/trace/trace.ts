@@ -1,6 +1,7 @@
 /** Lists what became of a message at each of its readers, one page at a time. */
 import type { Scheduler, WorkOwner } from "../../../common/scheduler.js";
 import { filterMatches } from "../../base/topic-names/topic-name.js";
+import type { NodeBroker } from "../../replica/broker.js";
 import type { StoredMessage } from "../../state-machine/message.js";
 import type { SharedGroupView } from "../../state-machine/shared-subscriptions/shared-groups.js";
 import { isInTimeOf, traceClient } from "./client-trace.js";
@@ -43,6 +44,29 @@ export interface PageQuery {
 export interface DeliveryPage {
   readonly deliveries: readonly Delivery[];
   readonly next: TraceCursor | null;
+}
+
+/**
+ * Returns the view of a node from which to trace `message`. An expired message counts as dropped for an offline
+ * client only if the client had not come back by then, which takes a `readBarrier` after the expiry to know.
+ */
+export async function sourceFor(
+  broker: Pick<NodeBroker, "state" | "messages" | "nowMs">,
+  { expiresAtMs }: StoredMessage,
+  readBarrier: (() => Promise<unknown>) | null,
+): Promise<TraceSource> {
+  const nowMs = broker.nowMs();
+  const needsBarrier = readBarrier !== null && expiresAtMs !== 0 && expiresAtMs <= nowMs;
+  if (needsBarrier) await readBarrier();
+  return {
+    // Installing a snapshot replaces the state, which may happen between two steps of a trace.
+    get state() {
+      return broker.state;
+    },
+    messages: broker.messages,
+    nowMs: () => broker.nowMs(),
+    completeUntilMs: needsBarrier ? nowMs : 0,
+  };
 }
 
 /** Returns the deliveries to one client: that to its session, and those to its shared subscriptions. */

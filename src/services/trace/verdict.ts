@@ -93,7 +93,7 @@ const REASONS = {
     "Set a Session Expiry Interval above 0 in the client's CONNECT.",
   ],
   no_session: [
-    "No session of this client id is known for that time. It had a clean session, had not connected yet, or its session ended too long ago.",
+    "No persistent session of this client id is known for that time. It may have had a clean session or none, or its session ended too long ago.",
     `Check the id. ${USE_PERSISTENT_SESSION} \`jangada presence clients on\` records when clients are offline.`,
   ],
   event_stream: ["The client is an event stream, which does not acknowledge messages."],
@@ -130,7 +130,10 @@ export interface Verdict {
 }
 
 /** The parts of a node that a trace reads. */
-export type TraceSource = Pick<NodeBroker, "state" | "messages" | "nowMs">;
+export interface TraceSource extends Pick<NodeBroker, "state" | "messages" | "nowMs"> {
+  /** A log time such that `state` has everything that was committed before it, or 0 if none is known. */
+  readonly completeUntilMs: number;
+}
 
 export const ACKNOWLEDGED: Verdict = { state: "acknowledged", reason: "acknowledged" };
 
@@ -182,5 +185,5 @@ export const CLOCK_SPREAD_MS = 1_000;
 
 /** Returns whether a message has expired for every node, so that none will send it any more. */
 export function hasExpiredEverywhere(source: TraceSource, { expiresAtMs }: StoredMessage): boolean {
-  return expiresAtMs !== 0 && expiresAtMs + CLOCK_SPREAD_MS <= source.nowMs();
+  return expiresAtMs !== 0 && expiresAtMs + CLOCK_SPREAD_MS <= source.completeUntilMs;
 }

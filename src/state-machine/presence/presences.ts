@@ -75,6 +75,8 @@ export interface ClientConnectionEvent {
   readonly clientReason: ClientReason | undefined;
   /** Whether the session is non-persistent, so that it ends with its connection. */
   readonly isPassing: boolean;
+  /** See `Session.lacksExpiry`. */
+  readonly lacksExpiry: boolean;
   readonly makesTopic: boolean;
 }
 
@@ -147,7 +149,7 @@ export class PresenceTable {
    * For a disconnect, call this before the session forgets its node, because the message names that node.
    */
   noteClient(
-    { clientId, identity, owner, isPersistent }: Session,
+    { clientId, identity, owner, isPersistent, lacksExpiry }: Session,
     reason: string | null,
     {
       makesTopic = false,
@@ -163,6 +165,7 @@ export class PresenceTable {
       reason,
       clientReason,
       isPassing: !isPersistent,
+      lacksExpiry,
       makesTopic,
     });
   }

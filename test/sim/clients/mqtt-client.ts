@@ -6,6 +6,7 @@
 import { generate, type Packet, type Parser, parser } from "mqtt-packet";
 import { DEADLINES_SINCE } from "../../../src/state-machine/cluster-version.js";
 import type { Life } from "../nodes/life.js";
+import type { PacketObserver } from "../traces/receipts.js";
 import type { Chance } from "../world/chance.js";
 import { SimSocket } from "../world/sim-socket.js";
 import type { World } from "../world/world.js";
@@ -25,6 +26,7 @@ export class MqttConnection {
   readonly isPromised: boolean;
   readonly #socket: SimSocket;
   readonly #parser: Parser;
+  readonly #observer: PacketObserver;
   #isOpen = true;
   /** Whether the client has stopped reading without closing the connection. */
   #isAbandoned = false;
@@ -41,9 +43,12 @@ export class MqttConnection {
     this.life = life;
     this.level = level;
     this.isPromised = life.broker.state.clusterVersion >= DEADLINES_SINCE;
+    this.#observer = world.receipts.observeConnection();
     this.#parser = parser({ protocolVersion: level });
     this.#parser.on("packet", (packet: Packet) => {
-      if (this.#isOpen) listener.packet(packet);
+      if (!this.#isOpen) return;
+      this.#observer.received(packet);
+      listener.packet(packet);
     });
     this.#parser.on("error", (error: unknown) =>
       world.fail(`a client got what is no packet: ${String(error)}`),
@@ -86,7 +91,9 @@ export class MqttConnection {
   }
 
   send(packet: Packet): void {
-    if (this.#isOpen) this.#socket.fromClient(generate(packet, { protocolVersion: this.level }));
+    if (!this.#isOpen) return;
+    this.#observer.sent(packet);
+    this.#socket.fromClient(generate(packet, { protocolVersion: this.level }));
   }
 
   /** Closes the connection. The bytes in flight are lost, unless `inOrder` is set. */

@@ -37,6 +37,11 @@ export class SimEndpoint {
       const what = `push of ${push.message.position}#${push.attempt} for ${push.consumer}`;
       world.check(!underWay.has(heard), () => `node ${life.id} has the ${what} under way twice`);
       underWay.add(heard);
+      const receipt = world.receipts.ofConsumer(
+        life.consumers.byName(push.consumer)!.number,
+        push.message.position,
+      );
+      receipt.isReceived = true;
       const isBlamed = life.consumers.byName(push.consumer)?.settings.giveUpMs !== undefined;
       const isSlow = !world.isCalm && this.#chance.of(0.05);
       const tookMs = Math.min(push.timeoutMs, this.#chance.around(isSlow ? 5 * this.#profile.whimMs : 2));
@@ -44,6 +49,7 @@ export class SimEndpoint {
         const outcome = this.#outcomeOf(push, isBlamed);
         underWay.delete(heard);
         heard.add(outcome.kind);
+        receipt.isAcknowledged ||= outcome.kind === "done";
         world.counts[outcome.kind === "down" ? "pushes into an outage" : "pushes"] += 1;
         world.tell(`n${life.id}`, `${what} -> ${outcome.kind}`);
         done(outcome);

@@ -13,6 +13,7 @@ import { CONSUMER } from "../idle-periods/waiters.js";
 import type { Life } from "../nodes/life.js";
 import type { Setting } from "../nodes/setting.js";
 import { publishOf } from "../order/writer.js";
+import type { Receipt } from "../traces/receipts.js";
 import { transactionOf } from "../transactions/sim-editor.js";
 import { VALUES } from "../transactions/transaction-book.js";
 import type { Chance } from "../world/chance.js";
@@ -91,8 +92,10 @@ export class SimWorker {
           deliveries.length <= max,
           () => `${this.name} asks for ${max} and gets ${deliveries.length}`,
         );
-        for (const delivery of deliveries)
+        for (const delivery of deliveries) {
           history.consumers.pulled(consumer.number, delivery, identity?.user ?? "");
+          this.#receiptOf(delivery).isReceived = true;
+        }
         if (deliveries.length > 0) this.#work(consumer.name, deliveries);
         return deliveries.map(({ message, attempt }) => `${message.position}#${attempt}`);
       },
@@ -120,6 +123,8 @@ export class SimWorker {
     const workMs = this.isCalm ? 0 : chance.around(profile.whimMs * chance.pick([0.1, 0.1, 3]));
     world.after(workMs, () => {
       if (profile.hasTransactions && !this.isCalm && chance.of(0.4)) this.#publish(chance.pick(deliveries));
+      for (const [at, delivery] of deliveries.entries())
+        if (answers[at]?.outcome === "done") this.#receiptOf(delivery).isAcknowledged = true;
       this.#ack(name, answers);
       const again = deliveries.filter((_, at) => answers[at]?.outcome === "extend" || chance.of(0.1));
       if (again.length > 0) this.#work(name, again);
@@ -133,12 +138,17 @@ export class SimWorker {
     const { number: job, ...rest } = parseReceipt(receipt);
     const list = this.#chance.of(0.5) || alwaysFails(message) ? "conditions" : "done";
     this.#results += 1;
+    if (list === "done") this.#receiptOf({ receipt, message }).isAcknowledged = true;
     const writes = [immediateWrite(publishOf(RESULTS, `result-${this.name}-${this.#results}`), null)];
     this.#chance
       .pick(lives)
       .submit(transactionOf({ [list]: [{ ...rest, job }], writes }), ({ kind }) =>
         this.#setting.world.tell(this.name, `a result with ${receipt} in ${list} -> ${kind}`),
       );
+  }
+
+  #receiptOf({ receipt, message }: Pick<JobDelivery, "receipt" | "message">): Receipt {
+    return this.#setting.world.receipts.ofConsumer(parseReceipt(receipt).consumer, message.position);
   }
 
   #answerTo({ receipt, message }: JobDelivery): AckRequest {

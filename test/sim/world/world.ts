@@ -5,6 +5,7 @@
  */
 
 import type { FaultCounts, FaultKind } from "../faults/fault-kind.js";
+import { Receipts } from "../traces/receipts.js";
 import { Chance } from "./chance.js";
 import { EventQueue, type Scope, type SimEvent } from "./event-queue.js";
 
@@ -155,6 +156,17 @@ export interface Counts {
   "corrections of the dates": number;
   "quiet seconds": number;
   "waiting clients served": number;
+  "traced as pending": number;
+  "traced as acknowledged": number;
+  "traced as dropped": number;
+  "traced as not_subscribed": number;
+  "traced as unknown": number;
+  "traces of consumers": number;
+  "traces into a gap": number;
+  "QoS 1 traces of persistent sessions": number;
+  "unknown QoS 1 traces of persistent sessions": number;
+  "QoS 1 traces of unreliable devices": number;
+  "unknown QoS 1 traces of unreliable devices": number;
 }
 
 export const NO_COUNTS: Readonly<Counts> = {
@@ -265,6 +277,17 @@ export const NO_COUNTS: Readonly<Counts> = {
   "corrections of the dates": 0,
   "quiet seconds": 0,
   "waiting clients served": 0,
+  "traced as pending": 0,
+  "traced as acknowledged": 0,
+  "traced as dropped": 0,
+  "traced as not_subscribed": 0,
+  "traced as unknown": 0,
+  "traces of consumers": 0,
+  "traces into a gap": 0,
+  "QoS 1 traces of persistent sessions": 0,
+  "unknown QoS 1 traces of persistent sessions": 0,
+  "QoS 1 traces of unreliable devices": 0,
+  "unknown QoS 1 traces of unreliable devices": 0,
 };
 
 /** How many rounds of `process.nextTick` run after each event. More than one is needed for data to pass through nested streams. */
@@ -285,6 +308,7 @@ export class World {
   readonly chance: Chance;
   readonly trace: Trace;
   readonly counts: Counts = { ...NO_COUNTS };
+  readonly receipts = new Receipts((what) => this.fail(what));
   readonly #faults: Partial<Record<FaultKind, number>> = {};
   /** The simulator time: virtual milliseconds since the run began. */
   nowMs = 0;

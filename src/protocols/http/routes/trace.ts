@@ -12,9 +12,16 @@ import {
   deliveriesTo,
   MQTT_READERS,
   pageOfDeliveries,
+  sourceFor,
   type TraceCursor,
 } from "../../../services/trace/trace.js";
-import { TRACE_REASONS, TRACE_STATES, unknown, wordingOf } from "../../../services/trace/verdict.js";
+import {
+  TRACE_REASONS,
+  TRACE_STATES,
+  type TraceSource,
+  unknown,
+  wordingOf,
+} from "../../../services/trace/verdict.js";
 import type { StoredMessage } from "../../../state-machine/message.js";
 import { publisherJson } from "../../publisher-json.js";
 import { mayName } from "../access/readable-topics.js";
@@ -182,10 +189,11 @@ function deliveryJson(
 
 async function deliveriesToClient(
   context: RouteContext,
+  source: TraceSource,
   message: StoredMessage,
   client: string,
 ): Promise<Delivery[]> {
-  const deliveries = await deliveriesTo(context.broker, message, client);
+  const deliveries = await deliveriesTo(source, message, client);
   const isStream =
     context.streams.has(client) || context.monitoring.nodeClients.ownerOfStream(client) !== undefined;
   const isOnlyStream = isStream && deliveries[0]?.verdict.reason === "no_session";
@@ -216,16 +224,18 @@ async function trace(
     if (!permissions().mayRead(message.topic.name)) throw accessError(identity, "read that message's topic");
   };
   assertReadable();
+  const readBarrier = query.consistency === "local" ? null : () => context.cluster.readBarrier();
+  const source = await sourceFor(broker, message, readBarrier);
   const { deliveries, next } =
     client === undefined
-      ? await pageOfDeliveries(broker, clock.scheduler, message, {
+      ? await pageOfDeliveries(source, clock.scheduler, message, {
           lists: READERS,
           cursor: cursor ?? { list: 0, after: 0 },
           limit,
           state,
           owner: identity,
         })
-      : pageOfClient(await deliveriesToClient(context, message, client), query, cursor?.after ?? 0);
+      : pageOfClient(await deliveriesToClient(context, source, message, client), query, cursor?.after ?? 0);
   const previous = await newestMessage(broker, message.topic.name, message.position - 1);
   assertReadable();
   return {

@@ -124,7 +124,17 @@ export function announceClients(state: State, effects: EffectList): void {
     // Let the disconnect event of a non-persistent session expire. Many clients generate a new id for each
     // connection, and their events would accumulate forever.
     const expiresAtMs = reason !== null && isPassing ? timeMs + limits.goneClientMs : 0;
-    const value = { clientId, connected: reason === null, user, node, time, reason, ...clientReason };
+    const mistake = event.lacksExpiry && { noSessionExpiry: true };
+    const value = {
+      clientId,
+      connected: reason === null,
+      user,
+      node,
+      time,
+      reason,
+      ...clientReason,
+      ...mistake,
+    };
     // If the client's new status cannot be stored because retained messages are at their limit, delete its
     // previous status, which is now wrong. The deletion needs no space, so the limit cannot reject it.
     if (retain(state, topic, value, effects, { expiresAtMs, user }).kind === "failed")

@@ -1,0 +1,83 @@
+/** Deliberate bugs that make a trace claim too much. The simulator must detect each. */
+import { PLENTY, type Profile } from "../profile.js";
+import { type Conditions, edit, type Mutant, SMALL_FILES } from "./mutant.js";
+
+const RULE = "docs/internals/delivery.md: a trace claims only what the state proves";
+const NOT_ACKNOWLEDGED = /which never acknowledged it/;
+const RECEIVED = /which has received it|receives it afterwards/;
+
+/** Returns the conditions for runs with traces. A short `topicEmptyMs` speeds up the switch to the newest cluster version. */
+function tracing(more: Partial<Profile>): Conditions {
+  const others = { subscribers: 0, clients: 0, roamers: 0, members: 0, workers: 0, hasDelays: false };
+  const pace = { hostileMs: 3_000, strokeMs: 400, topicEmptyMs: 20, hasOldBuilds: false };
+  return { profile: { ...others, ...pace, publishers: 2, hasTraces: true, ...more } };
+}
+
+export const TRACED_DEVICES = tracing({ clients: 1, commandedDevices: 3 });
+export const TRACED_QUEUES = tracing({ members: 2, workers: 2 });
+export const TRACED_UNDER_RETENTION = tracing({
+  commandedDevices: 3,
+  hasUsers: false,
+  files: { ...SMALL_FILES, faultMs: 0, corruptionMs: 0 },
+  thinkMs: 10,
+  retentionBytes: 1_000,
+  sessionBacklogBytes: 100,
+  retentionPeriodMs: 50,
+  // This member keeps everything, so it can trace the messages that the others have removed.
+  memberSettings: { 1: { retentionBytes: PLENTY } },
+});
+
+export const TRACES: readonly Mutant[] = [
+  {
+    name: "traces: a drop is not recorded",
+    rule: RULE,
+    nodes: 3,
+    conditions: TRACED_DEVICES,
+    edits: edit(
+      "dist/src/protocols/mqtt/delivery/sender.js",
+      "this.exchanges.reporter.dropped({ source: progress.source, position }, reason, isCertain);",
+      "",
+    ),
+    shows: NOT_ACKNOWLEDGED,
+  },
+  {
+    name: "traces: a gap that retention left is not recorded",
+    rule: RULE,
+    nodes: 3,
+    conditions: TRACED_UNDER_RETENTION,
+    edits: edit(
+      "dist/src/protocols/mqtt/delivery/live-source.js",
+      "this.#sender.exchanges.reporter.noteDrop(LIVE, gapBetween(after, resumedAt, nowMs));",
+      "",
+    ),
+    shows: NOT_ACKNOWLEDGED,
+  },
+  {
+    name: "traces: the oldest drops are deleted instead of merged",
+    rule: RULE,
+    nodes: 1,
+    conditions: TRACED_DEVICES,
+    edits: edit("dist/src/state-machine/drops.js", "[oldest.reduce(merged), ...all]", "all"),
+    shows: NOT_ACKNOWLEDGED,
+  },
+  {
+    name: "traces: a message that an earlier connection may have sent counts as dropped",
+    rule: RULE,
+    nodes: 3,
+    conditions: TRACED_DEVICES,
+    edits: edit("dist/src/protocols/mqtt/delivery/sender.js", "!again && match === offer.match", "true"),
+    shows: RECEIVED,
+  },
+  {
+    name: "traces: a consumer does not record the jobs that it skips",
+    rule: RULE,
+    nodes: 1,
+    conditions: TRACED_QUEUES,
+    edits: edit(
+      "dist/src/state-machine/consumers/job-outcomes.js",
+      'if (outcome !== "done")\n        consumer.noteDrop',
+      "if (false) consumer.noteDrop",
+    ),
+    shows: NOT_ACKNOWLEDGED,
+  },
+];

@@ -1,0 +1,27 @@
+/** Simulation runs in which an operator traces messages. `Tracer` compares each answer with what the readers received. */
+
+import { expect, test } from "vitest";
+import { sample } from "../../support/effort.js";
+import { TRACED_DEVICES, TRACED_QUEUES, TRACED_UNDER_RETENTION } from "../mutants/trace-mutants.js";
+import { SLICE_TIMEOUT_MS, total, violations } from "../runner/slice.js";
+import { type RunResult, run } from "../simulation.js";
+
+const SEEDS = sample(3, 40);
+
+test.each([
+  ["devices", 3, TRACED_DEVICES, "traced as dropped"],
+  ["devices whose backlog is cut by retention", 3, TRACED_UNDER_RETENTION, "traces into a gap"],
+  ["shared subscriptions and consumers", 1, TRACED_QUEUES, "traces of consumers"],
+] as const)(
+  "under faults, no trace to %s is false",
+  { timeout: SLICE_TIMEOUT_MS },
+  async (_, nodes, conditions, count) => {
+    const results: RunResult[] = [];
+    const isCovered = (): boolean =>
+      total(results, count) > 0 && total(results, "traced as acknowledged") > 0;
+    for (let seed = 1; seed <= SEEDS || (seed <= 40 && !isCovered()); seed += 1)
+      results.push(await run({ length: "short", seed, nodes, ...conditions }));
+    expect(violations(results)).toEqual([]);
+    expect(isCovered()).toBe(true);
+  },
+);
