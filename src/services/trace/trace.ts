@@ -134,7 +134,7 @@ const discardedSessions: ReaderList = (source, message, after) => {
 };
 
 const sharedSubscriptions: ReaderList = (source, message, after) => {
-  // The map is in order of the numbers. Those that do not match are passed here, to keep a page linear.
+  // The map is in order of the numbers, and each call starts at its beginning, so it goes on to the next match.
   for (const group of source.state.shares.byNumber.values()) {
     const delivery = group.number > after ? sharedDelivery(source, message, group) : undefined;
     if (delivery !== undefined) return { number: group.number, delivery };

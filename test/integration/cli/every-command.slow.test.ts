@@ -89,6 +89,8 @@ async function sessions(shell: Shell, mqttUrl: string): Promise<void> {
   await client.endAsync();
   await shell.run("clients ls", "boiler");
   await shell.run("clients show boiler", "It ended the connection itself.");
+  await shell.run("pub boiler/mode eco");
+  await shell.run("trace boiler/mode --client boiler", "no_subscription");
   await shell.run("sessions ls", "boiler");
   await shell.run("sessions show boiler", "boiler");
   await shell.run("sessions rm boiler");

@@ -274,6 +274,7 @@ it("the OpenAPI document lists the reads that take ?consistency", () => {
     "get /topics/{topic}",
     "get /topics/{topic}/retained",
     "get /topics/{topic}/retained/payload",
+    "get /trace",
     "get /tree",
   ]);
   for (const [, , { responses }] of readsWith) expect(responses["503"]?.description).toContain("no_leader");

@@ -161,6 +161,8 @@ it("a trace needs $SYS/# and the topic, and shows the publisher and wider filter
     for (const grant of grants) await say(`grant ${name} ${grant}`);
     return new Api(node.url, { authorization: `Basic ${btoa(`${name}:a long password`)}` });
   };
+  // The first user becomes an administrator.
+  await userWith("owner");
   const reader = await userWith("reader", "read secret/plan");
   const monitor = await userWith("monitor", "read '$SYS/#'");
   for (const user of [reader, monitor])
