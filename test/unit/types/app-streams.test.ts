@@ -29,7 +29,11 @@ it("with a schema, toEvent gets the schema's output as value", () => {
         : new Response(null, { status: 401 }),
     ));
   // TypeScript infers the schema from a function's result only if the function's parameters have types.
-  streamTopics(({ url }: FastifyRequest) => ({ topics: url, schema, toEvent: ({ value }) => event(value.celsius) }));
+  streamTopics(({ url }: FastifyRequest) => ({
+    topics: url,
+    schema,
+    toEvent: ({ value }) => event(value.celsius),
+  }));
   // @ts-expect-error The schema has no such field.
   streamTopics(() => ({ topics, schema, toEvent: ({ value }) => event(value.kelvin) }));
 });
