@@ -39,6 +39,12 @@ export function formatSpan(ms: number): string {
   return `${formatNumber(ms / size)} ${unit}`;
 }
 
+/** Formats a number of messages that may be only a lower bound, or 0 if it is not known at all. */
+export function formatMessageCount({ count, countExact }: { count: number; countExact: boolean }): string {
+  if (count === 0) return "an unknown number of messages";
+  return `${countExact ? "" : "at least "}${formatCount(count, "message")}`;
+}
+
 /**
  * Matches characters that are unsafe to print on a terminal: control characters other than line feed and tab,
  * bidirectional controls, and line and paragraph separators.

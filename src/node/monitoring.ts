@@ -14,6 +14,7 @@ import type { SocketBudget } from "../protocols/socket-budget.js";
 import type { LastBackup } from "../services/backup/last-backup.js";
 import { ClientFinder } from "../services/overview/clients/finder.js";
 import { StoredHistory } from "../services/overview/clients/history.js";
+import { clientMessages } from "../services/overview/clients/messages.js";
 import { NodeClients } from "../services/overview/clients/node-clients.js";
 import { SharedIds } from "../services/overview/clients/shared-ids.js";
 import { versionLimitProblems } from "../services/overview/cluster-version.js";
@@ -123,6 +124,7 @@ export function startMonitoring(
     events: parts.clientEvents,
     history: new StoredHistory(serving.broker),
     sharedIds,
+    messagesOf: (question) => clientMessages(serving.broker, question),
     sessions: () => serving.broker.state.sessions.page(0, Number.POSITIVE_INFINITY),
     sessionOf: (clientId) => serving.broker.state.sessions.byClientId(clientId),
     dateOf: (timeMs) => serving.broker.state.calendar.dateOf(timeMs),

@@ -17,6 +17,7 @@ import { SocketBudget } from "../../src/protocols/socket-budget.js";
 import { ClientEvents } from "../../src/services/overview/clients/events.js";
 import { ClientFinder } from "../../src/services/overview/clients/finder.js";
 import { StoredHistory } from "../../src/services/overview/clients/history.js";
+import { clientMessages } from "../../src/services/overview/clients/messages.js";
 import { NodeClients } from "../../src/services/overview/clients/node-clients.js";
 import { SharedIds } from "../../src/services/overview/clients/shared-ids.js";
 import { Meters } from "../../src/services/overview/meters.js";
@@ -90,6 +91,7 @@ export async function startHttpHost(
     clients: () => httpServer.clients(),
     events: clientEvents,
     history: new StoredHistory(broker),
+    messagesOf: (question) => clientMessages(broker, question),
     sharedIds: new SharedIds(links, clientEvents.takeovers),
     lags: overview.lags,
     sessions: () => broker.state.sessions.page(0, Number.POSITIVE_INFINITY),

@@ -55,6 +55,8 @@ export interface Route {
   readonly pins: readonly string[];
   /** The id of the selected client. */
   readonly client: string;
+  /** The event id of the message whose trace the Clients tab shows. */
+  readonly trace: string;
   /** The name of the selected consumer, webhook or bridge. */
   readonly consumer: string;
   /** The text in the view's search box. */
@@ -88,6 +90,7 @@ export function routeOf(hash: string): Route {
     range: given.getAll("range").find(isRange),
     pins: pinsIn(given.getAll("pin")),
     client: text("client"),
+    trace: text("trace"),
     consumer: text("consumer"),
     search: text("search"),
     part: ACCESS_PARTS.find((name) => name === given.get("part")),
@@ -107,6 +110,7 @@ const FIELDS = [
   "time",
   "range",
   "client",
+  "trace",
   "consumer",
   "search",
   "part",

@@ -1,6 +1,6 @@
 /**
  * The named schemas of /openapi.json, by openapi-typescript. `npm run suite snippets -- wire --update` writes this file.
- * Hash of the schemas and these types: 15761a8bee32e5fe02202c4bb56bd6bac0321ef233f5b297f4b93bbe4eae6486
+ * Hash of the schemas and these types: ea4ad3a0daf591593349b1a664fd507159ccb33f90684cee4b570ccf607a8f6c
  */
 export interface components {
     schemas: {
@@ -1608,6 +1608,42 @@ export interface components {
                 /** For a disconnect in a client report, when the client next connected. */
                 readonly reconnectedAt?: number;
             }[];
+            /** An MQTT client's recent pending and missed messages, newest first, with one item for each topic and reason. It omits shared subscriptions, and topics that the caller may not read. */
+            readonly messages?: readonly {
+                /** The event id of the newest message. Null, like `topic`, if none is stored any more. */
+                readonly id: string | null;
+                readonly topic: string | null;
+                /** When the newest message was published or, if none is stored, dropped. */
+                readonly timestamp: number;
+                /** The state in a trace. It is never `acknowledged` here. */
+                readonly state: "pending" | "acknowledged" | "dropped" | "not_subscribed" | "unknown";
+                /** The number of messages. */
+                readonly count: number;
+                /** Whether all of them were counted. If false, there may be more. */
+                readonly countExact: boolean;
+                readonly reason: "acknowledged" | "offline" | "unacknowledged" | "queued" | "retrying" | "paused" | "expired" | "packet_too_large" | "not_authorized" | "rejected" | "removed" | "backlog_full" | "session_ended" | "skipped" | "discarded" | "dead_letter" | "qos0_publish" | "qos0_subscription" | "session_expired" | "clean_start" | "session_removed" | "clean_session" | "no_session_expiry" | "no_session" | "event_stream" | "no_subscription" | "subscribed_later" | "no_local" | "subscription_changed" | "retained" | "aged_out" | "not_recorded";
+                readonly explanation: string;
+                readonly remedy: string | null;
+            }[];
+            /** Its recent sessions that ended with a backlog, newest first. */
+            readonly discardedSessions?: readonly {
+                /** A timestamp in milliseconds since 1970. */
+                readonly endedAt: number;
+                /** The number of messages. */
+                readonly count: number;
+                /** Whether all of them were counted. If false, there may be more. */
+                readonly countExact: boolean;
+                readonly reason: "acknowledged" | "offline" | "unacknowledged" | "queued" | "retrying" | "paused" | "expired" | "packet_too_large" | "not_authorized" | "rejected" | "removed" | "backlog_full" | "session_ended" | "skipped" | "discarded" | "dead_letter" | "qos0_publish" | "qos0_subscription" | "session_expired" | "clean_start" | "session_removed" | "clean_session" | "no_session_expiry" | "no_session" | "event_stream" | "no_subscription" | "subscribed_later" | "no_local" | "subscription_changed" | "retained" | "aged_out" | "not_recorded";
+                readonly explanation: string;
+                readonly remedy: string | null;
+            }[];
+            /** Present if the client's session or subscriptions keep no messages while it is offline. */
+            readonly deliveryWarning?: {
+                /** An explanation of what happened, in complete sentences. */
+                readonly reason: string;
+                /** How to fix the problem. Empty if no action is needed. */
+                readonly remedy: string;
+            };
             /** Present for an MQTT client. Omitted by older releases. */
             readonly history?: {
                 /** Whether `events` includes the connects and disconnects stored under `$clients/`. */

@@ -1,7 +1,7 @@
 /** Formats the client list and the client report for a terminal. */
 
 import type * as Wire from "../../../clients/js/src/wire.js";
-import { formatSpan } from "../../../common/format.js";
+import { formatMessageCount, formatSpan } from "../../../common/format.js";
 import { timeText } from "../base/describe.js";
 import { counted } from "../base/output.js";
 import { lagText } from "../top/overview-text.js";
@@ -42,6 +42,7 @@ export function reportLines(report: Report, eventsMax: number): readonly string[
     ...(diagnosis.remedy === "" ? [] : [diagnosis.remedy]),
     ...section(null, factLines(report)),
     ...section("Subscriptions", subscriptionLines(report)),
+    ...section("Pending and missed messages, newest first", messageLines(report)),
     ...section("Events, newest first", eventLines(report, eventsMax)),
     ...section(null, report.history?.remedy ? [report.history.remedy] : []),
   ];
@@ -92,6 +93,26 @@ function subscriptionLines({
   const lines = subscriptions.map(({ filter, qos }) => (qos === null ? filter : `${filter} (QoS ${qos})`));
   if (subscriptionCount > lines.length) return [...lines, `and ${subscriptionCount - lines.length} more`];
   return lines.length === 0 && (connection !== null || session?.kept) ? ["none"] : lines;
+}
+
+function messageLines({ messages = [], discardedSessions = [], deliveryWarning }: Report): readonly string[] {
+  const explained = new Set<string>();
+  const rows = messages.flatMap((row) => {
+    const { id, topic, timestamp, state, reason, explanation, remedy } = row;
+    const place = id === null ? ", no longer stored" : ` on ${topic}, event id ${id}`;
+    const line = `${timeText(timestamp)}  ${state} (${reason})  ${formatMessageCount(row)}${place}`;
+    if (explained.has(explanation)) return [line];
+    explained.add(explanation);
+    return [line, `  ${explanation} ${remedy ?? ""}`.trimEnd()];
+  });
+  const sessions = discardedSessions.map(
+    (row) =>
+      `${timeText(row.endedAt)}  session discarded (${row.reason})  with a backlog of ${formatMessageCount(row)}`,
+  );
+  const isExplained = [...explained].some((text) => text.startsWith(deliveryWarning?.reason ?? ""));
+  const warning =
+    deliveryWarning && !isExplained ? [`${deliveryWarning.reason} ${deliveryWarning.remedy}`] : [];
+  return [...rows, ...sessions, ...warning];
 }
 
 function eventLines({ events }: Report, eventsMax: number): readonly string[] {

@@ -3,11 +3,13 @@ import { join } from "node:path";
 import mqtt, { type IClientOptions, type MqttClient } from "mqtt";
 import type { Page } from "playwright-core";
 import { afterAll, beforeAll, beforeEach, expect, it, onTestFinished } from "vitest";
+import type { Trace } from "../../../clients/js/src/wire.js";
 import { type Account, Administrator, basic } from "../../../load/lib/accounts.js";
 import { repositoryRoot } from "../../../load/lib/paths.js";
 import { type Server, startServer } from "../../../load/lib/server.js";
 import { freePort, removeDirectory, temporaryDirectory } from "../../../load/lib/support.js";
 import { autoClose } from "../../support/cleanup.js";
+import { eventually } from "../../support/eventually.js";
 import { startTestNode } from "../../support/test-node.js";
 import {
   brokenRules,
@@ -29,6 +31,8 @@ let root: Administrator;
 let sensors: Account;
 let thermometer: MqttClient;
 const devices: MqttClient[] = [];
+/** The URL parameters of a trace. The event id is filled in before the tests. */
+const lostCommand = { trace: "", topic: "house/door/set" };
 const dataDir = temporaryDirectory("clients-data");
 
 const home = (): string => `http://${server.http.host}:${server.http.port}/`;
@@ -59,6 +63,22 @@ async function fillHouse(): Promise<void> {
   await (await device(HOSTILE)).publishAsync("<b>office</b>", "x", { qos: 1 });
   for (const _ of [1, 2]) await expect(device("porch-lamp", { password: "wrong" })).rejects.toThrow();
   await expect(device("shelly-plug-7C87CE", { username: "admin" })).rejects.toThrow();
+  await loseCommands(hub);
+}
+
+/** Sends two commands to an offline device, which then discards them with a clean start. */
+async function loseCommands(sender: MqttClient): Promise<void> {
+  const session = { protocolVersion: 5, properties: { sessionExpiryInterval: 3_600 } } as const;
+  const lock = await device("door-lock", { ...session, clean: false });
+  await lock.subscribeAsync("house/door/set", { qos: 1 });
+  await lock.endAsync(false, { reasonCode: 0x83, properties: { reasonString: "<b>battery</b> low" } });
+  const get = async (path: string) =>
+    (await fetch(home() + path, { headers: { authorization: basic(root.account) } })).json();
+  await eventually(async () => expect(await get("sessions/door-lock")).toMatchObject({ connected: false }));
+  for (const command of ["lock", "<b>unlock</b>"])
+    await sender.publishAsync("house/door/set", command, { qos: 1 });
+  await device("door-lock", session);
+  lostCommand.trace = ((await get("trace?topic=house/door/set")) as Trace).message.id;
 }
 
 beforeAll(async () => {
@@ -151,7 +171,37 @@ it("markup in a client id and a topic is shown as text", async () => {
   expect([await page.locator("main img, main b").count(), said]).toEqual([0, []]);
 });
 
+it("a message links to its trace, which lists the sessions and finds a client with a clean session", async () => {
+  await page.goto(`${home()}#/topics?topic=house/garden/water`);
+  await page.getByRole("link", { name: "Trace" }).first().click();
+  await shows(".trace-facts", "house/garden/water");
+  await shows(".trace-deliveries", "pendinggarden-valve");
+  await page.getByRole("link", { name: "Previous message" }).click();
+  await shows(".trace-facts [data-name=Payload]", "10");
+  await page.getByRole("link", { name: "dropped" }).click();
+  await shows(".empty", "No delivery is dropped.");
+  await page.getByRole("searchbox", { name: "Client id" }).fill("zigbee2mqtt");
+  await page.keyboard.press("Enter");
+  await shows(".trace-deliveries", "unknownzigbee2mqtt");
+  await page.getByRole("link", { name: "zigbee2mqtt" }).click();
+  await shows(".diagnosis", "It is connected to node 1.");
+});
+
+it("a client's page shows its discarded backlog and its own reason, and links to the trace", async () => {
+  await open({ client: "door-lock" });
+  await shows(".diagnosis", "It has missed a message.");
+  await shows(".client-messages", "Its session was discarded with a backlog of 2 messages.");
+  await shows("[aria-labelledby=events]", 'the reason "<b>battery</b> low"');
+  await shows("[aria-labelledby=events] .hint", "jangada presence clients on");
+  await page.getByRole("link", { name: "2 messages on house/door/set" }).click();
+  await shows(".trace-deliveries", "droppeddoor-lock");
+  await shows(".trace-facts [data-name=Payload]", "<b>unlock</b>");
+  expect([await page.locator("main b").count(), said]).toEqual([0, []]);
+});
+
 it.each([
+  ["missed", { client: "door-lock" }, ".client-messages", "dropped"],
+  ["trace", lostCommand, ".trace-deliveries", "dropped"],
   ["list", {}, "tbody", "garden-valve"],
   ["connected", { client: "thermometer" }, ".client-facts", "false to house/kitchen/thermometer/online"],
   ["refused", { client: "shelly-plug-7C87CE" }, ".diagnosis", "does not exist"],

@@ -50,7 +50,8 @@ const ELSEWHERE: readonly (readonly [command: RegExp, shownBy: string])[] = [
  * A comment such as `<!-- run with one node -->` begins a chapter, and says what must be running before its first
  * command. The commands up to the next such comment run in order on the same machines.
  */
-const CHAPTER = /^<!-- run (with one node|with nothing|with three machines) -->$/gm;
+const CHAPTER =
+  /^<!-- run (with one node|with a command for a device|with nothing|with three machines) -->$/gm;
 
 /** The README's section that fleet.pages.test.ts runs. */
 const REAL_DEVICE = "Connect a real device";
@@ -103,6 +104,8 @@ describe("the documented commands", () => {
       const terminal = await Terminal.open();
       onTestFinished(() => terminal.close());
       if (begins === "with one node") await terminal.type(["npx jangada serve"]);
+      if (begins === "with a command for a device")
+        await terminal.type(["npx jangada serve", "npx jangada pub devices/dev-9/commands reboot"]);
       if (begins === "with three machines")
         await terminal.type(textsOf("docs/operations/cluster.md", ["On several machines"]));
       await terminal.type(commands.flatMap(typed));

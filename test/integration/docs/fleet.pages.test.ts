@@ -11,8 +11,9 @@ const PAGE = readText("docs/devices/fleet.md");
 const SECTIONS: readonly (readonly [string, RegExp])[] = [
   ["Adding a device with a password", /\ndevices\/dev-17\/heat 21\.5\n$/],
   ["Per-device permissions", /announcements.*backend.*dev-99/s],
-  ["Troubleshooting a device", /^refused: .*devices\/dev-18\/heat/],
-  ["Sending commands to an offline device", /\nreboot\n/],
+  ["Troubleshooting a device", /^dev-17: closed\n.*\nrefused: .*devices\/dev-18\/heat/s],
+  ["Sending commands to an offline device", /\nreboot\n.*client dev-17: (?:acknowledged|pending)/s],
+  ["Ingesting telemetry in order", /^devices\/dev-17\/heat 21\.5$/m],
   ["Detecting disconnects with a last will", /^\{"interval": 60\}\n.*offline\n$/s],
   ["Tracking which devices are online", /"connected":true.*\n.*"connected":false.*"reason":"disconnected"/],
   ["Device certificates (mTLS)", /dev-18\.pem/],

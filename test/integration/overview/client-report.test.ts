@@ -6,7 +6,7 @@ import { once } from "node:events";
 import { connect } from "node:net";
 import type { IClientOptions, MqttClient } from "mqtt";
 import { afterAll, beforeAll, expect, it, onTestFinished } from "vitest";
-import { askJson } from "../../../load/lib/ask-cluster.js";
+import { ask, askJson, publishBatch } from "../../../load/lib/ask-cluster.js";
 import { Cluster } from "../../../load/lib/cluster.js";
 import type { ClusterNode } from "../../../load/lib/cluster-node.js";
 import { connectPacket } from "../../../load/lib/mqtt-packets.js";
@@ -65,6 +65,33 @@ async function disconnectWith(clientId: string, reasonCode: number, reasonString
 }
 
 const EIGHT_OUTAGES = Array(8).fill(["connection_lost", "connected"]).flat();
+const PERSISTENT: IClientOptions = { clean: false, properties: { sessionExpiryInterval: 3_600 } };
+
+/** A way to lose a command. `id` is both the device's client id and the expected reason. */
+interface Loss {
+  readonly id: string;
+  /** The device's options before the command is published, and when it comes back. */
+  readonly before?: IClientOptions;
+  readonly after?: IClientOptions;
+  /** The QoS of its subscription. */
+  readonly qos?: 0 | 1;
+  /** Additional parameters of the publish request. */
+  readonly query?: string;
+}
+
+const LOSSES: readonly Loss[] = [
+  { id: "expired", query: "&expires=1" },
+  {
+    id: "packet_too_large",
+    before: { clean: false, properties: { sessionExpiryInterval: 3_600, maximumPacketSize: 200 } },
+  },
+  { id: "session_expired", before: { clean: false, properties: { sessionExpiryInterval: 1 } } },
+  { id: "clean_start", after: { ...PERSISTENT, clean: true } },
+  { id: "qos0_publish", query: "&qos=0" },
+  { id: "qos0_subscription", qos: 0 },
+  { id: "clean_session", before: { protocolVersion: 4 } },
+  { id: "no_session_expiry", before: { clean: false } },
+];
 const BATTERY_LOW = 'reason code 0x83 (implementation specific error) and the reason "battery low"';
 
 it("the subscriptions of a clean session are shown by clients show and sessions show", async () => {
@@ -149,6 +176,53 @@ it("two devices with one client id are a problem in the report, the list, doctor
   });
 });
 
+it.each(LOSSES)("after a command is lost through $id, the report says so", async ({ id, ...loss }) => {
+  const { before = PERSISTENT, after = before, qos = 1, query = "" } = loss;
+  const topic = `devices/${id}/commands`;
+  const first = await device(2, id, before);
+  await first.subscribeAsync(topic, { qos });
+  await first.endAsync();
+  const sessionOf = async () => (await ask(cluster, `/sessions/${id}`)).body;
+  await soon(async () => expect(await sessionOf()).not.toContain('"connected":true'));
+  await askJson(cluster, `/topic/messages?topic=${topic}${query}`, { method: "POST", body: "x".repeat(500) });
+  if (id === "expired")
+    await soon(async () => expect((await reportOn(id)).messages).toMatchObject([{ reason: "expired" }]));
+  if (id === "session_expired")
+    await soon(async () => expect(await sessionOf()).toContain("session_not_found"));
+  await (await device(3, id, after)).subscribeAsync(topic, { qos });
+  await soon(async () =>
+    expect(await reportOn(id)).toMatchObject({
+      diagnosis: {
+        reason: expect.stringMatching(/^It is connected to node 3\. It has missed a message\. \w/),
+        remedy: expect.stringMatching(/\w/),
+        isProblem: true,
+      },
+      messages: [{ topic, reason: id, count: 1, countExact: true }],
+    }),
+  );
+});
+
+it("the report counts a session's pending messages, and the backlog that a clean start then discards", async () => {
+  const first = await device(2, "valve", PERSISTENT);
+  await first.subscribeAsync(["valve/set", "valve/news"], { qos: 1 });
+  await first.endAsync();
+  await soon(async () => expect((await ask(cluster, "/sessions/valve")).body).toContain('"connected":false'));
+  await publishBatch(cluster, "valve/news", Array(30).fill("1"));
+  await publishBatch(cluster, "valve/set", ["1", "2"]);
+  await soon(async () =>
+    expect(await jangada("clients", "show", "valve")).toMatch(
+      /lag: 32\n.*pending \(offline\) {2}2 messages on valve\/set.*at least 18 messages on valve\/news/s,
+    ),
+  );
+  expect((await reportOn("valve")).diagnosis.isProblem).toBe(false);
+  await device(3, "valve");
+  await soon(async () =>
+    expect(await jangada("clients", "show", "valve")).toMatch(
+      /dropped \(clean_start\) {2}2 messages on valve\/set.*session discarded \(clean_start\) {2}with a backlog of at least 20 messages/s,
+    ),
+  );
+});
+
 it("devices that reconnect at once after a node crash are recorded as node_down, not as taken over", async () => {
   const ids = Array.from({ length: 20 }, (_, at) => `moved-${at}`);
   await Promise.all(ids.map((id) => device(2, id)));
@@ -166,5 +240,7 @@ it("after all nodes have restarted, the report still has each outage and its rea
   expect(text).toContain(BATTERY_LOW);
   expect(text).toMatch(/^offline since: 20\d\d-/m);
   expect(text).not.toContain("presence clients on");
+  for (const { id } of LOSSES.slice(0, 6))
+    expect((await reportOn(id)).messages).toMatchObject([{ reason: id }]);
   expect(await jangada("clients", "ls", "sensor")).toContain(BATTERY_LOW);
 }, 120_000);

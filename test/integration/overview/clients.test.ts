@@ -152,6 +152,20 @@ it("the client search finds an offline session, with its lag and the reason for 
   });
 });
 
+it("without $clients/, the report says that a clean session may have missed a message, if it is readable", async () => {
+  await (await join(third, "napper")).endAsync();
+  await soon(async () => expect((await ask("/sessions/napper")).status).toBe(404));
+  await (await join(second, "writer")).publishAsync("house/safe/set", "x", { qos: 1 });
+  await (await join(third, "napper")).subscribeAsync("house/safe/set", { qos: 1 });
+  await soon(async () =>
+    expect(await report("napper")).toMatchObject({
+      diagnosis: { reason: expect.stringContaining("It may have missed a message.") },
+      messages: [{ topic: "house/safe/set", state: "unknown", reason: "clean_session" }],
+    }),
+  );
+  expect(JSON.stringify(await report("napper", watcher))).not.toMatch(/safe|missed/);
+});
+
 it("the client search names the cause of each kind of failed connection, such as missing credentials or a bad id", async () => {
   await send(second.mqttPort, connectPacket("odd-anonymous"));
   await send(second.mqttPort, connectPacket("odd-\u0007", true, device));

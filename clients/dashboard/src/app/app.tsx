@@ -7,8 +7,9 @@ import { LoginGate } from "../login.js";
 import { Notice } from "../notice.js";
 import { ClusterView } from "../overview/overview.js";
 import { type Report, useReport } from "../overview/use-report.js";
-import { mayManage, mayView } from "../permissions.js";
+import { mayManage, mayMonitor, mayView } from "../permissions.js";
 import { hashOf, type Route, routeOf } from "../route.js";
+import { MayTrace } from "../topic/trace-link.js";
 import { TopicsView } from "../topics/topics-view.js";
 import { useAuthentication } from "../use-authentication.js";
 import type { Polled } from "../use-polled.js";
@@ -61,7 +62,11 @@ function viewOf({ route, identity }: ViewProps, report: Polled<Report | null>): 
   switch (view) {
     // The Topics tab shows the topic tree and the selected topic's page.
     case "topics":
-      return <TopicsView route={route} identity={identity} />;
+      return (
+        <MayTrace.Provider value={mayMonitor(identity)}>
+          <TopicsView route={route} identity={identity} />
+        </MayTrace.Provider>
+      );
     // The Clients tab shows connections, sessions and refused clients.
     case "clients":
       return <ClientsView route={route} identity={identity} />;

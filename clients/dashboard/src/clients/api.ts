@@ -18,6 +18,11 @@ export type Session = NonNullable<ClientReport["session"]>;
 export type Will = NonNullable<ClientReport["will"]>;
 export type ClientReport = Api.ClientReport;
 
+export type Trace = Api.Trace;
+export type Delivery = Api.TracedDelivery;
+export const DELIVERY_STATES = ["pending", "acknowledged", "dropped", "not_subscribed", "unknown"] as const;
+export type DeliveryState = Delivery["state"];
+
 export interface Search {
   readonly text: string;
   readonly state: State | undefined;
@@ -57,6 +62,12 @@ export function findClients({ text, state }: Search, sort: string, limit: number
 
 export function reportOn({ id, edge, node }: ClientName): Promise<ClientReport> {
   return read(`client?${new URLSearchParams({ id, edge, ...(node !== null && { node }) })}`);
+}
+
+/** Fetches a page of a trace. Empty parameters are left out. */
+export function traceOf(query: Readonly<Record<string, string | undefined>>): Promise<Trace> {
+  const given = Object.entries(query).flatMap(([name, value]) => (value ? [[name, value]] : []));
+  return read(`trace?${new URLSearchParams(given)}`);
 }
 
 export const disconnect = ({ id, edge, node }: ClientName): Promise<unknown> =>

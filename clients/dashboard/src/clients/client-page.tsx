@@ -22,6 +22,7 @@ import {
 } from "./api.js";
 import { CONNECTION_COLUMNS, keyOf, leadingColumns } from "./columns.js";
 import { Events } from "./events.js";
+import { Messages } from "./messages.js";
 import {
   Disconnect,
   Forget,
@@ -75,6 +76,7 @@ export function ClientPage({ route, mayAct }: { readonly route: Route; readonly 
         {report && <Facts {...report} />}
       </section>
       {report && report.subscriptionCount > 0 && <Subscriptions {...report} />}
+      {report && <Messages {...report} />}
       {report && <Events {...report} />}
       {result !== null && result.refused.length > 0 && (
         <section aria-labelledby="refused">
@@ -95,7 +97,7 @@ export function ClientPage({ route, mayAct }: { readonly route: Route; readonly 
 function Diagnosis({ diagnosis: { reason, remedy, isProblem }, state, events }: ClientReport): VNode {
   const tone = isProblem ? (state === "refused" ? "bad" : "doubtful") : state === "connected" ? "good" : "";
   const topic = isProblem
-    ? events.find((event) => event.topic !== "" && reason.endsWith(event.reason))?.topic
+    ? events.find((event) => event.topic !== "" && reason.includes(event.reason))?.topic
     : undefined;
   return (
     <div class={`diagnosis ${tone}`}>

@@ -1,11 +1,14 @@
-/** The Clients tab, which shows the client list, or the detail page of the client selected in the URL. */
+/** The Clients tab, which shows the client list, or the client or the trace that the URL selects. */
 import type { VNode } from "preact";
 import { mayManage } from "../permissions.js";
+import { hashOf } from "../route.js";
 import type { ViewProps } from "../view.js";
 import { ClientList } from "./client-list.js";
 import { ClientPage } from "./client-page.js";
+import { TracePage } from "./trace-page.js";
 
 export function ClientsView({ route, identity }: ViewProps): VNode {
+  if (route.trace !== "") return <TracePage key={hashOf("clients", route)} route={route} />;
   if (route.client === "") return <ClientList route={route} identity={identity} />;
   return <ClientPage key={route.client} route={route} mayAct={mayManage(identity)} />;
 }

@@ -7,6 +7,7 @@ import { Prose } from "../prose.js";
 import {
   type ClientEvent,
   type ClientName,
+  type DeliveryState,
   disconnect,
   forget,
   type ResponseCoverage,
@@ -28,6 +29,18 @@ const STATE_LABELS = {
 
 export function StateMark({ state }: { readonly state: State | "unknown" }): VNode {
   return <span class={`client-state ${state}`}>{STATE_LABELS[state]}</span>;
+}
+
+export const DELIVERY_LABELS = {
+  pending: "pending",
+  acknowledged: "acknowledged",
+  dropped: "dropped",
+  not_subscribed: "not subscribed",
+  unknown: "unknown",
+} as const satisfies Record<DeliveryState, string>;
+
+export function DeliveryMark({ state }: { readonly state: DeliveryState }): VNode {
+  return <span class={`client-state ${state}`}>{DELIVERY_LABELS[state]}</span>;
 }
 
 /** Renders text from the node, formatting the commands and flags between backticks as code. */

@@ -13,6 +13,7 @@ import type { Stored } from "./pages.js";
 import { Picture } from "./picture.js";
 import { bytesOf, propertiesOf } from "./stored.js";
 import { formatDay } from "./time-labels.js";
+import { TraceLink } from "./trace-link.js";
 
 /**
  * The number of payload characters shown initially (`first`) and after "Show more" (`most`). Laying out a
@@ -102,6 +103,7 @@ export function Payload({ message, form }: { readonly message: Stored; readonly 
         <span>offset {offset}</span>
         <span>event id {id}</span>
         {publisher && <bdi>published by {describePublisher(publisher)}</bdi>}
+        <TraceLink message={message} />
         {isCut && lengthMax < SHOWN.most && (
           <button type="button" onClick={() => setLengthMax(SHOWN.most)}>
             Show more

@@ -1,5 +1,7 @@
 /** Derives a client's state, and the summary at the top of its report, from what is known about it. */
 import { formatSpan } from "../../../../common/format.js";
+import type { Session } from "../../../state-machine/sessions/session-view.js";
+import { unknown, wordingOf } from "../../trace/verdict.js";
 import { isRefusalEvent, mostRelevantEvent } from "./advice.js";
 import type { ClientAdvice, ClientReport, ExplainedEvent } from "./shapes.js";
 
@@ -9,10 +11,19 @@ import type { ClientAdvice, ClientReport, ExplainedEvent } from "./shapes.js";
  */
 const LOOP = { count: 3, withinMs: 15 * 60_000, quietMs: 5 * 60_000 };
 
+/** For how long after its publish a missed message is part of the diagnosis. */
+const MISSED_MS = 24 * 3_600_000;
+
 const NEVER_SEEN =
   "Check the spelling of the id, the host and the port on the device, and any firewall in between. A node listens only on its own machine unless it is started with `--host`. A client that fails at TLS or sends no id is listed by its address.";
 
-interface Findings extends Pick<ClientReport, "connection" | "session" | "events" | "history"> {
+const NO_SESSION: ClientAdvice = {
+  reason: "It has no session, so no messages are kept for it.",
+  remedy:
+    "If it needs them, connect with Clean Start (Clean Session) off and, in MQTT 5, with a Session Expiry Interval above 0.",
+};
+
+interface Findings extends Pick<ClientReport, "connection" | "session" | "events" | "history" | "messages"> {
   /** Set if several devices use the client's id. */
   readonly sharedId?: ClientAdvice | undefined;
 }
@@ -45,8 +56,38 @@ function neverSeen(history: Findings["history"]): ClientAdvice {
   };
 }
 
-/** Determines a client's state and explains any problem, such as why a device is not connecting. */
-export function diagnose(
+/** Determines a client's state and explains any problem, such as a refused connection or a missed message. */
+export function diagnose(findings: Findings, nowMs: number): Pick<ClientReport, "state" | "diagnosis"> {
+  const { state, diagnosis } = diagnoseConnection(findings, nowMs);
+  const missed = findings.messages?.find((row) => row.state !== "pending");
+  if (missed === undefined || nowMs - missed.timestamp > MISSED_MS) return { state, diagnosis };
+  const loss = `It ${missed.state === "unknown" ? "may have" : "has"} missed a message. ${missed.explanation}`;
+  return {
+    state,
+    diagnosis: {
+      reason: `${diagnosis.reason} ${loss}`,
+      remedy: `${diagnosis.remedy} ${missed.remedy ?? ""}`.trim(),
+      isProblem: true,
+    },
+  };
+}
+
+/** Explains why messages are not kept for a client while it is offline. Returns `undefined` if they are. */
+export function deliveryWarning(
+  state: ClientReport["state"],
+  session: Session | undefined,
+  subscriptions: ClientReport["subscriptions"],
+): ClientAdvice | undefined {
+  if (session === undefined) return state === "left" ? NO_SESSION : undefined;
+  if (!subscriptions.some(({ qos }) => qos === 0 || !session.isPersistent)) return undefined;
+  const notPersistent = session.lacksExpiry ? "no_session_expiry" : "clean_session";
+  const { explanation, remedy } = wordingOf(
+    unknown(session.isPersistent ? "qos0_subscription" : notPersistent),
+  );
+  return { reason: explanation, remedy: remedy ?? "" };
+}
+
+function diagnoseConnection(
   { connection, session, events, history, sharedId }: Findings,
   nowMs: number,
 ): Pick<ClientReport, "state" | "diagnosis"> {

@@ -16,9 +16,10 @@ import { activeFilters, inFlightOf, isActiveSubscription } from "../sessions.js"
 import { throttled } from "../throttled.js";
 import { TopN } from "../top-n.js";
 import { adviceOn } from "./advice.js";
-import { diagnose } from "./client-state.js";
+import { deliveryWarning, diagnose } from "./client-state.js";
 import { isConnectionEvent, withoutPort } from "./events.js";
 import { MATCH_MS, mergeEvents, type StoredHistory } from "./history.js";
+import type { ClientMessages, MessageQuestion } from "./messages.js";
 import {
   hasText,
   isInState,
@@ -48,6 +49,7 @@ export interface FinderSources extends Omit<OwnSources, "nodeId"> {
   readonly sessions: () => readonly Session[];
   readonly history: StoredHistory;
   readonly sharedIds: SharedIds;
+  readonly messagesOf: (question: MessageQuestion) => Promise<ClientMessages>;
 }
 
 type Name = Pick<ClientName, "id" | "edge">;
@@ -173,9 +175,16 @@ export class ClientFinder {
           };
     const subscriptions = live?.subscriptions ?? (stored === undefined ? [] : activeFilters(stored));
     const named = subscriptions.slice(0, PAGE_FILTERS_MAX).filter(({ filter }) => mayRead(filter));
+    const filters = subscriptions.map(({ filter }) => filter);
+    const missed = isMqtt
+      ? await this.#sources.messagesOf({ clientId: name.id, filters, events, mayRead })
+      : {};
+    const summary = diagnose({ connection, session, events, history, sharedId, ...missed }, clock.nowMs());
     return {
       ...name,
-      ...diagnose({ connection, session, events, history, sharedId }, clock.nowMs()),
+      ...summary,
+      ...missed,
+      deliveryWarning: isMqtt ? deliveryWarning(summary.state, stored, subscriptions) : undefined,
       connection,
       session,
       subscriptions: named,

@@ -3,6 +3,7 @@
  * /clients/:id.
  */
 import * as z from "zod";
+import { TRACE_REASONS, TRACE_STATES } from "../../trace/verdict.js";
 import { clientName, lag, rates } from "../report.js";
 
 export const STATES = ["connected", "refused", "away", "left"] as const;
@@ -204,6 +205,27 @@ const will = z.object({
   delaySeconds: z.number(),
 });
 
+const traced = {
+  count: z.number().describe("The number of messages."),
+  countExact: z.boolean().describe("Whether all of them were counted. If false, there may be more."),
+  reason: z.enum(TRACE_REASONS),
+  explanation: z.string(),
+  remedy: z.string().nullable(),
+};
+
+const messageRow = z.object({
+  id: z
+    .string()
+    .nullable()
+    .describe("The event id of the newest message. Null, like `topic`, if none is stored any more."),
+  topic: z.string().nullable(),
+  timestamp: time.describe("When the newest message was published or, if none is stored, dropped."),
+  state: z.enum(TRACE_STATES).describe("The state in a trace. It is never `acknowledged` here."),
+  ...traced,
+});
+
+const discardedSession = z.object({ endedAt: time, ...traced });
+
 export const clientReport = z.object({
   ...clientName.pick({ id: true, edge: true }).shape,
   state: z
@@ -239,6 +261,19 @@ export const clientReport = z.object({
     .describe("The total number of subscriptions if the caller may read `#`, otherwise the number listed."),
   will: will.nullable(),
   events: z.array(explainedEvent).describe("The client's recent events from all nodes, newest first."),
+  messages: z
+    .array(messageRow)
+    .optional()
+    .describe(
+      "An MQTT client's recent pending and missed messages, newest first, with one item for each topic and reason. It omits shared subscriptions, and topics that the caller may not read.",
+    ),
+  discardedSessions: z
+    .array(discardedSession)
+    .optional()
+    .describe("Its recent sessions that ended with a backlog, newest first."),
+  deliveryWarning: advice
+    .optional()
+    .describe("Present if the client's session or subscriptions keep no messages while it is offline."),
   history: z
     .object({
       durable: z
@@ -254,6 +289,8 @@ export const clientReport = z.object({
 export type RecordedClientEvent = z.infer<typeof event>;
 export type EventAtNode = RecordedClientEvent & { readonly node: string };
 export type ExplainedEvent = z.infer<typeof explainedEvent>;
+export type MessageRow = z.infer<typeof messageRow>;
+export type DiscardedSessionRow = z.infer<typeof discardedSession>;
 export type ClientAdvice = z.infer<typeof advice>;
 export type ClientSearch = z.infer<typeof search>;
 export type NodeRow = z.infer<typeof nodeRow>;
