@@ -39,6 +39,7 @@ import {
   publishOne,
 } from "./publishing.js";
 import { attachRawStreams } from "./raw-streams.js";
+import { hasChangingCredentials, Reauthentication } from "./reauthentication.js";
 import { notRequest, ReplyTopics } from "./reply-topics.js";
 import { RequestLocal } from "./request-local.js";
 import {
@@ -137,6 +138,7 @@ export class Jangada {
   readonly #credentials: Credentials;
   readonly #hasAddresses: boolean;
   readonly #lifetime = new Lifetime();
+  readonly #reauthentication = new Reauthentication();
   readonly #backoff = new ContentionBackoff();
   readonly #order = new RequestLocal(() => new WriteOrder(this.#ask, this.#credentials));
   readonly #publisher = new Publisher(this.#order);
@@ -200,6 +202,15 @@ export class Jangada {
     return this.#change("logOut", options, CANCELLABLE, ({ signal }) =>
       logOut(this.#nodes, { credentials: this.#credentials, signal }, this.#order.current),
     );
+  }
+
+  /**
+   * Reconnects the client's subscriptions and presence lists, so that they get the permissions of a new token or
+   * ticket. Call it as soon as your `token` or `ticket` function would return the new one. A subscription
+   * neither misses nor repeats a message, except that `retained: true` delivers the retained messages again.
+   */
+  reauthenticate(): void {
+    this.#reauthentication.restartAll();
   }
 
   /** Returns the user that this client is authenticated as, with that user's groups and permissions. */
@@ -656,7 +667,9 @@ export class Jangada {
   }
 
   async *#messages(filters: Subscribed, options: SubscribeOptions): AsyncGenerator<TopicMessage, void, void> {
-    for await (const item of this.#subscriber(filters, options).items()) {
+    const open = (own: SubscribeOptions) => this.#subscriber(filters, own).items();
+    const mayChange = hasChangingCredentials(filters, options.token ?? this.#credentials.token);
+    for await (const item of mayChange ? this.#reauthentication.resuming(options, open) : open(options)) {
       if (item.kind === "message") yield new TopicMessage(item.record, item.id === undefined);
       else if (item.kind === "gap") (options.onGap ?? warnOfEndlessWait)(item.gap);
     }
@@ -666,7 +679,9 @@ export class Jangada {
     filters: Subscribed,
     options: PresencesOptions,
   ): AsyncGenerator<readonly Presence[], void, void> {
-    yield* this.#subscriber(filters, options).presences();
+    yield* this.#reauthentication.restarting(options.signal, (signal) =>
+      this.#subscriber(filters, { ...options, signal }).presences(),
+    );
   }
 
   #get(path: string, query: Query, signal: AbortSignal | undefined): Promise<unknown> {

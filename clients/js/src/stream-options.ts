@@ -50,6 +50,11 @@ export interface StreamOptions extends ReplayOptions, PresenceOptions, Publisher
    * `"1s"` or `"250ms"`. It cannot be combined with `until`.
    */
   readonly latest?: string | undefined;
+  /**
+   * Opens the subscription even if the user may not yet read any topic that a filter matches, such as a chat
+   * user without rooms. Otherwise that throws `not_authorized`.
+   */
+  readonly waitForAccess?: boolean | undefined;
 }
 
 /** A stream's options, with those that only the client itself sets. */
@@ -105,6 +110,7 @@ export function streamQuery(options: StreamParameters, isFirst: boolean): Query 
     latest: options.latest,
     publisher: options.publisher ? true : undefined,
     presenceUser: options.presenceUser,
+    waitForAccess: options.waitForAccess ? true : undefined,
   };
 }
 

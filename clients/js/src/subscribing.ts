@@ -187,6 +187,7 @@ export class Subscriber {
   ): Promise<Cursor | undefined> {
     const request = {
       ...asked,
+      more: { ...asked.more, waitForAccess: this.#options.waitForAccess },
       filters: this.#filters,
       credentials: this.#credentials,
       tellsPlaces: true,
@@ -216,8 +217,8 @@ export class Subscriber {
   ): AsyncGenerator<StreamItem, void, void> {
     const nodes = this.#nodes;
     const credentials = this.#credentials;
-    const { until, latest, publisher } = this.#options;
-    const more = { ...extra, ...presenceFields(this.#options), until, latest, publisher };
+    const { until, latest, publisher, waitForAccess } = this.#options;
+    const more = { ...extra, ...presenceFields(this.#options), until, latest, publisher, waitForAccess };
     const request = { filters: this.#filters, credentials, more };
     if (page.location !== undefined && usesCookie(credentials))
       return followWithCookie(

@@ -16,14 +16,18 @@ export function streamName(
   nodes: Nodes,
   identity: string | null,
   filters: readonly string[],
-  { presence, info, grace, publisher, presenceUser }: StreamParameters = {},
+  { presence, info, grace, publisher, presenceUser, waitForAccess }: StreamParameters = {},
 ): string {
   // Add the presence options, which control how the user is shown as online, to the name. A connection can
   // have only one set of them. Tabs with different options must therefore get different names, so that they
   // do not share a connection.
   const held = (presence ?? info ?? grace) === undefined ? [] : [presence, info, grace];
-  // These options change the records, so streams that differ in them cannot be shared either.
-  const fields = [publisher && "publisher", presenceUser && "presenceUser"].filter(Boolean);
+  // These options change the response, so streams that differ in them cannot be shared either.
+  const fields = [
+    publisher && "publisher",
+    presenceUser && "presenceUser",
+    waitForAccess && "waitForAccess",
+  ].filter(Boolean);
   return JSON.stringify(["jangada", nodes.key, identity, [...filters].sort(), ...held, ...fields]);
 }
 

@@ -201,6 +201,14 @@ test("removing the grants claim from an issuer ends its tokens' grants, also in 
   expect((await post(node, "rooms/a", "x", cookie)).status).toBe(401);
 });
 
+test("without automatic topic creation, `waitForAccess` does not reveal whether an unreadable topic exists", async () => {
+  const { node } = await stage({ autoCreate: false });
+  const headers = bearer(await tokenFor("rooms/own"));
+  const open = (topic: string) => streamAt(node, `topic=${topic}&waitForAccess=true`, headers);
+  expect((await open("rooms/foreign")).response.status).toBe(200);
+  await expect(open("rooms/own")).rejects.toThrow("topic_not_found");
+});
+
 test("a malformed or oversized grants claim gets an error that names the claim and the remedy", async () => {
   const { node, trust } = await stage();
   const rooms = (count: number) =>

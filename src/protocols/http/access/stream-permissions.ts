@@ -25,27 +25,42 @@ function isTooLarge({ asked }: FilterSet): boolean {
   return narrowedBytes(asked) > limits.narrowedBytesMax;
 }
 
+export interface ReadOptions {
+  /** Whether the client must also be allowed to see the publishers of all topics that it may read. */
+  readonly withPublisher?: boolean | undefined;
+  /** Whether the client expects to get permissions later, and so accepts filters of which it may read nothing. */
+  readonly waitsForAccess?: boolean;
+}
+
+/**
+ * Returns whether a client may open a stream that it cannot read yet. An unauthenticated client may not,
+ * because its page needs the 401 to ask for a login.
+ */
+function mayWait({ user }: Identity, { waitsForAccess = false }: ReadOptions): boolean {
+  return waitsForAccess && user !== "";
+}
+
 /**
  * Returns a new stream's filters, restricted to the topics that the client may read. Throws a permission
- * error if a filter matches no readable topic, because the client would wait for its messages forever. With
- * `withPublisher`, it also throws unless the client may see the publishers of all those topics.
+ * error if a filter matches no readable topic, because the client might wait for its messages forever.
  */
 export function readableFilters(
   gate: Gate,
   identity: Identity,
   asked: FilterSet,
-  withPublisher = false,
+  options: ReadOptions = {},
 ): FilterSet {
   assertMet(gate, identity, "admission");
   const readable = narrowed(gate.permissionsOf(identity), asked);
   const unreadable = readable.asked.find(({ within }) => within?.length === 0);
-  if (unreadable !== undefined) throw accessError(identity, `read ${JSON.stringify(unreadable.filter)}`);
+  if (unreadable !== undefined && !mayWait(identity, options))
+    throw accessError(identity, `read ${JSON.stringify(unreadable.filter)}`);
   if (isTooLarge(readable))
     throw new JangadaError(
       "too_many_subscriptions",
       "the filters overlap too many grants: ask for fewer wildcards",
     );
-  if (withPublisher) assertMaySeePublishers(gate, identity, deliveredFilters(readable));
+  if (options.withPublisher) assertMaySeePublishers(gate, identity, deliveredFilters(readable));
   return readable;
 }
 
@@ -53,8 +68,9 @@ export function readableFilters(
  * Throws if a client may read no topic at all. `POST /stream` checks this before it reads the filters, so
  * that such a client cannot make the node read a large body.
  */
-export function assertMayReadAny(gate: Gate, identity: Identity): void {
-  if (gate.permissionsOf(identity).read.length === 0) throw accessError(identity, "read any topic");
+export function assertMayReadAny(gate: Gate, identity: Identity, options: ReadOptions): void {
+  if (gate.permissionsOf(identity).read.length === 0 && !mayWait(identity, options))
+    throw accessError(identity, "read any topic");
 }
 
 /**

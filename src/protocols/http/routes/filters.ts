@@ -67,7 +67,7 @@ export async function readWithinPermissions<Result>(
 ): Promise<Result> {
   for (;;) {
     const readable = await guard.admit(request, (identity) =>
-      readableFilters(gate, identity, asked, withPublisher),
+      readableFilters(gate, identity, asked, { withPublisher }),
     );
     const result = await read(readable);
     const names = deliveredFilters(readable);

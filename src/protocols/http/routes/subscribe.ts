@@ -27,7 +27,7 @@ import { marksOf } from "../message/marks.js";
 import { presenceUserQuery } from "../message/presence-user.js";
 import { parseJsonBody } from "../request/json-body.js";
 import { type CorsHeaders, exposing } from "../request/origins.js";
-import { flagAlias } from "../request/query.js";
+import { flagAlias, Query } from "../request/query.js";
 import { replayQuery } from "../request/replay.js";
 import { isTicketAddress } from "../request/ticket-address.js";
 import { topicParams } from "../request/topic-path.js";
@@ -44,9 +44,11 @@ import { topicNamed } from "./topics.js";
  * Throws `topic_not_found` if an event stream names a topic that does not exist, unless topics are created
  * automatically. Publishing would not create the topic, so the client could wait for messages forever.
  */
-async function assertTopicsExist(context: HttpContext, filters: FilterSet): Promise<void> {
+async function assertTopicsExist(context: HttpContext, { asked }: FilterSet): Promise<void> {
   if (context.autoCreate) return;
-  for (const { filter } of filters.filters) {
+  for (const { filter, within } of asked) {
+    // A client that waits for access to a topic must not learn whether it exists.
+    if (within !== undefined) continue;
     // A consumer's dead-letter topic need not exist yet. It is created when the first failed message is moved
     // there, even if automatic topic creation is off.
     if (!isWildcard(filter) && consumerOfDeadTopic(filter) === null)
@@ -93,9 +95,12 @@ type Admit = <Result>(authorize: (identity: Identity) => Result) => Promise<Resu
 function permitted(
   { gate }: HttpContext,
   identity: Identity,
-  { filters, format, presence }: StreamPlan,
+  { filters, format, presence, waitsForAccess }: StreamPlan,
 ): FilterSet {
-  const readable = readableFilters(gate, identity, filters, format.withPublisher);
+  const readable = readableFilters(gate, identity, filters, {
+    withPublisher: format.withPublisher,
+    waitsForAccess,
+  });
   if (presence !== null) assertMet(gate, identity, "write", presence.topic);
   return readable;
 }
@@ -209,7 +214,7 @@ async function open(
   if (plan.end !== null && (await hasEnded(context, plan, readable)))
     return reply.code(204).header("Cache-Control", "no-store").send();
   if (request.method === "HEAD") return reply.headers({ ...positionHeader(context), ...head }).send();
-  await assertTopicsExist(context, plan.filters);
+  await assertTopicsExist(context, readable);
   const lack = context.broker.memory.lackFor(user);
   if (lack !== null) throw new JangadaError("memory_full", lack);
   await begin(reply, context, await withStarts(context, reply, plan, readable, entries), admit);
@@ -341,6 +346,12 @@ const streamQuery = {
     ),
   retain: flagAlias("retained"),
   ...publisherQuery,
+  waitForAccess: z
+    .boolean()
+    .optional()
+    .describe(
+      "Opens the stream for an authenticated client even if it may not yet read any topic that a filter matches, instead of returning 403.",
+    ),
   ...presenceUserQuery,
   presence: z
     .string()
@@ -442,7 +453,8 @@ export const streamRoutes: readonly Route[] = [
     body: streamBody,
     bodyBytesMax: limits.streamBodyBytesMax,
     async assertPermissions(request, { guard, gate }) {
-      await guard.admit(request, (identity) => assertMayReadAny(gate, identity));
+      const waitsForAccess = new Query(request.url ?? "").flag("waitForAccess");
+      await guard.admit(request, (identity) => assertMayReadAny(gate, identity, { waitsForAccess }));
     },
     serve: (request, reply, context) => open(request, reply, context, false),
   },

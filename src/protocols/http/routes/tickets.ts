@@ -118,7 +118,7 @@ export const ticketRoute = route({
     const lifetimeMs = body.expiresSeconds ? body.expiresSeconds * 1_000 : authenticationLimits.ticketMs;
     await prepareCluster(context);
     return guard.admit(request, (identity) => {
-      readableFilters(gate, identity, filters, scope.publisher);
+      readableFilters(gate, identity, filters, { withPublisher: scope.publisher });
       if (scope.presence !== undefined) assertMet(gate, identity, "write", scope.presence);
       const { value, expiresAtMs } = guard.tickets.write(identity, scope, lifetimeMs);
       return { url: ticketAddress(request, value), expires: expiresAtMs };

@@ -56,6 +56,8 @@ export interface StreamPlan {
   readonly filters: FilterSet;
   readonly presence: PresenceRequest | null;
   readonly format: StreamFormat;
+  /** Whether the stream opens even if the client may read nothing that a filter matches (`?waitForAccess=`). */
+  readonly waitsForAccess: boolean;
   /**
    * Where the event stream starts. A number means after that message position, "live" means with the next new
    * message, and "earliest" means with the oldest stored message.
@@ -217,6 +219,7 @@ export function streamPlanOf(
     filters,
     presence,
     format: formats.of(style, sseClientKindOf(request.headers)),
+    waitsForAccess: query.flag("waitForAccess"),
     start,
     starts: null,
     latestMs: latestIn(query, style),

@@ -105,8 +105,11 @@ export class EventStreams {
     const { broker, clock, gate, logger, meters, metrics } = this.#context;
     const outlet = outletOf(request, response);
     if (outlet === null) return false;
-    const { format, latestMs, start, starts } = plan;
-    const filters = readableFilters(gate, identity, plan.filters, format.withPublisher);
+    const { format, latestMs, start, starts, waitsForAccess } = plan;
+    const filters = readableFilters(gate, identity, plan.filters, {
+      withPublisher: format.withPublisher,
+      waitsForAccess,
+    });
     const account = checkStreamQuota(gate, identity, filters);
     const id = `${this.#idPrefix}${this.#nextId}`;
     this.#nextId += 1;
