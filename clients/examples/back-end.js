@@ -2,6 +2,7 @@
  * Code shared by the example back ends: helpers that call Jangada, and a minimal web server that stands in
  * for your framework.
  */
+import { readdirSync } from "node:fs";
 import { readFile } from "node:fs/promises";
 import { createServer } from "node:http";
 import { extname } from "node:path";
@@ -62,6 +63,16 @@ export async function jangada(path, query, body) {
 export function file(url) {
   const headers = { "Content-Type": `${TYPES.get(extname(String(url)))}; charset=utf-8` };
   return async () => new Response(await readFile(new URL(url)), { headers });
+}
+
+/** Returns the routes that serve the client library's modules individually, for a page without a bundler. */
+export function clientModules() {
+  const folder = new URL(".", import.meta.resolve("jangada"));
+  const names = readdirSync(folder).filter((name) => name.endsWith(".js"));
+  return {
+    "GET /eventsource-parser.js": file(import.meta.resolve("eventsource-parser")),
+    ...Object.fromEntries(names.map((name) => [`GET /jangada/${name}`, file(new URL(name, folder))])),
+  };
 }
 
 /** @param {Record<string, Route>} routes The handlers, keyed by method and path, such as "GET /". */

@@ -1,9 +1,12 @@
 /**
- * Starts an example with a temporary Jangada node, whose data is deleted on exit. Usage:
+ * Starts an example with temporary Jangada nodes, whose data is deleted on exit. Usage:
  * `node clients/examples/start.js NAME`.
  */
 import { execFileSync, spawn } from "node:child_process";
+import { randomBytes } from "node:crypto";
+import { once } from "node:events";
 import { existsSync, mkdtempSync, rmSync } from "node:fs";
+import { createServer } from "node:net";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { createInterface } from "node:readline";
@@ -15,7 +18,7 @@ const SECRET_GRANT = "grant backend read,write jangada/fastify/secret";
 const SETUP = new Map([
   ["notifications", ["grant backend read,write inbox/+", "grant backend read,write online/+"]],
   ["htmx", ["grant backend write board/+", "grant @everyone read board/+"]],
-  ["chat", [SECRET_GRANT, "grant backend read,write rooms/+", "grant backend read,write members/#"]],
+  ["chat", ["issuer add chat --audience jangada --algorithms HS256 --keys - --grants-claim grants"]],
   ["map", [SECRET_GRANT, "grant backend read,write cars/+"]],
   [
     "answer",
@@ -44,37 +47,37 @@ try {
 // Clear the `JANGADA_*` variables. They may point to a real cluster, to which the commands below must not add
 // users.
 for (const key of Object.keys(process.env)) if (key.startsWith("JANGADA_")) delete process.env[key];
+/** The environment of the `jangada` commands, which must not get the back end's credentials. */
+const env = { ...process.env };
 const { PORT = "3000" } = process.env;
-const data = mkdtempSync(join(tmpdir(), "jangada-example-"));
+const root = mkdtempSync(join(tmpdir(), "jangada-example-"));
 const flags = ["--http-port", "0", "--mqtt-port", "0"];
-// Only the htmx example needs CORS to be configured. The others stream through their own back end, or use
-// signed URLs (tickets), which the node accepts from any origin.
-if (name === "htmx") flags.push("--cors-origins", `http://localhost:${PORT}`);
-const node = spawn(process.execPath, [PROGRAM, "serve", "--data-dir", data, ...flags], {
-  stdio: ["ignore", "pipe", "inherit"],
-});
+// Only two examples need CORS to be configured. The others stream through their own back end, or use signed
+// URLs (tickets), which the node accepts from any origin.
+if (name === "htmx" || name === "chat") flags.push("--cors-origins", `http://localhost:${PORT}`);
+// The chat has three nodes, so that you can kill one of them.
+const ids = name === "chat" ? ["1", "2", "3"] : ["1"];
+if (ids.length > 1) flags.push("--initial-cluster", await initialCluster(ids));
+/** @type {Set<import("node:child_process").ChildProcess>} */
+const running = new Set();
 process.on("exit", () => {
-  node.kill("SIGKILL");
-  rmSync(data, { recursive: true, force: true, maxRetries: 5 });
+  for (const node of running) node.kill("SIGKILL");
+  rmSync(root, { recursive: true, force: true, maxRetries: 5 });
 });
 for (const signal of ["SIGINT", "SIGTERM", "SIGHUP"]) process.on(signal, () => process.exit());
-node.on("exit", () => fail("The node has stopped."));
 
-const url = await new Promise((resolve) => {
-  createInterface({ input: node.stdout }).on("line", (line) => {
-    const { msg, level, http } = JSON.parse(line);
-    if (msg === "ready") resolve(`http://${http}`);
-    else if (level >= WARNING) console.error(line);
-  });
-});
+const urls = await Promise.all(ids.map(startNode));
+const [url = ""] = urls;
+const data = join(root, "1");
 // Add "admin" first, because the first user becomes an administrator and the back end should not be one.
 jangada("user add admin");
-const password = jangada("user add backend");
-for (const command of setup) jangada(command);
+if (name === "chat") process.env["TOKEN_KEY"] = randomBytes(32).toString("hex");
+else Object.assign(process.env, { JANGADA_USER: "backend", JANGADA_PASSWORD: jangada("user add backend") });
+for (const command of setup) jangada(command, process.env["TOKEN_KEY"]);
 console.log(`Jangada runs at ${url}`);
 console.log(`Its data is in ${data}`);
 
-Object.assign(process.env, { JANGADA_URL: url, JANGADA_USER: "backend", JANGADA_PASSWORD: password });
+process.env["JANGADA_URL"] = urls.join();
 await import(`./${name}/server.js`);
 if (name === "map") await import("./map/cars.js");
 if (name === "answer") {
@@ -95,10 +98,53 @@ function keepWorker() {
   });
 }
 
-/** @param {string} command */
-function jangada(command) {
+/**
+ * Starts a node, and resolves with its URL once it is ready.
+ * @param {string} id
+ * @returns {Promise<string>}
+ */
+function startNode(id) {
+  const args = [PROGRAM, "serve", "--node-id", id, "--data-dir", join(root, id), ...flags];
+  const node = spawn(process.execPath, args, { stdio: ["ignore", "pipe", "inherit"] });
+  running.add(node);
+  node.on("exit", () => {
+    running.delete(node);
+    if (2 * running.size < ids.length) fail(`Node ${id} has stopped, so Jangada cannot continue.`);
+    console.log(`Node ${id} has stopped. The others continue.`);
+  });
+  return new Promise((resolve) => {
+    createInterface({ input: node.stdout }).on("line", (line) => {
+      const { msg, level, http } = JSON.parse(line);
+      if (level >= WARNING) console.error(line);
+      if (msg !== "ready") return;
+      if (ids.length > 1) console.log(`Node ${id} runs at http://${http} with the process id ${node.pid}`);
+      resolve(`http://${http}`);
+    });
+  });
+}
+
+/**
+ * Returns the value of `--initial-cluster`, with a free port for each node.
+ * @param {string[]} nodeIds
+ */
+async function initialCluster(nodeIds) {
+  const servers = nodeIds.map(() => createServer().listen(0, "127.0.0.1"));
+  await Promise.all(servers.map((server) => once(server, "listening")));
+  const peers = servers.map(
+    (server, index) => `${nodeIds[index]}=127.0.0.1:${Object(server.address()).port}`,
+  );
+  await Promise.all(servers.map((server) => once(server.close(), "close")));
+  return peers.join();
+}
+
+/**
+ * Runs a `jangada` command as an administrator, and returns its output.
+ * @param {string} command
+ * @param {string} [input] The command's standard input.
+ */
+function jangada(command, input) {
   const args = [PROGRAM, ...command.split(" "), "--data-dir", data, "--url", url];
-  return execFileSync(process.execPath, args, { encoding: "utf8", stdio: "pipe" }).trim();
+  return execFileSync(process.execPath, args, { encoding: "utf8", stdio: "pipe", env, input }).trim();
 }
 
 /**

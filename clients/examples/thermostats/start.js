@@ -2,12 +2,12 @@
  * Starts the whole product in one process: the broker, the back end, the web server and four simulated
  * thermostats.
  */
-import { mkdtempSync, readdirSync, rmSync } from "node:fs";
+import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { createInterface } from "node:readline";
 import { startBroker } from "jangada/server";
-import { file, serve } from "../back-end.js";
+import { clientModules, file, serve } from "../back-end.js";
 import { authenticate, PEOPLE, passwordOf, THERMOSTATS } from "./accounts.js";
 import { topicOf } from "./model.js";
 import { writeHistory } from "./past.js";
@@ -47,9 +47,6 @@ createInterface(process.stdin).on("line", (line) => {
   else void thermostat.plugIn();
 });
 
-// Serve the client library's modules individually, because the page does not use a bundler.
-const client = new URL(".", import.meta.resolve("jangada"));
-const modules = readdirSync(client).filter((name) => name.endsWith(".js"));
 serve({
   "GET /": file(new URL("index.html", import.meta.url)),
   "GET /page.js": file(new URL("page.js", import.meta.url)),
@@ -57,6 +54,5 @@ serve({
   // Tells the page the broker's URL. It uses `localhost`, like the page itself, because the browser would not
   // send the session cookie to a different site.
   "GET /broker": () => new Response(`http://localhost:${new URL(broker.url).port}`),
-  "GET /eventsource-parser.js": file(import.meta.resolve("eventsource-parser")),
-  ...Object.fromEntries(modules.map((name) => [`GET /jangada/${name}`, file(new URL(name, client))])),
+  ...clientModules(),
 });

@@ -10,7 +10,7 @@ import { PATIENCE_MS } from "../../support/until.js";
 import { readText } from "../../tidy/source.js";
 import { brokenRules, browserForTest, newPage, PHONE, pixelsTooWide } from "../browser/support.js";
 import { deploy, runProgram } from "./deployment.js";
-import { emptyFolder, projectWith, sh, textAt } from "./support.js";
+import { emptyFolder, projectWith, sh } from "./support.js";
 
 const MARKUP = `<img src=x onerror="document.title='run'"> & <b>açaí</b>`;
 const COMMANDS = commandsIn(readText("clients/examples/README.md")).map(({ text }) => text);
@@ -21,7 +21,7 @@ beforeAll(async () => {
   const packed = await sh(repositoryRoot(), `npm pack --silent --pack-destination '${folder}'`);
   project = await projectWith(join(folder, packed));
   await sh(project, COMMANDS.find((command) => command.startsWith("npm install"))!);
-  for (const name of ["answer", "chat", "map", "back-end.js", "style.css"]) {
+  for (const name of ["answer", "map", "back-end.js", "style.css"]) {
     cpSync(join(project, "node_modules/jangada/clients/examples", name), join(project, name), {
       recursive: true,
     });
@@ -185,102 +185,14 @@ describe("the streamed LLM response example", () => {
   });
 });
 
-describe("the chat example", () => {
-  const messages = (page: Page, room: string) => poll(() => page.locator(`#${room} li`).allTextContents());
-
-  async function logIn(site: string): Promise<Page> {
-    const page = await open(site);
-    await page.getByRole("button", { name: "Log in as Ana" }).click();
-    await status(page).toBe("Connected.");
-    return page;
-  }
-
-  async function press(page: Page, room: string, name: "Join" | "Leave"): Promise<void> {
-    const button = page.locator(`#${room}`).getByRole("button", { name });
-    await button.click();
-    await button.waitFor({ state: "hidden" });
-  }
-
-  async function post(site: string, user: string, body: string): Promise<number> {
-    const headers = { cookie: `chat-user=${user}` };
-    return (await fetch(`${site}/room`, { method: "POST", headers, body })).status;
-  }
-
-  it("shows each message once while rooms change, across a deploy and a killed node", async () => {
-    const { site, run, redeploy, killEachNode } = await deploy(project, "chat");
-    // Bia uses a second instance of the app, which stays up while Ana's instance is redeployed.
-    const PORT = String(await freePort());
-    const second = `http://localhost:${PORT}`;
-    await run("server.js", { PORT });
-    await poll(() => textAt(second)).toContain("<main>");
-    const rooms = ["general", "lunch", "sailing"];
-    for (const room of rooms) await post(second, "Bia", `room=${room}&join`);
-    const page = await logIn(site);
-    const write = async (text: string): Promise<void> => {
-      for (const room of rooms) expect(await post(second, "Bia", `room=${room}&text=${text}`)).toBe(204);
-    };
-    /** Waits until the page shows these messages. Each argument is one room, with one letter per message. */
-    const expectShown = async (...letters: string[]): Promise<void> => {
-      for (const [nth, room] of rooms.entries())
-        await messages(page, room).toEqual([...letters[nth]!].map((text) => `Bia: ${text}`));
-    };
-
-    await write("a");
-    await press(page, "general", "Join");
-    await write("b");
-    await expectShown("b", "", "");
-    const firstMessage = await page.locator("li").elementHandle();
-    await post(second, "Ana", "room=lunch&join");
-    await write("c");
-    await expectShown("bc", "c", "");
-
-    await redeploy(page, async () => {
-      await write("d");
-      await post(second, "Ana", "room=sailing&join");
-      await post(second, "Ana", "room=lunch&leave");
-      await write("e");
-    });
-    await expectShown("bcde", "", "e");
-
-    let added = "";
-    await killEachNode(async () => {
-      const text = String(added.length);
-      added += text;
-      await write(text);
-      await expectShown(`bcde${added}`, "", `e${added}`);
-    });
-    await press(page, "lunch", "Join");
-    await press(page, "sailing", "Leave");
-    await write("g");
-    await expectShown("bcde012g", "g", "");
-    // The first message's element is still there, which shows that the stream resumed instead of starting over.
-    expect(await firstMessage!.isVisible()).toBe(true);
-
-    await redeploy(page, async () => {
-      await post(second, "Ana", "room=lunch&leave");
-      await write("h");
-      await post(second, "Ana", "room=lunch&join");
-      await write("i");
-    });
-    await expectShown("bcde012ghi", "i", "");
-    // Ana left and rejoined the room while her stream was down. The stream therefore reported a gap, and the page reloaded.
-    expect(await firstMessage!.isVisible()).toBe(false);
-    await page.reload();
-    await expectShown("bcde012ghi", "i", "");
-  });
-
-  it("shows markup as text, and lets only members write", async () => {
-    const { site } = await start("chat");
-    const page = await logIn(site);
-    await press(page, "lunch", "Join");
-    await page.locator("#lunch input").fill(MARKUP);
-    await page.keyboard.press("Enter");
-    await messages(page, "lunch").toEqual([`Ana: ${MARKUP}`]);
-    await expectUsable(page);
-    expect(await post(site, "Bia", "room=lunch&text=hello")).toBe(403);
-    expect(await post(site, "Bia", "room=%2B&join")).toBe(404);
-    expect(await post(site, "nobody", "room=lunch&join")).toBe(401);
-  });
+// test/external/browser/chat-example.test.ts tests the chat's behaviour. This shows that the package has its parts.
+it("the chat example shows a message with its author when it is started with the README's command", async () => {
+  const page = await open((await start("chat")).site);
+  await page.getByRole("button", { name: "Log in as Ana" }).click();
+  await page.locator("#general").getByRole("button", { name: "Join" }).click();
+  await page.locator("#general input").fill("hello");
+  await page.keyboard.press("Enter");
+  await poll(() => page.locator("#general li").allTextContents()).toEqual(["Ana: hello"]);
 });
 
 describe("the map example", () => {

@@ -1,4 +1,4 @@
-/** Runs the commands and the script of docs/security/tokens.md with the built program. */
+/** Runs the commands and the scripts of docs/security/tokens.md with the built program. */
 import { execFile } from "node:child_process";
 import { symlinkSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
@@ -17,7 +17,8 @@ it("the commands of docs/security/tokens.md work as they are written", async ({ 
   const node = await startTestNode({ dataDir: join(cwd, "data") });
   onTestFinished(() => node.close());
   const page = readText("docs/security/tokens.md");
-  writeFileSync(join(cwd, "token.mjs"), /```js\n(.*?)```/s.exec(page)![1]!);
+  for (const [, name, script] of page.matchAll(/as `([\w-]+\.mjs)`.*?```js\n(.*?)```/gs))
+    writeFileSync(join(cwd, name!), script!);
   symlinkSync(join(repositoryRoot(), "node_modules"), join(cwd, "node_modules"));
   const env = {
     ...process.env,
@@ -36,6 +37,9 @@ it("the commands of docs/security/tokens.md work as they are written", async ({ 
   const cart = (name: string) => fetch(`${node.url}/topic/messages?topic=carts/${name}`, { headers });
   expect(await (await cart("ana")).text()).toContain('"tea"');
   expect((await cart("bob")).status).toBe(403);
+  expect(await run("JANGADA_TOKEN=$(node room-token.mjs) npx jangada history rooms/sailing")).toContain(
+    "ahoy",
+  );
   await run(block);
   expect((await cart("ana")).status).toBe(401);
 });

@@ -25,7 +25,7 @@ function isTooLarge({ asked }: FilterSet): boolean {
   return narrowedBytes(asked) > limits.narrowedBytesMax;
 }
 
-export interface ReadOptions {
+interface ReadOptions {
   /** Whether the client must also be allowed to see the publishers of all topics that it may read. */
   readonly withPublisher?: boolean | undefined;
   /** Whether the client expects to get permissions later, and so accepts filters of which it may read nothing. */
