@@ -136,8 +136,8 @@ export const PRESENCE: readonly Mutant[] = [
     conditions: ANNOUNCED,
     edits: edit(
       `${MACHINE}/sessions/rules/session-lifecycle.js`,
-      "state.presences.noteClient(session, DEPARTURES[reason]);",
-      'if (reason !== "taken_over") state.presences.noteClient(session, DEPARTURES[reason]);',
+      "state.presences.noteClient(session, announced);",
+      'if (reason !== "taken_over") state.presences.noteClient(session, announced);',
     ),
     shows: /comes twice in a row/,
   },
