@@ -60,18 +60,14 @@ ${lettersHelp(LETTERS_WITH_PUBLISHER)}`,
     // Output that a program may read has the publisher only on request.
     const isForPerson = isTTY && format === "payload" && given.publisher === undefined;
     const asksPublisher = needsPublisher || (isForPerson && (await isAdministrator(base)));
-    const { publisher: _, ...range } = given;
     const records = historyRecords(
       (path, query) =>
         sendTo(base)({ method: "GET", path, query: { ...query, publisher: asksPublisher || undefined } }),
       filters.length === 1 ? String(filters[0]) : filters,
-      { ...range, onGap: noteGap },
+      { ...given, publisher: needsPublisher, onGap: noteGap },
     );
     try {
-      for await (const record of records) {
-        if (needsPublisher && record.publisher === undefined) throw missingFeature(base, "publishers");
-        await print(lineOf(record));
-      }
+      for await (const record of records) await print(lineOf(record));
     } catch (failure) {
       throw hasCode(failure, "not_found") ? missingFeature(base, "history") : failure;
     }

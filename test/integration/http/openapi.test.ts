@@ -363,8 +363,8 @@ it("actual responses have the fields of their schemas", async () => {
   expect(await keys(await post("/topics/a/messages", "1", "application/x-ndjson"))).toEqual(
     keysOf("PublishedBatch"),
   );
-  const envelope = keysOf("Envelope").filter((key) => key !== "payloadBase64");
-  expect(await keys(await fetch(`${host.url}/topics/a/retained`))).toEqual(envelope);
+  const envelope = keysOf("Envelope").filter((key) => key !== "payloadBase64" && key !== "presenceUser");
+  expect(await keys(await fetch(`${host.url}/topics/a/retained?publisher=true`))).toEqual(envelope);
   expect(await keys(await fetch(`${host.url}/topics`))).toEqual(keysOf("TopicPage"));
   expect(await keys(await fetch(`${host.url}/cluster`))).toEqual(keysOf("Cluster"));
   const added = await post("/cluster/members", '{"id":"4","peer":"a:1"}', "application/json");
