@@ -34,6 +34,10 @@ it("a device added with the keyboard can connect with the settings shown, and it
     ageMs: FIVE_YEARS_MS,
     rule: { bytes: 500 * 2 ** 20 },
   });
+  expect(await admin.ask("GET", "/retention/why?topic=stat/kettle/POWER")).toMatchObject({
+    ageMs: FIVE_YEARS_MS,
+    rule: { bytes: 50 * 2 ** 20 },
+  });
   await page.keyboard.press("Escape");
   await expect.poll(() => page.content()).not.toContain(password);
   await ui.shows("button:focus", "Add a device");

@@ -1,11 +1,11 @@
-/** The requests that add a device: its retention rule, its grants and its user. */
+/** The requests that add a device: its retention rules, its grants and its user. */
 import { formatBytes, formatNumber } from "../../../../common/format.js";
 import type * as Api from "../../../js/src/wire.js";
 import { HOME, node, read, request } from "../api.js";
 import { mqttAddressOf } from "../command-lines.js";
 import { overlaps } from "../permissions.js";
 import { access } from "./api.js";
-import { type DeviceType, grantsOf } from "./device-types.js";
+import { type DeviceType, grantsOf, type ReadingsRule } from "./device-types.js";
 
 /** Matches a name that is valid both as a user name and as one level of a topic. */
 const NAME = /^[\p{L}\p{N}][\p{L}\p{N}._-]{0,63}$/u;
@@ -39,19 +39,19 @@ export interface AddedDevice extends Remarks {
 }
 
 /**
- * Sets the retention rule for a device's readings. The rule has a budget, because the node's own size limit
+ * Sets a retention rule for a device's readings. The rule has a budget, because the node's own size limit
  * would otherwise evict them early. It never shortens an existing age limit or removes a stored message.
  */
-async function keepReadings({ name, type: { readings }, keep }: NewDevice): Promise<Remarks> {
+async function keepReadings({ name, keep }: NewDevice, readings: ReadingsRule): Promise<Remarks> {
   const days = RETENTION_DAYS[keep];
-  if (readings === undefined || days === undefined) return { notes: [], warnings: [] };
+  if (days === undefined) return { notes: [], warnings: [] };
   const filter = readings.filter.replace("%u", name);
   const topic = filter.replace("#", "reading");
   const { ageMs, last, rule } = await read<Api.RetentionReason>(
     `retention/why?${new URLSearchParams({ topic })}`,
   );
   const describe = (kept: Api.RetentionRule | null): string[] => [
-    `The retention rule ${kept?.filter} keeps its readings for at least ${keep}, in up to ${formatBytes(kept?.bytes ?? 0)}. The Cluster tab warns if that is too little space.`,
+    `The retention rule ${kept?.filter} keeps its readings for at least ${keep}, in up to ${formatBytes(kept?.bytes ?? 0)}.`,
   ];
   const isLongEnough = last === null && (ageMs === null || ageMs >= days * DAY_MS);
   if (isLongEnough && rule?.bytes) return { notes: describe(rule), warnings: [] };
@@ -110,7 +110,11 @@ export async function addDevice(device: NewDevice): Promise<AddedDevice> {
     throw new Error(
       `the user ${name} exists; choose another name, or give it a new password on the Access tab`,
     );
-  const { notes, warnings } = await keepReadings(device);
+  const remarks: Remarks[] = [];
+  for (const readings of type.readings ?? []) remarks.push(await keepReadings(device, readings));
+  const notes = remarks.flatMap((remark) => remark.notes);
+  if (notes.length > 0) notes.push("The Cluster tab warns if that is too little space.");
+  const warnings = [...new Set(remarks.flatMap((remark) => remark.warnings))];
   await grantAccess(device);
   const { password = "" } = await access.addUser(name, { groups: type.group ? [type.group] : [] });
   // Use TLS if the node has it, because its plain port then accepts only local connections by default.

@@ -8,6 +8,12 @@ interface Connection extends MqttAddress {
   readonly password: string;
 }
 
+export interface ReadingsRule {
+  /** The rule's filter, in which `%u` stands for the device's name. */
+  readonly filter: string;
+  readonly budget: string;
+}
+
 export interface DeviceType {
   readonly label: string;
   /** The group that the device joins and that gets the grants. Without one, its user gets them. */
@@ -17,8 +23,8 @@ export interface DeviceType {
   readonly reserved?: RegExp;
   /** A grant that is added only if the administrator ticks the checkbox with this label. */
   readonly optional?: { readonly label: string; readonly grant: DeviceGrant };
-  /** The filter and disk budget of the retention rule for the readings. `%u` stands for the device's name. */
-  readonly readings?: { readonly filter: string; readonly budget: string };
+  /** The retention rules for the device's readings. */
+  readonly readings?: readonly ReadingsRule[];
   /** Tells the user where to enter the settings. */
   readonly instructions: string;
   /** Returns the settings to paste, under the names that the device uses for them. */
@@ -44,7 +50,7 @@ export const DEVICE_TYPES = {
       ["write", "homeassistant/+/%u/#"],
       ["read", "homeassistant/status"],
     ],
-    readings: { filter: "devices/%u/#", budget: BUDGET },
+    readings: [{ filter: "devices/%u/#", budget: BUDGET }],
     instructions: "Enter these in the device's MQTT settings. Its topics must begin with the prefix.",
     settings: ({ host, port, user, password }) => ({
       Host: host,
@@ -66,7 +72,11 @@ export const DEVICE_TYPES = {
       ["read", "cmnd/%c_fb/#"],
       ["write", "tasmota/discovery/#"],
     ],
-    readings: { filter: "tele/%u/#", budget: BUDGET },
+    readings: [
+      { filter: "tele/%u/#", budget: BUDGET },
+      // Tasmota reports a switch under `stat/`, and only when it changes, so that needs less space.
+      { filter: "stat/%u/#", budget: "50MiB" },
+    ],
     instructions: "Enter these under Configure MQTT. Leave Full Topic as it is.",
     settings: ({ host, port, user, password }) => ({
       Host: host,
@@ -90,7 +100,7 @@ export const DEVICE_TYPES = {
         "Let Shellys reply to RPC calls. They can then also command any Shelly whose prefix has no slash.",
       grant: ["write", "+/rpc"],
     },
-    readings: { filter: "shellies/%u/#", budget: BUDGET },
+    readings: [{ filter: "shellies/%u/#", budget: BUDGET }],
     instructions:
       "Enter these in its MQTT settings. On a first-generation Shelly, omit “shellies/” from the prefix.",
     settings: (connection) => ({
@@ -106,7 +116,7 @@ export const DEVICE_TYPES = {
       ["read,write", "zigbee2mqtt/#"],
       ["read,write", "homeassistant/#"],
     ],
-    readings: { filter: "zigbee2mqtt/#", budget: "4GiB" },
+    readings: [{ filter: "zigbee2mqtt/#", budget: "4GiB" }],
     instructions: "Put this in zigbee2mqtt's configuration, and restart it.",
     settings: (connection) => ({
       "configuration.yaml": [
