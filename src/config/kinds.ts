@@ -59,6 +59,14 @@ export function count(least: number, most: number, placeholder = "N"): SettingKi
   return ranged(placeholder, `a whole number from ${least} to ${most}`, [least, most], read, String);
 }
 
+/** Returns the setting type for a number above 0, which may have a fraction. */
+export function positiveNumber(): SettingKind<number> {
+  const expected = "a number above 0 without a unit, such as 50 or 2.5";
+  const read = (raw: unknown): unknown => (typeof raw === "string" ? Number(raw) : raw);
+  const schema = z.preprocess(read, z.number(must(expected)).positive(must(expected)));
+  return { placeholder: "NUMBER", expected, schema, format: String };
+}
+
 /** Returns the setting type for an integer from 0 to `most`, or the keyword `word`. */
 export function countOr<Word extends string>(
   word: Word,

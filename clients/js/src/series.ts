@@ -43,6 +43,16 @@ export interface SeriesOptions extends RangeOptions, Cancellable {
    */
   readonly closed?: "start" | "end" | undefined;
   /**
+   * With `kind: "counter"`, what a fall means. A `"rising"` meter has lost counts, a `"resetting"` one has
+   * restarted from zero, and a `"net"` one has run backwards. By default, the readings decide.
+   */
+  readonly meter?: "rising" | "resetting" | "net" | undefined;
+  /**
+   * With `kind: "counter"`, the largest plausible change between two readings. A larger one, such as that to
+   * the first reading of a replacement meter, counts nothing.
+   */
+  readonly maxIncrease?: number | undefined;
+  /**
    * Whether each point of the time series also reports the `sum` of its values. Applies only to
    * `kind: "reading"`.
    */
@@ -79,9 +89,15 @@ function newerOf({ kind, zone, time, where, hold, closed, sum, expired }: Series
 }
 
 function requestOf(path: string, topic: readonly string[] | undefined, options: SeriesListOptions): Request {
-  const { field, step, signal } = options;
-  const query = { topic, field, step, ...newerOf(options), ...rangeQuery(options) };
+  const { field, step, meter, maxIncrease, signal } = options;
+  const query = { topic, field, step, meter, maxIncrease, ...newerOf(options), ...rangeQuery(options) };
   return { method: "GET", path, query, signal, responseMsMax: SERIES_MS_MAX };
+}
+
+/** Throws `unsupported` if the node has ignored an option of a counter. One that knows it repeats it. */
+function assertCounterOptions(response: Series | SeriesList, options: SeriesListOptions): void {
+  for (const name of ["meter", "maxIncrease"] as const)
+    if (options[name] !== undefined && !(name in response)) throw unsupported(`"${name}"`);
 }
 
 /**
@@ -91,8 +107,9 @@ export async function askSeries(ask: Ask, topic: string, options: SeriesOptions)
   const response = await ask(requestOf(topicPath(topic, "/series"), undefined, options));
   const series = shaped<Series>(response, { stepMs: "number", points: "object", skipped: "number" });
   const [newer] = Object.entries(newerOf(options)).find(([, value]) => value && `${value}` !== "") ?? [];
-  if (newer === undefined || "kind" in series) return series;
-  throw unsupported(`"${newer}"`);
+  if (newer !== undefined && !("kind" in series)) throw unsupported(`"${newer}"`);
+  assertCounterOptions(series, options);
+  return series;
 }
 
 export async function askList(
@@ -100,8 +117,10 @@ export async function askList(
   filters: readonly string[],
   options: SeriesListOptions,
 ): Promise<SeriesList> {
-  return shaped<SeriesList>(await ask(requestOf("series", filters, options)), {
+  const list = shaped<SeriesList>(await ask(requestOf("series", filters, options)), {
     stepMs: "number",
     series: "object",
   });
+  assertCounterOptions(list, options);
+  return list;
 }

@@ -1,6 +1,6 @@
 /**
  * The named schemas of /openapi.json, by openapi-typescript. `npm run suite snippets -- wire --update` writes this file.
- * Hash of the schemas and these types: ea4ad3a0daf591593349b1a664fd507159ccb33f90684cee4b570ccf607a8f6c
+ * Hash of the schemas and these types: c020f9c569fad29fe4333971d4ad9fc02436a6111f96bf56a55fc0df04d71208
  */
 export interface components {
     schemas: {
@@ -200,6 +200,8 @@ export interface components {
             readonly published: number;
             /** Whether the topic has a retained message. */
             readonly retained: boolean;
+            /** The number of imported readings. Absent if there are none. */
+            readonly imported?: number;
             /** A preview of the newest stored message, or else of the retained message. */
             readonly value: components["schemas"]["Preview"] | null;
         };
@@ -558,6 +560,10 @@ export interface components {
             readonly stepMs: number;
             /** How the values were interpreted. May be absent if the request has only a field, a range and a step. */
             readonly kind?: "reading" | "counter" | "state";
+            /** The `meter` of the request. Nodes that ignore it omit it. */
+            readonly meter?: "rising" | "resetting" | "net";
+            /** The `maxIncrease` of the request. Nodes that ignore it omit it. */
+            readonly maxIncrease?: number;
             /** The data points, oldest first. */
             readonly points: readonly components["schemas"]["SeriesPoint"][];
             /** The number of messages in the range that have no numeric value in the field. */
@@ -619,6 +625,10 @@ export interface components {
             readonly stepMs: number;
             /** How the values were interpreted. May be absent if the request has only a field, a range and a step. */
             readonly kind?: "reading" | "counter" | "state";
+            /** The `meter` of the request. Nodes that ignore it omit it. */
+            readonly meter?: "rising" | "resetting" | "net";
+            /** The `maxIncrease` of the request. Nodes that ignore it omit it. */
+            readonly maxIncrease?: number;
             /** One time series per topic and field, sorted by topic. */
             readonly series: readonly components["schemas"]["SeriesLine"][];
         };

@@ -79,7 +79,7 @@ export function isStoredName(name: string): boolean {
 
 export const CLIENTS_PREFIX = "$clients/";
 
-const PINS_PREFIX = "$pins/";
+export const PINS_PREFIX = "$pins/";
 
 /** Escapes text for use as one topic level, by percent-encoding `%`, `/`, `+` and `#`. */
 const levelOf = (text: string): string => text.replace(/[%/+#]/g, encodeURIComponent);

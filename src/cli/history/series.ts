@@ -7,8 +7,9 @@ import { askList, askSeries, type Series, type SeriesList } from "../../../clien
 import { csvText } from "../../../common/csv-text.js";
 import { ConfigError } from "../../base/errors.js";
 import { isWildcard } from "../../base/topic-names/topic-name.js";
-import { oneOf, printable, toggle } from "../../config/kinds.js";
+import { oneOf, positiveNumber, printable, toggle } from "../../config/kinds.js";
 import { zoneNamed } from "../../config/zone.js";
+import { METERS } from "../../store/series/counter-rules.js";
 import { cellsOf, seriesColumnsOf } from "../../store/series/csv.js";
 import { LocalTime } from "../../store/series/local-time.js";
 import { counterEventText } from "../../store/series/notices.js";
@@ -49,6 +50,14 @@ const options = {
   closed: {
     kind: oneOf(["start", "end"] as const),
     help: "with --kind counter, the boundary that a step includes: with end, a reading at midnight counts for the day before (default: start)",
+  },
+  meter: {
+    kind: oneOf(METERS),
+    help: "with --kind counter, what a fall means: a rising meter has lost counts, a resetting one has restarted from zero, and a net one has run backwards (default: the readings decide)",
+  },
+  "max-increase": {
+    kind: positiveNumber(),
+    help: "with --kind counter, the largest plausible change between two readings; a larger one counts nothing",
   },
   sum: { kind: toggle(), help: "with --kind reading, also report the sum of each step" },
   expired: { kind: toggle(), help: "include the messages that have expired and are still stored" },
@@ -102,10 +111,17 @@ function counterNotes(line: Line, local: LocalTime): readonly string[] {
   });
 }
 
+/** Replaces the query parameters that a node's warning names with the flags that set them. */
+function withFlags(warning: string): string {
+  return warning
+    .replace(/\bmeter=(?=rising|resetting|net)/g, "--meter ")
+    .replace(/\bmaxIncrease(=?)/, (_, equals: string) => (equals ? "--max-increase " : "--max-increase"));
+}
+
 function notesOf(line: Line, local: LocalTime): readonly string[] {
   const { names, points, skipped, hint, warnings = [] } = line;
   const skips = `skipped ${counted(skipped, "message")} without a number${hint ? `; ${hint}` : ""}`;
-  const notes = [...(skipped > 0 ? [skips] : []), ...warnings, ...counterNotes(line, local)];
+  const notes = [...(skipped > 0 ? [skips] : []), ...warnings.map(withFlags), ...counterNotes(line, local)];
   if (notes.length === 0 && points.length === 0)
     notes.push(hint ?? "the topic has no messages in this range");
   return notes.map((text) => oneLine(names.length > 0 ? `${names.join(" ")}: ${text}` : text));
@@ -114,9 +130,10 @@ function notesOf(line: Line, local: LocalTime): readonly string[] {
 function ask(base: URL, topics: readonly string[], given: Flags): Promise<Series | SeriesList> {
   const [topic = "", other] = topics;
   const [field, otherField] = given.field ?? [];
+  const query = { ...given, maxIncrease: given["max-increase"] };
   if (other !== undefined || otherField !== undefined || isWildcard(topic))
-    return askList(sendTo(base), topics, given);
-  return askSeries(sendTo(base), topic, { ...given, field });
+    return askList(sendTo(base), topics, query);
+  return askSeries(sendTo(base), topic, { ...query, field });
 }
 
 export const series: CliCommand = {

@@ -6,6 +6,7 @@
  */
 import { firstIndex } from "../../../common/search.js";
 import { CONTEXT_CHANGES, CONTEXT_READINGS_MAX, Counter, type CounterFindings } from "./counter.js";
+import type { CounterOptions } from "./counter-rules.js";
 import { POINTS_MAX } from "./grid.js";
 import { type NeighbourLimits, Neighbours } from "./neighbours.js";
 import { type AggregatedPoint, pointsOf, type SeriesKind, type Shape } from "./points.js";
@@ -17,7 +18,7 @@ import { type SummarizedPage, summarizedPages } from "./summary-query.js";
 import { type RunStatistics, SCALE, type SeriesReading, Steps, type StepsOptions } from "./sums.js";
 import { type OrderLimits, TimeOrder } from "./time-order.js";
 
-export interface LinePlan extends ReadingQuery, StepsOptions, Omit<Shape, "endMs"> {
+export interface LinePlan extends ReadingQuery, StepsOptions, CounterOptions, Omit<Shape, "endMs"> {
   /**
    * The current time. In a time series of kind "state", a value lasts until the next reading. Such a series
    * extends to this time, or to its last reading if that is later.
@@ -277,11 +278,7 @@ export class LineReader {
       sums.magnitude = Math.max(sums.magnitude, Math.abs(from), Math.abs(to));
     });
     const add = ({ timeMs, value }: SeriesReading): void => counter.add(timeMs, value);
-    const skip = ({ count, first, last, lastChange }: RunStatistics): boolean => {
-      if (count === 1) add(first);
-      const ends = { firstMs: first.timeMs, first: first.value, lastMs: last.timeMs, last: last.value };
-      return count === 1 || counter.skip({ ...ends, lastChange });
-    };
+    const skip = (run: RunStatistics): boolean => counter.skip(run);
     await this.#order.feed({ add }, this.#before.readings.toReversed());
     await this.#order.replay({ add, skip });
     if (counter.isWaiting) await this.#after.complete();

@@ -3,11 +3,14 @@ import { ANALYSED_CHARACTERS_MAX, JSON_TOKEN, numericFieldsOf, WHOLE } from "../
 import { textAt } from "../../base/fields/scanner.js";
 import { type FieldPath, PATH_LENGTH_MAX } from "../../base/fields/syntax.js";
 import { formatExactBytes } from "../../config/units.js";
-import type { CounterEvent, CounterFindings } from "./counter.js";
+import type { CounterEvent, CounterEvents, CounterFindings } from "./counter.js";
+import type { CounterOptions, Meter } from "./counter-rules.js";
 import type { LocalTime } from "./local-time.js";
 
 const HINTED_FIELDS_MAX = 10;
 const SHOWN_LENGTH_MAX = 40;
+/** The fraction of a total above which a counter's small falls get a warning. Less than that is jitter. */
+const NOTICEABLE_RATIO = 0.001;
 
 export function quoteTruncated(text: string): string {
   return JSON.stringify(text.length > SHOWN_LENGTH_MAX ? `${text.slice(0, SHOWN_LENGTH_MAX)}...` : text);
@@ -19,15 +22,37 @@ export function counterEventText({ time, from, to, increase }: CounterEvent, loc
 }
 
 /** Returns the warnings about a counter. A plain reset has none, because many counters reset every day. */
-export function counterWarnings({ jumps, glitches }: CounterFindings, local: LocalTime): string[] {
-  const jump = jumps.latest.at(-1);
-  const glitch = glitches.latest.at(-1);
+export function counterWarnings(
+  { lists, doubts, fallen }: CounterFindings,
+  total: number,
+  { meter, maxIncrease }: CounterOptions,
+  local: LocalTime,
+): string[] {
+  const latestOf = ({ count, latest }: CounterEvents): string | undefined => {
+    const event = latest.at(-1);
+    return event && `(${count}), most recently ${counterEventText(event, local)}`;
+  };
+  const isNoticeable = meter !== "net" && fallen > NOTICEABLE_RATIO * Math.abs(total);
+  const falls =
+    latestOf(doubts.fall) ?? (isNoticeable ? `by ${fallen} in all, which is subtracted` : undefined);
+  const leaps = latestOf(doubts.size);
+  const glitch = lists.glitches.latest.at(-1);
   return [
-    jump &&
-      `the total may be wrong, because the counter jumps or runs backwards (${jumps.count}), most recently ${counterEventText(jump, local)}: look for a gap, a false reading, or another meter or unit; for amounts per interval, ask for the sum instead`,
+    falls && fallWarning(falls, meter),
+    leaps &&
+      (maxIncrease === undefined
+        ? `the total may be wrong, because the counter jumps ${leaps}: look for a gap, a false reading, or another meter or unit; set maxIncrease to leave out such changes`
+        : `changes of more than maxIncrease=${maxIncrease} are not counted ${leaps}`),
     glitch &&
-      `values that jump and come back are not counted (${glitches.count}), most recently ${glitch.to} after ${glitch.from} at ${local.text(glitch.time)}: if they are from another meter, select one with a condition`,
+      `values that jump and come back are not counted (${lists.glitches.count}), most recently ${glitch.to} after ${glitch.from} at ${local.text(glitch.time)}: if they are from another meter, select one with a condition`,
   ].filter((warning) => warning !== undefined);
+}
+
+function fallWarning(falls: string, meter: Meter | undefined): string {
+  const doubt = `the total may be wrong, because the counter falls ${falls}`;
+  if (meter === "rising") return `with meter=rising, nothing is counted where the counter falls ${falls}`;
+  if (meter === "resetting") return `${doubt}: if it has lost counts or dipped, use meter=rising instead`;
+  return `${doubt}: set meter=rising if it only rises, meter=resetting if it restarts from zero, or meter=net if it runs both ways; for amounts per interval, ask for the sum instead`;
 }
 
 /**

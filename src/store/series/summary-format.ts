@@ -21,11 +21,13 @@ import { type RunStatistics, SCALE } from "./sums.js";
  * The version of the format, which is part of each checksum, so that files of other versions are rebuilt.
  * Raise it also if a message would be read as another value or time, or if a statistic changes its meaning.
  */
-const VERSION = 2;
+const VERSION = 3;
 const HEADER_BYTES = 24;
 const NAME = /^(\d+)-(\d+)-(\d+)(?:-(\d+)-(\d+))?\.summary\.tmp$/;
 /** The significant digits that are stored of a fractional sum. The rest is noise that would not compress. */
 const DIGITS = 14;
+/** The significant digits that are stored of the sum of a counter's falls, which only a warning shows. */
+const FALLEN_DIGITS = 10;
 const PAGES = "null\npages";
 
 /** The earliest and the latest time of some messages. */
@@ -145,7 +147,7 @@ export class PartWriter {
       row.push(times.toMs - last.timeMs, page.through - last.position, last.value);
       // JSON cannot store a sum that has overflowed, so such a page is left to be read.
       if (!row.every(Number.isFinite)) return;
-      row.push(run.lastChange);
+      row.push(run.lastChange, Number(run.fallen.toPrecision(FALLEN_DIGITS)), run.changeBound);
     }
     this.#tables.set(table, row);
   }
@@ -254,6 +256,8 @@ export class PartReader {
       heldMs: last.timeMs - first.timeMs,
       gapMs: cell(columns, 6, row),
       lastChange: cell(columns, 13, row),
+      fallen: cell(columns, 14, row),
+      changeBound: cell(columns, 15, row),
     };
     return { run, skippedPosition };
   }

@@ -2,7 +2,8 @@
  * Merges the summaries of consecutive pages in one time bucket. A query of many years then keeps a few
  * thousand statistics in memory, instead of those of every page. This module does no I/O.
  */
-import { lastChangeOf } from "./counter.js";
+import { areAllPlain, changesOf, concatChanges } from "./counter-changes.js";
+import type { CounterOptions } from "./counter-rules.js";
 import type { Shape } from "./points.js";
 import { addTally } from "./readings.js";
 import type { SummarizedPage } from "./summary-query.js";
@@ -20,12 +21,13 @@ const READINGS_MAX = 2_000;
  */
 export function mergePages(
   pages: readonly SummarizedPage[],
-  { kind, holdMs }: Pick<Shape, "kind" | "holdMs">,
+  plan: Pick<Shape, "kind" | "holdMs"> & CounterOptions,
   endOf: (fromMs: number) => number,
 ): SummarizedPage[] {
+  const { kind, holdMs } = plan;
   const merged: SummarizedPage[] = [];
-  // After a large change of a counter, the next few readings must be read from disk too. To keep that read
-  // small, the size limit for merged pages drops to zero there, and then doubles with each page.
+  // After an irregular change of a counter, the next few readings must be read from disk too. To keep that
+  // read small, the size limit for merged pages drops to zero there, and then doubles with each page.
   let readingsMax = READINGS_MAX;
   for (const page of pages) {
     const previous = merged.at(-1);
@@ -34,10 +36,10 @@ export function mergePages(
       continue;
     }
     const run = concatRuns(previous.run, page.run);
-    const hasLargeChange = kind === "counter" && Number.isNaN(run.lastChange);
+    const isIrregular = kind === "counter" && !areAllPlain(run, plan);
     const hasLongGap = kind === "state" && run.gapMs > holdMs;
-    const fits = hasLargeChange
-      ? Number.isNaN(previous.run.lastChange) && Number.isNaN(page.run.lastChange) && run.count < READINGS_MAX
+    const fits = isIrregular
+      ? !areAllPlain(previous.run, plan) && !areAllPlain(page.run, plan) && run.count < READINGS_MAX
       : previous.run.count < readingsMax;
     if (fits && !hasLongGap && page.toMs < endOf(previous.fromMs)) {
       const { after, timestampMs, fromMs } = previous;
@@ -52,7 +54,7 @@ export function mergePages(
         tally,
       };
     } else {
-      readingsMax = hasLargeChange ? 0 : Math.min(READINGS_MAX, readingsMax + previous.run.count);
+      readingsMax = isIrregular ? 0 : Math.min(READINGS_MAX, readingsMax + previous.run.count);
       merged.push(page);
     }
   }
@@ -62,8 +64,7 @@ export function mergePages(
 /** Returns the statistics of the readings of `earlier` followed by those of `later`. */
 function concatRuns(earlier: RunStatistics, later: RunStatistics): RunStatistics {
   const gapMs = later.first.timeMs - earlier.last.timeMs;
-  const change = lastChangeOf([earlier.last.value, later.first.value]);
-  const hasLargeChange = Number.isNaN(earlier.lastChange + change + later.lastChange);
+  const between = changesOf([earlier.last.value, later.first.value]);
   return {
     count: earlier.count + later.count,
     min: Math.min(earlier.min, later.min),
@@ -74,6 +75,6 @@ function concatRuns(earlier: RunStatistics, later: RunStatistics): RunStatistics
     area: earlier.area + earlier.last.value * SCALE * gapMs + later.area,
     heldMs: earlier.heldMs + gapMs + later.heldMs,
     gapMs: Math.max(earlier.gapMs, gapMs, later.gapMs),
-    lastChange: hasLargeChange ? Number.NaN : later.lastChange || change || earlier.lastChange,
+    ...concatChanges(concatChanges(earlier, between), later),
   };
 }

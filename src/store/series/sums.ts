@@ -3,7 +3,7 @@
  * Partial aggregates can be merged, so those of older messages can be stored. This module does no I/O.
  */
 import { firstIndex } from "../../../common/search.js";
-import { lastChangeOf } from "./counter.js";
+import { type ChangeStatistics, changesOf } from "./counter-changes.js";
 import { assertFewSteps, finestStepMs, Grid, POINTS_MAX, type SeriesStep } from "./grid.js";
 import type { LocalTime } from "./local-time.js";
 
@@ -37,14 +37,9 @@ interface Durations {
 }
 
 /** The statistics of some readings, taken in time order. */
-export interface RunStatistics extends Readonly<Totals & Durations> {
+export interface RunStatistics extends Readonly<Totals & Durations>, ChangeStatistics {
   /** The longest interval between two consecutive readings. */
   readonly gapMs: number;
-  /**
-   * The last non-zero change between two readings, or NaN if any change may be a counter's reset or a false
-   * reading. Unless it is NaN, a counter's increase can be computed without reading the messages.
-   */
-  readonly lastChange: number;
 }
 
 /** The aggregates of one time bucket. Those that depend on the order of readings are filled in last. */
@@ -88,8 +83,21 @@ export function statisticsOf(
     gapMs = Math.max(gapMs, intervalMs);
     last = reading;
   }
-  const lastChange = lastChangeOf(readings.map(({ value }) => value));
-  return { count: readings.length, min, max, first, last, sum, area, heldMs, gapMs, lastChange };
+  const { lastChange, fallen, changeBound } = changesOf(readings.map(({ value }) => value));
+  return {
+    count: readings.length,
+    min,
+    max,
+    first,
+    last,
+    sum,
+    area,
+    heldMs,
+    gapMs,
+    lastChange,
+    fallen,
+    changeBound,
+  };
 }
 
 function sumsOf(start: number, { count, min, max, first, last, sum }: Totals): Sums {

@@ -64,6 +64,24 @@ it("series --csv reports a counter's resets and glitches on standard error", asy
   expect(notes).toMatch(/not counted \(1\).*\n.*resets: from 502 to 1 at .*\n.*glitches: from 501 to 0 at /);
 });
 
+it("series --meter and --max-increase correct a counter's total, and the warnings name these flags", async () => {
+  await client.publishBatch("c/3", ["700", "701", "680", "681", "682", "3000", "3001"]);
+  const command = "series c/3 --kind counter --step 1y --csv";
+  expect((await said(command)).notes).toMatch(/set --meter rising .*\n.*set --max-increase to/);
+  const corrected = await said(`${command} --meter rising --max-increase 2.5`);
+  expect(corrected.out).toMatch(/,4\n$/);
+  expect(corrected.notes).toContain("more than --max-increase 2.5 are not counted (1)");
+});
+
+it("a counter's options fail with `unsupported` when an older node ignores them", async () => {
+  const { url } = await node((_request, response) =>
+    json(response, 200, { stepMs: 1, kind: "counter", points: [], series: [], skipped: 0 }),
+  );
+  const older = new Jangada(url);
+  await expect(older.series("a", { kind: "counter", meter: "net" })).rejects.toThrow('too old for "meter"');
+  await expect(older.seriesList("a", { kind: "counter", maxIncrease: 5 })).rejects.toThrow('"maxIncrease"');
+});
+
 it("series --closed end counts a meter reading taken at the start of 1 April toward March", async () => {
   await client.publishBatch("c/2", ['{"at":"2026-03-01","kWh":100}', '{"at":"2026-04-01","kWh":130}']);
   const csv = await out(

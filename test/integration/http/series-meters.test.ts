@@ -1,6 +1,6 @@
 /** Tests time series of meter readings, such as electricity use. A total must be correct, or come with a warning. */
 import { afterEach, beforeEach, expect, it } from "vitest";
-import { Jangada, type Series } from "../../../clients/js/src/index.js";
+import { Jangada, type Series, type SeriesOptions } from "../../../clients/js/src/index.js";
 import { type HttpHost, startHttpHost } from "../../support/http-host.js";
 
 const MINUTE_MS = 60_000;
@@ -126,4 +126,75 @@ it("without a time zone, a series with yearly steps begins on 1 January, and sum
   expect((await client.series("m", { step: "1y", sum: true })).points).toMatchObject([
     { time: Date.parse("2030-01-01"), sum: 10 },
   ]);
+});
+
+/** Imports readings that are `hours` apart, and returns a function that queries them as a counter. */
+async function meterWith(values: readonly number[], hours: number) {
+  const readings = values.map((value, at) => ({
+    time: START_MS + (at - values.length) * hours * 3_600_000,
+    value,
+  }));
+  await client.imports.add("m", readings);
+  return async (options: SeriesOptions = {}) => {
+    const series = await client.series("m", { kind: "counter", step: "1y", ...options });
+    return { total: Number(totalOf(series).toFixed(6)), warnings: series.warnings ?? [] };
+  };
+}
+
+const climb = (from: number, steps: number, by: number): number[] =>
+  Array.from({ length: steps + 1 }, (_, nth) => Number((from + nth * by).toFixed(3)));
+const warningWith = (text: string): unknown[] => [expect.stringContaining(text)];
+
+it("a dip in a daily total is not counted as a reset, also with meter=resetting", async () => {
+  const ask = await meterWith([0, 6, 13, 21, 24, 19, 27, 31, 0, 2], 1);
+  expect(await ask()).toEqual({ total: 33, warnings: warningWith("meter=resetting") });
+  expect((await ask({ meter: "resetting" })).total).toBe(33);
+});
+
+it("a net meter that is read daily has its falls subtracted, without a warning if meter=net", async () => {
+  const ask = await meterWith([81, 84, 88, 63, 65, 69, 74], 24);
+  expect(await ask()).toEqual({ total: -7, warnings: warningWith("meter=net") });
+  expect(await ask({ meter: "net" })).toEqual({ total: -7, warnings: [] });
+});
+
+it("a solar total with stale readings during the day counts each day's last value", async () => {
+  const day = [0, 0, 90, 400, 1_100, 800, 2_300, 3_900, 2_700, 3_100, 5_200, 5_900, 5_300, 6_000, 6_000];
+  const ask = await meterWith([...day, ...day, ...day], 0.25);
+  expect((await ask()).total).toBe(18_000);
+});
+
+it("a daily total that is read twice a day counts each day's last value", async () => {
+  const ask = await meterWith([0, 9, 17, 11, 20, 12, 16, 7, 15], 12);
+  expect((await ask()).total).toBe(68);
+});
+
+it.each([2, 45, 700, 90_000])(
+  "a plug that starts at %d and loses 7 in a power cut has the right total with the option that the warning names",
+  async (start) => {
+    const ask = await meterWith([...climb(start, 200, 0.04), ...climb(start + 1, 300, 0.04)], 0.1);
+    expect((await ask()).warnings).toEqual(warningWith("meter=rising"));
+    expect(await ask({ meter: "rising" })).toEqual({
+      total: 20,
+      warnings: warningWith("nothing is counted"),
+    });
+  },
+);
+
+it("a meter that falls in many small steps gets a warning with their sum", async () => {
+  const ask = await meterWith([...climb(8_000, 100, 0.02), ...climb(8_002, 100, -0.01)], 0.1);
+  expect(await ask()).toEqual({ total: 1, warnings: warningWith("falls by 1 in all") });
+});
+
+it("jitter changes no total, and gets no warning", async () => {
+  const ask = await meterWith([...climb(600, 300, 0.125), 637.499, ...climb(637.5, 40, 0.125)], 1);
+  expect(await ask()).toEqual({ total: 42.5, warnings: [] });
+  expect((await ask({ meter: "rising" })).total).toBe(42.5);
+});
+
+it("the jump to a replacement meter that starts higher is left out with maxIncrease", async () => {
+  const ask = await meterWith([...climb(1_200, 20, 0.1), ...climb(7_700, 30, 0.1)], 1);
+  expect(await ask()).toEqual({ total: 6_503, warnings: warningWith("set maxIncrease") });
+  expect(await ask({ maxIncrease: 0.1 })).toEqual({ total: 5, warnings: warningWith("are not counted (1)") });
+  const list = await client.seriesList("m", { kind: "counter", meter: "net", maxIncrease: 2.5 });
+  expect(list).toMatchObject({ meter: "net", maxIncrease: 2.5, series: [{ jumps: { count: 1 } }] });
 });

@@ -1,8 +1,11 @@
 /** Tests totals computed from meter readings. Each total must be correct, or come with a warning that the readings jumped. */
 import fc from "fast-check";
 import { expect, it } from "vitest";
-import { CONTEXT_CHANGES, Counter, EVENTS_MAX, lastChangeOf } from "../../../src/store/series/counter.js";
+import { CONTEXT_CHANGES, Counter, type CounterPlan, EVENTS_MAX } from "../../../src/store/series/counter.js";
+import { changesOf } from "../../../src/store/series/counter-changes.js";
+import { type CounterOptions, METERS } from "../../../src/store/series/counter-rules.js";
 import { sample } from "../../support/effort.js";
+import { countByHand } from "./counter-model.js";
 
 const MINUTE_MS = 60_000;
 const HOUR_MS = 3_600_000;
@@ -11,7 +14,7 @@ const ALL_TIME = { sinceMs: 0, beforeMs: Infinity };
 const GAP = Number.NaN;
 const times = (count: number, value: number): number[] => Array(count).fill(value);
 
-function count(values: readonly number[], everyMs = MINUTE_MS, range = ALL_TIME) {
+function count(values: readonly number[], everyMs = MINUTE_MS, range: CounterPlan = ALL_TIME) {
   let total = 0;
   const counter = new Counter(range, (_, from, to) => {
     total += to - from;
@@ -21,7 +24,7 @@ function count(values: readonly number[], everyMs = MINUTE_MS, range = ALL_TIME)
     if (!Number.isNaN(value)) counter.add(at * everyMs, value);
   }
   const found = counter.finish();
-  return { total: Number(total.toFixed(6)), ...found };
+  return { total: Number(total.toFixed(6)), ...found.lists };
 }
 
 it.each<[string, number[], total: number, resets: number, glitches: number]>([
@@ -70,11 +73,11 @@ it.each<[string, number[], number]>([
 
 it.each<[string, number[], number]>([
   ["a replaced meter that starts above zero", [13423, 13424, 250, 251, 252], 3],
-  ["a change from Wh to kWh", [500_000, 501_000, 502, 503], 1001],
+  ["a change from Wh to kWh", [500_000, 501_000, 502, 503], 1503],
   ["a spike as the first reading", [65535, 501, 502, 503], 2],
   ["a dip as the last reading", [9000, 9001, 6001], 1],
   ["a net meter that runs through zero", [3, 2, 1, 0, -1, -2, -3, -2, -1, 0, 1], -2],
-  ["a net meter that turns near zero", [1, 2, 3, 2, 1], 0],
+  ["a net meter that turns near zero", [0, 1, 2, 3, 2, 1], 1],
   ["a total that reads zero while it goes on counting", [397, 397.1, ...times(140, 0), 413.5], 16.5],
   ["a long gap", [500, 501, ...times(999, GAP), 1501, 1502], 1002],
   ["a reset during a long gap", [1199, 1200, ...times(999, GAP), 600, 601], 602],
@@ -139,26 +142,74 @@ const meter = fc.array(change, { minLength: 100, maxLength: 200 }).map((changes)
   });
 });
 
-it("a counter gives the same result from precomputed summaries as from every single reading", () => {
-  let skipped = 0;
-  const run = (values: number[], size: number, skips: boolean) => {
-    const steps = times(values.length, 0);
-    const counter = new Counter(ALL_TIME, (timeMs, from, to) => {
-      steps[Math.floor(timeMs / size)]! += to - from;
+/** Readings of a meter that is small, large, negative or about to roll over, with faults and pauses of all lengths. */
+const oddMeter = fc
+  .tuple(
+    fc.constantFrom(0, 12, 300, 65_500, 99_950, -40),
+    fc.array(
+      fc.record({
+        minutes: fc.constantFrom(0, 1, 1, 1, 1, 20, 60, 61, 120, 1_200, 1_440),
+        rise: fc.constantFrom(0, 0.25, 0.5, 1, 1, 2, 9, -0.25, -3),
+        fault: fc.nat(39),
+      }),
+      { minLength: 20, maxLength: 80 },
+    ),
+  )
+  .map(([start, steps]) => {
+    let value: number = start;
+    let timeMs = 0;
+    return steps.map(({ minutes, rise, fault }) => {
+      timeMs += minutes * MINUTE_MS;
+      value = [0, rise, Math.round(0.7 * value), value + 700][fault] ?? value + rise;
+      if (start > 60_000) value %= start === 65_500 ? 2 ** 16 : 1e5;
+      return { timeMs, value: [0, 0, 65_535, -1, Math.round(0.6 * value)][39 - fault] ?? value };
     });
-    for (let firstMs = 0; firstMs < values.length; firstMs += size) {
-      const page = values.slice(firstMs, firstMs + size);
-      const ends = { firstMs, first: page[0]!, lastMs: firstMs + page.length - 1, last: page.at(-1)! };
-      if (skips && counter.skip({ ...ends, lastChange: lastChangeOf(page) })) skipped += 1;
-      else for (const [at, value] of page.entries()) counter.add(firstMs + at, value);
-    }
-    return [counter.finish(), steps];
-  };
-  const property = fc.property(meter, fc.integer({ min: 2, max: 9 }), (values, size) => {
-    expect(run(values, size, true)).toEqual(run(values, size, false));
   });
-  fc.assert(property, { numRuns: sample(200, 5_000) });
-  expect(skipped).toBeGreaterThan(200);
+const options = fc.record({
+  meter: fc.constantFrom(undefined, undefined, ...METERS),
+  maxIncrease: fc.constantFrom(undefined, undefined, 1, 50),
+});
+
+it("a counter agrees with a model of the manual's rules, from single readings and from summaries", () => {
+  const seen = { skipped: 0, resets: 0, glitches: 0, rollovers: 0 };
+  type Readings = readonly { timeMs: number; value: number }[];
+  const run = (readings: Readings, given: CounterOptions, size: number) => {
+    let total = 0;
+    const counter = new Counter({ ...ALL_TIME, ...given }, (_, from, to) => {
+      total += to - from;
+    });
+    for (let at = 0; at < readings.length; at += size) {
+      const page = readings.slice(at, at + size);
+      const summary = { first: page[0]!, last: page.at(-1)!, ...changesOf(page.map(({ value }) => value)) };
+      if (size > 1 && counter.skip(summary)) seen.skipped += 1;
+      else for (const { timeMs, value } of page) counter.add(timeMs, value);
+    }
+    const findings = counter.finish();
+    return { total, ...findings };
+  };
+  const property = fc.property(
+    fc.noBias(oddMeter),
+    options,
+    fc.integer({ min: 2, max: 5 }),
+    (readings, given, size) => {
+      const found = run(readings, given, 1);
+      expect(run(readings, given, size)).toEqual(found);
+      const counted = countByHand(readings, given);
+      expect(found.total).toBe(counted.reduce((total, { increase }) => total + increase, 0));
+      for (const name of ["resets", "glitches"] as const) {
+        const listed = counted.filter(({ list }) => list === name).slice(-EVENTS_MAX);
+        expect(found.lists[name].latest.map(({ time, increase }) => [time, increase])).toEqual(
+          listed.map(({ timeMs, increase }) => [timeMs, increase || 0]),
+        );
+        seen[name] += listed.length;
+      }
+      seen.rollovers += found.lists.resets.latest.filter(
+        ({ to, increase }) => increase > Math.abs(to),
+      ).length;
+    },
+  );
+  fc.assert(property, { numRuns: sample(600, 30_000) });
+  for (const figure of Object.values(seen)) expect(figure).toBeGreaterThan(10);
 });
 
 it("a counter gives the same total when its range is split at any reading", () => {

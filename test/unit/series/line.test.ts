@@ -3,7 +3,8 @@ import fc from "fast-check";
 import { expect, it } from "vitest";
 import { parseCondition } from "../../../src/base/fields/syntax.js";
 import type { StoredMessage } from "../../../src/state-machine/message.js";
-import { Grid } from "../../../src/store/series/grid.js";
+import { METERS } from "../../../src/store/series/counter-rules.js";
+import type { AggregatedLine, LinePlan } from "../../../src/store/series/line.js";
 import { KINDS } from "../../../src/store/series/points.js";
 import { byTime } from "../../../src/store/series/sums.js";
 import { sample } from "../../support/effort.js";
@@ -18,7 +19,7 @@ import {
   type Question,
   timeProperty,
 } from "./house.js";
-import { naiveSeries } from "./model.js";
+import { naiveSeries, type Reading } from "./model.js";
 
 /** A day before the clocks change in Berlin, in spring and in autumn, and on Lord Howe Island. */
 const STARTS = ["2025-03-29", "2025-10-25", "2025-04-04T15:00Z"].map(Date.parse);
@@ -40,15 +41,17 @@ const rarely = <Value>(usual: Value, rare: fc.Arbitrary<Value>) =>
 type ValueOf<Arbitrary> = Arbitrary extends fc.Arbitrary<infer Value> ? Value : never;
 
 const message = fc.record({
-  wait: fc.constantFrom(0, 1, 5, 10, 15, 15, 50),
+  wait: rarely<number>(0, fc.constant(150)).chain((pause) => fc.constantFrom(pause, 1, 5, 10, 15, 15, 50)),
   late: rarely(0, fc.integer({ min: -5, max: 900 })),
-  rise: fc.constantFrom(0, 0.25, 1, 3),
-  fault: rarely<string>("none", fc.constantFrom("missing", "missing", "zero", "reset")),
+  rise: fc.noBias(fc.oneof({ weight: 12, arbitrary: fc.constantFrom(0, 0.25, 1, 3) }, fc.constant(-0.5))),
+  fault: rarely<string>("none", fc.constantFrom("missing", "missing", "zero", "reset", "replace", "lose")),
   id: rarely<number>(7, fc.constant(8)),
   lasts: rarely<number>(0, fc.constantFrom(0, 900)),
 });
 const ask = fc.record({
-  kind: fc.constantFrom(...KINDS),
+  kind: fc.constantFrom("counter", ...KINDS),
+  meter: fc.constantFrom(undefined, ...METERS),
+  maxIncrease: fc.constantFrom(undefined, undefined, 2, 4, 500),
   stepMs: fc.constantFrom(null, 47 * MINUTE_MS, HOUR_MS, 6 * HOUR_MS, DAY_MS, DAY_MS),
   zone: fc.nat(ZONES.length - 1),
   since: maybe(fc.nat(3_000)),
@@ -75,7 +78,7 @@ function messagesOf(
 ) {
   return messages.flatMap(({ wait, late, rise, fault, id, lasts }) => {
     house.nowMs += wait * MINUTE_MS;
-    meter.value = fault === "reset" ? 400 : meter.value + rise;
+    meter.value = { reset: rise, replace: 5_000, lose: meter.value - 30 }[fault] ?? meter.value + rise;
     const v = fault === "missing" ? null : fault === "zero" ? 0 : meter.value;
     // The device's clock is a second slow, so that its times are never mistaken for times of storage.
     const at = house.nowMs - (late + (isImport ? 500 : 0)) * MINUTE_MS - 1_000;
@@ -121,10 +124,12 @@ async function perform(house: House, deed: (typeof DEEDS)[number], place: number
 
 function questionOf(
   startMs: number,
-  { kind, stepMs, zone, since, span, hold, time, where, hasExpired }: ValueOf<typeof ask>,
+  { kind, meter, maxIncrease, stepMs, zone, since, span, hold, time, where, hasExpired }: ValueOf<typeof ask>,
 ): Question {
   return {
     kind,
+    meter,
+    maxIncrease,
     hasExpired,
     step: stepMs === null ? null : { ms: stepMs },
     local: ZONES[zone]!,
@@ -149,6 +154,12 @@ function naiveReadings(house: House, history: readonly StoredMessage[], asked: V
   return readings.sort(byTime);
 }
 
+function expectAsModel({ points, counter, stepMs }: AggregatedLine, readings: Reading[], plan: LinePlan) {
+  const naive = naiveSeries(readings, { ...plan, stepMs, zone: plan.local.zone?.name ?? "UTC" });
+  const { resets, glitches } = counter?.lists ?? {};
+  expect({ points, resets: resets?.count, glitches: glitches?.count }).toEqual(naive);
+}
+
 it("a time series is the same with and without precomputed summaries, and equals a naive computation", async () => {
   const saved = { reading: 0, counter: 0, state: 0 };
   const seen = { points: 0, scanned: 0, compressedBytes: 0 };
@@ -168,9 +179,7 @@ it("a time series is the same with and without precomputed summaries, and equals
         const plan = house.planOf(question);
         const plain = await house.read(question, false);
         const { messages, scanned } = house.reads;
-        const grid = new Grid({ ms: plain.stepMs }, plan.local);
-        const naive = naiveSeries(naiveReadings(house, history, asked), plan, grid);
-        expect({ points: plain.points, counter: plain.counter }).toEqual(naive);
+        expectAsModel(plain, naiveReadings(house, history, asked), plan);
         expect(await house.read(question)).toEqual(plain);
         saved[asked.kind] += messages + scanned - house.reads.messages - house.reads.scanned;
         expect(await house.read(question, true, { runs: 10, waiting: 12 })).toEqual(plain);
@@ -237,8 +246,7 @@ it("buffered readings with local timestamps get the right time in the hour that 
         expect(await house.read(question)).toEqual(plain);
         expect(await house.read(question, true, { runs: 3, waiting: 40 })).toEqual(plain);
         if (!stepsBack || others.count >= 100) continue;
-        const naive = naiveSeries(truth, house.planOf(question), new Grid(question.step, local));
-        expect({ points: plain.points, counter: plain.counter }).toEqual(naive);
+        expectAsModel(plain, truth, house.planOf(question));
         expect(plain.tally.guessedTimes).toBeUndefined();
         exact += 1;
       }

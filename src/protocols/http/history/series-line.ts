@@ -113,6 +113,6 @@ export async function readLine(
   return {
     stepMs: found.stepMs,
     through,
-    line: await described(broker, topic, selection, found, keptSince, asked.local),
+    line: await described(broker, topic, selection, found, keptSince, asked),
   };
 }

@@ -11,6 +11,7 @@ import {
 } from "../../../base/fields/syntax.js";
 import { readDuration, type Warn } from "../../../config/units.js";
 import { ZONE_RULE, zoneNamed } from "../../../config/zone.js";
+import { type CounterOptions, METERS } from "../../../store/series/counter-rules.js";
 import { DEFAULT_STEPS_MAX, monthsStep, POINTS_MAX, type SeriesStep } from "../../../store/series/grid.js";
 import { LocalTime } from "../../../store/series/local-time.js";
 import { KINDS, type SeriesKind } from "../../../store/series/points.js";
@@ -22,6 +23,7 @@ import { replayQuery } from "../request/replay.js";
 import { beforeParameter } from "./before.js";
 
 const STEP_RULE = "a duration with a unit, such as 10s, 5m, 1h, 1d or 1mo";
+const MAX_INCREASE_RULE = "?maxIncrease= is a number above 0 without a unit, such as 50 or 2.5";
 const CONDITIONS_MAX = 8;
 const MONTHS_MAX = 1_200;
 /**
@@ -78,6 +80,19 @@ export const seriesQuery = {
     .describe(
       "With `kind=counter`, the boundary that each step and the range include. With `end`, a reading at midnight counts for the day before. Defaults to `start`.",
     ),
+  meter: z
+    .enum(METERS)
+    .optional()
+    .describe(
+      "With `kind=counter`, what a fall means. A `rising` meter has lost counts, a `resetting` one has restarted from zero, and a `net` one has run backwards. By default, the readings decide.",
+    ),
+  maxIncrease: z
+    .number(MAX_INCREASE_RULE)
+    .positive(MAX_INCREASE_RULE)
+    .optional()
+    .describe(
+      "With `kind=counter`, the largest plausible change between two readings, such as 2.5. A larger one counts nothing.",
+    ),
   sum: z.boolean().optional().describe("Adds `sum` to each point. Not allowed for counters and states."),
   expired: z.boolean().optional().describe("Includes messages that have expired but are still stored."),
   format: z
@@ -86,7 +101,7 @@ export const seriesQuery = {
     .describe("The response format. It overrides the `Accept` header, which a link cannot set."),
 };
 
-export interface SeriesRequestOptions {
+export interface SeriesRequestOptions extends CounterOptions {
   readonly kind: SeriesKind;
   /**
    * Whether the time series request uses a parameter that older releases silently ignore. If so, the response
@@ -110,6 +125,9 @@ export function parseSeriesQuery(query: ValuesOf<typeof seriesQuery>, warn: Warn
   if (hold !== undefined && kind !== "state") throw invalid("?hold= is for a state: add kind=state");
   const includesEnd = query.closed === "end";
   if (includesEnd && kind !== "counter") throw invalid("?closed=end is for a counter: add kind=counter");
+  for (const name of ["meter", "maxIncrease"] as const)
+    if (query[name] !== undefined && kind !== "counter")
+      throw invalid(`?${name}= is for a counter: add kind=counter`);
   if (sum && kind !== "reading")
     throw invalid(
       `?sum= is for plain readings: a ${kind} has its ${kind === "state" ? "integral" : "increase"}`,
@@ -121,6 +139,8 @@ export function parseSeriesQuery(query: ValuesOf<typeof seriesQuery>, warn: Warn
   if (!holdMs) throw invalid("?hold= is a duration with a unit, such as 10m or 1h");
   return {
     ...{ kind, holdMs, includesEnd, hasSum: sum },
+    meter: query.meter,
+    maxIncrease: query.maxIncrease,
     isNew: [query.kind, zone, time, query.where, query.sum, query.expired].some((it) => it !== undefined),
     step: query.step === undefined ? null : stepOf(query.step, zone !== undefined),
     local: new LocalTime(zone === undefined ? null : zoneNamed(zone)),

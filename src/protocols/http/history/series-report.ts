@@ -1,14 +1,14 @@
 /** Builds the response for one time series: its points, what was left out of them, and warnings. */
 import { importedTopicOf } from "../../../base/topic-names/imported-topic.js";
 import type { NodeBroker, TopicView } from "../../../replica/broker.js";
-import type { CounterFindings } from "../../../store/series/counter.js";
+import type { CounterLists } from "../../../store/series/counter.js";
 import type { AggregatedLine } from "../../../store/series/line.js";
-import type { LocalTime } from "../../../store/series/local-time.js";
 import { counterWarnings, hintOf, quoteTruncated, unreadText } from "../../../store/series/notices.js";
 import type { AggregatedPoint } from "../../../store/series/points.js";
 import { ownTimeOf, type ReadingSelection, type Tally } from "../../../store/series/readings.js";
+import type { SeriesRequestOptions } from "./series-query.js";
 
-export interface SeriesLine extends Partial<CounterFindings> {
+export interface SeriesLine extends Partial<CounterLists> {
   readonly points: readonly AggregatedPoint[];
   readonly skipped: number;
   readonly hint?: string | undefined;
@@ -25,7 +25,7 @@ export async function described(
   { path, time }: ReadingSelection,
   { points, tally, counter }: AggregatedLine,
   keptSince: number | undefined,
-  local: LocalTime,
+  asked: SeriesRequestOptions,
 ): Promise<SeriesLine> {
   const companion = broker.topics.get(importedTopicOf(topic.name));
   const newest = async (cause: keyof Tally) => {
@@ -44,8 +44,9 @@ export async function described(
   ].map((it) => it?.count);
   const unread = points.length > 0 && skippedOne !== null ? unreadText(skippedOne.payload, path) : null;
   const written = untimed && ownTimeOf(untimed, time);
+  const total = points.reduce((sum, { increase = 0 }) => sum + increase, 0);
   const warnings = [
-    ...(counter === undefined ? [] : counterWarnings(counter, local)),
+    ...(counter === undefined ? [] : counterWarnings(counter, total, asked, asked.local)),
     tally.repeated &&
       `the field matches several values in some messages (${tally.repeated.count}), and only the last of each is used: select one by its index, or publish each as a message`,
     tally.guessedTimes &&
@@ -62,7 +63,7 @@ export async function described(
   ].filter((warning) => typeof warning === "string");
   return {
     ...{ points, skipped, expired, unselected, badTimes, keptSince },
-    ...Object.fromEntries(Object.entries(counter ?? {}).filter(([, { count }]) => count > 0)),
+    ...Object.fromEntries(Object.entries(counter?.lists ?? {}).filter(([, { count }]) => count > 0)),
     hint: points.length === 0 && skippedOne !== null ? hintOf(skippedOne.payload, path) : undefined,
     warnings: warnings.length > 0 ? warnings : undefined,
   };

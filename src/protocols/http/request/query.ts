@@ -16,6 +16,8 @@ const notInRange = (name: string, min: number, max: number): string =>
   `?${name}= is a whole number from ${min} to ${max}`;
 
 const numberOf = (text: string): number => (/^\d{1,15}$/.test(text) ? Number(text) : Number.NaN);
+const decimalOf = (text: string): number =>
+  /^(?:\d+(?:\.\d*)?|\.\d+)(?:e[+-]?\d+)?$/i.test(text) ? Number(text) : Number.NaN;
 
 /** Decodes a form-encoded name or value. Throws `invalid_request` for a malformed escape. */
 function decodePiece(piece: string): string {
@@ -123,7 +125,7 @@ function converted(schema: z.core.$ZodType, texts: readonly string[]): unknown {
   const [text] = texts;
   if (text === undefined) return undefined;
   if (texts.length > 1 || schema instanceof z.ZodArray) return texts;
-  if (schema instanceof z.ZodNumber) return numberOf(text);
+  if (schema instanceof z.ZodNumber) return schema.isInt ? numberOf(text) : decimalOf(text);
   if (schema instanceof z.ZodBoolean) return switchOf(text);
   return text;
 }
@@ -139,9 +141,9 @@ function errorMessageFor(name: string, schema: z.core.$ZodType, value: unknown):
 }
 
 /**
- * Parses and validates a URL's declared query parameters. `z.int()` accepts decimal digits, `z.boolean()`
- * accepts what `flag` does, and `z.array()` accepts a repeated parameter. Throws `invalid_request` for the
- * first invalid parameter.
+ * Parses and validates a URL's declared query parameters. `z.int()` accepts decimal digits, `z.number()` also
+ * a fraction, `z.boolean()` what `flag` does, and `z.array()` a repeated parameter. Throws `invalid_request`
+ * for the first invalid parameter.
  */
 export function queryOf<Declared extends ParameterSchemas>(
   url: string,

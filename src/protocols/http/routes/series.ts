@@ -15,6 +15,7 @@ import { importedTopicOf } from "../../../base/topic-names/imported-topic.js";
 import { isWildcard, stemsOf } from "../../../base/topic-names/topic-name.js";
 import { formatExactBytes } from "../../../config/units.js";
 import { EVENTS_MAX } from "../../../store/series/counter.js";
+import { METERS } from "../../../store/series/counter-rules.js";
 import { cellsOf, seriesColumnsOf } from "../../../store/series/csv.js";
 import { assertFewSteps, finestStepMs } from "../../../store/series/grid.js";
 import { KINDS } from "../../../store/series/points.js";
@@ -132,6 +133,11 @@ const headFields = {
     .describe(
       "How the values were interpreted. May be absent if the request has only a field, a range and a step.",
     ),
+  meter: z.enum(METERS).optional().describe("The `meter` of the request. Nodes that ignore it omit it."),
+  maxIncrease: z
+    .number()
+    .optional()
+    .describe("The `maxIncrease` of the request. Nodes that ignore it omit it."),
 };
 const seriesSchema = z.object({ ...headFields, ...lineFields }).meta({ id: "Series" });
 const seriesListSchema = z
@@ -245,9 +251,10 @@ async function series(
   const found = await context.seriesTurns.run(call.user, reply.raw, () => lineOf(call, params.topic, path));
   if (found === null) throw new JangadaError("topic_not_found");
   const { stepMs, through, line } = found;
+  const { isNew, kind, meter, maxIncrease } = call.asked;
   const text = new ResponseText();
   if (type === CSV_TYPE) await addRows(text.add(csvHead(call, "")), call, "", line);
-  else text.addJson({ stepMs, kind: call.asked.isNew ? call.asked.kind : undefined, ...line });
+  else text.addJson({ stepMs, kind: isNew ? kind : undefined, meter, maxIncrease, ...line });
   if (type === CSV_TYPE) addDataWarnings(reply.raw, line.warnings ?? []);
   reply.type(`${type}; charset=utf-8`);
   reply.headers({ [POSITION_HEADER]: context.broker.eventId(through), [SKIPPED_HEADER]: line.skipped });
@@ -321,8 +328,10 @@ async function listOf(
       else text.add(lines++ === 0 ? "" : ",").addJson({ topic, field, ...line });
     }
   }
+  const { kind, meter, maxIncrease } = call.asked;
+  const head = JSON.stringify({ stepMs, kind, meter, maxIncrease });
   return {
-    text: isCsv ? text : text.add(`],"stepMs":${stepMs},"kind":"${call.asked.kind}"}`),
+    text: isCsv ? text : text.add(`],${head.slice(1)}`),
     skipped,
     warnings,
   };

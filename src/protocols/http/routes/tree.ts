@@ -2,6 +2,7 @@
 import * as z from "zod";
 import type { Permissions } from "../../../base/access/permissions.js";
 import { limits } from "../../../base/limits/limits.js";
+import { importedTopicOf } from "../../../base/topic-names/imported-topic.js";
 import { awaitConsistency, consistency } from "../consistency.js";
 import { requestPermissionsOf } from "../context.js";
 import { timestamp } from "../message/envelope.js";
@@ -10,7 +11,7 @@ import { NO_VALUE, previewSchema } from "../tree/last-values.js";
 import { flatOutlineOf, outlineOf, type Row } from "../tree/outline.js";
 import { rangeOf, type TreeSelection } from "../tree/selection.js";
 import { keyOfPermissions } from "../tree/selections.js";
-import { countSchema, type Json, type Route, type RouteContext, route } from "./route.js";
+import { countSchema, type Json, positive, type Route, type RouteContext, route } from "./route.js";
 
 const ROWS_MAX = 500;
 /**
@@ -41,6 +42,10 @@ const treeQuery = {
     .describe(
       "Lists the topics whose names contain all of these words, ignoring case, or match this topic filter.",
     ),
+  pins: z
+    .boolean()
+    .default(true)
+    .describe("Whether to list the topics under `$pins/`, which store the dashboard's pinned charts."),
   open: names("open").describe("A branch to expand, together with its ancestors; may be repeated."),
   closed: names("closed").describe("A branch to keep collapsed; may be repeated."),
   unfold: z
@@ -81,6 +86,7 @@ const rowSchema = z
       "The number of messages ever published to this topic and the topics under it.",
     ),
     retained: z.boolean().describe("Whether the topic has a retained message."),
+    imported: positive.optional().describe("The number of imported readings. Absent if there are none."),
     value: previewSchema
       .nullable()
       .describe("A preview of the newest stored message, or else of the retained message."),
@@ -98,7 +104,7 @@ const treeSchema = z
   .meta({ id: "TreePage" });
 
 async function rowJson(
-  { tree }: RouteContext,
+  { tree, broker }: RouteContext,
   selection: TreeSelection,
   row: Row,
 ): Promise<Json<typeof rowSchema>> {
@@ -116,6 +122,7 @@ async function rowJson(
     topics: beneath.end - beneath.start,
     open,
     published,
+    imported: broker.topics.get(importedTopicOf(name))?.messages || undefined,
     ...last,
   };
 }
@@ -126,7 +133,12 @@ async function treePage(
   query: ValuesOf<typeof treeQuery>,
 ): Promise<Json<typeof treeSchema>> {
   const { search, open, unfold, around, limit } = query;
-  const selection = await context.tree.selections.of(permissions, search, query.consistency === "local");
+  const selection = await context.tree.selections.of(
+    permissions,
+    search,
+    query.consistency === "local",
+    query.pins,
+  );
   const prefix = query.branch === undefined ? "" : `${query.branch}/`;
   const range = rangeOf(selection.topics, prefix);
   const outline =

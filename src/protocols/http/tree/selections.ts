@@ -5,7 +5,13 @@
 import { systemScheduler } from "../../../../common/scheduler.js";
 import type { Permissions } from "../../../base/access/permissions.js";
 import type { Cancel, Clock } from "../../../base/runtime/clock.js";
-import { filterMatches, isTopicFilter, isWildcard, stemsOf } from "../../../base/topic-names/topic-name.js";
+import {
+  filterMatches,
+  isTopicFilter,
+  isWildcard,
+  PINS_PREFIX,
+  stemsOf,
+} from "../../../base/topic-names/topic-name.js";
 import type { ListedTopic, NodeBroker } from "../../../replica/broker.js";
 import { rangeOf, TreeSelection } from "./selection.js";
 
@@ -51,6 +57,11 @@ function matcherOf(search: string): (name: string) => boolean {
   };
 }
 
+function withoutPins(all: readonly ListedTopic[]): readonly ListedTopic[] {
+  const { start, end } = rangeOf(all, PINS_PREFIX);
+  return start === end ? all : all.toSpliced(start, end - start);
+}
+
 async function select(
   all: readonly ListedTopic[],
   permissions: Permissions,
@@ -94,13 +105,23 @@ export class Selections {
    * search may return a cached result, which misses the topic creations and deletions of the last few
    * seconds.
    */
-  async of(permissions: Permissions, search: string, mayBeStale: boolean): Promise<TreeSelection> {
-    const key = JSON.stringify([keyOfPermissions(permissions), search]);
+  async of(
+    permissions: Permissions,
+    search: string,
+    mayBeStale: boolean,
+    hasPins = true,
+  ): Promise<TreeSelection> {
+    const key = JSON.stringify([keyOfPermissions(permissions), search, hasPins]);
     let cached = this.#cache.get(key);
     if (cached === undefined || !(mayBeStale && this.#isRecent(cached))) {
       const madeAtMs = this.#clock.monotonicMs();
       const all = await this.#topics.inOrder();
-      if (cached?.all !== all) cached = { all, madeAtMs, selection: await select(all, permissions, search) };
+      if (cached?.all !== all)
+        cached = {
+          all,
+          madeAtMs,
+          selection: await select(hasPins ? all : withoutPins(all), permissions, search),
+        };
     }
     this.#store(key, cached);
     return cached.selection;

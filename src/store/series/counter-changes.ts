@@ -1,0 +1,51 @@
+/**
+ * Computes statistics of the changes between consecutive readings. They let a counter take a page of readings
+ * from its summary. Summary files store them, so changing their meaning requires a new `VERSION` of that
+ * format. The functions are pure.
+ */
+import { type CounterOptions, isSmall } from "./counter-rules.js";
+
+export interface ChangeStatistics {
+  /** The last non-zero change, or 0 if there is none. It is NaN if any may be a reset or a false value. */
+  readonly lastChange: number;
+  /** The sum of all falls, as a positive number. It is meaningless if `lastChange` is NaN. */
+  readonly fallen: number;
+  /** A size that no change exceeds. It is meaningless if `lastChange` is NaN. */
+  readonly changeBound: number;
+}
+
+const IRREGULAR: ChangeStatistics = { lastChange: Number.NaN, fallen: 0, changeBound: 0 };
+
+export function changesOf(values: readonly number[]): ChangeStatistics {
+  let lastChange = 0;
+  let fallen = 0;
+  let largest = 0;
+  for (let at = 1; at < values.length; at += 1) {
+    const before = values[at - 1] ?? 0;
+    const value = values[at] ?? 0;
+    if (!isSmall(before, value)) return IRREGULAR;
+    lastChange = value - before || lastChange;
+    fallen += Math.max(0, before - value);
+    largest = Math.max(largest, Math.abs(value - before));
+  }
+  // A power of two is the same for most pages, so it takes almost no space in a compressed summary.
+  return { lastChange, fallen, changeBound: 2 ** Math.ceil(Math.log2(largest)) };
+}
+
+/** Returns the statistics of the changes of `earlier` followed by those of `later`. */
+export function concatChanges(earlier: ChangeStatistics, later: ChangeStatistics): ChangeStatistics {
+  if (Number.isNaN(earlier.lastChange + later.lastChange)) return IRREGULAR;
+  return {
+    lastChange: later.lastChange || earlier.lastChange,
+    fallen: earlier.fallen + later.fallen,
+    changeBound: Math.max(earlier.changeBound, later.changeBound),
+  };
+}
+
+/** Returns whether the statistics show that every change counts as it is. */
+export function areAllPlain(
+  { lastChange, fallen, changeBound }: ChangeStatistics,
+  { meter, maxIncrease = Number.POSITIVE_INFINITY }: CounterOptions,
+): boolean {
+  return !Number.isNaN(lastChange) && changeBound <= maxIncrease && (fallen === 0 || meter !== "rising");
+}
