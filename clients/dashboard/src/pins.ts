@@ -16,6 +16,13 @@ export const kindOf = (name: string | null): Kind => KINDS.find((kind) => kind =
 /** Returns whether a kind of value is charted as bars, whose amounts add up to a total. */
 export const hasBars = (kind: Kind): boolean => kind === "counter" || kind === "sum";
 
+/** The values of a series' `meter` parameter, each with the text that the dashboard shows for it. */
+export const METER_TYPES: ReadonlyMap<string, string> = new Map([
+  ["rising", "Only rises"],
+  ["resetting", "Resets to zero"],
+  ["net", "Runs both ways"],
+]);
+
 /** The maximum number of fields that a chart has besides its first. */
 export const MORE_FIELDS_MAX = 7;
 
@@ -33,6 +40,10 @@ export interface ChartSpec {
   readonly where?: string;
   /** The payload field that holds the time of each reading. */
   readonly time?: string;
+  /** For a counter, a key of `METER_TYPES`. */
+  readonly meter?: string;
+  /** For a counter, the largest plausible change between two readings. */
+  readonly maxIncrease?: string;
 }
 
 export function chartedFields({ field, also = [] }: ChartSpec): readonly string[] {
@@ -64,13 +75,15 @@ const OPTIONS = /#\?([\w%&=+.*-]*)$/;
 export function pinOf(
   topic: string,
   field: string,
-  { kind = "reading", unit = "", title, also = [], where, time }: Partial<ChartSpec> = {},
+  { kind = "reading", unit = "", title, also = [], where, time, meter, maxIncrease }: Partial<ChartSpec> = {},
 ): string {
   const options = new URLSearchParams({ ...(kind !== "reading" && { kind }), ...(unit !== "" && { unit }) });
   if (title) options.set("title", title);
   for (const other of also) options.append("also", other);
   if (where) options.set("where", where);
   if (time) options.set("time", time);
+  if (meter && kind === "counter") options.set("meter", meter);
+  if (maxIncrease && kind === "counter") options.set("maxIncrease", maxIncrease);
   return topic + (field === WHOLE ? "" : `#${field}`) + (options.size === 0 ? "" : `#?${options}`);
 }
 
@@ -80,6 +93,8 @@ export function parsePin(pin: string): ChartSpec {
   const title = options.get("title");
   const where = options.get("where");
   const time = options.get("time");
+  const meter = options.get("meter");
+  const maxIncrease = options.get("maxIncrease");
   return {
     topic,
     field: rest.join("#") || WHOLE,
@@ -89,6 +104,8 @@ export function parsePin(pin: string): ChartSpec {
     ...(options.has("also") && { also: options.getAll("also") }),
     ...(where && { where }),
     ...(time && { time }),
+    ...(meter && { meter }),
+    ...(maxIncrease && { maxIncrease }),
   };
 }
 

@@ -41,7 +41,7 @@ export interface Route {
    *   interval) or "state" (such as on/off).
    * - `unit`: the text shown after each value.
    * - `lines`: a topic filter. The chart gets one line for each matching topic.
-   * - `title`, `also`, `where` and `time`: see `ChartSpec`.
+   * - `title`, `also`, `where`, `time`, `meter` and `maxIncrease`: see `ChartSpec`.
    */
   readonly kind: string;
   readonly unit: string;
@@ -50,6 +50,8 @@ export interface Route {
   readonly also: readonly string[];
   readonly where: string;
   readonly time: string;
+  readonly meter: string;
+  readonly maxIncrease: string;
   readonly range: Range | undefined;
   /** The pinned charts to show on the home page. */
   readonly pins: readonly string[];
@@ -87,6 +89,8 @@ export function routeOf(hash: string): Route {
     also: given.getAll("also"),
     where: text("where"),
     time: text("time"),
+    meter: text("meter"),
+    maxIncrease: text("maxIncrease"),
     range: given.getAll("range").find(isRange),
     pins: pinsIn(given.getAll("pin")),
     client: text("client"),
@@ -108,6 +112,8 @@ const FIELDS = [
   "title",
   "where",
   "time",
+  "meter",
+  "maxIncrease",
   "range",
   "client",
   "trace",

@@ -40,6 +40,8 @@ describe("the URL fragment", () => {
       title: name,
       also: [name, "b"],
       time: name,
+      meter: name,
+      maxIncrease: name,
       where: name,
       pins: [`a${name}`],
     };

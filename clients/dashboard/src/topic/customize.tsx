@@ -1,9 +1,9 @@
-/** The dialog that gives a chart a title, further fields, a condition and a time field. */
+/** The dialog that sets a chart's title, further fields, condition, time field and meter options. */
 import type { VNode } from "preact";
 import { useState } from "preact/hooks";
 import { FormButton } from "../dialog.js";
 import { Field, type Values } from "../form.js";
-import { type ChartSpec, conditionsOf, MORE_FIELDS_MAX } from "../pins.js";
+import { type ChartSpec, conditionsOf, METER_TYPES, MORE_FIELDS_MAX } from "../pins.js";
 import type { Route } from "../route.js";
 import { messageOf } from "../use-polled.js";
 import type { Stored } from "./pages.js";
@@ -15,7 +15,9 @@ interface CustomizeProps {
   /** The numeric fields that the topic is known to have. */
   readonly paths: readonly string[];
   readonly newest: Stored | undefined;
-  readonly onChoose: (settings: Pick<Route, "title" | "also" | "where" | "time">) => void;
+  readonly onChoose: (
+    settings: Pick<Route, "title" | "also" | "where" | "time" | "meter" | "maxIncrease">,
+  ) => void;
 }
 
 /** Has the node check a condition with a small query, and throws its error in the terms of the dialog. */
@@ -54,6 +56,41 @@ function TimeField({ current, newest }: TimeFieldProps): VNode | null {
   );
 }
 
+/** Lets the user say what a meter's falls and large changes mean. */
+function MeterFields({ meter = "", maxIncrease = "" }: ChartSpec): VNode {
+  const [chosen, setChosen] = useState(meter);
+  return (
+    <>
+      <label>
+        Meter type
+        <select name="meter" value={chosen} onInput={({ currentTarget }) => setChosen(currentTarget.value)}>
+          <option value="">Decide from the readings</option>
+          {[...METER_TYPES].map(([type, text]) => (
+            <option key={type} value={type}>
+              {text}
+            </option>
+          ))}
+        </select>
+      </label>
+      <Field
+        label="Largest increase"
+        name="maxIncrease"
+        defaultValue={maxIncrease}
+        hint="A larger change between two readings is not counted."
+      />
+    </>
+  );
+}
+
+/** Validates the largest increase as the user typed it, with a decimal point or comma. It may be empty. */
+function maxIncreaseOf(text: string): string {
+  if (text === "") return "";
+  // A comma before three digits, as in 1,500, can also separate thousands.
+  const size = /^[1-9]\d{0,2},\d{3}$/.test(text) ? Number.NaN : Number(text.replace(",", "."));
+  if (size > 0 && Number.isFinite(size)) return String(size);
+  throw new Error("Enter the largest increase as a number above 0 without a unit, such as 1500 or 2.5.");
+}
+
 export function Customize({ subject, paths, newest, onChoose }: CustomizeProps): VNode {
   const { topic, field, also = [], title = "", where = "", time = "" } = subject;
   const others = [...new Set([...paths, ...also])].filter((path) => path !== field);
@@ -63,6 +100,8 @@ export function Customize({ subject, paths, newest, onChoose }: CustomizeProps):
       also: others.filter((path) => value(`also ${path}`) !== ""),
       where: value("where").trim(),
       time: value("time"),
+      meter: value("meter"),
+      maxIncrease: maxIncreaseOf(value("maxIncrease").trim()),
     };
     if (settings.also.length > MORE_FIELDS_MAX)
       throw new Error(`Choose at most ${MORE_FIELDS_MAX} more fields.`);
@@ -72,6 +111,7 @@ export function Customize({ subject, paths, newest, onChoose }: CustomizeProps):
   return (
     <FormButton label="Customize" action="Apply" onSubmit={apply}>
       <Field label="Title" name="heading" defaultValue={title} />
+      {subject.kind === "counter" && <MeterFields {...subject} />}
       {others.length > 0 && (
         <fieldset class="more-fields">
           <legend>More fields</legend>

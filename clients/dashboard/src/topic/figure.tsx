@@ -9,6 +9,7 @@ import { formatNumber, formatSpan } from "../../../../common/format.js";
 import { useThresholds } from "../alarms/chart-rules.js";
 import { calendarSpan, DAY_MS, periodTitle, type Span } from "../periods.js";
 import { type ChartSpec, hasBars, unitOf } from "../pins.js";
+import { integralOf } from "./integral.js";
 import { amountOf, barLine, overdueAtMs, type Point, readingLine, stateLine, type Vertex } from "./lines.js";
 import { cut, formatMoment } from "./message.js";
 import { COLOURS, formatValue, LINES_MAX, type PlotStyle, usePlotOf } from "./plot.js";
@@ -167,11 +168,16 @@ function Drawn(props: FigureProps & { readonly charted: ChartData }): VNode {
   });
   const [only] = hasLegend(subject) ? [] : rows;
   const step = isBars && stepMs === MONTH_MS ? "1 month" : formatSpan(stepMs);
-  const legendTime = pointedTime === undefined ? showsTotal && "in total" : whenOf(pointedTime, stepMs);
+  const legendTime =
+    pointedTime === undefined ? sumOfLines(subject, charted, shape) : whenOf(pointedTime, stepMs);
   const detailsOf = (points: readonly Point[], pointed?: Point | null): string => {
-    if (pointed) return `${summaryOf([pointed], unit)} in ${step}`;
-    if (showsTotal) return `in bars of ${step}`;
-    return summaryOf(points, unit) + (isBars ? `, in bars of ${step}` : "");
+    if (showsTotal && !pointed) return `in bars of ${step}`;
+    const shown = pointed ? [pointed] : points;
+    const summary = [summaryOf(shown, unit), shape === "steps" && integralOf(shown, unit)]
+      .filter(Boolean)
+      .join(", ");
+    if (pointed) return `${summary} in ${step}`;
+    return isBars ? `${summary}, in bars of ${step}` : summary;
   };
   const more = charted.lines.length - lines.length;
   return (
@@ -186,9 +192,10 @@ function Drawn(props: FigureProps & { readonly charted: ChartData }): VNode {
       {!only && (
         <figcaption>
           <ul class="legend">
-            {rows.map(({ name, value }, at) => (
+            {rows.map(({ name, value, points }, at) => (
               <li key={name} data-line={at % COLOURS} data-dash={Math.floor(at / COLOURS)}>
                 <bdi>{cut(name, NAME_CHARACTERS_MAX)}</bdi> <Value {...value} isBrief />
+                {shape === "steps" && <span> ({integralOf(points, value.unit)})</span>}
               </li>
             ))}
           </ul>
@@ -230,7 +237,15 @@ function summaryOf(points: readonly Point[], unit: string): string {
   const lowest = Math.min(...points.map(({ min }) => min));
   const highest = Math.max(...points.map(({ max }) => max));
   const values = `${formatNumber(sum("count"))} values from ${formatValue(lowest)} to ${withUnit(formatValue(highest), unit)}`;
-  const hasEnergy = points[0]?.integral !== undefined && /^k?W$/.test(unit);
-  const energy = hasEnergy ? `, ${formatNumber(sum("integral") / (unit === "W" ? 1_000 : 1))} kWh` : "";
-  return (sum("count") === 1 ? "1 value" : values) + energy;
+  return sum("count") === 1 ? "1 value" : values;
+}
+
+/** Describes what all lines of a chart add up to, including those that are not drawn. */
+function sumOfLines(subject: ChartSpec, { lines }: ChartData, shape: PlotStyle["shape"]): string {
+  if (shape !== "bars" && shape !== "steps") return "";
+  const units = new Set(lines.map(({ field }) => unitOf({ ...subject, field })));
+  const [unit = ""] = units;
+  const points = lines.flatMap((line) => line.points);
+  if (units.size > 1) return "The lines have different units, so they have no sum.";
+  return `${shape === "bars" ? withUnit(totalOf(points), unit) : integralOf(points, unit)} in total`;
 }

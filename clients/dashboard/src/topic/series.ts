@@ -3,7 +3,7 @@
 import { flattenJsonFields, WHOLE } from "../../../../common/fields.js";
 import type * as Api from "../../../js/src/wire.js";
 import { parsePeriod } from "../periods.js";
-import { type ChartSpec, chartedFields, conditionsOf, hasBars } from "../pins.js";
+import { type ChartSpec, chartedFields, conditionsOf, hasBars, METER_TYPES } from "../pins.js";
 import { barStepFor, lengthMsOf, periodStepFor, type Range, stepFor } from "../ranges.js";
 import { formatClock } from "../time-of-day.js";
 import { isSwitch, type Point } from "./lines.js";
@@ -59,7 +59,7 @@ const localZone = (): string => Intl.DateTimeFormat().resolvedOptions().timeZone
 const isoTime = (atMs: number): string => new Date(Math.max(0, atMs)).toISOString();
 
 async function loadLines(read: ReadSeries, subject: ChartSpec, more: SeriesQuery): Promise<ChartData> {
-  const { topic, field, kind, where = "", time } = subject;
+  const { topic, field, kind, where = "", time, meter, maxIncrease } = subject;
   const fields = chartedFields(subject);
   const response = await read(hasLegend(subject) ? "series" : "topic/series", {
     topic,
@@ -68,6 +68,7 @@ async function loadLines(read: ReadSeries, subject: ChartSpec, more: SeriesQuery
     // Devices such as Tasmota write local times without a UTC offset.
     ...(time && { time, zone: localZone() }),
     ...KIND_QUERIES[kind],
+    ...(kind === "counter" && { ...(meter && { meter }), ...(maxIncrease && { maxIncrease }) }),
     ...more,
   });
   const all = ("series" in response ? response.series : [{ topic, field, ...response }]).map((line) => ({
@@ -133,10 +134,21 @@ const WARNING_TIME = /(?<= )\d{4}-\d\d-\d\dT[\d:.]+(?:Z|[+-]\d\d:\d\d)/g;
 
 const formatDateTime = (date: Date): string => `${formatDay(date)} ${formatClock(date)}`;
 
+/** Replaces the query parameters that a node's warning names with the settings of the Customize dialog. */
+function withSettingNames(warning: string): string {
+  return warning
+    .replace("set meter=", "under Customize, choose meter=")
+    .replace(/\bmeter=(rising|resetting|net)\b/g, (_, type: string) => `“${METER_TYPES.get(type)}”`)
+    .replace("set maxIncrease", "under Customize, set “Largest increase”")
+    .replace("maxIncrease=", "");
+}
+
 /** Returns the node's warnings about a line, and a note about a counter's resets, for which it has none. */
 function warningsOf({ warnings = [], resets }: Api.SeriesLine): readonly string[] {
   const reset = resets?.latest.at(-1);
-  const texts = warnings.map((text) => text.replace(WARNING_TIME, (time) => formatDateTime(new Date(time))));
+  const texts = warnings.map((text) =>
+    withSettingNames(text).replace(WARNING_TIME, (time) => formatDateTime(new Date(time))),
+  );
   if (reset === undefined) return texts;
   const latest = `from ${reset.from} to ${reset.to} at ${formatDateTime(new Date(reset.time))}`;
   return [...texts, `the counter was reset (${resets?.count}), most recently ${latest}`];

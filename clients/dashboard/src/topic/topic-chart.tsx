@@ -140,7 +140,7 @@ export function TopicChart({ route, info, sight }: TopicChartProps): VNode | nul
   const axis = useTimeAxis(route.range ?? (lines === "" ? ownOpening : FILTER_DEFAULT_RANGE));
   const field = route.field || known[0];
   if (field === undefined || (sight.current === undefined && info.imported === undefined)) return null;
-  const { unit, title, where, time } = route;
+  const { unit, title, where, time, meter, maxIncrease } = route;
   const also = route.also.filter((other) => other !== field);
   const subject = {
     topic: lines || info.name,
@@ -151,6 +151,8 @@ export function TopicChart({ route, info, sight }: TopicChartProps): VNode | nul
     also,
     where,
     time,
+    meter,
+    maxIncrease,
   };
   const paths = [...new Set([...known, field])];
   const choose = (part: Partial<Route>): void => replaceHash(hashOf("topics", { ...route, ...part }));
@@ -165,7 +167,7 @@ export function TopicChart({ route, info, sight }: TopicChartProps): VNode | nul
             label="Field"
             value={field}
             options={paths.map((path) => [path, path])}
-            onChoose={(chosen) => choose({ field: chosen, kind: "", unit: "" })}
+            onChoose={(chosen) => choose({ field: chosen, kind: "", unit: "", meter: "", maxIncrease: "" })}
           />
         )}
         <PinButton pin={pinOf(subject.topic, field, subject)} />

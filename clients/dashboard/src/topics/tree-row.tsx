@@ -3,7 +3,7 @@
  */
 import type { ComponentChildren, VNode } from "preact";
 import { useRef } from "preact/hooks";
-import { formatBytes, formatNumber } from "../../../../common/format.js";
+import { formatBytes, formatCount, formatNumber } from "../../../../common/format.js";
 import { nameOfRaster } from "../../../../common/raster.js";
 import type { Preview, TreeRow } from "./use-tree.js";
 import { ROW_PX } from "./viewport.js";
@@ -125,7 +125,11 @@ export function Row({
       </span>
       {topics > 0 && <span class="tree-count">{topicCount(topics)}</span>}
       {value !== null && <Value {...value} />}
-      {value === null && row.isTopic && <span class="tree-value faint">no message</span>}
+      {value === null && row.isTopic && (
+        <span class="tree-value faint">
+          {row.imported === undefined ? "no message" : formatCount(row.imported, "imported reading")}
+        </span>
+      )}
       {row.retained && (
         <span class="tree-retained" role="img" aria-label="retained" title="Has a retained message">
           R

@@ -50,6 +50,8 @@ function pathOf({ search, folding, offset, limit, around }: TreeQuery): string {
   const query = new URLSearchParams({ consistency: "local", limit: String(limit) });
   if (around === null) query.set("offset", String(offset));
   else query.set("around", around);
+  // The topics that store the dashboard's own pins are listed only for a search that asks for them.
+  if (!search.includes("$")) query.set("pins", "false");
   if (search !== "") query.set("search", search);
   else {
     query.set("unfold", String(UNFOLD_TOPICS));
