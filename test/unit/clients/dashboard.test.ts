@@ -31,6 +31,7 @@ describe("the URL fragment", () => {
       topic: name,
       from: "7-0-x",
       client: name,
+      trace: name,
       consumer: name,
       search: name,
       field: name,
