@@ -20,7 +20,7 @@ import {
 } from "./stage.js";
 import { FILTERS, TOPICS } from "./writers.js";
 
-export interface Attempt {
+interface Attempt {
   readonly stage: Stage;
   readonly login: NonNullable<Login>;
   /** Whether the reader asks for publishers. */

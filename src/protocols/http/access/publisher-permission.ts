@@ -7,7 +7,7 @@ import * as z from "zod";
 import type { Identity } from "../../../base/access/model.js";
 import type { Gate } from "../../../services/security/gate.js";
 import type { FilterSet } from "../../../topics/filter-set.js";
-import type { HttpContext } from "../context.js";
+import type { Guard } from "./guard.js";
 import { accessError } from "./requirement.js";
 
 export const publisherQuery = {
@@ -38,7 +38,7 @@ export function deliveredFilters({ filters }: FilterSet): string[] {
 
 /** Authenticates a request, and rejects unless its client may currently see the publishers of `topic`. */
 export function admitToPublishers(
-  { gate, guard }: HttpContext,
+  { gate, guard }: { readonly gate: Gate; readonly guard: Guard },
   request: IncomingMessage,
   topic: string,
 ): Promise<void> {
