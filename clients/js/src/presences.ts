@@ -13,8 +13,8 @@ export interface Presence {
    */
   readonly user: string;
   /**
-   * Set if `user` is only what the payload says, because no publisher was recorded: the entry was stored by
-   * release 1.1.0 or while recording was off, or the node is too old.
+   * Set if `user` is only what the payload says. Either no publisher was recorded, as by release 1.1.0, or
+   * somebody else, such as a back end, wrote the entry to a topic whose last level is that name.
    */
   readonly isUnverified?: true;
   /** Who published the entry. It is present only with the option `publisher`. */
@@ -93,12 +93,15 @@ function presenceIn(record: MessageRecord): Presence {
   const text = message.text();
   const { user: claimed, since, info } = announcementIn(text) ?? { user: "", since: publishedAt, info: text };
   const verified = publisher ? (publisher.user ?? "") : record.presenceUser;
+  // A back end may write an entry for a user. With the grant `%u`, no other user can write to that topic.
+  const isOnBehalf = verified === "" && topic.split("/").at(-1) === claimed;
+  const isClaimUsed = verified === undefined || isOnBehalf;
   return {
     topic,
-    user: verified ?? claimed,
+    user: isClaimUsed ? claimed : verified,
     since,
     info,
-    ...(verified === undefined && claimed !== "" && { isUnverified: true }),
+    ...(isClaimUsed && claimed !== "" && { isUnverified: true }),
     ...(publisher !== undefined && { publisher }),
   };
 }

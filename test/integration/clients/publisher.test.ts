@@ -191,10 +191,17 @@ describe("a presence list that is read without the publisher permission", () => 
     ["her own topic, without holding a presence", "rooms/2/online/ana", "ana"],
     ["her own topic in a room named like the other user", "rooms/support/online/ana", "ana"],
     ["a topic whose last level contains her name", "rooms/2/online/user-ana", "ana"],
-    ["a topic that is named like the other user", "shared/support", ""],
+    ["a topic that has the other user's name in an inner level", "shared/support/phone", ""],
     ["a topic that has her name only within a word", "shared/banana", ""],
   ])("never shows the name that a user claims on %s", async (_, topic, user) => {
     expect(await retain(topic, forged)).toMatchObject({ user });
+  });
+
+  it("keeps a name that somebody else wrote to that user's topic, and marks it as unverified", async () => {
+    await clientOf("ana").publish("shared/support", forged, { retain: true });
+    expect(await first(clientOf("bia").presences("shared/support"))).toMatchObject([
+      { user: "support", isUnverified: true },
+    ]);
   });
 
   it("keeps the name and the start on a topic without the user's name, when the status is patched", async () => {
