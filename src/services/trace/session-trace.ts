@@ -44,6 +44,12 @@ export function traceSession(
   if (message.qos === 0 && served.length > 0) return traceQos0("qos0_publish", message, session);
   if (position <= session.changedThrough) return unknown("subscription_changed");
   if (served.length > 0) return traceQos0("qos0_subscription", message, session);
+  if (
+    session.subscriptions.some(
+      ({ share, filter }) => share !== "" && filterMatches(filter, message.topic.name),
+    )
+  )
+    return unknown("shared_subscription");
   if (permitted.length > 0) return notSubscribed("no_local");
   if (active.length > 0) return notSubscribed("not_authorized");
   const isLater = matching.some(({ since }) => since >= position);

@@ -80,9 +80,7 @@ export async function deliveriesTo(
     const group = shares.byNumber.get(number);
     return (group && sharedDelivery(source, message, group)) ?? [];
   });
-  const own = await clientDelivery(source, message, client);
-  // The session's own row would be misleading if the client gets the topic only through a shared subscription.
-  return shared.length > 0 && own.verdict.reason === "no_subscription" ? shared : [own, ...shared];
+  return [await clientDelivery(source, message, client), ...shared];
 }
 
 /**

@@ -107,6 +107,9 @@ const REASONS = {
   ],
   no_local: ["The receiver published it itself, and does not get its own messages (No Local)."],
   subscription_changed: ["The subscription began or changed after the message was published."],
+  shared_subscription: [
+    "The client gets the topic through a shared subscription, which does not record which of its subscribers got a message.",
+  ],
   retained: [
     "The client subscribed later, and may have got it as a retained message, which is not recorded.",
   ],

@@ -63,7 +63,11 @@ it("a trace lists consumers, shared subscriptions, sessions and ended sessions, 
   await shows(`id=${id}`, ...rows);
   await shows(`id=${id}&state=dropped`, ...rows.filter((row) => row.includes("dropped")));
   await shows(`id=${id}&client=elsewhere`, "elsewhere not_subscribed no_subscription");
-  await shows(`id=${id}&client=worker`, "pool acknowledged acknowledged");
+  await shows(
+    `id=${id}&client=worker`,
+    "worker unknown shared_subscription",
+    "pool acknowledged acknowledged",
+  );
   await shows(`id=${id}&client=typo`, "typo unknown no_session");
 
   // A newer message is published between the pages, which must stay with the first one.

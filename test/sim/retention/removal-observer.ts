@@ -33,7 +33,11 @@ export class RemovalObserver {
       losses.log.noteTime(shownMs);
       return shownMs;
     });
-    intercept(store, "retain", (retain) => (policy) => this.#observeRound(() => retain(policy)));
+    intercept(
+      store,
+      "retain",
+      (retain) => (policy) => this.#observeRound(policy.bytesMax, () => retain(policy)),
+    );
     intercept(store, "rewrite", (rewrite) => async (policy) => {
       const outcome = await rewrite(policy);
       this.#notePacking();
@@ -60,13 +64,13 @@ export class RemovalObserver {
     if (this.#round === null) this.#setting.history.losses.check(this.#life.id, this.#floors());
   }
 
-  async #observeRound<Outcome>(run: () => Promise<Outcome>): Promise<Outcome> {
+  async #observeRound<Outcome>(bytesMax: number, run: () => Promise<Outcome>): Promise<Outcome> {
     const { losses } = this.#setting.history;
     const life = this.#life;
     if (!life.scope.alive) return run();
     const { restores } = life;
     const wasIntact = this.#isIntact();
-    const round = this.#newRound();
+    const round = this.#newRound(bytesMax);
     losses.roundBegan(life.id, round);
     this.#round = round;
     const outcome = await run();
@@ -78,12 +82,14 @@ export class RemovalObserver {
     return outcome;
   }
 
-  #newRound(): Round {
+  /** `bytesMax` is above the configured limit during a grace period, and eviction then ranks topics against it. */
+  #newRound(bytesMax: number): Round {
     const { world, profile, history } = this.#setting;
     const { id, raft, replica } = this.#life;
+    const settings = retentionSettingsOf(profile, id);
     this.#notePacking();
     return {
-      settings: retentionSettingsOf(profile, id),
+      settings: { ...settings, retentionBytes: Math.max(settings.retentionBytes, bytesMax) },
       hasFiles: profile.files !== null,
       blockBytesMax: (profile.files?.messageSegmentBytes ?? 0) / 4,
       start: progressOf(replica.machine),

@@ -142,6 +142,15 @@ describe("a trace to a persistent session", () => {
     expect(await stage.trace("d", stored)).toEqual(["unknown subscription_changed"]);
   });
 
+  it("says unknown for a topic that the client gets, or got, through a shared subscription", async () => {
+    const stage = subscribed();
+    stage.apply(subscribe(1, 1, { filter: "b", share: "s" }));
+    const message = stage.publish("b");
+    expect(await stage.trace("d", message)).toEqual(["unknown shared_subscription"]);
+    stage.apply({ kind: "unsubscribe", session: 1, epoch: 1, filters: [{ filter: "b", share: "s" }] });
+    expect(await stage.trace("d", message)).toEqual(["unknown subscription_changed"]);
+  });
+
   it("looks up one session by its id, however many there are", async () => {
     const stage = subscribed();
     stage.apply(...Array.from({ length: 1_000 }, (_, at) => open(`other-${at}`)));

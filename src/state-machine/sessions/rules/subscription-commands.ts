@@ -214,6 +214,7 @@ class SubscriptionChange {
       this.#state.shares.leave(this.#session, filter, share);
       this.#dropped.add(present);
       this.#isChanged = true;
+      this.#noteHistory("changedThrough");
     } else this.#end(present);
     return true;
   }
@@ -412,7 +413,7 @@ class SubscriptionChange {
 
   /** Records that the session's remaining subscriptions no longer tell which earlier messages it was sent. */
   #noteHistory(field: "changedThrough" | "retainedThrough" | "replayedThrough"): void {
-    if (this.#state.clusterVersion < DROPS_SINCE) return;
+    if (this.#state.clusterVersion < DROPS_SINCE || !this.#session.isPersistent) return;
     this.#session[field] = this.#head;
     this.#state.sessions.touch(this.#session, CHANGED_PROGRESS);
   }
