@@ -1,6 +1,6 @@
 /**
  * The named schemas of /openapi.json, by openapi-typescript. `npm run suite snippets -- wire --update` writes this file.
- * Hash of the schemas and these types: c020f9c569fad29fe4333971d4ad9fc02436a6111f96bf56a55fc0df04d71208
+ * Hash of the schemas and these types: a58d6144205d565f8537ca6c3e7e1bee32bf1f7c7f635f1a72358f76d2127695
  */
 export interface components {
     schemas: {
@@ -1631,7 +1631,7 @@ export interface components {
                 readonly count: number;
                 /** Whether all of them were counted. If false, there may be more. */
                 readonly countExact: boolean;
-                readonly reason: "acknowledged" | "offline" | "unacknowledged" | "queued" | "retrying" | "paused" | "expired" | "packet_too_large" | "not_authorized" | "rejected" | "removed" | "backlog_full" | "session_ended" | "skipped" | "discarded" | "dead_letter" | "qos0_publish" | "qos0_subscription" | "session_expired" | "clean_start" | "session_removed" | "clean_session" | "no_session_expiry" | "no_session" | "event_stream" | "no_subscription" | "subscribed_later" | "no_local" | "subscription_changed" | "retained" | "aged_out" | "not_recorded";
+                readonly reason: "acknowledged" | "offline" | "unacknowledged" | "queued" | "retrying" | "paused" | "expired" | "packet_too_large" | "not_authorized" | "rejected" | "removed" | "backlog_full" | "session_ended" | "skipped" | "discarded" | "dead_letter" | "qos0_publish" | "qos0_subscription" | "session_expired" | "clean_start" | "session_removed" | "clean_session" | "no_session_expiry" | "no_session" | "event_stream" | "no_subscription" | "subscribed_later" | "no_local" | "subscription_changed" | "shared_subscription" | "retained" | "aged_out" | "not_recorded";
                 readonly explanation: string;
                 readonly remedy: string | null;
             }[];
@@ -1643,7 +1643,7 @@ export interface components {
                 readonly count: number;
                 /** Whether all of them were counted. If false, there may be more. */
                 readonly countExact: boolean;
-                readonly reason: "acknowledged" | "offline" | "unacknowledged" | "queued" | "retrying" | "paused" | "expired" | "packet_too_large" | "not_authorized" | "rejected" | "removed" | "backlog_full" | "session_ended" | "skipped" | "discarded" | "dead_letter" | "qos0_publish" | "qos0_subscription" | "session_expired" | "clean_start" | "session_removed" | "clean_session" | "no_session_expiry" | "no_session" | "event_stream" | "no_subscription" | "subscribed_later" | "no_local" | "subscription_changed" | "retained" | "aged_out" | "not_recorded";
+                readonly reason: "acknowledged" | "offline" | "unacknowledged" | "queued" | "retrying" | "paused" | "expired" | "packet_too_large" | "not_authorized" | "rejected" | "removed" | "backlog_full" | "session_ended" | "skipped" | "discarded" | "dead_letter" | "qos0_publish" | "qos0_subscription" | "session_expired" | "clean_start" | "session_removed" | "clean_session" | "no_session_expiry" | "no_session" | "event_stream" | "no_subscription" | "subscribed_later" | "no_local" | "subscription_changed" | "shared_subscription" | "retained" | "aged_out" | "not_recorded";
                 readonly explanation: string;
                 readonly remedy: string | null;
             }[];
@@ -1704,7 +1704,7 @@ export interface components {
             readonly consumer?: string;
             /** `unknown` means that the cluster's state proves none of the others. An acknowledgement is recorded within a second, and the state is `pending` until then. */
             readonly state: "pending" | "acknowledged" | "dropped" | "not_subscribed" | "unknown";
-            readonly reason: "acknowledged" | "offline" | "unacknowledged" | "queued" | "retrying" | "paused" | "expired" | "packet_too_large" | "not_authorized" | "rejected" | "removed" | "backlog_full" | "session_ended" | "skipped" | "discarded" | "dead_letter" | "qos0_publish" | "qos0_subscription" | "session_expired" | "clean_start" | "session_removed" | "clean_session" | "no_session_expiry" | "no_session" | "event_stream" | "no_subscription" | "subscribed_later" | "no_local" | "subscription_changed" | "retained" | "aged_out" | "not_recorded";
+            readonly reason: "acknowledged" | "offline" | "unacknowledged" | "queued" | "retrying" | "paused" | "expired" | "packet_too_large" | "not_authorized" | "rejected" | "removed" | "backlog_full" | "session_ended" | "skipped" | "discarded" | "dead_letter" | "qos0_publish" | "qos0_subscription" | "session_expired" | "clean_start" | "session_removed" | "clean_session" | "no_session_expiry" | "no_session" | "event_stream" | "no_subscription" | "subscribed_later" | "no_local" | "subscription_changed" | "shared_subscription" | "retained" | "aged_out" | "not_recorded";
             readonly explanation: string;
             readonly remedy: string | null;
             /** When the message was dropped, or the client's session ended. */

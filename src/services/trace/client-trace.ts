@@ -105,7 +105,7 @@ function allowingForSubscribe(
   verdict: Verdict,
 ): Verdict {
   const isLoss = verdict.state === "dropped" || verdict.state === "not_subscribed";
-  if (!isLoss || verdict.reason === "no_subscription") return verdict;
+  if (!isLoss) return verdict;
   const current = state.sessions.byClientId(clientId);
   const discarded = state.discardedSessions.of(clientId);
   const known = [...discarded.map(({ session }) => session), ...(current === undefined ? [] : [current])];
@@ -115,6 +115,8 @@ function allowingForSubscribe(
     current === undefined
       ? discarded.some((one) => one.succeededAt === null && position > one.session.startedAt)
       : current.isPersistent && position > current.startedAt;
+  // This session has had no matching subscription since, so its SUBSCRIBE packets were for other topics.
+  if (isOnlySession && verdict.reason === "no_subscription") return verdict;
   const isSentRetained = retain && (!isOnlySession || known.some((one) => position <= one.retainedThrough));
   if (!isReplayed && !isSentRetained) return verdict;
   if (verdict.reason === "subscribed_later") return unknown(isReplayed ? "subscription_changed" : "retained");

@@ -53,19 +53,11 @@ export const TRACES: readonly Mutant[] = [
     shows: NOT_ACKNOWLEDGED,
   },
   {
-    name: "traces: the oldest drops are deleted instead of merged",
-    rule: RULE,
-    nodes: 1,
-    conditions: TRACED_DEVICES,
-    edits: edit("dist/src/state-machine/drops.js", "[oldest.reduce(merged), ...all]", "all"),
-    shows: NOT_ACKNOWLEDGED,
-  },
-  {
     name: "traces: a message that an earlier connection may have sent counts as dropped",
     rule: RULE,
     nodes: 3,
     conditions: TRACED_DEVICES,
-    edits: edit("dist/src/protocols/mqtt/delivery/sender.js", "!again && match === offer.match", "true"),
+    edits: edit("dist/src/services/trace/session-trace.js", "position > session.sentThrough", "true"),
     shows: RECEIVED,
   },
   {

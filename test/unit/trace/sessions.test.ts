@@ -185,6 +185,14 @@ describe("a trace to a client whose session has ended", () => {
     ]);
   });
 
+  it("says unknown for a retained message that only a later session subscribed to", async () => {
+    const stage = subscribed();
+    const message = stage.publish("b", { retain: true });
+    expect(await stage.trace("d", message)).toEqual(["not_subscribed no_subscription"]);
+    stage.apply(open("d", { cleanStart: true }), subscribe(2, 1, { filter: "b" }));
+    expect(await stage.trace("d", message)).toEqual(["unknown no_subscription"]);
+  });
+
   it("says unknown for the backlog of a connection that a clean start took over", async () => {
     const stage = subscribed();
     const message = stage.publish("a");
