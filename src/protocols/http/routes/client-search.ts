@@ -82,7 +82,10 @@ export const clientSearchRoutes: readonly Route[] = [
       const ofStream = (): string =>
         nodeOfProcess(context.monitoring.nodeClients.ownerOfStream(id) ?? context.monitoring.facts().nodeId);
       const at = node ?? (edge === "sse" ? ofStream() : undefined);
-      return context.monitoring.clientFinder.report({ id, edge }, at, (name) => mayName(permissions(), name));
+      return context.monitoring.clientFinder.report({ id, edge }, at, {
+        mayRead: (name) => mayName(permissions(), name),
+        readBarrier: context.broker.status().leaderId === "" ? null : () => context.cluster.readBarrier(),
+      });
     },
   }),
 ];

@@ -131,7 +131,11 @@ export class ClientFinder {
    * Returns a detailed report on one client. SSE stream ids are unique only within a node, so `node` selects
    * the node to query. If it is `undefined`, all nodes are queried.
    */
-  async report(name: Name, node: string | undefined, mayRead: MayRead): Promise<ClientReport> {
+  async report(
+    name: Name,
+    node: string | undefined,
+    { mayRead, readBarrier }: Pick<MessageQuestion, "mayRead" | "readBarrier">,
+  ): Promise<ClientReport> {
     const { clock, lags, links, sessionOf, sharedIds } = this.#sources;
     const isMqtt = name.edge === "mqtt";
     const asked = links
@@ -177,7 +181,7 @@ export class ClientFinder {
     const named = subscriptions.slice(0, PAGE_FILTERS_MAX).filter(({ filter }) => mayRead(filter));
     const filters = subscriptions.map(({ filter }) => filter);
     const missed = isMqtt
-      ? await this.#sources.messagesOf({ clientId: name.id, filters, events, mayRead })
+      ? await this.#sources.messagesOf({ clientId: name.id, filters, events, mayRead, readBarrier })
       : {};
     const summary = diagnose({ connection, session, events, history, sharedId, ...missed }, clock.nowMs());
     return {

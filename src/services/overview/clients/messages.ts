@@ -9,7 +9,14 @@ import type { StoredMessage } from "../../../state-machine/message.js";
 import type { Session } from "../../../state-machine/sessions/session-view.js";
 import { FilterSet } from "../../../topics/filter-set.js";
 import { traceClient } from "../../trace/client-trace.js";
-import { type TraceReason, type Verdict, verdictOfDrop, wordingOf } from "../../trace/verdict.js";
+import { sourceFor } from "../../trace/trace.js";
+import {
+  type TraceReason,
+  type TraceSource,
+  type Verdict,
+  verdictOfDrop,
+  wordingOf,
+} from "../../trace/verdict.js";
 import { isConnectionEvent } from "./events.js";
 import type { DiscardedSessionRow, MessageRow, RecordedClientEvent } from "./shapes.js";
 
@@ -38,6 +45,8 @@ export interface MessageQuestion {
   /** The client's events, newest first. */
   readonly events: readonly RecordedClientEvent[];
   readonly mayRead: (topic: string) => boolean;
+  /** Waits until this node's state is up to date. It is `null` if there is no leader to ask. */
+  readonly readBarrier: (() => Promise<unknown>) | null;
 }
 
 export interface ClientMessages {
@@ -111,12 +120,13 @@ function filtersOf(sessions: readonly Session[], current: readonly string[]): Fi
 /** Returns the pending and missed messages of the periods, newest first. */
 async function findingsOf(
   source: Source,
-  { clientId, events, mayRead }: MessageQuestion,
+  { clientId, events, mayRead, readBarrier }: MessageQuestion,
   filters: FilterSet,
   periods: readonly Period[],
 ): Promise<Finding[]> {
   const findings: Finding[] = [];
   const traced = new Set<number>();
+  const viewFor = traceViews(source, readBarrier);
   for (const period of periods) {
     let stored = 0;
     for await (const [message, hasOlder] of newestOf(source, filters, period)) {
@@ -124,7 +134,7 @@ async function findingsOf(
       stored += 1;
       if (traced.has(position) || !mayRead(topic.name)) continue;
       traced.add(position);
-      const verdict = await traceClient(source, message, clientId);
+      const verdict = await traceClient(await viewFor(message), message, clientId);
       const wasOffline = isOfflineAt(events, source.state.calendar.dateOf(timestampMs));
       if (verdict.state === "pending" || isMissed(verdict, message, wasOffline))
         findings.push({ position, topic: topic.name, atMs: timestampMs, verdict, count: 1, hasOlder });
@@ -142,6 +152,29 @@ async function findingsOf(
     });
   }
   return findings.sort((one, other) => other.position - one.position);
+}
+
+/**
+ * Returns a function that gives the view from which to trace a message. One read barrier serves the whole
+ * report. If it fails, the report is still made, and an offline client's expired messages stay pending.
+ */
+function traceViews(
+  source: Source,
+  readBarrier: MessageQuestion["readBarrier"],
+): (message: StoredMessage) => Promise<TraceSource> {
+  let settled: TraceSource | undefined;
+  return async (message) => {
+    if (settled !== undefined) return settled;
+    try {
+      const view = await sourceFor(source, message, readBarrier);
+      if (view.completeUntilMs > 0) settled = view;
+      return view;
+    } catch (error) {
+      if (!(error instanceof JangadaError)) throw error;
+      settled = await sourceFor(source, message, null);
+      return settled;
+    }
+  };
 }
 
 /** Yields the newest stored messages of a period, each with whether older ones are left out before it. */
