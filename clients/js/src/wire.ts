@@ -1,6 +1,6 @@
 /**
  * The named schemas of /openapi.json, by openapi-typescript. `npm run suite snippets -- wire --update` writes this file.
- * Hash of the schemas and these types: a58d6144205d565f8537ca6c3e7e1bee32bf1f7c7f635f1a72358f76d2127695
+ * Hash of the schemas and these types: 7bf43e6b88bcf93e1662a18012dc8bf41f08c31526a7a998aa80e7f155502e9c
  */
 export interface components {
     schemas: {
