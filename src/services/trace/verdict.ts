@@ -138,7 +138,7 @@ export interface TraceSource extends Pick<NodeBroker, "state" | "messages" | "no
   readonly completeUntilMs: number;
 }
 
-export const ACKNOWLEDGED: Verdict = { state: "acknowledged", reason: "acknowledged" };
+const ACKNOWLEDGED: Verdict = { state: "acknowledged", reason: "acknowledged" };
 
 export function pending(reason: TraceReason): Verdict {
   return { state: "pending", reason };
