@@ -34,46 +34,59 @@ function falseValues(good: number, before: number, rest: readonly Entry[], { met
   const found = lengths.find((length) => {
     const values = rest.slice(0, length).map(({ value }) => value);
     const [back, ...later] = rest.slice(length, length + 3) as [Entry, ...Entry[]];
-    const after = later.length > 0 ? min(...later.map(({ value }) => value - back.value)) : 0;
-    const movement = max(abs(before), abs(back.value - good), after);
+    const movement = max(abs(before), abs(back.value - good));
     const distance = min(...values.map((value) => abs(value - good)));
-    const below = values.filter((value) => value < good);
-    const isLasting = back.timeMs - back.pauseMs - first.timeMs > HOUR_MS;
-    const areAlike = below.every((one) => below.every((other) => one - other < distance / 5));
-    if (abs(good) <= 5 * movement && below.length < length)
-      return back.timeMs - first.timeMs <= HOUR_MS && distance > 100 * movement && distance > 100;
-    const objections = Number(isLasting) + Number(!areAlike);
-    return objections < 2 && distance > (objections === 1 ? 20 : 5) * movement;
+    const isBackSoon = back.timeMs - first.timeMs <= HOUR_MS;
+    if (max(...values) > good && abs(back.value) <= 5 * movement)
+      return isBackSoon && distance > 100 * max(1, movement);
+
+    const notLower = later.map(({ value }) => value).filter((value) => value >= back.value);
+    const withRise = max(movement, notLower.length > 0 ? min(...notLower) - back.value : 0);
+    const isShort = back.timeMs - back.pauseMs - first.timeMs <= HOUR_MS;
+    const areAlike = values.every((one) =>
+      values.every((other) => one > good !== other > good || 20 * (one - other) < distance),
+    );
+    return (
+      (isBackSoon && distance > 100 * (movement || 1)) ||
+      ((areAlike || (isShort && withRise !== 0)) && distance > 20 * withRise) ||
+      (areAlike && isShort && distance > 5 * withRise)
+    );
   });
   if (found !== undefined) return found;
-  if (second === undefined || first.value >= good || second.value < good) return 0;
-  const isShortDip =
-    isOverOnePercent &&
-    second.value - first.value < 0.9 * first.value &&
-    second.timeMs - first.timeMs <= HOUR_MS;
-  return meter === "rising" || (meter === "resetting" && isShortDip) ? 1 : 0;
+  return meter === "rising" && first.value < good && second !== undefined && second.value >= good ? 1 : 0;
 }
 
 /** Applies the five rules. `increase` is `null` if the change counts as it is. */
-function applyRules(good: number, before: number, [now, next]: readonly Entry[], { meter }: MeterOptions) {
-  const { value, pauseMs } = now!;
+function applyRules(good: number, before: number, rest: readonly Entry[], { meter }: MeterOptions) {
+  const [{ timeMs, value, pauseMs }, ...later] = rest as [Entry, ...Entry[]];
   const change = value - good;
-  const after = next === undefined ? 0 : next.value - value;
-  const pace = max(abs(before), abs(after)) || 1;
-  const fallsByOver = (fraction: number) => abs(value) < (1 - fraction) * abs(good);
-  const missed = next === undefined ? 0 : max(0, pauseMs / max(1_000, next.pauseMs) - 1);
+  const nextTwo = later.slice(0, 2);
+  const nextChanges = nextTwo.map((entry, at) => entry.value - rest[at]!.value);
+  const pace = max(0, ...nextChanges.map(abs)) || abs(before) || 1;
+  const intervalMs = max(1_000, later[0]?.pauseMs ?? Infinity);
+  const reach = 10 * pace * max(1, pauseMs / intervalMs);
+  const isOverTenth = abs(value) < 0.9 * abs(good);
+  const isUnderHalf = abs(value) > abs(good) / 2;
+  const isBack = (entry: Entry) => (good > 0 ? entry.value >= good : entry.value <= good);
+  const anHourLater = later.filter((entry) => 2 * abs(timeMs + HOUR_MS - entry.timeMs) <= entry.pauseMs);
 
-  const rule2 = fallsByOver(0.1) && abs(value) > 100 * pace + 5 * missed * pace;
-  const rule3 = !rule2 && fallsByOver(pauseMs >= 2 * HOUR_MS && pauseMs <= 20 * HOUR_MS ? 0.1 : 0.5);
-  const rule4 = [before, after].some((other) => other * change > 0 && 5 * abs(other) >= abs(change));
-  const isReset = rule3 && !rule4;
-  const limit = LIMITS.find((at) => good < at && at - good <= min(at / 100, 5 * pace));
+  const rule1 = isOverTenth && abs(value) > max(reach, 100 * pace);
+  const rule2 = [before, nextChanges[0] ?? 0].some(
+    (other) => other * change > 0 && 5 * abs(other) >= abs(change),
+  );
+  const rule3 =
+    isUnderHalf &&
+    pauseMs < 1.5 * HOUR_MS &&
+    nextTwo.some((entry) => isBack(entry) && entry.timeMs - timeMs < 1.5 * HOUR_MS) &&
+    anHourLater.every(isBack);
+  const rule4 = isOverTenth && !rule1 && !rule2 && !rule3 && (!isUnderHalf || abs(value) <= reach);
+  const limit = LIMITS.find((at) => good < at && at - good <= min(at / 100, 10 * pace));
 
-  if (isReset && limit !== undefined) return { increase: limit - good + value, isReset };
+  if (rule4 && limit !== undefined) return { increase: limit - good + value, isReset: true };
   if (meter === "rising") return { increase: change < 0 ? 0 : null, isReset: false };
-  if (meter === "resetting") return { increase: fallsByOver(0.1) ? value : null, isReset: fallsByOver(0.1) };
-  if (meter === "net") return { increase: null, isReset: false };
-  return { increase: rule2 ? 0 : isReset ? value : null, isReset: rule2 || isReset };
+  if (meter === "resetting" && isOverTenth && !rule3) return { increase: value, isReset: true };
+  if (meter !== undefined) return { increase: null, isReset: false };
+  return { increase: rule1 ? 0 : rule4 ? value : null, isReset: rule1 || rule4 };
 }
 
 /** Returns what each change of a meter counts. The readings must be sorted by time. */
@@ -88,7 +101,7 @@ export function countByHand(readings: readonly Reading[], options: MeterOptions 
   let good = readings[0]?.value ?? 0;
   let before = 0;
   while (counted.length < entries.length) {
-    const rest = entries.slice(counted.length, counted.length + 11);
+    const rest = entries.slice(counted.length, counted.length + 21);
     const skipped = rest.slice(0, falseValues(good, before, rest, options));
     for (const { timeMs } of skipped) counted.push({ timeMs, increase: 0, list: "glitches" });
     if (skipped.length > 0) continue;

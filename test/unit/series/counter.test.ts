@@ -73,11 +73,11 @@ it.each<[string, number[], number]>([
 
 it.each<[string, number[], number]>([
   ["a replaced meter that starts above zero", [13423, 13424, 250, 251, 252], 3],
-  ["a change from Wh to kWh", [500_000, 501_000, 502, 503], 1503],
+  ["a change from Wh to kWh", [500_000, 501_000, 502, 503], 1001],
   ["a spike as the first reading", [65535, 501, 502, 503], 2],
   ["a dip as the last reading", [9000, 9001, 6001], 1],
   ["a net meter that runs through zero", [3, 2, 1, 0, -1, -2, -3, -2, -1, 0, 1], -2],
-  ["a net meter that turns near zero", [0, 1, 2, 3, 2, 1], 1],
+  ["a net meter that turns near zero", [1, 2, 3, 2, 1], 0],
   ["a total that reads zero while it goes on counting", [397, 397.1, ...times(140, 0), 413.5], 16.5],
   ["a long gap", [500, 501, ...times(999, GAP), 1501, 1502], 1002],
   ["a reset during a long gap", [1199, 1200, ...times(999, GAP), 600, 601], 602],
@@ -99,6 +99,20 @@ it.each<[string, number[]]>([
   ["two meters on one topic", [100, 5000, 101, 5001, 102, 5002]],
 ])("a counter reports a jump for %s", (_, values) => {
   expect(count(values).jumps.count).toBeGreaterThan(0);
+});
+
+it.each<[string, minutes: number, number[], total: number]>([
+  ["a daily total with a dip", 1, [0, 5, 10, 14, 15, 13, 17, 20], 20],
+  ["a daily total with a dip, read a little less than hourly", 61, [0, 5, 10, 14, 15, 13, 17, 20], 20],
+  ["a daily total with two stale readings in a row", 15, [0, 11, 23, 39, 27, 31, 52, 59, 64], 64],
+  ["a daily total that passes yesterday's at its second reading", 720, [0, 9, 17, 11, 20], 37],
+  ["an hourly total that passes the last hour's at once", 15, [0, 2, 4, 6, 8, 5, 10, 12, 14, 3, 6], 28],
+  ["a rain gauge that is reset during a shower", 60, [0, 2, 4, 6, 8, 10, 7, 9], 19],
+  ["a charger that repeats an earlier session's total", 60, [0, 6.86, 6.88, 0, 11, 19, 0, 6.87, 6.89], 32.77],
+  ["a net meter", 1_440, [50, 53, 55, 45, 46, 48, 50], 0],
+  ["a false zero just before an error code", 1, [500, 501, 0, 502, 65_535, 0, 503], 3],
+])("%s, read every %d minutes, has the correct total without options", (_, minutes, values, total) => {
+  expect(count(values, minutes * MINUTE_MS).total).toBe(total);
 });
 
 it("a counter counts all glitches, but lists only the latest ones", () => {
@@ -148,7 +162,7 @@ const oddMeter = fc
     fc.constantFrom(0, 12, 300, 65_500, 99_950, -40),
     fc.array(
       fc.record({
-        minutes: fc.constantFrom(0, 1, 1, 1, 1, 20, 60, 61, 120, 1_200, 1_440),
+        minutes: fc.constantFrom(0, 1, 1, 1, 15, 15, 20, 60, 61, 90, 1_440),
         rise: fc.constantFrom(0, 0.25, 0.5, 1, 1, 2, 9, -0.25, -3),
         fault: fc.nat(39),
       }),
