@@ -176,7 +176,9 @@ const oddMeter = fc
       timeMs += minutes * MINUTE_MS;
       value = [0, rise, Math.round(0.7 * value), value + 700][fault] ?? value + rise;
       if (start > 60_000) value %= start === 65_500 ? 2 ** 16 : 1e5;
-      return { timeMs, value: [0, 0, 65_535, -1, Math.round(0.6 * value)][39 - fault] ?? value };
+      const reported = [0, 0, 65_535, -1, Math.round(0.6 * value)][39 - fault] ?? value;
+      // Rounding can give -0, which JSON writes as 0 but `toEqual` tells apart.
+      return { timeMs, value: reported || 0 };
     });
   });
 const options = fc.record({
