@@ -32,7 +32,10 @@ export const GROUP_HEADER_BYTES = 32;
 export const BLOCK_HEADER_BYTES = 56;
 /** The size of one block's row in the index of an uncompressed segment (sidecar.ts). */
 export const ROW_BYTES = 40;
-/** The maximum size of a record's numbers and flags, excluding its payload, content type and properties. */
+/**
+ * The maximum size of a record's numbers and flags, excluding its payload, content type and properties. It
+ * includes the three bytes which say that a message has no publisher, after one that had.
+ */
 const RECORD_BYTES_MAX = 40;
 /** The maximum additional overhead of a record that has a session number or properties. */
 const RECORD_EXTRA_BYTES_MAX = 16;
@@ -128,7 +131,7 @@ export function encodedBytesMaxOf({
     contentType.length * UTF8_BYTES_PER_UNIT +
     RECORD_BYTES_MAX +
     extra +
-    storedPublisherBytesMax(publisher)
+    (publisher === null ? 0 : storedPublisherBytesMax(publisher))
   );
 }
 
