@@ -2,6 +2,7 @@
 
 import type * as Wire from "../../../clients/js/src/wire.js";
 import { formatMessageCount, formatSpan } from "../../../common/format.js";
+import { isNoticedLater, outageText } from "../../../common/outage.js";
 import { timeText } from "../base/describe.js";
 import { counted } from "../base/output.js";
 import { lagText } from "../top/overview-text.js";
@@ -56,7 +57,10 @@ function section(title: string | null, lines: readonly string[]): readonly strin
 function factLines({ connection, session, will, events }: Report): readonly string[] {
   const [last] = events;
   const lagging = connection ?? session;
-  const left = events.find(({ kind }) => kind === "disconnected")?.lastAt ?? session?.since;
+  const disconnect = events.find(({ kind }) => kind === "disconnected");
+  const left = disconnect?.lastAt ?? session?.since;
+  // A session does not record why its connection ended, so its time may be late too.
+  const orEarlier = disconnect === undefined || isNoticedLater(disconnect) ? " or earlier" : "";
   const isOffline = connection === null && (session?.node ?? null) === null;
   const facts = {
     user: connection?.user ?? (last?.user || session?.user),
@@ -65,7 +69,7 @@ function factLines({ connection, session, will, events }: Report): readonly stri
     "keep-alive":
       typeof connection?.keepAliveSeconds === "number" && keepAliveText(connection.keepAliveSeconds),
     "connected since": connection && timeText(connection.connectedAt),
-    "offline since": isOffline && left !== undefined && timeText(left),
+    "offline since": isOffline && left !== undefined && timeText(left) + orEarlier,
     session: session && sessionText(session),
     lag: lagging && lagText(lagging),
     "last will": will && `${will.topic ?? "a topic that you may not read"}, QoS ${will.qos}`,
@@ -124,12 +128,12 @@ function eventLines({ events }: Report, eventsMax: number): readonly string[] {
 }
 
 function eventLine(event: ClientEvent): string {
-  const { kind, cause, node, address, topic, count, firstAt, lastAt, reconnectedAt, reason } = event;
+  const { kind, cause, node, address, topic, count, firstAt, lastAt, reason } = event;
   const notes = [
     reason,
     topic !== "" && `The topic is ${topic}.`,
     count > 1 && `This happened ${count} times since ${timeText(firstAt)}.`,
-    reconnectedAt !== undefined && `It was back after ${formatSpan(reconnectedAt - lastAt)}.`,
+    outageText(event),
   ];
   const place = address === "" ? `node ${node}` : `node ${node}, from ${address}`;
   return `${timeText(lastAt)}  ${cause || kind} (${place})  ${notes.filter(Boolean).join(" ")}`;

@@ -32,7 +32,11 @@ const FIGURES: readonly Figure[] = [
     text: (limit, metrics) =>
       `state and clients take ${formatBytes(sumOf(metrics, "jangada_memory_used_bytes"))} of ${formatBytes(limit)}`,
   },
-  { metric: "jangada_connections", kinds: [], text: (count) => `clients connected: ${formatNumber(count)}` },
+  {
+    metric: "jangada_connections",
+    kinds: [],
+    text: (count) => `clients connected to this node: ${formatNumber(count)}`,
+  },
   {
     metric: "jangada_messages_dropped_total",
     kinds: ["messages_dropped"],

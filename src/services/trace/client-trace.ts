@@ -13,6 +13,7 @@ import {
   notSubscribed,
   type TraceReason,
   type TraceSource,
+  USE_PERSISTENT_SESSION,
   unknown,
   type Verdict,
 } from "./verdict.js";
@@ -29,7 +30,22 @@ export async function traceClient(
   const first = traceSessions(source, message, clientId);
   const needsEvents = first.state === "unknown" && [...WITHOUT_SESSION, ...AT_QOS_0].includes(first.reason);
   const verdict = needsEvents ? await withEvents(source, message, clientId, first) : first;
+  if (verdict.reason === "no_session") return { ...verdict, remedy: remedyWithoutSession(source, clientId) };
   return allowingForSubscribe(source, message, clientId, verdict);
+}
+
+/** Doubts the id only if nothing is known about it, and suggests `$clients/` only if that is off. */
+function remedyWithoutSession({ state, messages }: TraceSource, clientId: string): string {
+  const isKnown =
+    state.sessions.byClientId(clientId) !== undefined ||
+    state.discardedSessions.of(clientId).length > 0 ||
+    messages.retained(clientTopicOf(clientId), true).length > 0;
+  const steps = [
+    !isKnown && "Check the id.",
+    USE_PERSISTENT_SESSION,
+    !state.presences.announcesClients && "`jangada presence clients on` records when clients are offline.",
+  ];
+  return steps.filter(Boolean).join(" ");
 }
 
 /** Returns whether a message was published during a discarded session, or before the client's next one. */
@@ -53,7 +69,7 @@ function traceSessions(source: TraceSource, message: StoredMessage, clientId: st
   }
   if (current?.isPersistent === false) {
     const detail =
-      "It connected after the message was published, so only an earlier connection can have got it.";
+      "The client connected after the message was published, so only an earlier connection can have got it.";
     return { ...unknown(whyNotPersistent(current)), detail };
   }
   return unknown(isRecorded(source, message) ? "no_session" : "not_recorded");
@@ -79,13 +95,15 @@ async function withEvents(
   if (connected === undefined) return verdict;
   if (connected) {
     const reason = noSessionExpiry === true ? "no_session_expiry" : verdict.reason;
-    return { ...unknown(reason), detail: "The client was connected when the message was published." };
+    const detail =
+      "The client counted as connected when the message was published, but an outage is only noticed some time after it begins.";
+    return { ...unknown(reason), detail };
   }
   if (AT_QOS_0.includes(verdict.reason)) return droppedOffline(verdict.reason, message);
   // Only the disconnect event of a session that ended with its connection has an expiry.
   if (event.expiresAtMs === 0) return verdict;
   const reason = noSessionExpiry === true ? "no_session_expiry" : "clean_session";
-  const detail = "It was offline when the message was published.";
+  const detail = "The client was offline when the message was published.";
   return { ...notSubscribed(reason), detail, atMs: event.timestampMs };
 }
 
@@ -120,6 +138,6 @@ function allowingForSubscribe(
   const isSentRetained = retain && (!isOnlySession || known.some((one) => position <= one.retainedThrough));
   if (!isReplayed && !isSentRetained) return verdict;
   if (verdict.reason === "subscribed_later") return unknown(isReplayed ? "subscription_changed" : "retained");
-  const detail = `A later SUBSCRIBE may have delivered it as ${isReplayed ? "history" : "a retained message"}.`;
+  const detail = `A later SUBSCRIBE may have delivered the message as ${isReplayed ? "history" : "a retained message"}.`;
   return { ...verdict, state: "unknown", detail };
 }

@@ -111,5 +111,8 @@ function traceQos0(
 }
 
 export function droppedOffline(reason: Verdict["reason"], { timestampMs }: StoredMessage): Verdict {
-  return { ...dropped(reason, true, timestampMs), detail: "The client was offline when it was published." };
+  return {
+    ...dropped(reason, true, timestampMs),
+    detail: "The client was offline when the message was published.",
+  };
 }

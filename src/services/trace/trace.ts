@@ -80,7 +80,14 @@ export async function deliveriesTo(
     const group = shares.byNumber.get(number);
     return (group && sharedDelivery(source, message, group)) ?? [];
   });
-  return [await clientDelivery(source, message, client), ...shared];
+  const deliveries = [await clientDelivery(source, message, client), ...shared];
+  return deliveries.map((delivery) => withExpiryTime(delivery, message));
+}
+
+/** Dates an expired delivery at the message's expiry. Its drop is recorded later, when the reader reaches it. */
+function withExpiryTime(delivery: Delivery, { expiresAtMs }: StoredMessage): Delivery {
+  if (delivery.verdict.reason !== "expired" || expiresAtMs === 0) return delivery;
+  return { ...delivery, verdict: { ...delivery.verdict, atMs: expiresAtMs } };
 }
 
 /**
@@ -100,7 +107,7 @@ export async function pageOfDeliveries(
     const delivery = reader?.delivery && (await reader.delivery);
     if (delivery !== undefined && (state === undefined || delivery.verdict.state === state)) {
       if (deliveries.length === limit) return { deliveries, next: { list, after } };
-      deliveries.push(delivery);
+      deliveries.push(withExpiryTime(delivery, message));
     }
     if (reader === undefined) list += 1;
     after = reader?.number ?? 0;

@@ -16,10 +16,13 @@ import type { StoredMessage } from "../../state-machine/message.js";
 export const TRACE_STATES = ["pending", "acknowledged", "dropped", "not_subscribed", "unknown"] as const;
 export type TraceState = (typeof TRACE_STATES)[number];
 
-const USE_PERSISTENT_SESSION =
+export const USE_PERSISTENT_SESSION =
   "Connect with Clean Start (Clean Session) off and, in MQTT 5, with a Session Expiry Interval above 0.";
 
-/** The explanation and the remedy, if there is one, for each reason. */
+/**
+ * The explanation and the remedy, if there is one, for each reason. A client report quotes the explanation of a
+ * loss after sentences about the client, so that explanation must name its subject.
+ */
 const REASONS = {
   acknowledged: ["The receiver acknowledged it."],
   offline: [
@@ -43,20 +46,20 @@ const REASONS = {
     "See `jangada consumer show NAME`.",
   ],
   expired: [
-    "Its Message Expiry Interval (TTL) ran out before it was acknowledged.",
+    "The message's expiry interval (TTL) ran out before it was acknowledged.",
     "Publish with an expiry that is longer than the receiver stays offline, or with none.",
   ],
   packet_too_large: [
-    "It is larger than the Maximum Packet Size that the client gave in CONNECT.",
+    "The message is larger than the Maximum Packet Size that the client gave in CONNECT.",
     "Publish a smaller message, or raise the client's Maximum Packet Size.",
   ],
   not_authorized: ["The client had no permission to read the topic.", "Allow it with `jangada grant`."],
   rejected: [
-    "The client responded with a failure reason code.",
+    "The client responded to the message with a failure reason code.",
     "Look for the cause in the client's own log.",
   ],
   removed: [
-    "Retention removed it, or messages around it, before the receiver had caught up.",
+    "Retention removed the message, or messages around it, before the receiver had caught up.",
     "Raise --session-backlog-bytes, or keep the topic's messages for longer.",
   ],
   backlog_full: ["The backlog of the shared subscription was full.", "Add subscribers to it."],
@@ -68,7 +71,7 @@ const REASONS = {
     "Fix the cause, and run `jangada consumer redrive NAME`.",
   ],
   qos0_publish: [
-    "It was published at QoS 0, which is neither acknowledged nor kept for an offline client.",
+    "The message was published at QoS 0, which is neither acknowledged nor kept for an offline client.",
     "Publish at QoS 1.",
   ],
   qos0_subscription: [
@@ -94,7 +97,7 @@ const REASONS = {
   ],
   no_session: [
     "No persistent session of this client id is known for that time. It may have had a clean session or none, or its session ended too long ago.",
-    `Check the id. ${USE_PERSISTENT_SESSION} \`jangada presence clients on\` records when clients are offline.`,
+    USE_PERSISTENT_SESSION,
   ],
   event_stream: ["The client is an event stream, which does not acknowledge messages."],
   no_subscription: [
@@ -115,7 +118,7 @@ const REASONS = {
   ],
   aged_out: ["So many messages were dropped since then that the record for this one has aged out."],
   not_recorded: [
-    "It was published before the cluster began to record dropped messages, with cluster version 10.",
+    "The message was published before the cluster began to record dropped messages, with cluster version 10.",
   ],
 } as const satisfies Record<string, readonly [explanation: string, remedy?: string]>;
 
@@ -128,6 +131,8 @@ export interface Verdict {
   readonly reason: TraceReason;
   /** A sentence to follow the reason's explanation. */
   readonly detail?: string;
+  /** Replaces the reason's remedy. */
+  readonly remedy?: string;
   /** When the message was dropped or the session ended, in log time. */
   readonly atMs?: number;
 }
@@ -155,11 +160,12 @@ export function notSubscribed(reason: TraceReason): Verdict {
 /** Returns "dropped", or "unknown" with the same reason if the message may have arrived nevertheless. */
 export function dropped(reason: TraceReason, isCertain: boolean, atMs: number): Verdict {
   if (isCertain) return { state: "dropped", reason, atMs };
-  return { state: "unknown", reason, atMs, detail: "It may have arrived all the same." };
+  return { state: "unknown", reason, atMs, detail: "The message may have arrived all the same." };
 }
 
-export function wordingOf({ reason, detail }: Verdict): { explanation: string; remedy: string | null } {
-  const [explanation, remedy = null] = REASONS[reason];
+export function wordingOf(verdict: Verdict): { explanation: string; remedy: string | null } {
+  const [explanation, usualRemedy = null] = REASONS[verdict.reason];
+  const { detail, remedy = usualRemedy } = verdict;
   return { explanation: detail === undefined ? explanation : `${explanation} ${detail}`, remedy };
 }
 

@@ -189,7 +189,7 @@ it("a message links to its trace, which lists the sessions and finds a client wi
 
 it("a client's page shows its discarded backlog and its own reason, and links to the trace", async () => {
   await open({ client: "door-lock" });
-  await shows(".diagnosis", "It has missed a message.");
+  await shows(".diagnosis", "The client has missed a message.");
   await shows(".client-messages", "Its session was discarded with a backlog of 2 messages.");
   await shows("[aria-labelledby=events]", 'the reason "<b>battery</b> low"');
   await shows("[aria-labelledby=events] .hint", "jangada presence clients on");

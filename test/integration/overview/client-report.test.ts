@@ -112,7 +112,7 @@ it("without $clients/, each outage has its own row, and the report says how to s
   await eightOutages("forgotten");
   expect(await causesOf("forgotten")).toEqual(EIGHT_OUTAGES);
   const text = await jangada("clients", "show", "forgotten");
-  expect(text.match(/It was back after/g)).toHaveLength(7);
+  expect(text.match(/the outage lasted at least/g)).toHaveLength(7);
   expect(text).toContain("run `jangada presence clients on`");
 });
 
@@ -156,7 +156,9 @@ it("a device that keeps waking without a DISCONNECT is no problem", async () => 
   const report = await reportOn("sleeper");
   expect(report.events.filter(({ cause }) => cause === "taken_over")).toHaveLength(14);
   expect(report.diagnosis).toEqual({ reason: "It is connected to node 2.", remedy: "", isProblem: false });
-  expect(await jangada("doctor")).not.toContain("shared_client_id");
+  const findings = await jangada("doctor");
+  expect(findings).not.toContain("shared_client_id");
+  expect(findings).toContain("clients connected to this node: ");
 });
 
 it("two devices with one client id are a problem in the report, the list, doctor and the metrics", async () => {
@@ -193,12 +195,23 @@ it.each(LOSSES)("after a command is lost through $id, the report says so", async
   await soon(async () =>
     expect(await reportOn(id)).toMatchObject({
       diagnosis: {
-        reason: expect.stringMatching(/^It is connected to node 3\. It has missed a message\. \w/),
+        reason: expect.stringMatching(
+          /^It is connected to node 3\. The client has missed a message\. The (message|client|subscription)/,
+        ),
         remedy: expect.stringMatching(/\w/),
         isProblem: true,
       },
       messages: [{ topic, reason: id, count: 1, countExact: true }],
     }),
+  );
+});
+
+it("an offline client without a Session Expiry Interval is told to set one, and where to find its messages", async () => {
+  await (await device(2, "hasty", { clean: false })).endAsync();
+  await soon(async () =>
+    expect((await reportOn("hasty")).deliveryWarning?.remedy).toMatch(
+      /^Set a Session Expiry Interval above 0 .* `jangada trace TOPIC --client ID`/,
+    ),
   );
 });
 
@@ -233,6 +246,8 @@ it("devices that reconnect at once after a node crash are recorded as node_down,
 }, 120_000);
 
 it("after all nodes have restarted, the report still has each outage and its reason", async () => {
+  await (await device(3, "pump")).subscribeAsync("pump/set", { qos: 1 });
+  await publishBatch(cluster, "pump/set", ["1"]);
   await Promise.all(cluster.nodes.map((node) => node.kill()));
   await Promise.all(cluster.nodes.map((node) => node.start()));
   await soon(async () => expect(await causesOf("flaky")).toEqual(EIGHT_OUTAGES));
@@ -244,3 +259,21 @@ it("after all nodes have restarted, the report still has each outage and its rea
     expect((await reportOn(id)).messages).toMatchObject([{ reason: id }]);
   expect(await jangada("clients", "ls", "sensor")).toContain(BATTERY_LOW);
 }, 120_000);
+
+it("for a client whose node was killed, the trace does not doubt the id or suggest $clients/", async () => {
+  await soon(async () => expect(await causesOf("pump")).toEqual(["node_down", "connected"]));
+  const text = await jangada("trace", "pump/set", "--client", "pump");
+  expect(text).toMatch(/unknown \(no_session\).*counted as connected/s);
+  expect(text).not.toMatch(/Check the id|presence clients on/);
+  expect(await jangada("trace", "pump/set", "--client", "typo")).toContain("Check the id.");
+});
+
+it("for a client whose node was killed, the report gives only a lower bound for the outage", async () => {
+  expect(await jangada("clients", "show", "pump")).toMatch(
+    /^offline since: \S+ or earlier$.*node_down .*the outage may have begun earlier\./ms,
+  );
+  await soon(() => device(3, "pump"));
+  expect(await jangada("clients", "show", "pump")).toMatch(
+    /node_down .*The time is when the cluster noticed, so the outage lasted at least \d/,
+  );
+});

@@ -159,7 +159,7 @@ it("without $clients/, the report says that a clean session may have missed a me
   await (await join(third, "napper")).subscribeAsync("house/safe/set", { qos: 1 });
   await soon(async () =>
     expect(await report("napper")).toMatchObject({
-      diagnosis: { reason: expect.stringContaining("It may have missed a message.") },
+      diagnosis: { reason: expect.stringContaining("The client may have missed a message.") },
       messages: [{ topic: "house/safe/set", state: "unknown", reason: "clean_session" }],
     }),
   );

@@ -125,7 +125,7 @@ it("each of eight lost commands is explained at other nodes, and with $clients/ 
   });
   const { stdout } = await run(["trace", commandsOf("a-ttl"), "--url", first.url]);
   expect(stdout.toString()).toMatch(
-    /^\S+ {2}devices\/a-ttl\/commands\n {2}published .*QoS 1, 300 bytes, expired \S+\n {2}client a-ttl: dropped \(expired\) at \S+\n {4}Its Message Expiry .*\n {4}Publish with .*\n$/,
+    /^\S+ {2}devices\/a-ttl\/commands\n {2}published .*QoS 1, 300 bytes, expired \S+\n {2}client a-ttl: dropped \(expired\) at \S+\n {4}The message's expiry .*\n {4}Publish with .*\n$/,
   );
 
   expect((await run(["presence", "clients", "on", "--url", first.url])).code).toBe(0);

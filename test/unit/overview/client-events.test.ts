@@ -1,5 +1,6 @@
 /** Tests which client events a node keeps, which it evicts first, and the diagnosis that it derives from them. */
 import { beforeEach, describe, expect, it } from "vitest";
+import { outageText } from "../../../common/outage.js";
 import { TRANSPORT_ERRORS } from "../../../src/base/errors.js";
 import { adviceOn } from "../../../src/services/overview/clients/advice.js";
 import { diagnose } from "../../../src/services/overview/clients/client-state.js";
@@ -9,6 +10,7 @@ import {
   CONNECTIONS_MAX,
   EVENTS_PER_KIND_MAX,
 } from "../../../src/services/overview/clients/events.js";
+import { wordingOf } from "../../../src/services/trace/verdict.js";
 
 const BYTES_MAX = 400_000;
 const ARRIVED: ClientEventInput = { kind: "connected" };
@@ -105,6 +107,24 @@ describe("the diagnosis of a client's connection problem", () => {
     note("it", WRONG);
     note("it", { kind: "connect_refused", code: "rate_limited" });
     expect(verdict()).toBe("refused: It could not connect because its password is wrong.");
+  });
+
+  it("says which remedy is for a missed message if the connection has a problem too", () => {
+    note("it", left("node_down"));
+    const told = eventsOf("it").map((event) => ({ ...event, node: "1", ...adviceOn(event) }));
+    const loss = { state: "dropped", reason: "packet_too_large" } as const;
+    const row = { id: "1", topic: "a", timestamp: nowMs, count: 1, countExact: true, ...loss };
+    const messages = [{ ...row, ...wordingOf(loss) }];
+    const { diagnosis } = diagnose({ connection: null, session: null, events: told, messages }, nowMs);
+    expect(diagnosis.reason).toContain("The client has missed a message. The message is larger than");
+    expect(diagnosis.remedy).toContain("connected to. For the missed message: Publish a smaller message");
+  });
+
+  it.each([
+    ["disconnected", /^It was back after 5\.9 s\.$/],
+    ["keep_alive_timeout", /noticed, so the outage lasted at least 5\.9 s\.$/],
+  ])("gives the length of an outage after %s only as exactly as it is known", (cause, expected) => {
+    expect(outageText({ cause, lastAt: 0, reconnectedAt: 5_900 })).toMatch(expected);
   });
 
   it("ignores an earlier refusal once the client has connected", () => {

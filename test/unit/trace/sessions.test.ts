@@ -112,6 +112,17 @@ describe("a trace to a persistent session", () => {
     ]);
   });
 
+  it("dates an expired message at its expiry, both before and after the client has reconnected", async () => {
+    const stage = subscribed();
+    stage.apply(close(1, 1));
+    const message = stage.publish("a", { expiresAtMs: stage.timeMs + 1_000 });
+    const expected = [{ verdict: { state: "dropped", reason: "expired", atMs: message.expiresAtMs } }];
+    stage.timeMs += 60_000;
+    expect(await deliveriesTo(stage.source, message, "d")).toMatchObject(expected);
+    stage.apply(open("d"), progress(1, 2, { through: 1, drops: [dropAt(1, "expired", true, stage.timeMs)] }));
+    expect(await deliveriesTo(stage.source, message, "d")).toMatchObject(expected);
+  });
+
   it("says why no subscription applied, and unknown after one was removed", async () => {
     const stage = subscribed();
     const early = stage.publish("b");

@@ -5,6 +5,7 @@
 import type { ComponentChildren, VNode } from "preact";
 import { useCallback } from "preact/hooks";
 import { formatBytes, formatNumber, formatSpan } from "../../../../common/format.js";
+import { isNoticedLater } from "../../../../common/outage.js";
 import { ageOf, formatRate, LAG } from "../columns.js";
 import { Grid } from "../grid.js";
 import { Prose } from "../prose.js";
@@ -179,7 +180,12 @@ function Facts({ edge, connection, session, will, events: [last] }: ClientReport
     ["User", user ? searchLink(user) : connection && "none"],
     ["Address", address && searchLink(address, address.replace(/(?<=\.\d+):\d+$/, ""))],
     ["Node", connection?.node ?? session?.node ?? last?.node],
-    ["Last seen", connection === null && last ? `${ageOf(last.lastAt)} ago` : null],
+    [
+      "Last seen",
+      connection === null && last
+        ? `${ageOf(last.lastAt)} ago${isNoticedLater(last) ? " or earlier" : ""}`
+        : null,
+    ],
     ...(connection === null ? [] : connectionFacts(edge, connection)),
     ["Lag", lagging && LAG.cell(lagging)],
     ["In flight", session && formatNumber(session.inFlight)],

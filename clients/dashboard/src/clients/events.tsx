@@ -1,6 +1,7 @@
 /** The connects, disconnects and refusals on a client's page. */
 import type { VNode } from "preact";
-import { formatNumber, formatSpan } from "../../../../common/format.js";
+import { formatNumber } from "../../../../common/format.js";
+import { outageText } from "../../../../common/outage.js";
 import type { ClientEvent, ClientReport } from "./api.js";
 import { isRefusal, Sentences, Time, timeOf } from "./parts.js";
 
@@ -26,7 +27,7 @@ export function Events({ events, history }: ClientReport): VNode | null {
 }
 
 function Row(event: ClientEvent): VNode {
-  const { topic, user, address, node, count, firstAt, lastAt, reconnectedAt, detail, reason } = event;
+  const { topic, user, address, node, count, firstAt, lastAt, detail, reason } = event;
   const facts = [
     timeOf(lastAt),
     count > 1 && `${formatNumber(count)} times since ${timeOf(firstAt)}`,
@@ -38,7 +39,7 @@ function Row(event: ClientEvent): VNode {
       <Time atMs={lastAt} />
       <p class={isRefusal(event) ? "failure" : undefined} title={detail}>
         <Sentences text={reason} /> {topic !== "" && <code>{topic}</code>}
-        {reconnectedAt !== undefined && `It was back after ${formatSpan(reconnectedAt - lastAt)}.`}
+        {outageText(event)}
       </p>
       <small>
         {facts.filter(Boolean).join(" · ")}

@@ -86,7 +86,10 @@ const CAUSES: Readonly<Record<string, readonly [string, string]>> = {
   ended: ["its stream was complete", ""],
   kicked: ["an operator disconnected it", ""],
   shutting_down: ["the node was stopping", "Let it connect again, to this node or to another."],
-  node_down: ["its node had stopped, or had lost contact with the cluster", "Read that node's log."],
+  node_down: [
+    "its node had stopped, or had lost contact with the cluster",
+    "Read the log of the node that the client was connected to.",
+  ],
   tls_expected: [
     "it spoke plain text at a TLS port",
     "Switch TLS on in the client: mqtts://, wss:// or https://. mosquitto_pub needs `--cafile`.",

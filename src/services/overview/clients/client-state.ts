@@ -1,7 +1,7 @@
 /** Derives a client's state, and the summary at the top of its report, from what is known about it. */
 import { formatSpan } from "../../../../common/format.js";
 import type { Session } from "../../../state-machine/sessions/session-view.js";
-import { unknown, wordingOf } from "../../trace/verdict.js";
+import { type TraceReason, unknown, wordingOf } from "../../trace/verdict.js";
 import { isRefusalEvent, mostRelevantEvent } from "./advice.js";
 import type { ClientAdvice, ClientReport, ExplainedEvent } from "./shapes.js";
 
@@ -20,8 +20,11 @@ const NEVER_SEEN =
 const NO_SESSION: ClientAdvice = {
   reason: "It has no session, so no messages are kept for it.",
   remedy:
-    "If it needs them, connect with Clean Start (Clean Session) off and, in MQTT 5, with a Session Expiry Interval above 0.",
+    "They are kept only with Clean Start (Clean Session) off and, in MQTT 5, until the Session Expiry Interval has passed.",
 };
+
+/** A client's subscriptions end with its session, so its report cannot list the messages that it misses. */
+const SEE_TRACE = "`jangada trace TOPIC --client ID` shows whether it has missed a topic's messages.";
 
 interface Findings extends Pick<ClientReport, "connection" | "session" | "events" | "history" | "messages"> {
   /** Set if several devices use the client's id. */
@@ -61,15 +64,25 @@ export function diagnose(findings: Findings, nowMs: number): Pick<ClientReport, 
   const { state, diagnosis } = diagnoseConnection(findings, nowMs);
   const missed = findings.messages?.find((row) => row.state !== "pending");
   if (missed === undefined || nowMs - missed.timestamp > MISSED_MS) return { state, diagnosis };
-  const loss = `It ${missed.state === "unknown" ? "may have" : "has"} missed a message. ${missed.explanation}`;
+  const loss = `The client ${missed.state === "unknown" ? "may have" : "has"} missed a message. ${missed.explanation}`;
   return {
     state,
     diagnosis: {
       reason: `${diagnosis.reason} ${loss}`,
-      remedy: `${diagnosis.remedy} ${missed.remedy ?? ""}`.trim(),
+      remedy: joinRemedies(diagnosis.remedy, missed.remedy ?? ""),
       isProblem: true,
     },
   };
+}
+
+function joinRemedies(forClient: string, forMessage: string): string {
+  if (forClient === "" || forMessage === "") return forClient + forMessage;
+  return `${forClient} For the missed message: ${forMessage}`;
+}
+
+function adviceFor(reason: TraceReason): ClientAdvice {
+  const { explanation, remedy } = wordingOf(unknown(reason));
+  return { reason: explanation, remedy: remedy ?? "" };
 }
 
 /** Explains why messages are not kept for a client while it is offline. Returns `undefined` if they are. */
@@ -77,14 +90,15 @@ export function deliveryWarning(
   state: ClientReport["state"],
   session: Session | undefined,
   subscriptions: ClientReport["subscriptions"],
+  lacksExpiry: boolean,
 ): ClientAdvice | undefined {
-  if (session === undefined) return state === "left" ? NO_SESSION : undefined;
+  if (session === undefined) {
+    const { reason, remedy } = lacksExpiry ? adviceFor("no_session_expiry") : NO_SESSION;
+    return state === "left" ? { reason, remedy: `${remedy} ${SEE_TRACE}` } : undefined;
+  }
   if (!subscriptions.some(({ qos }) => qos === 0 || !session.isPersistent)) return undefined;
-  const notPersistent = session.lacksExpiry ? "no_session_expiry" : "clean_session";
-  const { explanation, remedy } = wordingOf(
-    unknown(session.isPersistent ? "qos0_subscription" : notPersistent),
-  );
-  return { reason: explanation, remedy: remedy ?? "" };
+  const notPersistent = lacksExpiry ? "no_session_expiry" : "clean_session";
+  return adviceFor(session.isPersistent ? "qos0_subscription" : notPersistent);
 }
 
 function diagnoseConnection(

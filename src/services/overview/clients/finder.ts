@@ -184,11 +184,14 @@ export class ClientFinder {
       ? await this.#sources.messagesOf({ clientId: name.id, filters, events, mayRead, readBarrier })
       : {};
     const summary = diagnose({ connection, session, events, history, sharedId, ...missed }, clock.nowMs());
+    const lacksExpiry = isMqtt && (stored?.lacksExpiry ?? this.#sources.history.lacksExpiry(name.id));
     return {
       ...name,
       ...summary,
       ...missed,
-      deliveryWarning: isMqtt ? deliveryWarning(summary.state, stored, subscriptions) : undefined,
+      deliveryWarning: isMqtt
+        ? deliveryWarning(summary.state, stored, subscriptions, lacksExpiry)
+        : undefined,
       connection,
       session,
       subscriptions: named,

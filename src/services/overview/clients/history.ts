@@ -27,6 +27,8 @@ const status = z.object({
   reasonString: z.string().optional(),
 });
 
+const sessionStatus = z.object({ noSessionExpiry: z.boolean().optional() });
+
 export class StoredHistory {
   readonly #broker: Pick<NodeBroker, "state" | "topics" | "messages" | "head">;
 
@@ -41,6 +43,13 @@ export class StoredHistory {
   /** Returns the client's latest connect or disconnect. It is retained, so it outlives the others. */
   latest(clientId: string): EventAtNode | undefined {
     return this.#broker.messages.retained(clientTopicOf(clientId)).flatMap(eventsOf)[0];
+  }
+
+  /** Returns whether the client's latest connection had Clean Start off but no Session Expiry Interval. */
+  lacksExpiry(clientId: string): boolean {
+    const [latest] = this.#broker.messages.retained(clientTopicOf(clientId));
+    if (latest === undefined || latest.payload.length === 0) return false;
+    return sessionStatus.parse(JSON.parse(new TextDecoder().decode(latest.payload))).noSessionExpiry === true;
   }
 
   /** Returns the client's stored connects and disconnects, newest first. */
