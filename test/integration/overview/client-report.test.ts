@@ -149,7 +149,8 @@ it("a device that keeps waking without a DISCONNECT is no problem", async () => 
   for (let round = 0; round < 15; round += 1) {
     // A half-open socket never responds when the node closes the connection, like a sleeping device.
     const socket = connect({ ...cluster.node(2 + (round % 2)).mqtt, allowHalfOpen: true });
-    onTestFinished(() => void socket.destroy());
+    // Reset it at the end. An orderly close would be the response of a live device, and count as a shared id.
+    onTestFinished(() => void socket.resetAndDestroy());
     socket.on("error", () => undefined).write(connectPacket("sleeper"));
     await once(socket, "data");
   }
