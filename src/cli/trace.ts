@@ -51,7 +51,7 @@ export const trace: CliCommand = {
   options,
   takes,
   details:
-    () => `Without --id, the command traces the topic's last few messages, newest first, including expired ones.
+    () => `Without --id, this traces the topic's last few messages, newest first, including expired ones.
 A delivery is pending, acknowledged, dropped, not_subscribed or unknown, and comes with the reason:
 
   jangada trace devices/dev-9/commands --client dev-9

@@ -60,7 +60,7 @@ const OTHER_CHANGES: readonly string[] = [
   ...["init", "client ana", "renew ana"].map((verb) => `certs ${verb} --dir OUT`),
 ];
 const READS =
-  /^(serve|sub|history|series|top|chat|bench|doctor|completion)$| (ls|show|export|why|status|failing|dead|job)$/;
+  /^(serve|sub|history|series|trace|top|chat|bench|doctor|completion)$| (ls|show|export|why|status|failing|dead|job)$/;
 
 /** Flags that restrict, postpone or preview a change in other commands. Silently ignoring one could destroy data. */
 const GUARDS = ["dry-run", "preview", "before", "since", "if-version", "if-match", "zone", "delay", "prefix"];
@@ -167,8 +167,11 @@ it.each(OTHER_CHANGES)(
   "jangada %s rejects extra arguments, and safety flags such as --dry-run that it does not support",
   async (line) => {
     const { options = {} } = commandNamed(line.split(" ")[0] ?? "");
-    for (const more of [...GUARDS.filter((flag) => !(flag in options)).map((flag) => `--${flag}`), "more"])
-      expect(await attempt(line, more), more).toEqual({ code: 2, sent: "" });
+    for (const flag of GUARDS.filter((guard) => !(guard in options)))
+      expect(await attempt(line, `--${flag}`), flag).toEqual({ code: 2, sent: "" });
+    // An import of readings takes several files, so its extra argument is a file that cannot be read.
+    const takesFiles = /^import (csv|influx|json) /.test(line);
+    expect(await attempt(line, "more")).toEqual({ code: takesFiles ? 1 : 2, sent: "" });
     expect(await readdir(folder)).toEqual(["file"]);
   },
 );
