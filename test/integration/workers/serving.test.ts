@@ -99,7 +99,10 @@ describe("a node with two workers", () => {
   afterAll(() => node.close());
 
   it("logs each startup message once, and reports its public ports", async () => {
-    const texts = node.lines.filter(({ level }) => Number(level) > 20).map(({ msg }) => msg);
+    // On a busy machine, each process reports its own stalls.
+    const texts = node.lines
+      .filter(({ level, msg }) => Number(level) > 20 && !String(msg).startsWith("stall:"))
+      .map(({ msg }) => msg);
     expect(texts).toContain("ready");
     expect(texts).toEqual([...new Set(texts)]);
     expect(node.workerPids()).toHaveLength(2);
