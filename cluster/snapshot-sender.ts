@@ -67,6 +67,8 @@ const TIMEOUTS_MS = { offered: OFFER_MS, reading: IDLE_MS, installing: INSTALL_M
 export class SnapshotSender {
   readonly #options: SnapshotSenderOptions;
   readonly #transfers = new Map<NodeId, Transfer>();
+  /** How many transfers each peer has abandoned. `#open` uses it to notice that its request is outdated. */
+  readonly #abandoned = new Map<NodeId, number>();
   /** The monotonic time at which the rate limit allows the next snapshot chunk to be sent. */
   #freeAtMs = 0;
   #isStopped = false;
@@ -157,11 +159,15 @@ export class SnapshotSender {
   }
 
   async #open(from: NodeId): Promise<Partial<CallResponse>> {
+    const abandoned = this.#abandoned.get(from);
     if ((await this.#options.maySend?.(from)) === false || this.#isStopped)
       throw new ClusterError(
         "call_failed",
         "this node is no longer the leader; the new one sends a snapshot",
       );
+    // The peer may have given up meanwhile. A transfer that nobody reads would block new offers for `IDLE_MS`.
+    if (this.#abandoned.get(from) !== abandoned)
+      throw new ClusterError("call_failed", "that transfer has been closed: begin again");
     const held = this.#options.snapshots.hold();
     if (held === null) throw new ClusterError("call_failed", "this node has no snapshot");
     const { meta, files } = held.source;
@@ -250,6 +256,7 @@ export class SnapshotSender {
   }
 
   #close(from: NodeId, { isComplete, isInstalled, index, isDamaged }: CallParams): Partial<CallResponse> {
+    if (isComplete !== true) this.#abandoned.set(from, (this.#abandoned.get(from) ?? 0) + 1);
     const transfer = this.#transfers.get(from);
     if (transfer === undefined) return {};
     if (isInstalled === true) {

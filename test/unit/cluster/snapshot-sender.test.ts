@@ -7,7 +7,7 @@ import type { PeerFrame } from "../../../cluster/transport/transport.js";
 import { turnOfLoop } from "../../support/memory-group.js";
 import { MemorySnapshot, MemorySnapshotStore } from "../../support/memory-snapshot-store.js";
 
-async function sender(): Promise<{
+async function sender(maySend = async () => true): Promise<{
   readonly sender: SnapshotSender;
   readonly snapshots: MemorySnapshotStore;
   readonly failed: string[];
@@ -31,16 +31,19 @@ async function sender(): Promise<{
     calls,
     snapshots,
     bytesPerSecondMax: 1e9,
+    maySend,
     after,
     monotonicMs: () => clock.nowMs,
     onFailed: (peer) => failed.push(peer),
     onInstalled: (peer) => installed.push(peer),
     onDamaged: ({ code }) => damaged.push(code),
   });
+  let lastCall = 0;
   const ask = async (method: string, params: Readonly<Record<string, unknown>>): Promise<void> => {
     const before = answers.length;
-    calls.receive("2", { kind: "request", group: 0, call: before + 1, method, params, isBulk: false });
-    await expect.poll(() => answers.length).toBe(before + 1);
+    lastCall += 1;
+    calls.receive("2", { kind: "request", group: 0, call: lastCall, method, params, isBulk: false });
+    await expect.poll(() => answers.length).toBeGreaterThan(before);
   };
   return { sender: made, snapshots, failed, installed, damaged, clock, ask };
 }
@@ -50,6 +53,24 @@ test("a snapshot offer fails when the peer is unreachable", async () => {
   made.offered("2", 5);
   made.unreachable("2");
   expect(failed).toEqual(["2"]);
+});
+
+test("a request to open a snapshot that the peer abandons while it waits does not block the next offer", async () => {
+  let allow = (): void => undefined;
+  const allowed = new Promise<boolean>((resolve) => {
+    allow = () => resolve(true);
+  });
+  const { sender: made, failed, clock, ask } = await sender(() => allowed);
+  made.offered("2", 5);
+  const opening = ask(SNAPSHOT_METHODS.open, {});
+  await ask(SNAPSHOT_METHODS.close, { isComplete: false });
+  made.offered("2", 5);
+  allow();
+  await opening;
+  await turnOfLoop();
+  clock.nowMs = 2_000;
+  made.settle(() => true);
+  expect(failed).toEqual(["2", "2"]);
 });
 
 test("a snapshot transfer in progress survives a broken link", async () => {
