@@ -33,6 +33,7 @@ const FILES: readonly (readonly [from: string, to: string])[] = [
     "fields.js",
     "format.js",
     "notification-presets.js",
+    "outage.js",
     "publisher-text.js",
     "raster.js",
     "reading-order.js",

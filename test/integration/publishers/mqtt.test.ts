@@ -93,7 +93,8 @@ test("a message that was already queued when the session asked gets the real pub
     expect(await (await stage.ok(ROOT, "GET /sessions/slow")).text()).toContain("marker"),
   );
   socket.resume();
-  await receives(subscriber, `a ${FORGED}`, `a ${BY_ROOT}`);
+  // The third is the retained message, which the second SUBSCRIBE requests again.
+  await receives(subscriber, `a ${FORGED}`, `a ${BY_ROOT}`, `a ${BY_ROOT}`);
 });
 
 test("without access control, every subscriber may ask, and $SYS messages are from the broker", async () => {
