@@ -94,7 +94,10 @@ function requestOf(path: string, topic: readonly string[] | undefined, options: 
   return { method: "GET", path, query, signal, responseMsMax: SERIES_MS_MAX };
 }
 
-/** Throws `unsupported` if the node has ignored an option of a counter. One that knows it repeats it. */
+/**
+ * Throws `unsupported` if the request had `meter` or `maxIncrease` and the response does not echo it. An older
+ * node ignores these options, and would return a total that was computed without them.
+ */
 function assertCounterOptions(response: Series | SeriesList, options: SeriesListOptions): void {
   for (const name of ["meter", "maxIncrease"] as const)
     if (options[name] !== undefined && !(name in response)) throw unsupported(`"${name}"`);

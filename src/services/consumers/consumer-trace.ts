@@ -3,7 +3,7 @@ import { consumerOfDeadTopic, filterMatches } from "../../base/topic-names/topic
 import {
   type Consumer,
   type ConsumersView,
-  publisherOf,
+  sessionNumberOf,
 } from "../../state-machine/consumers/consumer-view.js";
 import { type Drop, findDrop } from "../../state-machine/drops.js";
 import type { StoredMessage } from "../../state-machine/message.js";
@@ -36,7 +36,7 @@ export const consumerReaders: ReaderList = (source, message, after) => {
 export function traceConsumer(source: TraceSource, message: StoredMessage, consumer: Consumer): Verdict {
   const { position, topic, expiresAtMs } = message;
   const { history } = consumer;
-  if (message.sessionNumber === publisherOf(consumer)) return notSubscribed("no_local");
+  if (message.sessionNumber === sessionNumberOf(consumer)) return notSubscribed("no_local");
   const waiting = traceUnfinished(message, consumer);
   if (waiting !== undefined) return waiting;
   if (position <= Math.max(history.since, writerChangedAt(source.state.consumers, topic.name)))

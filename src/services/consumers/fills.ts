@@ -9,7 +9,7 @@ import {
   type Consumer,
   type ConsumerJob,
   deadTopicOf,
-  publisherOf,
+  sessionNumberOf,
 } from "../../state-machine/consumers/consumer-view.js";
 import { bodyBytes, type StoredMessage } from "../../state-machine/message.js";
 import type { TopicSelection } from "../../store/message-store.js";
@@ -146,7 +146,7 @@ function jobOf(
   const original = isRedrive ? originalOf(message, parts.broker.state.calendar).message : message;
   const { name } = original.topic;
   if (hasExpired(parts, original) || !consumer.reads(name)) return null;
-  if (message.sessionNumber === publisherOf(consumer)) return null;
+  if (message.sessionNumber === sessionNumberOf(consumer)) return null;
   const lane = isRedrive ? (parts.machine().topics.byName(name) ?? topic).id : topic.id;
   return { position, topicId: topic.id, lane, bytes: bodyBytes(message) };
 }

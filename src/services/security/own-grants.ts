@@ -39,3 +39,8 @@ export function ownGrantsOf(grants: GrantList): OwnGrants {
   const publisher = filtersOf("publisher");
   return { read: filtersOf("read"), write: filtersOf("write"), ...(publisher.length > 0 && { publisher }) };
 }
+
+/** Returns the filters of all permissions in one list. */
+export function allFiltersOf(grants: OwnGrants | undefined): string[] {
+  return PERMISSIONS.flatMap((permission) => grants?.[permission] ?? []);
+}

@@ -5,7 +5,7 @@ import { createHash } from "node:crypto";
 import { decodeJwt, decodeProtectedHeader, errors, type JWTPayload, jwtVerify } from "jose";
 import { RateLimitedLog } from "../../../common/rate-limited-log.js";
 import { placeholderWarnings } from "../../base/access/filters.js";
-import { type Identity, PERMISSIONS } from "../../base/access/model.js";
+import type { Identity } from "../../base/access/model.js";
 import type { AccessRules } from "../../base/access/rules.js";
 import { JangadaError } from "../../base/errors.js";
 import { authenticationLimits } from "../../base/limits/limits.js";
@@ -18,6 +18,7 @@ import { AuthenticationQueue } from "./authentication-queue.js";
 import { sourceOf } from "./guess-limiter.js";
 import { checkIssuer, type IssuerSettings } from "./issuers.js";
 import { Jwks } from "./jwks.js";
+import { allFiltersOf } from "./own-grants.js";
 import {
   type Bearer,
   badToken,
@@ -60,13 +61,9 @@ interface Verified {
 const ENTRY_BYTES = 512;
 const TEXT_BYTES = 32;
 
-function filtersOf({ grants }: Bearer): string[] {
-  return PERMISSIONS.flatMap((permission) => grants?.[permission] ?? []);
-}
-
 /** Counts a token with many groups or grants as several cache entries, so that the cache's memory is bounded. */
 function weightOf({ bearer }: Verified): number {
-  const texts = [...bearer.groups, ...filtersOf(bearer)];
+  const texts = [...bearer.groups, ...allFiltersOf(bearer.grants)];
   return 1 + Math.floor(texts.reduce((bytes, text) => bytes + TEXT_BYTES + text.length, 0) / ENTRY_BYTES);
 }
 
@@ -243,7 +240,7 @@ export class TokenChecker {
 
   /** Logs likely mistakes in a token's grants: a misnamed claim, or another broker's placeholder. */
   #warnOfGrants(issuer: string, claims: JWTPayload, claim: string, bearer: Bearer): void {
-    const [placeholder] = placeholderWarnings(filtersOf(bearer));
+    const [placeholder] = placeholderWarnings(allFiltersOf(bearer.grants));
     const reason = whyMissing(claims, claim) ?? placeholder;
     if (reason === undefined) return;
     const text = "the grants claim of a token may not give the intended permissions";

@@ -6,6 +6,7 @@ import { clientTopicOf } from "../../base/topic-names/topic-name.js";
 import type { StoredMessage } from "../../state-machine/message.js";
 import type { DiscardedSession } from "../../state-machine/sessions/discarded-sessions.js";
 import type { Session } from "../../state-machine/sessions/session-view.js";
+import { clientStatusOf } from "./client-status.js";
 import { newestMessage } from "./find-message.js";
 import { droppedOffline, traceSession } from "./session-trace.js";
 import {
@@ -48,7 +49,10 @@ function remedyWithoutSession({ state, messages }: TraceSource, clientId: string
   return steps.filter(Boolean).join(" ");
 }
 
-/** Returns whether a message was published during a discarded session, or before the client's next one. */
+/**
+ * Returns whether a session that has ended explains what became of a message. It does if the message was
+ * published after that session began, and before the client's next session began.
+ */
 export function isInTimeOf({ session, succeededAt }: DiscardedSession, { position }: StoredMessage): boolean {
   return position > session.startedAt && position <= (succeededAt ?? position);
 }
@@ -91,8 +95,9 @@ async function withEvents(
   const { presences, recordingStart } = source.state;
   const isComplete = presences.announcesClients && isRecorded(source, message);
   if (event === undefined || !isComplete || event.position <= recordingStart.clientEvents) return verdict;
-  const { connected, noSessionExpiry } = contentOf(event);
-  if (connected === undefined) return verdict;
+  const status = clientStatusOf(event);
+  if (status === undefined) return verdict;
+  const { connected, noSessionExpiry } = status;
   if (connected) {
     const reason = noSessionExpiry === true ? "no_session_expiry" : verdict.reason;
     const detail =
@@ -105,11 +110,6 @@ async function withEvents(
   const reason = noSessionExpiry === true ? "no_session_expiry" : "clean_session";
   const detail = "The client was offline when the message was published.";
   return { ...notSubscribed(reason), detail, atMs: event.timestampMs };
-}
-
-/** Parses an event under `$clients/`. An empty message stands for an event that could not be stored. */
-function contentOf({ payload }: StoredMessage): { connected?: boolean; noSessionExpiry?: boolean } {
-  return payload.length === 0 ? {} : JSON.parse(Buffer.from(payload).toString());
 }
 
 /**

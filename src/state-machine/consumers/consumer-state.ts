@@ -33,7 +33,7 @@ import {
   isBridgeDestination,
   type PositionRange,
   permissionsOfUser,
-  publisherOf,
+  sessionNumberOf,
 } from "./consumer-view.js";
 import { DeadLetters } from "./dead-letters.js";
 import { type JobOrder, type JobState, JobTable } from "./job-table.js";
@@ -333,7 +333,7 @@ export class ConsumerState implements Consumer {
    */
   take(message: StoredMessage): boolean {
     const { position, topic } = message;
-    if (message.sessionNumber === publisherOf(this)) return false;
+    if (message.sessionNumber === sessionNumberOf(this)) return false;
     if (!this.isUnauthorized && !this.#mayRead(topic.name)) return false;
     if (this.cursor >= this.newest) {
       // Handle the new message now if the consumer's job queue has room. No room is needed for a topic in

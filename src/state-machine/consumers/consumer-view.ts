@@ -270,10 +270,10 @@ export function hasOwnRetries(settings: ConsumerSettings): boolean {
 export const BRIDGE_PUBLISHERS = SESSION_PUBLISHERS_MAX;
 
 /**
- * Returns the `publisher` id that marks messages received through a bridge, so that the bridge does not send
+ * Returns the `sessionNumber` that marks messages received through a bridge, so that the bridge does not send
  * them back.
  */
-export function publisherOf({ number }: Pick<Consumer, "number">): number {
+export function sessionNumberOf({ number }: Pick<Consumer, "number">): number {
   return BRIDGE_PUBLISHERS + number;
 }
 

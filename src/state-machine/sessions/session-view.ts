@@ -97,11 +97,20 @@ export interface SharedMembership {
 export interface SessionHistory {
   /** The newest position when the session began. Earlier messages may have gone to another session. */
   readonly startedAt: number;
-  /** Messages up to here may have matched a subscription that has since been removed or replaced. */
+  /**
+   * The newest position when a subscription was last removed or replaced. The remaining subscriptions do not
+   * tell whether the client was sent a message up to this position.
+   */
   readonly changedThrough: number;
-  /** Retained messages up to here may have been sent in response to a SUBSCRIBE. */
+  /**
+   * The newest position when a SUBSCRIBE last asked for retained messages. Those deliveries are not recorded, so
+   * a trace cannot say that the client missed a retained message up to this position.
+   */
   readonly retainedThrough: number;
-  /** Any message up to here may have been sent in response to a SUBSCRIBE that asked for history. */
+  /**
+   * The newest position when a SUBSCRIBE last asked to replay stored messages. A replay is not recorded, so a
+   * trace cannot say that the client missed any message up to this position.
+   */
   readonly replayedThrough: number;
   /** The QoS 1 and 2 messages of non-shared subscriptions that the cursor passed without an acknowledgement. */
   readonly drops: readonly Drop[];

@@ -84,7 +84,7 @@ export class RecordTable {
     this.#addRow(message.topic.id, message.position, message.offset, message.timestampMs, publisherAt);
   }
 
-  /** Adds the current message of `cursor`, without decoding it. */
+  /** Adds the message at which `cursor` stands in a compressed piece. Its bytes are copied, not decoded. */
   addEncoded(cursor: PieceCursor): void {
     const { topicId, position, offset, timestampMs, bytes, start, end } = cursor;
     this.#reserve(end - start);

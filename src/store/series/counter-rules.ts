@@ -3,7 +3,10 @@
  * false values that docs/devices/history.md gives, so change the manual with them. The functions are pure.
  */
 
-/** The ways in which a user can say that a meter moves: only up, back to zero now and then, or both ways. */
+/**
+ * The values of the `meter` option. A "rising" meter only counts up, a "resetting" one restarts from zero now
+ * and then, and a "net" one counts both up and down.
+ */
 export const METERS = ["rising", "resetting", "net"] as const;
 export type Meter = (typeof METERS)[number];
 

@@ -27,7 +27,7 @@ export const BRIDGES: readonly Mutant[] = [
     conditions: bridging({ ceilings: { jobsMax: 3, delayedMessagesMax: 8 } }),
     edits: edit(
       "dist/src/services/consumers/fills.js",
-      "message.sessionNumber === publisherOf(consumer)",
+      "message.sessionNumber === sessionNumberOf(consumer)",
       "false",
     ),
     shows: /never to read|echoes/,

@@ -8,7 +8,7 @@ import {
   type ReceiveCommand,
   type ReportPushCommand,
 } from "../../../src/state-machine/command.js";
-import { publisherOf } from "../../../src/state-machine/consumers/consumer-view.js";
+import { sessionNumberOf } from "../../../src/state-machine/consumers/consumer-view.js";
 import { Machine, type MachineOptions } from "../../../src/state-machine/machine.js";
 import { change, grant, revoke, user } from "../access/changes.js";
 import { encodeEnvelope, envelopeOf } from "../commands/arbitrary-command.js";
@@ -167,5 +167,5 @@ it("a bridge's stored record matches the golden bytes, and its status survives a
     link: { protocol: "5.0", sinceMs: START_MS },
     counts: { received: 2, refused: 1 },
   });
-  expect(driver.machine.retainedOf("jobs/a", 0)?.sessionNumber).toBe(publisherOf(view()));
+  expect(driver.machine.retainedOf("jobs/a", 0)?.sessionNumber).toBe(sessionNumberOf(view()));
 });

@@ -23,7 +23,7 @@ import {
   wordingOf,
 } from "../../../services/trace/verdict.js";
 import type { StoredMessage } from "../../../state-machine/message.js";
-import { publisherJson } from "../../publisher-json.js";
+import { publisherFields } from "../../publisher-json.js";
 import { mayName } from "../access/readable-topics.js";
 import { accessError, assertMet } from "../access/requirement.js";
 import { awaitConsistency, consistency, isLost } from "../consistency.js";
@@ -161,7 +161,7 @@ function messageJson(
     ...(expiresAtMs !== 0 && { expiresAt: calendar.dateOf(expiresAtMs) }),
     expired,
     ...(permissions.maySeePublisher(topic.name) && {
-      publisher: JSON.parse(publisherJson(message.publisher)),
+      publisher: publisherFields(message.publisher),
     }),
   };
 }

@@ -209,7 +209,8 @@ export class Exchanges {
 
   /**
    * Handles the final acknowledgement of a message: PUBACK, PUBCOMP or a PUBREC with a failure code. Throws
-   * if the message is in flight but not at the stage `expected`. Returns false if no sent message with `packetId` awaits an acknowledgement.
+   * if the message is in flight but not at the stage `expected`. Returns false if no sent message with
+   * `packetId` awaits an acknowledgement.
    */
   #end(packetId: number, expected: Stage, reason = 0): boolean {
     const slot = this.#table.find(packetId);

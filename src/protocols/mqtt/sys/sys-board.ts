@@ -7,7 +7,7 @@
 import type { Cancel, Clock } from "../../../base/runtime/clock.js";
 import type { SubscriptionOptions } from "../../../state-machine/command.js";
 import type { StoredMessage } from "../../../state-machine/message.js";
-import { copyMessage, createMessage, transientMessage } from "../../../state-machine/message.js";
+import { createMessage, transientMessage } from "../../../state-machine/message.js";
 import { FilterSet } from "../../../topics/filter-set.js";
 
 /**
@@ -48,7 +48,7 @@ function textOf({ payload }: StoredMessage): string {
 
 function messageOf(topic: string, text: string, timestampMs: number): StoredMessage {
   const message = createMessage({ payload: Buffer.from(text), qos: 0, retain: true });
-  return copyMessage(transientMessage(topic, timestampMs, message), { publisher: { kind: "broker" } });
+  return transientMessage(topic, timestampMs, message);
 }
 
 export class SysBoard {

@@ -3,7 +3,11 @@
  * messages that the bridge itself sent earlier. Storing such a copy would echo the message, and could
  * overwrite a newer local value that has not been forwarded yet.
  */
-import { type Consumer, publisherOf, unsentFrom } from "../../../state-machine/consumers/consumer-view.js";
+import {
+  type Consumer,
+  sessionNumberOf,
+  unsentFrom,
+} from "../../../state-machine/consumers/consumer-view.js";
 import type { ConsumerParts } from "../parts.js";
 import type { LinkMessage, LinkTerms } from "./link.js";
 
@@ -119,7 +123,7 @@ export class Replay {
     if (
       !goesOut ||
       (position < this.#unsentFrom && !isWaiting) ||
-      ours?.sessionNumber === publisherOf(consumer)
+      ours?.sessionNumber === sessionNumberOf(consumer)
     )
       return "retained";
     if (this.#isLive && !isWaiting && position <= (consumer.backlog?.after ?? position)) return "retained";

@@ -2,7 +2,11 @@
  * Selects the retained messages to resend to a remote broker that has lost the bridge's session, and so may
  * have lost its retained messages too.
  */
-import { type Consumer, publisherOf, unsentFrom } from "../../../state-machine/consumers/consumer-view.js";
+import {
+  type Consumer,
+  sessionNumberOf,
+  unsentFrom,
+} from "../../../state-machine/consumers/consumer-view.js";
 import type { StoredMessage } from "../../../state-machine/message.js";
 import type { ConsumerParts } from "../parts.js";
 import type { TopicMap } from "./mapping.js";
@@ -42,7 +46,7 @@ export class Resend {
       .map(({ topic, position, sessionNumber }) => ({
         topic: topic.name,
         position,
-        isIncoming: sessionNumber === publisherOf(consumer),
+        isIncoming: sessionNumber === sessionNumberOf(consumer),
       }))
       .filter(isDue)
       .reverse();

@@ -2,12 +2,12 @@
  * Reads a client's connects and disconnects from `$clients/`, and merges them with the events that the nodes
  * remember. The topic survives restarts, while a node's event has the address and the exact cause.
  */
-import * as z from "zod";
 import { JangadaError } from "../../../base/errors.js";
 import { clientTopicOf } from "../../../base/topic-names/topic-name.js";
 import type { NodeBroker } from "../../../replica/broker.js";
 import type { StoredMessage } from "../../../state-machine/message.js";
 import { FilterSet } from "../../../topics/filter-set.js";
+import { clientStatusOf } from "../../trace/client-status.js";
 import { isConnectionEvent } from "./events.js";
 import type { EventAtNode } from "./shapes.js";
 
@@ -17,17 +17,6 @@ const STORED_EVENTS_MAX = 100;
 export const MATCH_MS = 5_000;
 /** How much later than the new connection a node may record the takeover of the old one. */
 const TAKEOVER_DELAY_MS = 1_000;
-
-const status = z.object({
-  user: z.string(),
-  node: z.string(),
-  time: z.number(),
-  reason: z.string().nullable(),
-  reasonCode: z.number().optional(),
-  reasonString: z.string().optional(),
-});
-
-const sessionStatus = z.object({ noSessionExpiry: z.boolean().optional() });
 
 export class StoredHistory {
   readonly #broker: Pick<NodeBroker, "state" | "topics" | "messages" | "head">;
@@ -48,8 +37,7 @@ export class StoredHistory {
   /** Returns whether the client's latest connection had Clean Start off but no Session Expiry Interval. */
   lacksExpiry(clientId: string): boolean {
     const [latest] = this.#broker.messages.retained(clientTopicOf(clientId));
-    if (latest === undefined || latest.payload.length === 0) return false;
-    return sessionStatus.parse(JSON.parse(new TextDecoder().decode(latest.payload))).noSessionExpiry === true;
+    return latest !== undefined && clientStatusOf(latest)?.noSessionExpiry === true;
   }
 
   /** Returns the client's stored connects and disconnects, newest first. */
@@ -74,11 +62,11 @@ export class StoredHistory {
   }
 }
 
-function eventsOf({ payload }: StoredMessage): EventAtNode[] {
-  // The broker publishes an empty message to delete a status that it has no capacity to replace.
-  if (payload.length === 0) return [];
-  const { time, reason, ...rest } = status.parse(JSON.parse(new TextDecoder().decode(payload)));
-  const kind = reason === null ? "connected" : "disconnected";
+function eventsOf(message: StoredMessage): EventAtNode[] {
+  const status = clientStatusOf(message);
+  if (status === undefined) return [];
+  const { connected, time, reason, noSessionExpiry: _, ...rest } = status;
+  const kind = connected ? "connected" : "disconnected";
   const code = reason ?? "";
   return [
     {

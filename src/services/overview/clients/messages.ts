@@ -5,7 +5,7 @@
 import { JangadaError } from "../../../base/errors.js";
 import type { NodeBroker } from "../../../replica/broker.js";
 import type { Drop } from "../../../state-machine/drops.js";
-import type { StoredMessage } from "../../../state-machine/message.js";
+import { copyMessage, type StoredMessage } from "../../../state-machine/message.js";
 import type { Session } from "../../../state-machine/sessions/session-view.js";
 import { FilterSet } from "../../../topics/filter-set.js";
 import { traceClient } from "../../trace/client-trace.js";
@@ -192,7 +192,7 @@ async function* newestOf(
     while (cursor < through && found.length <= TRACED_MAX) {
       const page = await messages.matching(filters, cursor, TRACED_MAX + 1, through, true);
       // A trace does not look at the payload, which may be large.
-      found.push(...page.messages.map((message) => ({ ...message, payload: new Uint8Array(0) })));
+      found.push(...page.messages.map((message) => copyMessage(message, { payload: new Uint8Array(0) })));
       if (page.next <= cursor) break;
       cursor = page.next;
     }
@@ -223,7 +223,10 @@ function countOf(findings: readonly Finding[]): Pick<MessageRow, "count" | "coun
   };
 }
 
-/** Combines the findings that have the same topic, state and reason. The newest one represents them. */
+/**
+ * Returns the report's rows, one for all messages with the same topic, state and reason. A row has their number,
+ * and the event id and time of the newest.
+ */
 function rowsOf(source: Source, findings: readonly Finding[]): MessageRow[] {
   const groups = new Map<string, [Finding, ...Finding[]]>();
   for (const finding of findings) {

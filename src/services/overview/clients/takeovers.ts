@@ -58,7 +58,10 @@ export class Takeovers {
   }
 }
 
-/** Ranks suspicious takeovers far above the others, so that sleeping devices do not crowd out a shared id. */
+/**
+ * Returns a score by which client ids are ranked, because only the highest are reported. Suspicious takeovers
+ * weigh far more, so that a shared id ranks above devices that merely reconnect often.
+ */
 function suspicion(takeovers: readonly Takeover[]): number {
   return takeovers.length + 100 * suspiciousOf(takeovers).length;
 }

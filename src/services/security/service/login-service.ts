@@ -2,6 +2,7 @@
  * Protects a login service from client load with a cache, a rate limit on failed attempts and a concurrency
  * limit.
  */
+
 import { createHmac, randomBytes } from "node:crypto";
 import { LRUCache } from "lru-cache";
 import { authenticationLimits } from "../../../base/limits/limits.js";
@@ -11,6 +12,7 @@ import { createAuthCache } from "../auth-cache.js";
 import { AuthenticationQueue, tooManyAuthentications } from "../authentication-queue.js";
 import { GuessLimiter, sourceOf } from "../guess-limiter.js";
 import type { LoginQuestion } from "../login-question.js";
+import { allFiltersOf } from "../own-grants.js";
 import { LoginServiceClient, type LoginServiceClientOptions, type ServiceFailure } from "./client.js";
 import type { ServiceIdentity } from "./response.js";
 
@@ -244,6 +246,6 @@ export class LoginService implements Verdicts {
 function bytesOf({ verdict }: Cached): number {
   if (verdict === null) return ENTRY_BYTES;
   const { user, groups, grants } = verdict;
-  const texts = [user, ...groups, ...grants.read, ...grants.write, ...(grants.publisher ?? [])];
+  const texts = [user, ...groups, ...allFiltersOf(grants)];
   return texts.reduce((bytes, text) => bytes + TEXT_BYTES + 2 * text.length, ENTRY_BYTES);
 }

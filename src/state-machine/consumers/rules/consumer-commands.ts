@@ -35,7 +35,12 @@ import type {
   ReportPushCommand,
 } from "../commands.js";
 import type { ConsumerState } from "../consumer-state.js";
-import { describeRejectedMessage, problemOfName, problemOfSettings, publisherOf } from "../consumer-view.js";
+import {
+  describeRejectedMessage,
+  problemOfName,
+  problemOfSettings,
+  sessionNumberOf,
+} from "../consumer-view.js";
 import { acknowledge, finish, tryNow } from "../job-outcomes.js";
 import { redriveLetters } from "./steer-job.js";
 
@@ -313,7 +318,7 @@ export function applyReceive(
 
 export function bridgePublishOf(command: ReceiveCommand, bridgeName: string): Publishing {
   const { consumer, topic, message, autoCreate, isStateReport } = command;
-  const sessionNumber = publisherOf({ number: consumer });
+  const sessionNumber = sessionNumberOf({ number: consumer });
   return {
     kind: "publish",
     topic,
