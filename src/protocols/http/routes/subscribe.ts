@@ -453,7 +453,10 @@ export const streamRoutes: readonly Route[] = [
     body: streamBody,
     bodyBytesMax: limits.streamBodyBytesMax,
     async assertPermissions(request, { guard, gate }) {
-      const waitsForAccess = new Query(request.url ?? "").flag("waitForAccess");
+      // A client that may read nothing yet can wait for access, but must not make the node read a large body.
+      const { "content-length": length, "content-encoding": encoding } = request.headers;
+      const isSmall = encoding === undefined && Number(length) <= limits.managementBodyBytesMax;
+      const waitsForAccess = isSmall && new Query(request.url ?? "").flag("waitForAccess");
       await guard.admit(request, (identity) => assertMayReadAny(gate, identity, { waitsForAccess }));
     },
     serve: (request, reply, context) => open(request, reply, context, false),
