@@ -30,7 +30,7 @@ it("a broker prints nothing, adds only an exit listener, and lets the host exit 
     say(listened().filter(([name, count]) => count !== before.find(([other]) => other === name)?.[1]));
     await broker.client.subscribe("#");
     await broker.client.consumers.set("c", { filters: ["jobs/#"] });
-    const worker = broker.client.consume("c", () => {});
+    const worker = broker.client.consume("c").next();
     await broker.client.publish("a", "later", { delay: "1h" });
     await broker.close();
     await worker;

@@ -78,6 +78,8 @@ export function targetOf({ path, parameters = [] }: Operation, caller = 0): stri
   }
   // A filter for all topics would be rejected as too many series, before anything is read.
   if (path === "/series") query.set("topic", `${NAME}/#`);
+  // A trace needs an event id or a topic, although neither is required by itself.
+  if (path === "/trace") query.set("topic", NAME);
   return `${path.replace(/\{\w+\}/g, NAME)}?${query}`;
 }
 

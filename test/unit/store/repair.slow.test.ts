@@ -31,7 +31,8 @@ function newStream(): Stream {
       payload: `<${at}>`,
       contentType: "a/b",
       sessionNumber: at % 2,
-      publisher: PUBLISHERS[at % 4]!,
+      // The first twelve have no publisher, because some tests depend on how they are divided into blocks.
+      publisher: at > 12 ? PUBLISHERS[at % 4]! : null,
     });
   return stream;
 }
