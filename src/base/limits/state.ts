@@ -80,6 +80,8 @@ export const stateLimits = {
   discardedBytesMax: 3 * MIB,
   discardedSessionsPerClientMax: 4,
   discardedSessionBytesMax: 64 * KIB,
+  /** How long an ended persistent session is remembered. It is well above the default retention of messages. */
+  discardedSessionAgeMs: 30 * 24 * HOUR_MS,
 
   /**
    * How long, by default, a client is still shown as online after its last connection closes. The delay keeps

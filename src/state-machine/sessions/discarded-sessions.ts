@@ -116,6 +116,19 @@ export class DiscardedSessions {
     }
   }
 
+  /** Forgets the sessions that ended long ago, so that their memory is eventually freed. */
+  expire(nowMs: number): void {
+    while (this.#byNumber.size > 0) {
+      const oldest = this.#byNumber.get(this.#oldest);
+      if (oldest !== undefined && nowMs - oldest.endedAtMs < limits.discardedSessionAgeMs) return;
+      this.#remove(oldest);
+      this.#oldest += 1;
+    }
+    // Start counting again, as a node does that loads this state.
+    this.#oldest = Number.POSITIVE_INFINITY;
+    this.#newest = 0;
+  }
+
   /** Records that a new session with this client id begins at the stream position `head`. */
   noteSuccessor(clientId: string, head: number): void {
     const last = this.#byClient.get(clientId)?.at(-1);

@@ -1,5 +1,6 @@
 /** Compares the state's counted memory with the heap size after garbage collection. */
 import { describe, expect, it } from "vitest";
+import { limits } from "../../../src/base/limits/limits.js";
 import { decodeEnvelope } from "../../../src/commands/decode.js";
 import { EnvelopeEncoder } from "../../../src/commands/encode.js";
 import { NEWEST_CLUSTER_VERSION } from "../../../src/state-machine/cluster-version.js";
@@ -165,8 +166,11 @@ describe.each(Object.entries(LOADS))("the counted memory of %s", (title, load) =
     for (const { name: rule } of [...driver.machine.alarms.all()])
       driver.apply({ kind: "remove-alarm", name: rule });
     for (let hold = 1; hold <= 50; hold += 1) driver.apply({ kind: "release-presence", hold });
-    // Let the rest expire: replaced connections are remembered for up to a minute, and transactions' idempotency keys for a day.
-    driver.timeMs += title === "keys of transactions" ? 25 * 3_600_000 : 60_000;
+    // Let the rest expire: replaced connections are remembered for up to a minute, transactions' idempotency keys for
+    // a day, and ended sessions for longer.
+    const otherMs = title === "keys of transactions" ? 25 * 3_600_000 : 60_000;
+    const hasEndedSessions = driver.machine.discardedSessions.next(0) !== undefined;
+    driver.timeMs += hasEndedSessions ? limits.discardedSessionAgeMs : otherMs;
     driver.apply({ kind: "tick" });
     for (const { name: topic } of [...driver.machine.topics.all()])
       driver.apply({ kind: "delete-topic", topic });

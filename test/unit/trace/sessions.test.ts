@@ -231,6 +231,24 @@ describe("a trace to a client whose session has ended", () => {
       { reason: "session_removed", session: { number: 9 } },
     ]);
   });
+
+  it("forgets an ended session after 30 days, with the same result whether or not the node restarts", () => {
+    const [running, restarted] = [subscribed(), subscribed()];
+    for (const stage of [running, restarted]) {
+      stage.apply({ kind: "displace-session", clientId: "d", forget: true });
+      stage.timeMs += limits.discardedSessionAgeMs - 1000;
+      stage.apply({ kind: "tick" });
+      expect(stage.machine.discardedSessions.of("d")).toHaveLength(1);
+      stage.timeMs += 1000;
+      stage.apply({ kind: "tick" });
+      expect(stage.machine.discardedSessions.of("d")).toEqual([]);
+      if (stage === restarted) stage.reload();
+      stage.apply(open("e"), subscribe(2, 1, { filter: "a" }));
+      stage.apply({ kind: "displace-session", clientId: "e", forget: true });
+      expect(stage.machine.discardedSessions.of("e")).toHaveLength(1);
+    }
+    expect(running.machine.stateHash()).toBe(restarted.machine.stateHash());
+  });
 });
 
 it("a trace to a shared subscription follows a message through its backlog and its subscribers", () => {

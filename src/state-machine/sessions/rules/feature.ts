@@ -159,7 +159,10 @@ export const SESSIONS = {
     sessions.memoryBytes + passes.memoryBytes + endedConnections.memoryBytes + discardedSessions.memoryBytes,
   outsideBytes: ({ sessions }) => sessions.willBytes,
   nextDueMs: ({ sessions }) => sessions.nextDueMs(),
-  expire: ({ endedConnections, timeMs }) => endedConnections.expire(timeMs),
+  expire({ endedConnections, discardedSessions, timeMs }) {
+    endedConnections.expire(timeMs);
+    discardedSessions.expire(timeMs);
+  },
   runDue: settleDue,
   queries: ({ sessions, discardedSessions, wills, nodes, origins }): SessionQueries => ({
     sessions,
