@@ -216,7 +216,7 @@ export class ConsumerState implements Consumer {
     return this.letters.floor;
   }
 
-  get open(): ReadonlySet<ConsumerJob> {
+  get open(): Consumer["open"] {
     return this.table.open;
   }
 

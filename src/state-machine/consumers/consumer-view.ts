@@ -141,7 +141,7 @@ export interface Consumer {
    * messages that have no job yet; see `backlog`, `redrive` and `bookmarks`.
    */
   readonly size: number;
-  readonly open: ReadonlySet<ConsumerJob>;
+  readonly open: Iterable<ConsumerJob> & { readonly size: number };
   readonly dying: ReadonlySet<ConsumerJob>;
   job(number: number): ConsumerJob | undefined;
   /** Returns the unfinished job for the message at `position`, if there is one. It scans the whole table. */

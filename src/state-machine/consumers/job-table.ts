@@ -6,6 +6,7 @@ import { COSTS, textCost } from "../footprint.js";
 import { Heap } from "../heap.js";
 import type { JobSource } from "./commands.js";
 import type { ConsumerJob } from "./consumer-view.js";
+import { JobList, OldestFirst } from "./job-lists.js";
 
 /**
  * A consumer's jobs are saved to disk in pages, each covering this many consecutive job ids. Only the pages
@@ -34,7 +35,7 @@ export class JobState implements ConsumerJob {
    * which shows that the endpoint works. It is 0 if the job has never failed.
    */
   blamedFrom = 0;
-  /** The job's index in the `Heap` that contains it. */
+  /** The job's index in the `JobList` or `Heap` that contains it. */
   place = 0;
   /** The next job in the same topic's queue, or `null` if there is none. */
   behind: JobState | null = null;
@@ -96,8 +97,8 @@ export class JobTable {
    * The jobs that can be handed out now, oldest first. Jobs that must wait for an earlier job of their topic
    * are not included.
    */
-  readonly ready = new Heap<JobState>(isOlder);
-  readonly open = new Set<JobState>();
+  readonly ready = new OldestFirst<JobState>();
+  readonly open = new JobList<JobState>();
   readonly resting = new Heap<JobState>(isDueSooner);
   readonly held = new Heap<JobState>(isHeldLonger);
   readonly dying = new Set<JobState>();
@@ -347,7 +348,7 @@ export class JobTable {
    * Returns the collection in which a job belongs, given its state: for example, the set of leased jobs.
    * Returns `null` for a job that must wait for an earlier job of the same topic.
    */
-  #indexOf(job: JobState): Set<JobState> | Heap<JobState> | null {
+  #indexOf(job: JobState): Pick<Heap<JobState>, "add" | "delete"> | null {
     if (job.state === "leased") return this.open;
     if (job.state === "resting") return this.resting;
     if (job.state === "dying") return this.dying;
