@@ -59,6 +59,13 @@ export type Decode = (
 /** The parts of an open segment that are needed to read blocks whose index entries are already known. */
 export interface BlockFile extends Pick<SegmentHandle, "path" | "reads" | "pieces"> {
   readonly index: { readonly isCompressed: boolean };
+  readonly cache?: BlockCache;
+}
+
+/** Keeps uncompressed blocks after their checksums have been verified. `offer` may ignore a block. */
+export interface BlockCache {
+  get(block: BlockEntry): Scratch | undefined;
+  offer(block: BlockEntry, bytes: Scratch): void;
 }
 
 /** The maximum number of compressed chunks of a message file that one read fetches concurrently. */
@@ -75,9 +82,17 @@ export async function readBlocks(
   messageOf = decodePieceRecord,
 ): Promise<void> {
   if (handle.index.isCompressed) return readCompressedBlocks(handle, blocks, visit, messageOf);
-  const bodies = await Promise.all(blocks.map(({ offset, length }) => handle.reads.read(offset, length)));
+  const { cache } = handle;
+  const cached = blocks.map((block) => cache?.get(block));
+  const bodies = await Promise.all(
+    blocks.map(({ offset, length }, place) =>
+      cached[place] ? undefined : handle.reads.read(offset, length),
+    ),
+  );
   for (const [place, block] of blocks.entries()) {
-    const from = checked(handle, bodies[place], block);
+    // Check the cache again, because concurrent readers of one block all waited for the same read.
+    const from = cached[place] ?? cache?.get(block) ?? checked(handle, bodies[place], block);
+    if (cached[place] === undefined) cache?.offer(block, from);
     visit((topic, after, through, take) => decodeBlock(from, 0, topic, after, through, take), block);
   }
 }

@@ -1,6 +1,6 @@
 /**
- * An LRU cache for data decompressed from segments. It is limited in bytes, and drops entries that are no
- * longer used.
+ * An LRU cache for data read from segments. It is limited in bytes, and drops entries that are no longer
+ * used.
  */
 
 interface CacheEntry<Value> {
@@ -11,12 +11,12 @@ interface CacheEntry<Value> {
 
 export class ReadCache<Key, Value> {
   bytes = 0;
-  readonly #bytesMax: number;
+  readonly bytesMax: number;
   /** The cache entries, least recently used first. */
   readonly #entries = new Map<Key, CacheEntry<Value>>();
 
   constructor(bytesMax: number) {
-    this.#bytesMax = bytesMax;
+    this.bytesMax = bytesMax;
   }
 
   keys(): Key[] {
@@ -40,7 +40,7 @@ export class ReadCache<Key, Value> {
     this.#delete(key);
     for (const keys of [spare, this.#entries.keys()]) {
       for (const other of keys) {
-        if (this.bytes + bytes <= this.#bytesMax) break;
+        if (this.bytes + bytes <= this.bytesMax) break;
         this.#delete(other);
       }
     }

@@ -8,6 +8,7 @@ import type { Scheduler } from "../../../common/scheduler.js";
 import { lowerBound } from "../../../common/search.js";
 import { JangadaError } from "../../base/errors.js";
 import { UNKNOWN_TOPIC } from "../repairs.js";
+import type { Scratch } from "./block.js";
 import type { OpenPiece } from "./piece.js";
 import { ReadCache } from "./read-cache.js";
 import { TABLE_ROW_BYTES } from "./record-table.js";
@@ -121,6 +122,8 @@ const OPEN_SEGMENTS_MAX = 48;
  * generation, and cause full garbage collections.
  */
 const PIECE_CACHE_BYTES = 1024 * 1024;
+/** The size of the cache of uncompressed blocks, which is small for the same reason. */
+const BLOCK_CACHE_BYTES = 1024 * 1024;
 
 /**
  * Gets and stores the decompressed chunks of one segment file, keyed by their offset in the file. All
@@ -134,6 +137,9 @@ export interface PieceCache {
 
 /** A segment's open file and index, with a count of their readers. */
 export class SegmentHandle {
+  static #count = 0;
+  /** Identifies this open file in caches. The path would not do, because a rewritten file takes it over. */
+  readonly id = SegmentHandle.#count++;
   readonly path: string;
   readonly file: DiskFile;
   /** Reads from the segment file, and merges concurrent reads of nearby blocks into one system call. */
@@ -206,6 +212,8 @@ export class SegmentCatalog implements StorePorts {
   /** The sealed segments, oldest first. */
   sealed: SealedSegment[] = [];
   active: ActiveSegment | null = null;
+  /** The verified, uncompressed blocks of which a reader has taken only a part. */
+  readonly blocks = new ReadCache<string, Scratch>(BLOCK_CACHE_BYTES);
   /** The handles of open sealed segments by segment number, least recently used first. */
   readonly #open = new Map<number, Promise<SegmentHandle>>();
   readonly #opening = new Set<Promise<SegmentHandle>>();
@@ -364,21 +372,20 @@ export class SegmentCatalog implements StorePorts {
     if (opened !== undefined) this.#retire(number, opened);
   }
 
-  /**
-   * The bytes of memory used by the indexes of open segment files and by the cache of decompressed messages.
-   */
+  /** The bytes of memory used by the indexes of open segment files and by the caches of messages. */
   get cacheBytes(): number {
-    return this.#openIndexBytes + this.#pieces.bytes;
+    return this.#openIndexBytes + this.#pieces.bytes + this.blocks.bytes;
   }
 
   /**
    * Frees what no reader has used since the previous call: it closes idle segment files, and evicts unused
-   * decompressed data from the cache.
+   * data from the caches.
    */
   sweep(): void {
     for (const [number, opened] of this.#open) if (!this.#used.has(number)) this.#retire(number, opened);
     this.#used.clear();
     this.#pieces.sweep();
+    this.blocks.sweep();
   }
 
   /**

@@ -6,7 +6,7 @@ import { JangadaError } from "../../base/errors.js";
 import type { StoredMessage } from "../../state-machine/message.js";
 import type { ReadPage, ReadQuery } from "../message-store.js";
 import { type BlockEntry, decodeBlock, decodeBlockEntry, type Scratch } from "./block.js";
-import { openGroup, readBlocks, readSegmentBytes } from "./block-reader.js";
+import { type BlockFile, openGroup, readBlocks, readSegmentBytes } from "./block-reader.js";
 import type { CompressedScan } from "./compressed-scan.js";
 import { MESSAGE_OVERHEAD_BYTES, type RecentMessages } from "./recent-messages.js";
 import { NOTHING_VISIBLE, type PageReadState, RecentReader, waitingTopics } from "./recent-reader.js";
@@ -38,6 +38,8 @@ const LISTED_MAX = 4_096;
  * while it ran. Otherwise the page could omit those messages without reporting them as missed.
  */
 const ATTEMPTS_MAX = 4;
+/** Smaller blocks are not cached, which keeps the number of cache entries low. */
+const CACHED_BLOCK_BYTES_MIN = 4_096;
 
 export class SegmentReader {
   readonly #catalog: SegmentCatalog;
@@ -175,7 +177,7 @@ export class SegmentReader {
       const messages: StoredMessage[] = [];
       const from = next;
       const wanted = page.messagesLeft;
-      await readBlocks(handle, blocks, (decode, { topicId }) => {
+      await readBlocks(this.#cached(handle, horizon, wanted), blocks, (decode, { topicId }) => {
         const state = this.#table.get(topicId);
         if (state === undefined) return;
         const above = Math.max(from, reading.visibleAbove(topicId));
@@ -196,6 +198,23 @@ export class SegmentReader {
       }
     }
     return next;
+  }
+
+  /**
+   * Adds the block cache to a file, for a read of `wanted` messages up to the position `through`. A large
+   * block is cached if that read takes only a part of it, because the reader usually comes back for the rest:
+   * a worker takes 100 messages at a time, and a webhook one.
+   */
+  #cached({ id, path, reads, pieces, index }: SegmentHandle, through: number, wanted: number): BlockFile {
+    const { blocks } = this.#catalog;
+    const offer = ({ offset, length, messages, lastPosition }: BlockEntry, from: Scratch): void => {
+      const heldBytes = from.bytes.buffer.byteLength;
+      if (length < CACHED_BLOCK_BYTES_MIN || heldBytes > blocks.bytesMax) return;
+      if (lastPosition > through || messages > wanted) blocks.set(`${id} ${offset}`, from, heldBytes);
+    };
+    const get = ({ offset, length }: BlockEntry): Scratch | undefined =>
+      length < CACHED_BLOCK_BYTES_MIN ? undefined : blocks.get(`${id} ${offset}`);
+    return { path, reads, pieces, index, cache: { get, offer } };
   }
 
   /**
