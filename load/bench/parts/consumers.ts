@@ -98,8 +98,7 @@ official Node.js client for NATS JetStream.`,
   run(settings) {
     const readingAhead = ["1 worker, reading ahead", working(settings, 1, true)] as const;
     return contest(settings, {
-      // Measure only this build, because an older build may not support consumers.
-      contestants: [...jangadaQueue({ ...settings, old: undefined }), natsQueue()],
+      contestants: [...jangadaQueue(settings), natsQueue()],
       works: settings.isPage
         ? [readingAhead]
         : [
