@@ -71,6 +71,7 @@ const SEARCHED_MIN = 16;
 
 /** Digits of a 28-bit subscription identifier (MQTT 5.0, 3.8.2.1.2) in base 36. */
 const ID_DIGITS = 6;
+const BASE_36 = "0123456789abcdefghijklmnopqrstuvwxyz";
 
 /**
  * Preallocated delivery options for the common case without Retain As Published or Subscription Identifiers,
@@ -119,9 +120,7 @@ export class FilterSet {
    * empty set matches nothing. `excluding` is the subscriber's own `publisher` number, used for No Local.
    */
   constructor(filters: Iterable<Filter>, excluding = 0) {
-    const byName = new Map<string, Filter>();
-    for (const filter of filters) byName.set(filter.filter, filter);
-    this.asked = [...byName.values()].sort((a, b) => (a.filter < b.filter ? -1 : 1));
+    this.asked = sortedUnique([...filters]);
     const isNarrowed = this.asked.some(({ within }) => within !== undefined);
     this.filters = isNarrowed ? this.asked.flatMap(partsOf) : this.asked;
     this.excluding = this.filters.some(({ noLocal }) => noLocal === true) ? excluding : 0;
@@ -131,8 +130,9 @@ export class FilterSet {
     // and are treated alike. For example, a subscriber of `#` who may read only `a` must not share with a
     // subscriber of `a`. Deleting topic `a` closes only the latter's subscription.
     this.key = isNarrowed ? `~${key}` : key;
-    const [only, second] = this.filters;
-    const isExact = !isNarrowed && only !== undefined && second === undefined && !isWildcard(only.filter);
+    const only = this.filters[0];
+    const isExact =
+      !isNarrowed && only !== undefined && this.filters.length === 1 && !isWildcard(only.filter);
     this.exactTopic = isExact ? only.filter : null;
     this.#uniform = uniformMatch(this.filters);
     this.#isUniformlyNoLocal = only?.noLocal === true;
@@ -197,6 +197,14 @@ export class FilterSet {
   }
 }
 
+/** Sorts filters by their text, and keeps only the last occurrence of each. */
+function sortedUnique(filters: Filter[]): Filter[] {
+  if (filters.length < 2) return filters;
+  const byName = new Map<string, Filter>();
+  for (const filter of filters) byName.set(filter.filter, filter);
+  return [...byName.values()].sort((a, b) => (a.filter < b.filter ? -1 : 1));
+}
+
 function partsOf(it: Filter): Filter[] {
   const { qos, noLocal = false, retainAsPublished = false, subscriptionId = 0, within = [it.filter] } = it;
   return within.map((filter) => ({ filter, qos, noLocal, retainAsPublished, subscriptionId }));
@@ -210,16 +218,16 @@ function optionsKey({ qos, noLocal, retainAsPublished, subscriptionId = 0 }: Fil
   const bits =
     qos + (noLocal === true ? 4 : 0) + (retainAsPublished === true ? 8 : 0) + (subscriptionId === 0 ? 0 : 16);
   const id = subscriptionId === 0 ? "" : subscriptionId.toString(36).padStart(ID_DIGITS, "0");
-  return `${bits.toString(36)}${id}`;
+  return BASE_36.charAt(bits) + id;
 }
 
 function uniformMatch(filters: readonly Filter[]): Match | null {
-  const [first, second] = filters;
+  const first = filters[0];
   if (first === undefined) return null;
   const isUniform =
-    second === undefined ||
+    filters.length === 1 ||
     (!first.subscriptionId && filters.every((filter) => optionsKey(filter) === optionsKey(first)));
-  return isUniform ? combined([first]) : null;
+  return isUniform ? joined([first]) : null;
 }
 
 function combined(filters: readonly Filter[]): Match | null {

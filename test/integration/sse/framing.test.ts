@@ -1,5 +1,7 @@
 /** Tests streams byte for byte on bare sockets: headers, first bytes, chunks, comments and the end (WHATWG HTML, 9.2; RFC 9112, 7.1). */
-import { afterAll, afterEach, beforeAll, describe, expect, it } from "vitest";
+import { afterAll, afterEach, beforeAll, describe, expect, it, onTestFinished, vi } from "vitest";
+import { BufferBudget } from "../../../src/protocols/buffer-budget.js";
+import { Guard } from "../../../src/protocols/http/access/guard.js";
 import { callsTo, postMessage } from "../../support/http-calls.js";
 import { type HttpHost, startHttpHost } from "../../support/http-host.js";
 import { ManualClock } from "../../support/manual-clock.js";
@@ -54,6 +56,41 @@ describe("the response headers", () => {
       "transfer-encoding": "chunked",
     });
     expect(chunksOf(body)).toEqual([`retry: 1000\n:\n\nid: ${host.broker.eventId(host.broker.head)}\n\n`]);
+  });
+
+  it.each([
+    ["HTTP/1.1", "", []],
+    ["HTTP/1.0", "", []],
+    ["HTTP/1.1", "&format=raw&latest=1s", ["Accept: text/event-stream"]],
+    ["HTTP/1.1", "&from=earliest", ["Accept: application/x-ndjson"]],
+  ])("and the first bytes are the same for GET and POST: %s %s", async (version, query, lines) => {
+    const body = '{"topics":["same"]}';
+    const got = await request(`GET /stream?topic=same${query} ${version}`, "Host: x", ...lines);
+    const posted = await request(
+      `POST /stream?${query} ${version}`,
+      "Host: x",
+      "Content-Type: application/json",
+      `Content-Length: ${body.length}`,
+      ...lines,
+    );
+    posted.send(body);
+    const [one, other] = await Promise.all(
+      [got, posted].map(async (raw) => {
+        const text = await raw.until((received) => received.includes("\r\n\r\n"));
+        return text.replace(/^Date: .*\r\n/m, "");
+      }),
+    );
+    expect(one).toMatch(/^HTTP\/1.1 200 /);
+    expect(one).toBe(other);
+  });
+
+  it("of a plain stream take one authorization and no buffer accounting", async () => {
+    const admit = vi.spyOn(Guard.prototype, "admit");
+    const retain = vi.spyOn(BufferBudget.prototype, "retain");
+    onTestFinished(() => void vi.restoreAllMocks());
+    const raw = await request("GET /topics/plain/stream HTTP/1.1", "Host: x");
+    await raw.until((text) => text.includes("retry:"));
+    expect([admit.mock.calls.length, retain.mock.calls.length]).toEqual([1, 0]);
   });
 
   it("are all that a HEAD request gets", async () => {

@@ -127,18 +127,15 @@ async function hasEnded(
 }
 
 /**
- * Returns the `Jangada-Position` header for an event stream. It holds the event id from which the client
- * resumes if it is disconnected before its first event.
+ * Returns the value of an event stream's `Jangada-Position` header: the event id from which the client resumes
+ * if it is disconnected before its first event.
  *
  * If the server computed the stream's start, as for `?last=10`, that start is sent. Otherwise the newest
  * message's id is sent.
  */
-function resumePositionHeader(
-  { broker }: HttpContext,
-  { start, isStartFound, end }: StreamPlan,
-): Record<string, string> {
+function resumePosition({ broker }: HttpContext, { start, isStartFound, end }: StreamPlan): string {
   const id = broker.eventId(isStartFound && typeof start === "number" ? start : broker.head);
-  return { [POSITION_HEADER]: end === null ? id : withEndToCome(id) };
+  return end === null ? id : withEndToCome(id);
 }
 
 /** Converts the times and counts in a request to the positions at which the stream and its filters start. */
@@ -185,7 +182,7 @@ async function open(
   context: RouteContext,
   single: boolean,
 ): Promise<FastifyReply> {
-  const { guard, streamFormats } = context;
+  const { gate, guard, streamFormats } = context;
   assertReadable(context);
   const entries = request.method === "POST" ? postedFilters(request, context) : undefined;
   const posted = entries?.map(({ topic }) => topic);
@@ -203,23 +200,57 @@ async function open(
   const plan = await caughtUp(context, () =>
     streamPlanOf(context, streamFormats, request.raw, subject, warn),
   );
+  const needsLookup =
+    plan.end !== null || plan.history !== null || entries !== undefined || !context.autoCreate;
+  if (request.method === "GET" && plan.presence === null && !needsLookup) {
+    // Nothing has to be awaited before the stream opens, so the client is authorized only once.
+    await admit((identity) => {
+      permitted(context, identity, plan);
+      assertMemory(context, identity);
+      return withStreamQuota(gate, identity, plan.filters, () => openStream(reply, context, identity, plan));
+    });
+    return hijacked(reply, context);
+  }
   // Authorize first, so that an unauthorized client cannot learn whether a topic exists.
-  const { readable, head, user } = await admit((identity) => ({
-    user: identity.user,
+  const { readable, identity } = await admit((identity) => ({
+    identity,
     readable: permitted(context, identity, plan),
-    head: streamHeaders(plan.format, identity),
   }));
   // Respond to a finished stream with 204, the only status after which a browser neither reconnects nor logs
   // an error (WHATWG HTML, 9.2.3). Set `no-store`, because a 204 is cacheable.
   if (plan.end !== null && (await hasEnded(context, plan, readable)))
     return reply.code(204).header("Cache-Control", "no-store").send();
-  if (request.method === "HEAD") return reply.headers({ ...positionHeader(context), ...head }).send();
+  if (request.method === "HEAD")
+    return reply.headers({ ...positionHeader(context), ...streamHeaders(plan.format, identity) }).send();
   await assertTopicsExist(context, readable);
-  const lack = context.broker.memory.lackFor(user);
-  if (lack !== null) throw new JangadaError("memory_full", lack);
+  assertMemory(context, identity);
   await begin(reply, context, await withStarts(context, reply, plan, readable, entries), admit);
-  context.bodies.release(reply.raw);
+  return hijacked(reply, context);
+}
+
+function assertMemory({ broker }: HttpContext, { user }: Identity): void {
+  const lack = broker.memory.lackFor(user);
+  if (lack !== null) throw new JangadaError("memory_full", lack);
+}
+
+/** Takes the response of an open stream away from Fastify, and releases the memory of the request's body. */
+function hijacked(reply: FastifyReply, { bodies }: HttpContext): FastifyReply {
+  bodies.release(reply.raw);
   return reply.hijack();
+}
+
+/** Sends the response headers and starts the stream. Returns false if the client has disconnected. */
+function openStream(
+  { raw: response, request: { raw: request } }: FastifyReply,
+  context: RouteContext,
+  identity: Identity,
+  plan: StreamPlan,
+  presence: StreamPresence | null = null,
+): boolean {
+  const headers = streamHeaders(plan.format, identity);
+  headers[POSITION_HEADER] = resumePosition(context, plan);
+  Object.assign(headers, withApplied(request.url, context.cors.headersOf(request)));
+  return context.streams.open(request, response, plan, identity, headers, presence);
 }
 
 /**
@@ -250,8 +281,7 @@ async function begin(
   asked: StreamPlan,
   admit: Admit,
 ): Promise<void> {
-  const { broker, cors, gate, presences, streams } = context;
-  const request = reply.request.raw;
+  const { broker, gate, presences } = context;
   let releaseQuota: (() => void) | null = null;
   const giveBack = (): void => {
     releaseQuota?.();
@@ -259,12 +289,8 @@ async function begin(
   };
   const openAs = (identity: Identity, plan: StreamPlan, presence: StreamPresence | null): boolean => {
     giveBack();
-    const headers = {
-      ...withApplied(request.url, cors.headersOf(request)),
-      ...resumePositionHeader(context, plan),
-    };
     presence?.assertHeld();
-    return streams.open(request, reply.raw, plan, identity, headers, presence);
+    return openStream(reply, context, identity, plan, presence);
   };
   const admitWithinQuota = <Result>(
     work: (identity: Identity) => Result,

@@ -112,3 +112,8 @@ export function chunkOf(text: string): SharedBytes {
   const bytes = Buffer.from(text, "utf8");
   return frame(bytes.length, (target, at) => bytes.copy(target, at));
 }
+
+/** Frames text of `length` bytes as one HTTP/1.1 chunk for a single client. The text must not be empty. */
+export function framedText(text: string, length: number): string {
+  return `${length.toString(16)}\r\n${text}\r\n`;
+}

@@ -41,6 +41,7 @@ import {
  * `?presence=` topic on which it announces that its client is online.
  */
 export interface StreamSubject {
+  readonly query: Query;
   /**
    * The topic filters to subscribe to. The set is empty if the client opens the stream only to be shown as
    * online (`?presence=`).
@@ -137,18 +138,21 @@ function styleOf(request: IncomingMessage, query: Query, isBare: boolean): Strea
   const asked = wordOf(query, "format", ["json", "raw"]);
   const naming = wordOf(query, "event", ["name", "topic"]) ?? "none";
   const untilEnd = wordOf(query, "until", ["end"]) !== undefined;
-  const type = preferredType(request.headers.accept, [EVENT_STREAM_TYPE, NDJSON_TYPE]);
+  const { accept } = request.headers;
+  // Browsers send exactly this type, which needs no parsing.
+  const type =
+    accept === EVENT_STREAM_TYPE ? accept : preferredType(accept, [EVENT_STREAM_TYPE, NDJSON_TYPE]);
   if (type === null)
     throw new JangadaError("not_acceptable", "Accept has neither text/event-stream nor application/x-ndjson");
   const withPublisher = query.flag("publisher");
   if (withPublisher && asked === "raw")
     throw invalid("?format=raw sends only payloads, so it cannot have ?publisher=: leave one of them out");
   const withPresenceUser = query.flag("presenceUser");
-  const style = { naming, untilEnd, withPublisher, withPresenceUser } as const;
+  if (type === NDJSON_TYPE && asked === "raw")
+    throw invalid("?format=raw needs Accept: text/event-stream; a line of NDJSON is a record");
   const isRawByDefault = isBare && !withPublisher && !withPresenceUser;
-  if (type !== NDJSON_TYPE) return { body: asked ?? (isRawByDefault ? "raw" : "json"), ...style };
-  if (asked !== "raw") return { body: "lines", ...style };
-  throw invalid("?format=raw needs Accept: text/event-stream; a line of NDJSON is a record");
+  const body = type === NDJSON_TYPE ? "lines" : (asked ?? (isRawByDefault ? "raw" : "json"));
+  return { body, naming, untilEnd, withPublisher, withPresenceUser };
 }
 
 function latestIn(query: Query, { untilEnd }: StreamStyle): number | undefined {
@@ -194,7 +198,7 @@ export function subjectOf(url: string, single: boolean, posted?: readonly string
   const presence = presenceIn(query);
   if (names.length === 0 && presence === null) throw invalid("?topic= is missing");
   const filters = filtersOf(names);
-  return { filters, presence, isBare: single && filters.exactTopic !== null };
+  return { query, filters, presence, isBare: single && filters.exactTopic !== null };
 }
 
 /**
@@ -204,10 +208,9 @@ export function streamPlanOf(
   context: Pick<HttpContext, "broker">,
   formats: StreamFormats,
   request: IncomingMessage,
-  { filters, presence, isBare }: StreamSubject,
+  { query, filters, presence, isBare }: StreamSubject,
   warn: Warn,
 ): StreamPlan {
-  const query = new Query(request.url ?? "");
   const resumed = headerCursor(request);
   const retained = query.flag("retained", "retain");
   const given = resumed ?? queryCursor(query) ?? query.one("from");

@@ -23,7 +23,7 @@ import { BufferAccount, type BufferBudget } from "../../buffer-budget.js";
 import type { ClientView, ConnectedClient } from "../../protocol-server.js";
 import type { RetainedQueue } from "../../retained-queue.js";
 import { SendQueue } from "../../send-queue.js";
-import { chunkOf, type SharedBytes } from "./chunked.js";
+import { chunkOf, framedText, type SharedBytes } from "./chunked.js";
 import { withEndReached, withRetainedToCome } from "./cursor.js";
 import type { FilterStarts } from "./filter-starts.js";
 import type { StreamOutlet } from "./outlet.js";
@@ -153,7 +153,7 @@ export class EventStream implements SubscriberSink, ConnectedClient {
     const id = startId === null || this.#hasSentRetained ? startId : withRetainedToCome(startId);
     const gap =
       lostId === undefined || startId === null ? "" : format.gap(lostId, startId, this.#hasSentRetained);
-    this.#write(chunkOf(format.opening + gap + (id === null ? "" : format.place(id))));
+    this.#writeOpening(format.opening + gap + (id === null ? "" : format.place(id)));
     this.#sendRetained();
     this.#wire.uncork();
   }
@@ -361,6 +361,17 @@ export class EventStream implements SubscriberSink, ConnectedClient {
     this.#output.write(this.#isChunked ? bytes.framed : bytes.bare);
     this.#options.probe?.wrote(bytes.bare.length);
     this.#silentFor = 0;
+  }
+
+  /**
+   * Writes the few bytes with which the stream begins. They bypass the send queue, which would take the corked
+   * headers for a backlog and count the bytes as buffered.
+   */
+  #writeOpening(text: string): void {
+    const length = Buffer.byteLength(text);
+    if (length === 0) return;
+    this.#wire.write(this.#isChunked ? framedText(text, length) : text);
+    this.#options.probe?.wrote(length);
   }
 
   readonly #drained = (): void => {

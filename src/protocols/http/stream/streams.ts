@@ -3,6 +3,7 @@
  * shared timer.
  */
 import type { IncomingMessage, ServerResponse } from "node:http";
+import { EMPTY } from "../../../../common/lists.js";
 import type { Identity } from "../../../base/access/model.js";
 import { limits } from "../../../base/limits/limits.js";
 import type { Cancel } from "../../../base/runtime/clock.js";
@@ -34,13 +35,6 @@ import type { StreamFormat } from "./stream-formats.js";
 import type { StreamPlan } from "./stream-plan.js";
 import type { StreamPresence } from "./stream-presence.js";
 
-/** Response headers that stop proxies and caches from buffering an event stream. */
-const STREAM_HEADERS = Object.freeze({
-  "Cache-Control": "no-cache, no-transform",
-  "X-Accel-Buffering": "no",
-  "X-Content-Type-Options": "nosniff",
-});
-
 const REVOKED: DisconnectReason = {
   code: "not_authorized",
   detail: "the credentials are no longer valid, or a permission that this stream needs was revoked",
@@ -55,10 +49,17 @@ const RENEWED: DisconnectReason = {
 const SILENT: DisconnectReason = { code: "connection_lost", detail: "the client has stopped answering" };
 const TOPIC_DELETED: DisconnectReason = { code: "topic_not_found", detail: "the stream's topic was deleted" };
 
-/** Returns the response headers for an event stream. */
-export function streamHeaders(format: StreamFormat, { by }: Identity): Readonly<Record<string, string>> {
-  const unstored = by === "open" ? {} : { "Cache-Control": `no-store, ${STREAM_HEADERS["Cache-Control"]}` };
-  return { "Content-Type": format.mediaType, ...STREAM_HEADERS, ...unstored };
+/**
+ * Returns the response headers for an event stream, as a new object. They stop proxies and caches from
+ * buffering the stream.
+ */
+export function streamHeaders(format: StreamFormat, { by }: Identity): Record<string, string> {
+  return {
+    "Content-Type": format.mediaType,
+    "Cache-Control": by === "open" ? "no-cache, no-transform" : "no-store, no-cache, no-transform",
+    "X-Accel-Buffering": "no",
+    "X-Content-Type-Options": "nosniff",
+  };
 }
 
 export class EventStreams {
@@ -99,7 +100,7 @@ export class EventStreams {
     response: ServerResponse,
     plan: StreamPlan,
     identity: Identity,
-    extraHeaders: Readonly<Record<string, string>>,
+    headers: Readonly<Record<string, string>>,
     presence: StreamPresence | null,
   ): boolean {
     const { broker, clock, gate, logger, meters, metrics } = this.#context;
@@ -158,16 +159,22 @@ export class EventStreams {
       },
     });
     // Latest-value delivery does not scan the history, so a timeline would save it nothing.
-    const delivery = latestMs === undefined ? starts?.timeline(filters) : { latestMs };
-    const subscription = broker.subscribe({ filters, ...delivery, sink: stream, after });
+    const timeline = latestMs === undefined ? starts?.timeline(filters) : undefined;
+    const subscription = broker.subscribe({
+      filters: timeline?.filters ?? filters,
+      changes: timeline?.changes ?? EMPTY,
+      latestMs,
+      sink: stream,
+      after,
+    });
     const releaseQuota = reserveStreamQuota(account, filters);
     const cancelExpiry = gate.atExpiry(identity, () => this.#ending(stream, EXPIRED).revoke());
     if (presence !== null) presence.onRevoked = () => this.#ending(stream, REVOKED).revoke();
     const cancelWatch =
       presence && this.#presenceWatch.add(request, response, this.#watched(stream, presence));
     this.#open.set(id, stream);
-    this.#log.arrived(stream.view(), {});
-    stream.open(subscription, { ...extraHeaders, ...streamHeaders(format, identity) });
+    this.#log.arrived({ id, user: identity.user, address: outlet.address }, {});
+    stream.open(subscription, headers);
     return true;
   }
 
