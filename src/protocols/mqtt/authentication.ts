@@ -71,6 +71,7 @@ function credentialsOf(
   connect: ConnectPacket,
   { channel }: Connection,
 ): Credentials | null {
+  if (connect.userName === null && connect.password === null) return channel.certificate;
   const user = connect.userName ?? "";
   const password = connect.password ?? new Uint8Array(0);
   const given = { kind: "password", user, password, clientId: connect.clientId } as const;

@@ -87,6 +87,8 @@ export interface PacketHandler extends FrameHandler {
   /** Whether `discarded` should be called for each PUBLISH that is still unread when the connection closes. */
   readonly countsDiscarded?: boolean;
   discarded?(): void;
+  /** Called with each received chunk, before its packets are handled. */
+  beforeRead?(chunk: Buffer): void;
   /** Called once after all packets in a received chunk have been handled. */
   afterRead?(): void;
   /** Called when another part of a long, incomplete packet has arrived. */
@@ -120,7 +122,7 @@ export interface MqttConnectionOptions {
   /** The client's `host:port`. */
   readonly address: string;
   readonly channel: Channel;
-  readonly createHandler: (connection: Connection, stream: Duplex) => PacketHandler;
+  readonly createHandler: (connection: Connection) => PacketHandler;
   /** Called once, when the stream has closed and all its packets are handled. */
   readonly onGone: (connection: Connection) => void;
 }
@@ -162,7 +164,7 @@ export class Connection implements StreamListener, SendQueueOptions {
     this.stream = stream;
     this.#onGone = onGone;
     this.#output = new SendQueue(this);
-    this.#handler = createHandler(this, stream);
+    this.#handler = createHandler(this);
     this.#framer = new Framer(this.#handler);
     forwardEvents(stream, this);
     if (stream.onGathered !== undefined) stream.onGathered = (chunkBytes) => this.#countInput(chunkBytes);
@@ -421,6 +423,7 @@ export class Connection implements StreamListener, SendQueueOptions {
 
   onStreamData(chunk: Buffer): void {
     this.#context.traffic.bytesIn += chunk.length;
+    this.#handler.beforeRead?.(chunk);
     if (this.#isOpen) this.#handle(chunk);
     else this.#discard(chunk);
   }

@@ -3,7 +3,6 @@
  * client, opens its session, and hands the connection to a `Client`. CONNACK, and all packets that follow
  * CONNECT, wait until the cluster has committed the session.
  */
-import type { Duplex } from "node:stream";
 import type { Identity } from "../../base/access/model.js";
 import { limits } from "../../base/limits/limits.js";
 import type { Cancel, Clock } from "../../base/runtime/clock.js";
@@ -12,6 +11,7 @@ import type { PresenceRequest } from "../../services/presences.js";
 import { tooManyAuthentications } from "../../services/security/authentication-queue.js";
 import { ACCESS_SINCE, DEADLINES_SINCE } from "../../state-machine/cluster-version.js";
 import type { CommandResult, Opened } from "../../state-machine/effects.js";
+import type { Draft, OpenSessionCommand } from "../../state-machine/sessions/commands.js";
 import type { Session } from "../../state-machine/sessions/session-view.js";
 import type { DisconnectReason } from "../connection-log.js";
 import {
@@ -60,11 +60,14 @@ const KEEP_ALIVE_SECONDS_MAX = 0xffff;
 /** The first level of the response topic prefix that CONNACK returns as Response Information. */
 const RESPONSE_PREFIX = "_response";
 
+export type ChunkListener = (connection: Connection, chunk: Buffer) => void;
+
 export class Handshake implements PacketHandler {
   readonly #context: ClientContext;
   readonly #connection: Connection;
   readonly #pending: PendingConnects;
   readonly #deadline: ConnectDeadline;
+  #onFirstChunk: ChunkListener | null;
   #level: ProtocolLevel | null = null;
   #connect: ConnectPacket | null = null;
   #clientId = "";
@@ -81,17 +84,30 @@ export class Handshake implements PacketHandler {
   #access: ClientAccess | null = null;
   #presence: PresenceRequest | null = null;
 
-  constructor(context: ClientContext, connection: Connection, stream: Duplex, pending: PendingConnects) {
+  /** `onFirstChunk` is called with the first bytes that the peer sends, which need not be MQTT. */
+  constructor(
+    context: ClientContext,
+    connection: Connection,
+    pending: PendingConnects,
+    onFirstChunk: ChunkListener,
+  ) {
+    this.#onFirstChunk = onFirstChunk;
     this.#context = context;
     this.#connection = connection;
     this.#pending = pending;
-    this.#deadline = new ConnectDeadline(pending, stream, () =>
+    this.#deadline = new ConnectDeadline(pending, () =>
       connection.refuse("connect_timeout", "no complete CONNECT in time"),
     );
   }
 
   get isIdle(): boolean {
     return !this.#isOpening;
+  }
+
+  beforeRead(chunk: Buffer): void {
+    this.#onFirstChunk?.(this.#connection, chunk);
+    this.#onFirstChunk = null;
+    this.#deadline.extend();
   }
 
   header(first: number, remainingLength: number, lengthBytes: number): number {
@@ -152,25 +168,31 @@ export class Handshake implements PacketHandler {
     else clientEvents?.note({ id, edge: "mqtt", user, address: connection.address }, happening);
   }
 
+  /** Decodes the CONNECT packet. Throws `PacketRefused` if it is malformed or unsupported. */
+  #decode(first: number, bytes: Buffer, start: number, end: number): ConnectPacket {
+    const level = readLevel(bytes, start, end);
+    try {
+      if (!hasNameOf31(bytes, start)) checkHeader(LEVEL_5, first, end - start, this.#context.payloadBytesMax);
+      if (level === "older" || level === "unknown") {
+        this.#connection.reply(unsupportedVersionConnack(level));
+        const detail = "a protocol level other than that of MQTT 3.1, 3.1.1 or 5.0";
+        throw new PacketRefused("unsupported_protocol_version", detail, null);
+      }
+      this.#level = level;
+      checkLength(level, end - start, this.#lengthBytes);
+      return decodeConnect(level, bytes, start, end);
+    } catch (error) {
+      this.#sentClientId = peekClientId(bytes, start, end);
+      throw error;
+    }
+  }
+
   /** Handles the CONNECT packet. Throws `PacketRefused` if it is malformed or unsupported. */
   frame(first: number, bytes: Buffer, start: number, end: number): void {
     const context = this.#context;
     const connection = this.#connection;
-    const level = readLevel(bytes, start, end);
-    this.#sentClientId = peekClientId(bytes, start, end);
-    if (!hasNameOf31(bytes, start)) checkHeader(LEVEL_5, first, end - start, context.payloadBytesMax);
-    if (level === "older" || level === "unknown") {
-      connection.reply(unsupportedVersionConnack(level));
-      connection.refuse(
-        "unsupported_protocol_version",
-        "a protocol level other than that of MQTT 3.1, 3.1.1 or 5.0",
-        null,
-      );
-      return;
-    }
-    this.#level = level;
-    checkLength(level, end - start, this.#lengthBytes);
-    const connect = decodeConnect(level, bytes, start, end);
+    const connect = this.#decode(first, bytes, start, end);
+    this.#sentClientId = connect.clientId;
     this.#connect = connect;
     if ((connect.will?.payload.length ?? 0) > context.payloadBytesMax) {
       throw new PacketRefused("payload_too_large", "the will's payload");
@@ -261,29 +283,25 @@ export class Handshake implements PacketHandler {
     const { cleanStart } = connect;
     const will = allowedWill(connect, this.#clientId, access);
     const expirySeconds = Math.min(connect.expirySeconds, context.sessionExpirySecondsMax);
-    // Include the client's identity in the `open-session` command only from cluster version 4 on, which
-    // introduced users. Before that, only the local administrator can log in, so there are no users to tell
-    // apart.
-    const proved =
-      identity.by === "open" || context.broker.state.clusterVersion < ACCESS_SINCE ? {} : { identity };
-    const arrival = context.broker.state.clusterVersion < DEADLINES_SINCE ? {} : { arrivedMs };
-    context.broker.submit(
-      {
-        kind: "open-session",
-        clientId: this.#clientId,
-        cleanStart,
-        expirySeconds,
-        will,
-        ...proved,
-        ...arrival,
-      },
-      (result) => {
-        this.#isOpening = false;
-        context.clients.unreserve();
-        if (result.kind !== "opened") this.#notOpened(result);
-        else connection.attempt(() => this.#opened(connect, expirySeconds, access, result));
-      },
-    );
+    const clientId = this.#clientId;
+    const command: Draft<OpenSessionCommand> = {
+      kind: "open-session",
+      clientId,
+      cleanStart,
+      expirySeconds,
+      will,
+    };
+    const { clusterVersion } = context.broker.state;
+    // Include the client's identity only from cluster version 4 on, which introduced users. Before that, only
+    // the local administrator can log in, so there are no users to tell apart.
+    if (identity.by !== "open" && clusterVersion >= ACCESS_SINCE) command.identity = identity;
+    if (clusterVersion >= DEADLINES_SINCE) command.arrivedMs = arrivedMs;
+    context.broker.submit(command, (result) => {
+      this.#isOpening = false;
+      context.clients.unreserve();
+      if (result.kind !== "opened") this.#notOpened(result);
+      else connection.attempt(() => this.#opened(connect, expirySeconds, access, result));
+    });
   }
 
   #opened(connect: ConnectPacket, expirySeconds: number, access: ClientAccess, opened: Opened): void {
@@ -447,23 +465,20 @@ export class PendingConnects {
  */
 export class ConnectDeadline {
   readonly #pending: PendingConnects;
-  readonly #stream: Duplex;
   readonly #onExpired: () => void;
   readonly #endMs: number;
   #dueMs: number;
   #cancelTimer: Cancel;
   #isCancelled = false;
 
-  constructor(pending: PendingConnects, stream: Duplex, onExpired: () => void) {
+  constructor(pending: PendingConnects, onExpired: () => void) {
     const nowMs = pending.clock.monotonicMs();
     this.#pending = pending;
-    this.#stream = stream;
     this.#onExpired = onExpired;
     this.#endMs = nowMs + limits.connectMsMax;
     this.#dueMs = nowMs + limits.connectTimeoutMs;
     this.#cancelTimer = pending.clock.after(limits.stormConnectTimeoutMs, () => this.#check());
     pending.waiting += 1;
-    stream.on("data", this.#progressed);
   }
 
   /** Cancels the timeout. It is safe to call this more than once. */
@@ -471,13 +486,13 @@ export class ConnectDeadline {
     if (this.#isCancelled) return;
     this.#isCancelled = true;
     this.#cancelTimer();
-    this.#stream.off("data", this.#progressed);
     this.#pending.waiting -= 1;
   }
 
-  readonly #progressed = (): void => {
+  /** Restarts the timeout, because bytes have arrived. */
+  extend(): void {
     this.#dueMs = Math.min(this.#pending.clock.monotonicMs() + limits.connectTimeoutMs, this.#endMs);
-  };
+  }
 
   #check(): void {
     const { clock, waiting } = this.#pending;

@@ -3,7 +3,7 @@
  * affected clients.
  */
 
-import type { Socket } from "node:net";
+import { Socket } from "node:net";
 import type { Duplex } from "node:stream";
 import { RateLimitedLog } from "../../../common/rate-limited-log.js";
 import { ERROR_CODES } from "../../base/errors.js";
@@ -20,7 +20,7 @@ import { Connection } from "./connection.js";
 import type { MqttServerOptions, ServerContext } from "./context.js";
 import { DelayKeyGenerator } from "./delayed-topic.js";
 import { createDeliveryContext } from "./delivery/context.js";
-import { Handshake, PendingConnects } from "./handshake.js";
+import { type ChunkListener, Handshake, PendingConnects } from "./handshake.js";
 import { HistorySearches } from "./history-searches.js";
 import { KeepAliveTimer } from "./keep-alive.js";
 import { TopicCache } from "./packets/topic-cache.js";
@@ -210,7 +210,6 @@ export class MqttServer implements ProtocolServer, SessionListener {
   }
 
   #accept(socket: Socket): void {
-    socket.once("data", (bytes: Buffer) => this.#ports.explain(socket, bytes));
     const address = `${socket.remoteAddress ?? "?"}:${socket.remotePort ?? "?"}`;
     this.attach(socket, address, channelOf(socket));
   }
@@ -221,8 +220,12 @@ export class MqttServer implements ProtocolServer, SessionListener {
     );
   }
 
-  readonly #createHandshake = (connection: Connection, stream: Duplex): Handshake =>
-    new Handshake(this.#context, connection, stream, this.#pending);
+  readonly #createHandshake = (connection: Connection): Handshake =>
+    new Handshake(this.#context, connection, this.#pending, this.#explain);
+
+  readonly #explain: ChunkListener = ({ stream }, chunk) => {
+    if (stream instanceof Socket) this.#ports.explain(stream, chunk);
+  };
 
   readonly #forget = (connection: Connection): void => {
     this.#connections.delete(connection);

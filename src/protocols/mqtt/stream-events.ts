@@ -14,12 +14,12 @@ export interface StreamListener {
 const LISTENER = Symbol("listener");
 
 interface ForwardingStream {
-  readonly [LISTENER]: StreamListener;
+  [LISTENER]: StreamListener;
 }
 
 /** Calls `listener` for the events of `stream`. A stream can have only one such listener. */
 export function forwardEvents(stream: Duplex, listener: StreamListener): void {
-  Object.assign(stream, { [LISTENER]: listener });
+  (stream as Duplex & ForwardingStream)[LISTENER] = listener;
   stream.on("data", onData).on("drain", onDrain).on("error", onEnd).on("end", onEnd).on("close", onEnd);
 }
 

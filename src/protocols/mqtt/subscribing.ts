@@ -8,6 +8,7 @@ import { limits } from "../../base/limits/limits.js";
 import type { UserAccount } from "../../services/security/usage.js";
 import type { SubscriptionOptions } from "../../state-machine/command.js";
 import { type CommandResult, LATE } from "../../state-machine/effects.js";
+import type { Draft, SubscribeCommand } from "../../state-machine/sessions/commands.js";
 import type { DisconnectReason } from "../connection-log.js";
 import { Pause } from "./connection.js";
 import type { LocalSubscription } from "./delivery/latest-source.js";
@@ -278,11 +279,10 @@ function subscribe(
   client.beforeSubscribe();
   client.subscriptions.commandSubmitted(replicated.length);
   client.subscriptions.filtersAsked += replicated.length;
-  const extras = {
-    ...(history?.after !== undefined && { historyAfter: history.after }),
-    ...(publisher !== null && { withPublisher: true }),
-  };
-  context.broker.submit({ kind: "subscribe", session: number, epoch, subscriptions, ...extras }, (result) => {
+  const command: Draft<SubscribeCommand> = { kind: "subscribe", session: number, epoch, subscriptions };
+  if (history?.after !== undefined) command.historyAfter = history.after;
+  if (publisher !== null) command.withPublisher = true;
+  context.broker.submit(command, (result) => {
     client.subscriptions.filtersAsked -= replicated.length;
     client.subscriptions.commandCompleted(replicated.length);
     if (!connection.isOpen) return;

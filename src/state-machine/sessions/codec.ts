@@ -42,6 +42,7 @@ import type {
   AdmitEdgeCommand,
   CloseSessionCommand,
   DisplaceSessionCommand,
+  Draft,
   InflightTable,
   NodeDownCommand,
   NodeUpCommand,
@@ -148,13 +149,14 @@ export const SUBSCRIBE_CODEC: CommandCodec<SubscribeCommand> = {
   code: [0x26],
   flagBits: SUBSCRIBE_HISTORY | SUBSCRIBE_PUBLISHER,
   write: encodeSubscribe,
-  read: (reader, first) => ({
-    kind: "subscribe",
-    ...readConnection(reader),
-    subscriptions: readList(reader, SUBSCRIPTION_BYTES_MIN, decodeSubscription),
-    ...((first & SUBSCRIBE_HISTORY) !== 0 && { historyAfter: reader.varint() }),
-    ...((first & SUBSCRIBE_PUBLISHER) !== 0 && { withPublisher: true }),
-  }),
+  read(reader, first) {
+    const { session, epoch } = readConnection(reader);
+    const subscriptions = readList(reader, SUBSCRIPTION_BYTES_MIN, decodeSubscription);
+    const command: Draft<SubscribeCommand> = { kind: "subscribe", session, epoch, subscriptions };
+    if ((first & SUBSCRIBE_HISTORY) !== 0) command.historyAfter = reader.varint();
+    if ((first & SUBSCRIBE_PUBLISHER) !== 0) command.withPublisher = true;
+    return command;
+  },
 };
 
 export const UNSUBSCRIBE_CODEC: CommandCodec<UnsubscribeCommand> = {
@@ -359,23 +361,19 @@ function decodeOpen(reader: ByteReader): OpenSessionCommand {
   const expirySeconds = reader.varint();
   const will = (flags & OPEN_WILL) !== 0 ? decodeWill(reader) : null;
   const cleanStart = (flags & OPEN_CLEAN_START) !== 0;
-  const identity = (flags & OPEN_HAS_IDENTITY) === 0 ? {} : { identity: readIdentity(reader) };
-  const topicOption = (flags & OPEN_WITHOUT_TOPIC) === 0 ? {} : ({ withoutTopic: true } as const);
-  const arrival = (flags & OPEN_ARRIVAL) === 0 ? {} : { arrivedMs: reader.varint() };
-  const seen = (flags & OPEN_SEEN) === 0 ? {} : { seenMs: reader.varint() };
-  const owner = (flags & OPEN_OWNER_UNREACHABLE) === 0 ? {} : ({ isOwnerUnreachable: true } as const);
-  return {
+  const command: Draft<OpenSessionCommand> = {
     kind: "open-session",
     clientId,
     cleanStart,
     expirySeconds,
     will,
-    ...identity,
-    ...topicOption,
-    ...arrival,
-    ...seen,
-    ...owner,
   };
+  if ((flags & OPEN_HAS_IDENTITY) !== 0) command.identity = readIdentity(reader);
+  if ((flags & OPEN_WITHOUT_TOPIC) !== 0) command.withoutTopic = true;
+  if ((flags & OPEN_ARRIVAL) !== 0) command.arrivedMs = reader.varint();
+  if ((flags & OPEN_SEEN) !== 0) command.seenMs = reader.varint();
+  if ((flags & OPEN_OWNER_UNREACHABLE) !== 0) command.isOwnerUnreachable = true;
+  return command;
 }
 
 function decodeWill(reader: ByteReader): Will {

@@ -315,3 +315,6 @@ export type SessionCommand =
   | NodeUpCommand
   | NodeDownCommand
   | AdmitEdgeCommand;
+
+/** A command whose optional fields are still being assigned, which is faster than spreading them in. */
+export type Draft<Command> = { -readonly [Field in keyof Command]: Command[Field] };

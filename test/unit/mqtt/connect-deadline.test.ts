@@ -1,5 +1,4 @@
 /** Tests the timeout for CONNECT. It is long while few connections are pending, and is extended while bytes keep arriving. */
-import { PassThrough } from "node:stream";
 import { beforeEach, expect, it } from "vitest";
 import { limits } from "../../../src/base/limits/limits.js";
 import { ConnectDeadline, PendingConnects } from "../../../src/protocols/mqtt/handshake.js";
@@ -14,14 +13,13 @@ beforeEach(() => {
   over = [];
 });
 
-/** Opens a stream, whose name is added to `over` when it times out. */
-function open(name: string): { readonly stream: PassThrough; readonly deadline: ConnectDeadline } {
-  const stream = new PassThrough();
-  const deadline = new ConnectDeadline(pending, stream, () => {
+/** Starts the timeout of a connection, whose name is added to `over` when it times out. */
+function open(name: string): ConnectDeadline {
+  const deadline = new ConnectDeadline(pending, () => {
     over.push(name);
     deadline.cancel();
   });
-  return { stream, deadline };
+  return deadline;
 }
 
 it("a connection that sends nothing times out after 30 seconds", () => {
@@ -35,10 +33,10 @@ it("a connection that sends nothing times out after 30 seconds", () => {
 });
 
 it("each incoming byte restarts the CONNECT timeout, up to five minutes in total", () => {
-  const { stream } = open("slow");
+  const deadline = open("slow");
   for (let second = 25; second < 300; second += 25) {
     clock.advance(25_000);
-    stream.emit("data", Buffer.of(0));
+    deadline.extend();
   }
   expect(over).toEqual([]);
   clock.advance(24_999);
@@ -60,12 +58,11 @@ it("when too many connections await their CONNECT, the oldest ones time out afte
   expect(pending.waiting).toBe(0);
 });
 
-it("a cancelled CONNECT timeout never fires, and stops listening to the socket", () => {
-  const { stream, deadline } = open("known");
+it("a cancelled CONNECT timeout never fires", () => {
+  const deadline = open("known");
   deadline.cancel();
   deadline.cancel();
   expect(pending.waiting).toBe(0);
-  expect(stream.listenerCount("data")).toBe(0);
   clock.advance(limits.connectMsMax);
   expect(over).toEqual([]);
 });

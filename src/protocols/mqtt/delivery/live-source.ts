@@ -23,6 +23,7 @@ import {
   boundaries,
   filterSequenceOf,
   filtersAbove,
+  NO_FILTERS,
   pendingRanges,
   removedThrough,
   type SubscriptionRange,
@@ -39,7 +40,6 @@ export interface LiveOwner {
   knowsSubscriptions(): boolean;
 }
 
-const NO_FILTERS = new FilterSet([]);
 const NONE_ADDED: ReadonlyMap<string, number> = new Map();
 
 export class LiveSource implements SubscriberSink {

@@ -12,6 +12,8 @@ import type { FilterChange, FilterTimeline } from "../../../topics/subscriber.js
  */
 export type SubscriptionRange = Filter & Pick<SessionSubscription, "share" | "since" | "until">;
 
+export const NO_FILTERS = new FilterSet([]);
+
 /**
  * Returns a session's subscriptions, adjusted so that UNSUBSCRIBE drops the unsent backlog. `sentThrough` is
  * the stream position of the last message that may have been sent to the client.
@@ -24,7 +26,7 @@ export function pendingRanges(
   subscriptions: readonly SubscriptionRange[],
   sentThrough: number,
 ): readonly SubscriptionRange[] {
-  if (subscriptions.every(({ until }) => until === Number.POSITIVE_INFINITY)) return subscriptions;
+  if (subscriptions.every(isActive)) return subscriptions;
   /**
    * For each topic filter that the client still has, the stream position at which it subscribed. Repeating
    * the SUBSCRIBE does not reset this position.
@@ -50,6 +52,7 @@ export function pendingRanges(
  * newest message is 100. It never gets that subscription's messages 81 to 100, so the result is 100.
  */
 export function removedThrough(subscriptions: readonly SubscriptionRange[], sentThrough: number): number {
+  if (subscriptions.every(isActive)) return 0;
   const pending = new Set(pendingRanges(subscriptions, 0));
   const removed = subscriptions.filter((it) => !pending.has(it) && it.until > sentThrough);
   return removed.reduce((highest, { until }) => Math.max(highest, until), 0);
@@ -78,10 +81,12 @@ export function filtersAbove(
   position: number,
   session: number,
 ): FilterSet {
-  return new FilterSet(
-    subscriptions.filter((it) => isInForce(it, position)),
-    session,
-  );
+  const inForce = subscriptions.filter((it) => isInForce(it, position));
+  return inForce.length === 0 ? NO_FILTERS : new FilterSet(inForce, session);
+}
+
+function isActive({ until }: SubscriptionRange): boolean {
+  return until === Number.POSITIVE_INFINITY;
 }
 
 function isInForce({ share, since, until }: SubscriptionRange, position: number): boolean {

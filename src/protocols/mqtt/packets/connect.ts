@@ -1,6 +1,5 @@
 /** Decodes CONNECT (MQTT 3.1, 3.1.1 and 5.0; section 3.1 of each). */
 import { isUtf8 } from "node:buffer";
-import { LRUCache } from "lru-cache";
 import { limits } from "../../../base/limits/limits.js";
 import { isPrintable, isTopicName } from "../../../base/topic-names/topic-name.js";
 import { SESSION_NEVER_EXPIRES, type Will } from "../../../state-machine/command.js";
@@ -9,7 +8,6 @@ import {
   hasFormatError,
   NO_PACKET_PROPERTIES,
   PROPERTIES_OF,
-  type Properties,
   Property,
   readMessageFields,
   readProperties,
@@ -48,7 +46,7 @@ export interface ConnectPacket {
   readonly wantsProblemInformation: boolean;
   readonly authMethod: string | null;
   /** The user properties in their wire encoding, or `undefined` if the packet has none. */
-  readonly userProperties?: Uint8Array;
+  readonly userProperties?: Uint8Array | undefined;
   readonly userName: string | null;
   readonly password: Uint8Array | null;
   readonly will: Will | null;
@@ -57,7 +55,8 @@ export interface ConnectPacket {
 export type ConnectFields = Readonly<ReturnType<typeof copyFields>>;
 
 /** The recent results of `lastingFields`. The devices of a fleet send the same values, and can share one. */
-const sharedFields = new LRUCache<string, ConnectFields>({ max: 64 });
+const sharedFields: ConnectFields[] = [];
+const SHARED_FIELDS_MAX = 64;
 
 /**
  * Returns the CONNECT fields that the connection still needs after CONNACK. They exclude the credentials, and
@@ -67,11 +66,25 @@ const sharedFields = new LRUCache<string, ConnectFields>({ max: 64 });
  * compare-and-swap.
  */
 export function lastingFields(connect: ConnectPacket, wantsVersions: boolean): ConnectFields {
+  const shared = sharedFields.find((it) => it.wantsVersions === wantsVersions && hasFields(connect, it));
+  if (shared !== undefined) return shared;
   const fields = copyFields(connect, wantsVersions);
-  const key = Object.values(fields).join();
-  const shared = sharedFields.get(key);
-  if (shared === undefined) sharedFields.set(key, fields);
-  return shared ?? fields;
+  if (sharedFields.unshift(fields) > SHARED_FIELDS_MAX) sharedFields.pop();
+  return fields;
+}
+
+/** Compares every field that `copyFields` takes from the packet. */
+function hasFields(connect: ConnectPacket, fields: ConnectFields): boolean {
+  return (
+    connect.level === fields.level &&
+    connect.isMqtt31 === fields.isMqtt31 &&
+    connect.isBridge === fields.isBridge &&
+    connect.expirySeconds === fields.expirySeconds &&
+    connect.receiveMax === fields.receiveMax &&
+    connect.packetBytesMax === fields.packetBytesMax &&
+    connect.topicAliasMax === fields.topicAliasMax &&
+    connect.wantsProblemInformation === fields.wantsProblemInformation
+  );
 }
 
 function copyFields(connect: ConnectPacket, wantsVersions: boolean) {
@@ -201,6 +214,12 @@ export function decodeConnect(
   const userName = has(USER_NAME_FLAG) ? reader.name() : null;
   const password = has(PASSWORD_FLAG) ? Buffer.from(reader.binary()) : null;
   if (!reader.isAtEnd) throw malformed("CONNECT with bytes after its last field");
+  const authMethod = properties.text(Property.AuthenticationMethod) ?? null;
+  if (authMethod === null && properties.binary(Property.AuthenticationData) !== undefined) {
+    throw protocolError("authentication data without a method");
+  }
+  // MQTT 3.1.1 has no properties (MQTT 5.0, 3.1.2.11), so it gets their defaults, except for the expiry.
+  const keepsSession = level === LEVEL_3_1_1 && !cleanStart;
   return {
     level,
     isMqtt31,
@@ -208,7 +227,16 @@ export function decodeConnect(
     clientId,
     cleanStart,
     keepAliveSeconds,
-    ...connectOptions(level, cleanStart, properties),
+    expirySeconds: keepsSession
+      ? SESSION_NEVER_EXPIRES
+      : (properties.number(Property.SessionExpiryInterval) ?? 0),
+    receiveMax: properties.number(Property.ReceiveMaximum) ?? RECEIVE_MAX_DEFAULT,
+    packetBytesMax: properties.number(Property.MaximumPacketSize) ?? Number.POSITIVE_INFINITY,
+    topicAliasMax: properties.number(Property.TopicAliasMaximum) ?? 0,
+    wantsResponseInformation: properties.number(Property.RequestResponseInformation) === 1,
+    wantsProblemInformation: properties.number(Property.RequestProblemInformation) !== 0,
+    authMethod,
+    userProperties: properties.forwarded.length > 0 ? Uint8Array.from(properties.forwarded) : undefined,
     userName,
     password,
     will,
@@ -285,25 +313,4 @@ function readWill(level: ProtocolLevel, reader: FieldReader, flags: number): Wil
     throw new PacketRefused("payload_format_invalid", "a will's payload that is said to be UTF-8 and is not");
   }
   return will;
-}
-
-/** Returns the values of the CONNECT properties (MQTT 5.0, 3.1.2.11), or their equivalents in MQTT 3.1.1. */
-function connectOptions(level: ProtocolLevel, cleanStart: boolean, properties: Properties) {
-  const authMethod = properties.text(Property.AuthenticationMethod) ?? null;
-  if (authMethod === null && properties.binary(Property.AuthenticationData) !== undefined) {
-    throw protocolError("authentication data without a method");
-  }
-  const keepsSession = level === LEVEL_3_1_1 && !cleanStart;
-  return {
-    expirySeconds: keepsSession
-      ? SESSION_NEVER_EXPIRES
-      : (properties.number(Property.SessionExpiryInterval) ?? 0),
-    receiveMax: properties.number(Property.ReceiveMaximum) ?? RECEIVE_MAX_DEFAULT,
-    packetBytesMax: properties.number(Property.MaximumPacketSize) ?? Number.POSITIVE_INFINITY,
-    topicAliasMax: properties.number(Property.TopicAliasMaximum) ?? 0,
-    wantsResponseInformation: properties.number(Property.RequestResponseInformation) === 1,
-    wantsProblemInformation: properties.number(Property.RequestProblemInformation) !== 0,
-    authMethod,
-    ...(properties.forwarded.length > 0 && { userProperties: Uint8Array.from(properties.forwarded) }),
-  };
 }

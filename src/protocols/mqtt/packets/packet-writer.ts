@@ -1,7 +1,5 @@
-/**
- * Writes packets field by field (MQTT 5.0, 1.5). It allocates for each field, so the hot path does not use
- * it.
- */
+/** Writes packets field by field (MQTT 5.0, 1.5). PUBLISH and its acknowledgements have their own encoders. */
+
 /**
  * The maximum number of UTF-16 code units that always fit in an MQTT string. The length prefix has 16 bits,
  * and each code unit needs up to three bytes in UTF-8.
@@ -9,33 +7,33 @@
 const TEXT_UNITS_MAX = Math.floor(0xffff / 3);
 
 export class PacketWriter {
-  readonly #parts: Buffer[] = [];
-  #length = 0;
+  /** The fields so far. These packets are short, and a buffer for each field would cost more than the bytes. */
+  readonly #bytes: number[] = [];
 
   get isEmpty(): boolean {
-    return this.#length === 0;
+    return this.#bytes.length === 0;
   }
 
   uint8(value: number): this {
-    return this.#add(Buffer.from([value]));
+    this.#bytes.push(value);
+    return this;
   }
 
   uint16(value: number): this {
-    return this.#add(Buffer.from([value >> 8, value & 255]));
+    return this.uint8(value >> 8).uint8(value & 255);
   }
 
   uint32(value: number): this {
-    const bytes = Buffer.allocUnsafe(4);
-    bytes.writeUInt32BE(value);
-    return this.#add(bytes);
+    return this.uint16(value >>> 16).uint16(value & 0xffff);
   }
 
   variableInteger(value: number): this {
-    return this.#add(variableInteger(value));
+    return this.bytes(digitsOf(value));
   }
 
-  bytes(value: Uint8Array): this {
-    return this.#add(Buffer.from(value));
+  bytes(value: Iterable<number>): this {
+    for (const byte of value) this.#bytes.push(byte);
+    return this;
   }
 
   /** Appends binary data with a two-byte length prefix. The data must not exceed 65,535 bytes. */
@@ -53,9 +51,7 @@ export class PacketWriter {
    * list.
    */
   section(content: PacketWriter): this {
-    this.variableInteger(content.#length);
-    for (const part of content.#parts) this.#add(part);
-    return this;
+    return this.variableInteger(content.#bytes.length).bytes(content.#bytes);
   }
 
   /**
@@ -63,21 +59,15 @@ export class PacketWriter {
    * fields.
    */
   packet(first: number): Buffer {
-    return Buffer.concat([Buffer.from([first]), variableInteger(this.#length), ...this.#parts]);
-  }
-
-  #add(bytes: Buffer): this {
-    this.#parts.push(bytes);
-    this.#length += bytes.length;
-    return this;
+    return Buffer.from([first, ...digitsOf(this.#bytes.length), ...this.#bytes]);
   }
 }
 
 /** Encodes a Variable Byte Integer (MQTT 5.0, 1.5.5). */
 export function variableInteger(value: number): Buffer {
-  const bytes: number[] = [];
-  for (let rest = value; ; rest >>>= 7) {
-    bytes.push(rest < 128 ? rest : (rest & 127) | 128);
-    if (rest < 128) return Buffer.from(bytes);
-  }
+  return Buffer.from(digitsOf(value));
+}
+
+function digitsOf(value: number): number[] {
+  return value < 128 ? [value] : [(value & 127) | 128, ...digitsOf(value >>> 7)];
 }

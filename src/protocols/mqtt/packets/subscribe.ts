@@ -67,32 +67,33 @@ export function decodeSubscribe(
   const subscriptionId = properties.number(Property.SubscriptionIdentifier) ?? 0;
   const subscriptions: (SubscriptionOptions | null)[] = [];
   while (!reader.isAtEnd) {
-    const filter = readFilter(reader);
-    const bits = reader.uint8();
-    const options = readOptions(level, bits);
-    if (filter !== null && filter.share !== "" && options.noLocal) {
-      throw protocolError("no local on a shared subscription");
-    }
-    // Put `subscriptionId` first. In V8, an object literal that starts with a spread and adds fields gets its
-    // own hidden class, which costs 260 bytes.
-    subscriptions.push(filter === null ? null : { subscriptionId, ...filter, ...options });
+    subscriptions.push(readSubscription(level, reader, subscriptionId));
     checkCount(subscriptions.length);
   }
   const { forwarded } = properties;
-  return { packetId, subscriptions, ...(forwarded.length > 0 && { userProperties: forwarded }) };
+  return forwarded.length > 0
+    ? { packetId, subscriptions, userProperties: forwarded }
+    : { packetId, subscriptions };
 }
 
-type Options = Pick<SubscriptionOptions, "qos" | "noLocal" | "retainAsPublished" | "retainHandling">;
-
-function readOptions(level: ProtocolLevel, bits: number): Options {
+/** Reads a topic filter and its options. Returns `null` if `readFilter` does not accept the filter. */
+function readSubscription(
+  level: ProtocolLevel,
+  reader: FieldReader,
+  subscriptionId: number,
+): SubscriptionOptions | null {
+  const name = readFilter(reader);
+  const bits = reader.uint8();
   const reserved = level === LEVEL_3_1_1 ? RESERVED_BITS_3_1_1 : RESERVED_BITS;
   if ((bits & reserved) !== 0) throw malformed(`reserved bits in subscription options ${bits}`);
-  return {
-    qos: upToTwo(bits & QOS_BITS, "QoS"),
-    noLocal: (bits & NO_LOCAL_FLAG) !== 0,
-    retainAsPublished: (bits & RETAIN_AS_PUBLISHED_FLAG) !== 0,
-    retainHandling: upToTwo((bits >> RETAIN_HANDLING_SHIFT) & 3, "retain handling"),
-  };
+  const qos = upToTwo(bits & QOS_BITS, "QoS");
+  const noLocal = (bits & NO_LOCAL_FLAG) !== 0;
+  const retainAsPublished = (bits & RETAIN_AS_PUBLISHED_FLAG) !== 0;
+  const retainHandling = upToTwo((bits >> RETAIN_HANDLING_SHIFT) & 3, "retain handling");
+  if (name === null) return null;
+  const { filter, share } = name;
+  if (share !== "" && noLocal) throw protocolError("no local on a shared subscription");
+  return { subscriptionId, filter, share, qos, noLocal, retainAsPublished, retainHandling };
 }
 
 function upToTwo(value: number, what: string): 0 | 1 | 2 {
@@ -124,7 +125,7 @@ export function encodeSuback(
     properties.uint8(Property.UserProperty).text(userProperty[0]).text(userProperty[1]);
   if (level !== LEVEL_3_1_1) writer.section(properties);
   const said = level === LEVEL_3_1_1 ? codes.map((code) => Math.min(code, FAILURE)) : codes;
-  const packet = writer.bytes(Uint8Array.from(said)).packet(PacketType.Suback << 4);
+  const packet = writer.bytes(said).packet(PacketType.Suback << 4);
   if (packet.length <= packetBytesMax || properties.isEmpty) return packet;
   return encodeSuback(
     level,
@@ -167,7 +168,7 @@ export function decodeUnsubscribe(
 /** Encodes an UNSUBACK. In MQTT 5.0, it has one reason code per filter, in order (MQTT-3.11.3-1). */
 export function encodeUnsuback(level: ProtocolLevel, packetId: number, codes: readonly Reason[]): Buffer {
   const writer = new PacketWriter().uint16(packetId);
-  if (level !== LEVEL_3_1_1) writer.variableInteger(0).bytes(Uint8Array.from(codes));
+  if (level !== LEVEL_3_1_1) writer.variableInteger(0).bytes(codes);
   return writer.packet(PacketType.Unsuback << 4);
 }
 
@@ -201,12 +202,13 @@ function readHead(
  */
 function readFilter(reader: FieldReader): FilterName | null {
   const text = reader.name();
-  const parts = SHARED.exec(text);
-  if (parts === null && text.startsWith(SHARE_PREFIX)) return null;
-  const [, share = "", filter = text] = parts ?? [];
+  const parts = text.startsWith(SHARE_PREFIX) ? SHARED.exec(text) : undefined;
+  if (parts === null) return null;
+  const filter = parts?.[2] ?? text;
+  const share = parts?.[1] ?? "";
   if (!isWellFormed(filter))
     throw malformed("a topic filter that is empty or has a wildcard where none may be");
-  if (parts !== null && !isShareName(share)) return null;
+  if (parts !== undefined && !isShareName(share)) return null;
   return isTopicFilter(filter) ? { filter, share } : null;
 }
 

@@ -53,7 +53,8 @@ function checkOpen(state: State, command: OpenSessionCommand, needs: Needs): voi
   // Request the resources for this CONNECT. If it resumes a persistent session, set `isWork`, which checks
   // the request against a more generous quota. A user whose normal quota is full must still be able to
   // reconnect, even with a will message, and fetch queued messages.
-  for (const demand of own.demands) needs.demands.push({ ...demand, isWork: known?.isPersistent === true });
+  for (const demand of own.demands)
+    needs.demands.push(known?.isPersistent ? { ...demand, isWork: true } : demand);
 }
 
 function memoryOfOpen(

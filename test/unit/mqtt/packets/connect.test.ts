@@ -1,7 +1,12 @@
 /** Tests decoding CONNECT (MQTT 3.1.1 and 5.0, 3.1). test/integration/mqtt/ tests the responses of a running server. */
 import { describe, expect, it } from "vitest";
 import { limits } from "../../../../src/base/limits/limits.js";
-import { decodeConnect, readLevel } from "../../../../src/protocols/mqtt/packets/connect.js";
+import {
+  type ConnectPacket,
+  decodeConnect,
+  lastingFields,
+  readLevel,
+} from "../../../../src/protocols/mqtt/packets/connect.js";
 import { SESSION_NEVER_EXPIRES } from "../../../../src/state-machine/command.js";
 import { bytes, text } from "../../../integration/mqtt/support/raw-client.js";
 import { MALFORMED, outcome, type Refusal } from "./outcome.js";
@@ -237,5 +242,26 @@ describe("CONNECT in 5.0", () => {
     const type = text("t".repeat(limits.contentTypeBytesMax + 1));
     const body = Buffer.concat([head, Buffer.from([0x84, 0x02, 0x03]), type, bytes("00 01 't' 00 01 'w'")]);
     expect(connect(5, body)).toEqual({ code: "properties_too_large", reason: 0x97 });
+  });
+});
+
+describe("the fields that a connection keeps", () => {
+  const packet: ConnectPacket = { ...PLAIN, level: 4 };
+
+  it("are one object for clients that send the same values", () => {
+    expect(lastingFields({ ...packet, clientId: "other" }, false)).toBe(lastingFields(packet, false));
+  });
+
+  it("are not shared if any one of them differs", () => {
+    const { wantsVersions: _, ...copied } = lastingFields(packet, false);
+    for (const [name, value] of Object.entries(copied)) {
+      const other = { [name]: typeof value === "boolean" ? !value : 5 };
+      expect(lastingFields({ ...packet, ...other }, false)).toEqual({
+        ...copied,
+        ...other,
+        wantsVersions: false,
+      });
+    }
+    expect(lastingFields(packet, true).wantsVersions).toBe(true);
   });
 });
