@@ -47,7 +47,7 @@ module.exports = {
 
     rule(
       "the-core-knows-no-extras",
-      // The message reader is not a list. It passes two types of the store on to the series routes.
+      // The message reader is not a list. It passes a type of the store on to the series routes.
       {
         path: under(CORE),
         pathNot: [under(EXTRAS), exactly([...FEATURE_LISTS, "src/replica/message-reader"])],

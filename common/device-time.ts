@@ -24,7 +24,17 @@ const DAY_MS = 86_400_000;
  * converts a time without a UTC offset, which by default is taken as UTC.
  */
 export function parseDeviceTime(text: string, toUtc = (localMs: number): number => localMs): number | null {
-  const timeMs = text[4] !== "-" && NUMERIC.test(text) ? msOf(Number(text)) : parseDate(text, toUtc);
+  return text[4] !== "-" && NUMERIC.test(text)
+    ? fromUnixTime(Number(text))
+    : unlessEarly(parseDate(text, toUtc));
+}
+
+/** Returns what `parseDeviceTime` does for the digits of `number`. */
+export function fromUnixTime(number: number): number | null {
+  return unlessEarly(msOf(number));
+}
+
+function unlessEarly(timeMs: number | null): number | null {
   return timeMs !== null && timeMs >= EARLIEST_MS ? timeMs : null;
 }
 

@@ -3,7 +3,9 @@
  * clients from a copy of the state that a Raft member streams to it. A node's worker processes and the test
  * simulator also run this code.
  */
+
 import { JangadaError, PAUSED } from "../base/errors.js";
+import { httpLimits } from "../base/limits/http.js";
 import type { Cancel } from "../base/runtime/clock.js";
 import type { Random } from "../base/runtime/random.js";
 import type { DiskStatus } from "../replica/admission/check.js";
@@ -14,6 +16,7 @@ import { MirrorStore } from "../replica/feed/mirror-store.js";
 import type { MemberStatus } from "../replica/feed/protocol.js";
 import { noMember, Uplink, type UplinkOptions } from "../replica/feed/uplink.js";
 import type { MachineOptions } from "../state-machine/machine.js";
+import { RemoteSeries } from "../store/series/remote.js";
 import type { ReplicationHalf } from "./core.js";
 import { sleep } from "./lifecycle.js";
 import type { MemberLimits, ServingPorts } from "./ports.js";
@@ -183,6 +186,13 @@ export class EdgeCore implements ReplicationHalf {
       group: GROUP,
       replica: this.mirror,
       store: this.store,
+      series: new RemoteSeries({
+        ask: (method, params) => this.uplink.askOnce(method, params),
+        connection: () => this.uplink.connections,
+        published: (topicId) => this.mirror.machine.topics.byId(topicId)?.nextOffset ?? 0,
+        store: this.store,
+        pageMessages: httpLimits.historyLimitMax,
+      }),
       propose: (payload) => this.uplink.propose(payload),
       isLeader: () => false,
       isReadyLeader: () => false,

@@ -2,6 +2,7 @@
  * Sets up the part of a Raft member that streams its state and committed log entries to edge nodes, which
  * serve clients without a log of their own. This file contains only wiring.
  */
+
 import type { RaftNode } from "../../cluster/node.js";
 import { EdgeList } from "../replica/feed/edge-list.js";
 import { Feeds } from "../replica/feed/feeds.js";
@@ -10,6 +11,7 @@ import type { GroupControl } from "../replica/group-control.js";
 import type { Replica } from "../replica/replica.js";
 import { diskStatusOf } from "../replica/storage.js";
 import type { TagRenewal } from "../replica/tag-renewal.js";
+import { seriesHandlers } from "../store/series/remote.js";
 import type { MemberPorts } from "./ports.js";
 import type { Serving } from "./serving.js";
 
@@ -34,6 +36,7 @@ export function createFeeding(
     log,
     tagRenewal,
     store,
+    seriesHandlers: seriesHandlers(store),
     clock,
     logger,
     limits: limits.feed,

@@ -166,6 +166,7 @@ export class LocalMember {
       group: GROUP,
       replica,
       store,
+      series: store,
       propose: (payload) => raft.propose(payload),
       isLeader: () => raft.isLeader,
       isReadyLeader: () => raft.isReadyLeader,

@@ -48,6 +48,7 @@ export interface Upstream
   readonly isReadyLeader: () => boolean;
   readonly replica: LocalBrokerOptions["replica"] & { readonly needsSnapshot: boolean };
   readonly store: LocalBrokerOptions["store"] & TopicBrokersOptions["store"];
+  readonly series: Required<LocalBrokerOptions>["series"];
   /**
    * Returns whether the cluster accepts this node's proposals. That is always true for a Raft member. An edge
    * node must first be registered in the replicated state.
@@ -227,7 +228,7 @@ function createAdmission(
 
 function createBroker(
   { limits, lifecycle, stalls, clock: wallClock }: ServingPorts,
-  { group, replica, store, liveness, status }: Upstream,
+  { group, replica, store, series, liveness, status }: Upstream,
   { clock, ...parts }: Parts,
 ): LocalBroker {
   let eventIds: EventIds | undefined;
@@ -237,6 +238,7 @@ function createBroker(
     scheduler: clock.scheduler,
     replica,
     store,
+    series,
     liveness,
     status,
     // Create the formatter of message ids on first use instead of now. It needs a random tag from the

@@ -8,9 +8,8 @@
  */
 import type { Machine } from "../state-machine/machine.js";
 import type { ReadableStore, ReadPage } from "../store/message-store.js";
-import type { SeriesStore } from "../store/series-store.js";
 
-type ReadStore = Omit<ReadableStore, "qos0Messages"> & SeriesStore;
+type ReadStore = Omit<ReadableStore, "qos0Messages">;
 
 interface Holder {
   readonly machine: Pick<Machine, "missedDowntime">;
@@ -31,10 +30,6 @@ export function expiryView(store: ReadStore, replica: Holder): ReadStore {
       return page && current(page);
     },
     pageBytes: (...asked) => store.pageBytes(...asked),
-    scan: async (...asked) => store.scan?.(...asked) ?? null,
-    get summaries(): ReadStore["summaries"] {
-      return store.summaries;
-    },
     startOfHistory: (...asked) => store.startOfHistory(...asked),
     stats: (...asked) => store.stats(...asked),
     trimmedThrough: (...asked) => store.trimmedThrough(...asked),

@@ -8,8 +8,7 @@ import { bodyBytes, type StoredMessage, type TopicRef } from "../state-machine/m
 import { isAlive } from "../state-machine/topics/retained.js";
 import type { HistoryStartQuery, ReadableStore, ReadPage, ReadQuery } from "../store/message-store.js";
 import type { Expiry } from "../store/series/source.js";
-import type { SummaryFile } from "../store/series/summary-format.js";
-import type { SeriesStore } from "../store/series-store.js";
+import type { SeriesStore, TopicIndex } from "../store/series-store.js";
 import type { FilterSet } from "../topics/filter-set.js";
 import type { TopicBrokers } from "../topics/registry.js";
 import { unexpiredPage } from "./unexpired-page.js";
@@ -19,8 +18,9 @@ export interface MessageReaderOptions {
   readonly store: Pick<
     ReadableStore,
     "lastPosition" | "read" | "readRecent" | "startOfHistory" | "trimmedThrough"
-  > &
-    SeriesStore;
+  >;
+  /** The shortcuts for time series. On an edge, they are those of its member. */
+  readonly series?: SeriesStore;
   readonly brokers: Pick<TopicBrokers, "selection">;
   readonly scheduler: Scheduler;
   /**
@@ -134,17 +134,17 @@ export class MessageReader {
    * `null` while this member has paused replication because its disk is full.
    */
   async scan(...asked: Parameters<Scan>): ReturnType<Scan> {
-    const { store, isPaused } = this.#options;
-    return isPaused?.() ? null : (store.scan?.(...asked) ?? null);
+    const { series, isPaused } = this.#options;
+    return isPaused?.() ? null : (series?.scan?.(...asked) ?? null);
   }
 
-  /** Lists a topic's summary files. An edge has none, and a member that has paused replication shows none. */
-  summaries(topicId: number): readonly SummaryFile[] {
-    const { store, isPaused } = this.#options;
-    return isPaused?.() ? [] : (store.summaries?.of(topicId) ?? []);
+  /** Returns a topic's summaries (see `SeriesStore.index`), or `null` while replication is paused. */
+  async index(topicId: number): Promise<TopicIndex | null> {
+    const { series, isPaused } = this.#options;
+    return isPaused?.() ? null : (series?.index?.(topicId) ?? null);
   }
 
-  /** Corrects an expiry time from `scan` or `summaries` for downtime that the cluster noticed late. */
+  /** Corrects an expiry time from `scan` or a summary for downtime that the cluster noticed late. */
   expiryOf(message: Expiry): number {
     return this.#options.replica.machine.missedDowntime.expiryOf(message);
   }

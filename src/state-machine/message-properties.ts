@@ -92,19 +92,47 @@ const TIME_PREFIX = Uint8Array.of(
   0,
 );
 
+/** The most digits that a double holds exactly. */
+const EXACT_DIGITS = 15;
+
+/**
+ * Returns the offset of the value of `jangada-time`, if that property comes first in the encoded properties
+ * from `start` up to `end`, and otherwise -1. The byte before the value is its length.
+ */
+function timeValueAt(bytes: Uint8Array, start: number, end: number): number {
+  const at = bytes[start] === PAYLOAD_FORMAT_INDICATOR ? start + 2 : start;
+  if (at + TIME_PREFIX.length >= end) return -1;
+  for (let nth = 0; nth < TIME_PREFIX.length; nth += 1) if (bytes[at + nth] !== TIME_PREFIX[nth]) return -1;
+  return at + TIME_PREFIX.length + 1;
+}
+
 /**
  * Returns the first `jangada-time` in a message's encoded properties, or `null` if there is none. A time
  * series calls this for every message, so it decodes nothing else if that property comes first.
  */
 export function timePropertyIn(bytes: Uint8Array): string | null {
   if (bytes.length === 0) return null;
-  let at = bytes[0] === PAYLOAD_FORMAT_INDICATOR ? 2 : 0;
-  let matched = 0;
-  while (matched < TIME_PREFIX.length && bytes[at + matched] === TIME_PREFIX[matched]) matched += 1;
-  at += matched + 1;
-  const text = matched === TIME_PREFIX.length ? plainAscii(bytes, at, at + (bytes[at - 1] ?? 0)) : null;
+  const at = timeValueAt(bytes, 0, bytes.length);
+  const text = at === -1 ? null : plainAscii(bytes, at, at + (bytes[at - 1] ?? 0));
   if (text !== null) return text;
   return readMessageProperties(bytes).userProperties.find(([name]) => name === TIME_PROPERTY)?.[1] ?? null;
+}
+
+/**
+ * Reads the usual `jangada-time` without making a string: a whole number that is the first of the properties
+ * from `start` up to `end`. Returns `null` in any other case, which needs `timePropertyIn`.
+ */
+export function wholeTimePropertyIn(bytes: Uint8Array, start: number, end: number): number | null {
+  const from = timeValueAt(bytes, start, end);
+  const length = from === -1 ? 0 : (bytes[from - 1] ?? 0);
+  if (length === 0 || length > EXACT_DIGITS) return null;
+  let number = 0;
+  for (let at = from; at < from + length; at += 1) {
+    const digit = (bytes[at] ?? 0) - 0x30;
+    if (digit < 0 || digit > 9) return null;
+    number = 10 * number + digit;
+  }
+  return number;
 }
 
 /**

@@ -12,7 +12,7 @@ import { nodeDisk } from "../../common/node-disk.js";
 import { systemScheduler } from "../../common/scheduler.js";
 import { assertInvariant, FatalError } from "../base/errors.js";
 import { limits, memoryBounds } from "../base/limits/limits.js";
-import { DEAD_PREFIX } from "../base/topic-names/topic-name.js";
+import { DEAD_PREFIX, isCacheable } from "../base/topic-names/topic-name.js";
 import type { StoredMessage, TopicRef } from "../state-machine/message.js";
 import type { Erasure, ErasureStep } from "./erasable-store.js";
 import { type DeletedNames, eraseDeadLetterIfDeleted } from "./erased-dead-letters.js";
@@ -56,7 +56,7 @@ import {
   THREAD_TASK_BYTES_MIN,
 } from "./segment-parts.js";
 import type { PositionRange, ScanPlan, ScanResult } from "./series/scan.js";
-import type { SummaryIndex } from "./series-store.js";
+import type { SummaryIndex, TopicIndex } from "./series-store.js";
 import type { StoreFile } from "./snapshot-files.js";
 import { SummaryFiles } from "./summaries/files.js";
 import { SUMMARY_SIZES } from "./summaries/summaries.js";
@@ -76,6 +76,8 @@ export class SegmentStore implements MemberStore {
   #opened: SegmentParts | null = null;
   /** Resolves when the latest call of `open` has succeeded or failed. */
   #opening: Promise<unknown> = Promise.resolve();
+  /** How often the store has begun to open, each time with what may be other messages. */
+  #openings = 0;
   #holds = 0;
   /** The paths of the files to delete once no snapshot needs them. */
   #removals: string[] = [];
@@ -127,6 +129,7 @@ export class SegmentStore implements MemberStore {
 
   async #open(mark: StoreMark, resolve: (topicId: number) => TopicRef | undefined): Promise<void> {
     const { disk, dir, cacheBytesMax } = this.#options;
+    this.#openings += 1;
     await this.#closeOpened();
     const suspects = new SuspectSegments(this.#listener && (() => this.#listener?.onSuspect()));
     const catalog = new SegmentCatalog(
@@ -245,6 +248,21 @@ export class SegmentStore implements MemberStore {
       // file is damaged, that read reports it. If compaction merely replaced the file, that read succeeds.
       return null;
     }
+  }
+
+  async index(topicId: number): Promise<TopicIndex | null> {
+    await this.#opening;
+    const { table, summaries } = this.#counted();
+    const state = table.get(topicId);
+    if (state === undefined || !isCacheable(state.ref)) return null;
+    const openings = this.#openings;
+    const topics = { ids: [topicId] };
+    return {
+      key: `${openings} ${topicId}`,
+      summaries: summaries.of(topicId),
+      isValid: ({ after, through }) =>
+        openings === this.#openings && this.trimmedThrough(topics, after, through) === 0,
+    };
   }
 
   hideLetters(deleted: DeletedNames): void {

@@ -13,6 +13,16 @@ export interface SummaryPolicy {
   readonly isWanted: () => boolean;
 }
 
+/** What a query can use in place of one topic's messages. */
+export interface TopicIndex {
+  /** Identifies the topic and the store in caches. It changes when a snapshot replaces the store. */
+  readonly key: string;
+  /** The topic's summary files in position order. */
+  readonly summaries: readonly SummaryFile[];
+  /** Returns whether the store still has all messages in `range`, so that statistics of them are valid. */
+  isValid(range: PositionRange): boolean;
+}
+
 /** The stored statistics of numeric fields, from which long time series are computed. */
 export interface SummaryIndex {
   /** Lists a topic's summary files in position order. */
@@ -30,6 +40,9 @@ export interface SeriesStore {
    * must then fetch the messages with `read`.
    */
   scan?(topicId: number, ranges: readonly PositionRange[], plan: ScanPlan): Promise<ScanResult | null>;
+
+  /** Returns a topic's index, or `null` if a query must fetch all of its messages. */
+  index?(topicId: number): Promise<TopicIndex | null>;
 
   /** Absent in a store without files. Each `open` replaces this object. */
   readonly summaries?: SummaryIndex | undefined;

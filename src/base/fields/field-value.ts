@@ -33,6 +33,15 @@ export class FieldValue {
     this.#end = end;
   }
 
+  /** The offset at which the value starts in its payload. */
+  get start(): number {
+    return this.#start;
+  }
+
+  get end(): number {
+    return this.#end;
+  }
+
   /**
    * The value as text: a string without its quotes, or a number or literal as written. It is `null` for
    * objects, arrays and invalid or oversized strings.
@@ -85,9 +94,11 @@ export function comparableOf(text: string): Comparable {
 
 /** Returns whether a value meets a condition, or `null` if the value is missing or cannot be compared. */
 export function meets(value: Comparable | undefined, condition: FieldCondition): boolean | null {
-  if (value === undefined || value.text === null) return null;
+  if (value === undefined) return null;
   const { operator, number: limit } = condition;
-  if (operator === "=" || operator === "!=") return isEqual(value, condition) === (operator === "=");
+  if (operator === "=" || operator === "!=")
+    return value.text === null ? null : isEqual(value, condition) === (operator === "=");
+  // A value without a text has no number either, so the text need not be decoded.
   const { number } = value;
   if (number === null || limit === null) return null;
   return number === limit ? operator.endsWith("=") : number < limit === operator.startsWith("<");

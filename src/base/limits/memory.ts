@@ -92,6 +92,8 @@ export function memoryBounds(totalBytes: number) {
      * messages gets half of this size.
      */
     readCacheBytes: part(32, 64),
+    /** The size of the cache of statistics that time series queries have computed from stored messages. */
+    seriesCacheBytes: part(16, 128),
     /**
      * The maximum size of the HTTP response to a query for several time series: about 1% of the node's
      * memory, up to 24 MiB. The share is small because a node may be building twelve such responses in memory

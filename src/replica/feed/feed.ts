@@ -50,6 +50,8 @@ export interface FeedSource {
     ReadableStore,
     "read" | "readRecent" | "startOfHistory" | "trimmedThrough" | "lastPosition"
   >;
+  /** The handlers of the RPCs for time series, by method. Each reads up to the position `params.through`. */
+  readonly seriesHandlers?: Readonly<Record<string, (params: CallParams) => Promise<Partial<LinkResponse>>>>;
   readonly selection: (filters: FilterSet) => TopicSelection;
   readonly propose: (payload: Uint8Array) => boolean;
   readonly submit: (command: Command, done: Done) => void;
@@ -371,7 +373,7 @@ export class Feed {
    * Otherwise, it could find messages missing before it has applied the entry that deleted them.
    */
   #handleCalls(): void {
-    const { replica, store, barrier } = this.#source;
+    const { replica, store, barrier, seriesHandlers = {} } = this.#source;
     const handle = (
       method: string,
       work: (params: CallParams) => Promise<Partial<LinkResponse> | undefined>,
@@ -383,9 +385,7 @@ export class Feed {
     handle("barrier", () => barrier().then(() => undefined));
     handle("admit", () => this.#admit());
     handle("read", async (params) => {
-      // Reject the read while the connection's send queue is full; the edge server will retry. Otherwise each
-      // read that times out and is retried would add another response to the queue.
-      if (!this.link.hasCapacity) throw new JangadaError("not_ready", "the link to this edge is full");
+      this.#assertCapacity();
       const query = this.#queryOf<ReadQuery>(params);
       const {
         messages,
@@ -406,6 +406,22 @@ export class Feed {
         params: { start: await store.startOfHistory({ ...query, last, isWanted: () => this.link.isOpen }) },
       };
     });
+    for (const [method, handler] of Object.entries(seriesHandlers))
+      handle(method, async (params) => {
+        this.#assertCapacity();
+        this.#assertHas(Number(params["through"]));
+        const response = await handler(params);
+        this.#assertHas(Number(params["through"]));
+        return response;
+      });
+  }
+
+  /**
+   * Rejects a read while the connection's send queue is full; the edge server will retry. Otherwise each read
+   * that times out and is retried would add another response to the queue.
+   */
+  #assertCapacity(): void {
+    if (!this.link.hasCapacity) throw new JangadaError("not_ready", "the link to this edge is full");
   }
 
   #admit(): Promise<undefined> {

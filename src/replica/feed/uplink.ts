@@ -121,6 +121,11 @@ export class Uplink {
     return this.#member;
   }
 
+  /** A number that rises with each attempt to connect to a member. */
+  get connections(): number {
+    return this.#turn;
+  }
+
   /** The reason why this edge is not connected to any member, or `null` while it is connected. */
   get trouble(): string | null {
     if (this.#status !== null) return null;
@@ -170,6 +175,15 @@ export class Uplink {
     params: CallParams = {},
     timeoutMs = this.#options.limits.timeoutMs,
   ): Promise<LinkResponse> {
+    return this.#ask(method, params, timeoutMs, true);
+  }
+
+  /** The same as `ask`, but without retries. It is for calls that a member of an older release rejects. */
+  askOnce(method: string, params: CallParams): Promise<LinkResponse> {
+    return this.#ask(method, params, this.#options.limits.timeoutMs, false);
+  }
+
+  #ask(method: string, params: CallParams, timeoutMs: number, retries: boolean): Promise<LinkResponse> {
     const { clock, mirror, limits } = this.#options;
     return new Promise((resolve, reject) => {
       let reason = "this edge is behind its member, or the member does not respond";
@@ -190,7 +204,10 @@ export class Uplink {
       const failed = (error: unknown): void => {
         reason = asError(error).message;
         if (this.#isStopped) reject(new JangadaError("shutting_down"));
-        else if (!isOver) cancelStep = clock.after(limits.beatMs * RETRY_RATIO, attempt);
+        else if (!retries) {
+          cancelDeadline();
+          reject(new JangadaError("not_ready", reason));
+        } else if (!isOver) cancelStep = clock.after(limits.beatMs * RETRY_RATIO, attempt);
       };
       const attempt = (): void => void this.call(method, params).then(onResponse, failed);
       attempt();

@@ -14,6 +14,7 @@ import {
 } from "./block.js";
 import {
   decodePieceRecord,
+  type EncodedRecord,
   isPiece,
   MESSAGE_PIECE,
   type OpenPiece,
@@ -48,16 +49,17 @@ export async function readSegmentBytes(
  * above `after` and up to `through` are included. If `wanted` is given, decoding may stop after that many
  * messages.
  */
-export type Decode = (
+export type Decode<Packed = StoredMessage> = (
   topic: TopicRef,
   after: number,
   through: number,
-  take: (message: StoredMessage) => void,
+  take: (message: StoredMessage | Packed) => void,
   wanted?: number,
 ) => void;
 
 /** The parts of an open segment that are needed to read blocks whose index entries are already known. */
-export interface BlockFile extends Pick<SegmentHandle, "path" | "reads" | "pieces"> {
+export interface BlockFile extends Pick<SegmentHandle, "path" | "pieces"> {
+  readonly reads: Pick<SegmentHandle["reads"], "read">;
   readonly index: { readonly isCompressed: boolean };
   readonly cache?: BlockCache;
 }
@@ -75,11 +77,20 @@ const PIECES_AT_ONCE = 8;
  * Reads the blocks, verifies their checksums and passes each to `visit`. `blocks` must be sorted by file
  * offset.
  */
-export async function readBlocks(
+export function readBlocks(
   handle: BlockFile,
   blocks: readonly BlockEntry[],
   visit: (decode: Decode, block: BlockEntry) => void,
-  messageOf = decodePieceRecord,
+): Promise<void> {
+  return readBlocksAs(handle, blocks, visit, decodePieceRecord);
+}
+
+/** The same as `readBlocks`, but the records of a compressed segment are converted by `messageOf`. */
+export async function readBlocksAs<Packed>(
+  handle: BlockFile,
+  blocks: readonly BlockEntry[],
+  visit: (decode: Decode<Packed>, block: BlockEntry) => void,
+  messageOf: (record: EncodedRecord, topic: TopicRef) => Packed,
 ): Promise<void> {
   if (handle.index.isCompressed) return readCompressedBlocks(handle, blocks, visit, messageOf);
   const { cache } = handle;
@@ -97,11 +108,11 @@ export async function readBlocks(
   }
 }
 
-async function readCompressedBlocks(
+async function readCompressedBlocks<Packed>(
   handle: BlockFile,
   blocks: readonly BlockEntry[],
-  visit: (decode: Decode, block: BlockEntry) => void,
-  messageOf: typeof decodePieceRecord,
+  visit: (decode: Decode<Packed>, block: BlockEntry) => void,
+  messageOf: (record: EncodedRecord, topic: TopicRef) => Packed,
 ): Promise<void> {
   for (let first = 0; first < blocks.length; first += PIECES_AT_ONCE) {
     const some = blocks.slice(first, first + PIECES_AT_ONCE);

@@ -50,6 +50,7 @@ import {
   scratch,
   sealBlock,
 } from "./block.js";
+import { MessageView } from "./message-view.js";
 import { storeCorrupt } from "./segment-format.js";
 import { decodeStoredPublisher } from "./stored-publisher.js";
 import { RecordReader, writeVarint } from "./varints.js";
@@ -427,14 +428,24 @@ function copyOf(bytes: Buffer, start: number, end: number): Uint8Array {
   return copy;
 }
 
-function payloadBytesOf({ bytes, start, end }: EncodedRecord): number {
-  const reader = new RecordReader(bytes, start, end);
+/** Points `view` to the parts of a record, and returns it. */
+export function viewPieceRecord(record: EncodedRecord, view: MessageView): MessageView {
+  const { bytes, end } = record;
+  const reader = new RecordReader(bytes, record.start, end);
   const flags = reader.byte();
-  if ((flags & FLAG_EXPIRY) !== 0) reader.varint();
+  view.position = record.position;
+  view.timestampMs = record.timestampMs;
+  view.expiresAtMs = (flags & FLAG_EXPIRY) === 0 ? 0 : reader.varint();
   if ((flags & FLAG_CONTENT_TYPE) !== 0) reader.skip(reader.varint());
   if ((flags & FLAG_SESSION) !== 0) reader.varint();
-  if ((flags & FLAG_PROPERTIES) !== 0) reader.skip(reader.varint());
-  return end - reader.at;
+  view.propertiesBytes = bytes;
+  // `| 0` tells V8 that the offsets are integers, which makes the loops over the bytes faster.
+  view.propertiesStart = ((flags & FLAG_PROPERTIES) === 0 ? reader.at : reader.skip(reader.varint())) | 0;
+  view.propertiesEnd = reader.at | 0;
+  view.payloadBytes = bytes;
+  view.payloadStart = reader.at | 0;
+  view.payloadEnd = end | 0;
+  return view;
 }
 
 /**
@@ -447,11 +458,13 @@ export function eachBlockInPiece(
   take: (block: BlockEntry, oldestTimestampMs: number) => void,
 ): void {
   const cursor = new PieceCursor(piece);
+  const view = new MessageView();
+  const payloadBytes = (): number => cursor.end - viewPieceRecord(cursor, view).payloadStart;
   const ratio = length / (piece.content.length - cursor.end);
   while (cursor.next()) {
     const { topicId, position: firstPosition, timestampMs, start, left } = cursor;
-    let bytes = payloadBytesOf(cursor);
-    while (cursor.left > 0 && cursor.next()) bytes += payloadBytesOf(cursor);
+    let bytes = payloadBytes();
+    while (cursor.left > 0 && cursor.next()) bytes += payloadBytes();
     const recordBytes = cursor.end - start;
     take(
       {

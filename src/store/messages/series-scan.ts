@@ -2,16 +2,19 @@
  * Reads many messages of one topic from disk in a maintenance task, for a time series or its summaries. The
  * main thread only lists the blocks to read, and does not decode the messages.
  */
+import type { DiskFile } from "../../../common/disk.js";
 import { firstIndex } from "../../../common/search.js";
 import { limits } from "../../base/limits/limits.js";
 import { zoneNamed } from "../../config/zone.js";
-import type { StoredMessage } from "../../state-machine/message.js";
+import type { StoredMessage, TopicRef } from "../../state-machine/message.js";
 import { dateIn } from "../../state-machine/stream/calendar.js";
 import { LocalTime } from "../series/local-time.js";
-import { type PositionRange, type ScannedPage, type ScanPlan, scanPage } from "../series/scan.js";
+import { PageCollector } from "../series/page-collector.js";
+import type { PositionRange, ScannedPage, ScanPlan } from "../series/scan.js";
 import type { BlockEntry } from "./block.js";
-import { readBlocks } from "./block-reader.js";
-import { peekPieceRecord } from "./piece.js";
+import { type BlockFile, type Decode, readBlocksAs } from "./block-reader.js";
+import { MessageView } from "./message-view.js";
+import { type EncodedRecord, peekPieceRecord, viewPieceRecord } from "./piece.js";
 import type { SegmentCatalog, StorePorts } from "./segment-catalog.js";
 import { SharedReads } from "./shared-reads.js";
 
@@ -20,7 +23,8 @@ import { SharedReads } from "./shared-reads.js";
  * because an index entry for each must be copied to the thread.
  */
 const JOB_MAX = { messages: 32_000, bytes: 4 * 1024 * 1024, blocks: 2_000 } as const;
-const BLOCKS_PER_READ = 32;
+const BLOCKS_PER_READ = 256;
+const BLOCKS_PER_STEP = 32;
 
 /** The blocks that hold a topic's messages in `ranges`, up to the position `next`. */
 export interface BlockList {
@@ -96,59 +100,83 @@ function addBlock(list: BlockList, block: BlockEntry): boolean {
 }
 
 /**
- * Reads the listed messages in pages, none of which spans two ranges. Throws `store_corrupt` if a file does
- * not contain its blocks intact. That means either damage, or that compaction has replaced the file since
- * they were listed.
+ * Passes each listed message to `take`, with the end of its range, and yields after every few blocks. The
+ * records of compressed files are converted by `messageOf`.
+ *
+ * Throws `store_corrupt` if a file does not contain its blocks intact. That means either damage, or that
+ * compaction has replaced the file since they were listed.
  */
-export async function* listedMessages(
+async function* readListed<Packed>(
   { disk }: StorePorts,
   { topicId, ranges, files }: BlockList,
-): AsyncGenerator<readonly StoredMessage[]> {
+  messageOf: (record: EncodedRecord, topic: TopicRef) => Packed,
+  take: (message: StoredMessage | Packed, rangeEnd: number) => void,
+): AsyncGenerator<void> {
   const topic = { id: topicId, name: "" };
-  const pages: StoredMessage[][] = [];
-  let page: StoredMessage[] = [];
-  let pageEnd = 0;
-  const take = (message: StoredMessage, { through }: PositionRange): void => {
-    if (message.position > pageEnd || page.length === limits.historyLimitMax) {
-      page = [];
-      pages.push(page);
-      pageEnd = through;
-    }
-    page.push(message);
-  };
-  const visit: Parameters<typeof readBlocks>[2] = (decode, block) => {
+  const visit = (decode: Decode<Packed>, block: BlockEntry): void => {
     const from = firstIndex(ranges, ({ through }) => through >= block.firstPosition);
     const to = firstIndex(ranges, ({ after }) => after >= block.lastPosition);
-    for (const range of ranges.slice(from, to))
-      decode(topic, range.after, range.through, (message) => take(message, range));
+    for (const { after, through } of ranges.slice(from, to))
+      decode(topic, after, through, (message) => take(message, through));
   };
   for (const { path, isCompressed, blocks } of files) {
     const file = await disk.open(path, "read");
-    const source = { path, index: { isCompressed }, reads: new SharedReads(file), pieces: undefined };
     try {
-      for (let at = 0; at < blocks.length; at += BLOCKS_PER_READ) {
-        await readBlocks(source, blocks.slice(at, at + BLOCKS_PER_READ), visit, peekPieceRecord);
-        yield* pages.splice(0, pages.length - 1);
+      for (let from = 0; from < blocks.length; from += BLOCKS_PER_READ) {
+        const some = blocks.slice(from, from + BLOCKS_PER_READ);
+        const source = {
+          path,
+          index: { isCompressed },
+          reads: await readAhead(file, some),
+          pieces: undefined,
+        };
+        for (let at = 0; at < some.length; at += BLOCKS_PER_STEP)
+          yield await readBlocksAs(source, some.slice(at, at + BLOCKS_PER_STEP), visit, messageOf);
       }
     } finally {
       await file.close();
     }
   }
-  yield* pages;
 }
 
-/** Extracts the readings of a time series from the listed messages. */
+/** Reads `blocks` into memory together, because a call to the disk costs more than decompressing a block. */
+async function readAhead(file: DiskFile, blocks: readonly BlockEntry[]): Promise<BlockFile["reads"]> {
+  const reads = new SharedReads(file);
+  const bodies = await Promise.all(blocks.map(({ offset, length }) => reads.read(offset, length)));
+  const byOffset = new Map(blocks.map(({ offset }, at) => [offset, bodies[at]]));
+  return { read: async (offset, length) => byOffset.get(offset) ?? reads.read(offset, length) };
+}
+
+/** Reads the listed messages in batches of the same size, except for the last. See `readListed`. */
+export async function* listedMessages(
+  ports: StorePorts,
+  list: BlockList,
+): AsyncGenerator<readonly StoredMessage[]> {
+  const messages: StoredMessage[] = [];
+  for await (const _ of readListed(ports, list, peekPieceRecord, (message) => messages.push(message)))
+    while (messages.length >= limits.historyLimitMax) yield messages.splice(0, limits.historyLimitMax);
+  if (messages.length > 0) yield messages;
+}
+
+/** Extracts the readings of a time series from the listed messages, in pages that lie within one range. */
 export async function scanBlocks(
   ports: StorePorts,
   { list, plan }: { readonly list: BlockList; readonly plan: ScanPlan },
 ): Promise<readonly ScannedPage[]> {
+  const { scheduler } = ports;
   const local = new LocalTime(plan.zone === undefined ? null : zoneNamed(plan.zone));
   const dates = { dateOf: (timeMs: number) => dateIn(plan.dates, timeMs) };
-  const around = { local, dates, nowMs: plan.nowMs, scheduler: ports.scheduler };
+  const collector = new PageCollector(plan, { local, dates, nowMs: plan.nowMs, scheduler });
+  const view = new MessageView();
   const pages: ScannedPage[] = [];
-  for await (const messages of listedMessages(ports, list)) {
-    const page = await scanPage(messages, plan, around);
-    if (page !== null) pages.push(page);
-  }
-  return pages;
+  let pageEnd = 0;
+  const take = (message: StoredMessage | MessageView, rangeEnd: number): void => {
+    const isFull = rangeEnd !== pageEnd || collector.messages === limits.historyLimitMax;
+    if (isFull && collector.messages > 0) pages.push(collector.takePage());
+    pageEnd = rangeEnd;
+    collector.add(message instanceof MessageView ? message : view.of(message));
+  };
+  for await (const _ of readListed(ports, list, (record) => viewPieceRecord(record, view), take))
+    if (scheduler.isDue()) await scheduler.nextTurn();
+  return collector.messages > 0 ? [...pages, collector.takePage()] : pages;
 }

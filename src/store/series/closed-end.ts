@@ -3,13 +3,15 @@
  * reading at midnight tells what was used the day before. Times are whole milliseconds, so such steps are
  * ordinary ones that begin a millisecond late.
  */
+
+import type { CachingContext } from "./cache.js";
 import { type AggregatedLine, type LinePlan, LineReader } from "./line.js";
-import type { LineContext, LineSource } from "./source.js";
+import type { LineSource } from "./source.js";
 
 export async function readClosedAtEnd(
   sources: readonly LineSource[],
   plan: LinePlan,
-  around: LineContext,
+  around: CachingContext,
 ): Promise<AggregatedLine> {
   const delayed = {
     ...plan,

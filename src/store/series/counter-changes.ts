@@ -1,7 +1,7 @@
 /**
  * Computes statistics of the changes between consecutive readings. They let a counter take a page of readings
- * from its summary. Summary files store them, so changing their meaning requires a new `VERSION` of that
- * format. The functions are pure.
+ * from its summary. Summary files store them, so changing their meaning requires a new `SUMMARY_VERSION`.
+ * The functions are pure.
  */
 import { type CounterOptions, isSmall } from "./counter-rules.js";
 

@@ -2,16 +2,18 @@
  * Computes the time series of one payload field, which is one line in a chart.
  *
  * Messages are handled page by page. A page's stored summary stands in for its messages if the page lies in
- * one time bucket. All other messages are read. Counters and states then take the pages in time order.
+ * one time bucket. All other messages are read, unless the cache has their statistics from an earlier query.
+ * Counters and states then take the pages in time order.
  */
 import { firstIndex } from "../../../common/search.js";
+import type { CachedLine, CachedPage, CachingContext } from "./cache.js";
 import { CONTEXT_CHANGES, CONTEXT_READINGS_MAX, Counter, type CounterFindings } from "./counter.js";
 import type { CounterOptions } from "./counter-rules.js";
 import { POINTS_MAX } from "./grid.js";
 import { type NeighbourLimits, Neighbours } from "./neighbours.js";
 import { type AggregatedPoint, pointsOf, type SeriesKind, type Shape } from "./points.js";
 import { addTally, type Tally } from "./readings.js";
-import { type PositionRange, type ReadingQuery, readingsIn } from "./scan.js";
+import { type PositionRange, type ReadingQuery, readingsIn, type ScannedPage } from "./scan.js";
 import { type LineContext, type LineSource, pause, SourceReader } from "./source.js";
 import { mergePages } from "./summary-merge.js";
 import { type SummarizedPage, summarizedPages } from "./summary-query.js";
@@ -59,6 +61,7 @@ const NEEDED_BEFORE: Readonly<Record<SeriesKind, NeighbourLimits>> = {
 
 export class LineReader {
   readonly #readers: readonly SourceReader[];
+  readonly #cached: ReadonlyMap<SourceReader, CachedLine | undefined>;
   readonly #plan: LinePlan;
   readonly #around: LineContext;
   readonly #steps: Steps;
@@ -73,8 +76,9 @@ export class LineReader {
   readonly #pending: { readonly reader: SourceReader; readonly page: SummarizedPage }[] = [];
 
   /** Creates a reader for one time series, which combines the readings of all `sources`. */
-  constructor(sources: readonly LineSource[], plan: LinePlan, around: LineContext, limits?: OrderLimits) {
+  constructor(sources: readonly LineSource[], plan: LinePlan, around: CachingContext, limits?: OrderLimits) {
     this.#readers = sources.map((source) => new SourceReader(source, plan, around));
+    this.#cached = new Map(this.#readers.map((it) => [it, around.cache?.open(it, plan, around)]));
     this.#plan = plan;
     this.#around = around;
     this.#steps = new Steps(plan);
@@ -88,6 +92,15 @@ export class LineReader {
    * many points.
    */
   async read(): Promise<AggregatedLine> {
+    try {
+      return await this.#aggregate();
+    } finally {
+      // Save the pages even if the client has given up, so that its next attempt gets further.
+      for (const cached of this.#cached.values()) cached?.close();
+    }
+  }
+
+  async #aggregate(): Promise<AggregatedLine> {
     const plan = this.#plan;
     const steps = this.#steps;
     for (const reader of this.#readers)
@@ -129,7 +142,7 @@ export class LineReader {
     const { source, query } = reader;
     const ranges: PositionRange[] = [];
     let { after } = source;
-    for (const file of query.selection.time === null ? source.summaries() : []) {
+    for (const file of query.selection.time === null ? (source.index?.summaries ?? []) : []) {
       if (file.after < after || file.through > source.through || file.ownTimes === null) continue;
       if (!this.#deferIfOutside(file.ownTimes, () => this.#cover(reader, file))) continue;
       ranges.push({ after, through: file.after });
@@ -186,7 +199,8 @@ export class LineReader {
     const endOf = (fromMs: number): number =>
       fromMs < sinceMs || fromMs >= beforeMs ? fromMs : Math.min(beforeMs, this.#steps.endOf(fromMs));
     let { after } = range;
-    for await (const pages of summarizedPages(reader, range, this.#around)) {
+    const isCached = (some: PositionRange): boolean => this.#cached.get(reader)?.covers(some) === true;
+    for await (const pages of summarizedPages(reader, range, this.#around, isCached)) {
       for (const page of mergePages(pages, this.#plan, endOf)) {
         if (!this.#takeSummary(reader, page)) continue;
         extend(extent, page);
@@ -206,7 +220,7 @@ export class LineReader {
   #takeSummary(reader: SourceReader, page: SummarizedPage): boolean {
     const { kind, sinceMs, beforeMs, holdMs } = this.#plan;
     const { after, through, run } = page;
-    const read = async (): Promise<unknown> => run !== null && this.#scan(reader, [{ after, through }]);
+    const read = async (): Promise<unknown> => run !== null && this.#read(reader, [{ after, through }]);
     if (this.#deferIfOutside(page, read)) return true;
     if (run === undefined || page.fromMs < sinceMs || page.toMs >= beforeMs) return false;
     if (kind === "state" && run !== null && run.gapMs > holdMs) return false;
@@ -223,8 +237,7 @@ export class LineReader {
       for (const { page } of pending.filter((it) => it.reader === reader)) {
         const { after, through, run, tally } = page;
         const previous = unread.at(-1);
-        if (!run || run.last.timeMs < this.#steps.endOf(run.first.timeMs))
-          this.#add(reader, page, run ? [run] : [], tally);
+        if (!run || this.#fitsOneStep(run)) this.#add(reader, page, run ? [run] : [], tally);
         else if (previous?.through === after) previous.through = through;
         else unread.push({ after, through });
         if (this.#around.scheduler.isDue()) await pause(this.#around);
@@ -233,17 +246,68 @@ export class LineReader {
     }
   }
 
-  /** Reads the messages in `ranges`, adds them to the time series, and extends `extent` by their times. */
+  #fitsOneStep({ first, last }: RunStatistics): boolean {
+    return last.timeMs < this.#steps.endOf(first.timeMs);
+  }
+
+  /**
+   * Adds the messages in `ranges` to the time series without their summaries, and extends `extent` by their
+   * times. Those that are not in the cache are read, and added to it.
+   */
   async #scan(reader: SourceReader, ranges: readonly PositionRange[], extent?: Extent): Promise<void> {
+    const cached = this.#cached.get(reader);
+    const known = ranges.map((range) => cached?.within(range) ?? []);
+    // An automatic bucket width must first grow to what it was when the pages were cached.
+    for (const page of known.flat())
+      if (page.fromMs >= this.#plan.sinceMs && page.toMs < this.#plan.beforeMs)
+        this.#widenFor(page.runs ?? []);
+    const unread: PositionRange[] = [];
+    for (const [at, range] of ranges.entries()) {
+      let { after } = range;
+      for (const page of known[at] ?? []) {
+        if (this.#around.scheduler.isDue()) await pause(this.#around);
+        if (!this.#takeCached(reader, page)) continue;
+        cached?.keep(page);
+        if (extent !== undefined) extend(extent, page);
+        unread.push({ after, through: page.after });
+        after = page.through;
+      }
+      unread.push({ after, through: range.through });
+    }
+    await this.#read(reader, unread, (page, runs) => {
+      cached?.add(page, runs);
+      if (extent !== undefined) extend(extent, page);
+    });
+  }
+
+  #widenFor(runs: readonly RunStatistics[]): void {
+    if (runs[0] !== undefined) this.#steps.widen(runs[0].first.timeMs, runs.at(-1)?.last.timeMs ?? 0);
+  }
+
+  /** Uses a cached page in place of its messages. Returns false if they must be read instead. */
+  #takeCached(reader: SourceReader, page: CachedPage): boolean {
+    if (this.#deferIfOutside(page, () => this.#read(reader, [page]))) return true;
+    if (!page.runs?.every((run) => this.#fitsOneStep(run))) return false;
+    this.#add(reader, page, page.runs, page.tally);
+    return true;
+  }
+
+  /** Reads the messages in `ranges`, and adds them to the time series. */
+  async #read(
+    reader: SourceReader,
+    ranges: readonly PositionRange[],
+    onPage?: (page: ScannedPage, runs: readonly RunStatistics[]) => void,
+  ): Promise<void> {
     const { sinceMs, beforeMs } = this.#plan;
     for await (const page of reader.pages(ranges)) {
-      if (extent !== undefined) extend(extent, page);
       const readings = readingsIn(page);
       const start = firstIndex(readings, ({ timeMs }) => timeMs >= sinceMs);
       this.#before.add(readings.splice(0, start));
       this.#after.add(readings.splice(firstIndex(readings, ({ timeMs }) => timeMs >= beforeMs)));
       if (readings[0] !== undefined) this.#steps.widen(readings[0].timeMs, readings.at(-1)?.timeMs ?? 0);
-      this.#add(reader, page, this.#steps.fold(readings), page.tally);
+      const runs = this.#steps.fold(readings);
+      this.#add(reader, page, runs, page.tally);
+      onPage?.(page, runs);
     }
   }
 

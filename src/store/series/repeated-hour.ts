@@ -65,18 +65,19 @@ export class RepeatedHours {
     if (page.ambiguous.length === 0) return page;
     const readings = readingsIn(page);
     const tally = { ...page.tally };
-    let { toMs } = page;
+    let { fromMs, toMs } = page;
     for (const message of page.ambiguous) {
       const { position, value } = message;
       const { timeMs, isGuess } = await this.#timeOf(message);
       const isInRange = timeMs >= range.sinceMs && timeMs < range.beforeMs;
+      fromMs = Math.min(fromMs, timeMs);
       toMs = Math.max(toMs, timeMs);
       if (typeof value === "number") {
         readings.push({ timeMs, position, value });
         if (isGuess && isInRange) addTo(tally, "guessedTimes", 1, position);
       } else if (isInRange) addTo(tally, value, 1, position);
     }
-    return { ...page, toMs, tally, numbers: numbersOf(readings.sort(byTime)), ambiguous: [] };
+    return { ...page, fromMs, toMs, tally, numbers: numbersOf(readings.sort(byTime)) };
   }
 
   async #timeOf(message: RepeatedTime): Promise<{ readonly timeMs: number; readonly isGuess: boolean }> {

@@ -1,16 +1,6 @@
-/**
- * Turns a page of a topic's messages into readings, in a form that is cheap to copy between threads. For a
- * long time series this runs as a maintenance task.
- */
-import type { StoredMessage } from "../../state-machine/message.js";
+/** The readings of a page of a topic's messages, in a form that is cheap to copy between threads. */
 import type { CalendarView } from "../../state-machine/stream/calendar.js";
-import {
-  type PageReadings,
-  type ReadingContext,
-  type ReadingSelection,
-  readingsOf,
-  type SeriesTimeRange,
-} from "./readings.js";
+import type { PageReadings, ReadingSelection, SeriesTimeRange } from "./readings.js";
 import type { SeriesReading } from "./sums.js";
 
 /** The stream positions above `after` and up to `through`. */
@@ -19,8 +9,13 @@ export interface PositionRange {
   readonly through: number;
 }
 
+export function overlap(one: PositionRange, other: PositionRange): boolean {
+  return one.after < other.through && one.through > other.after;
+}
+
 /** The readings of consecutive messages of a topic. */
-export interface ScannedPage extends PositionRange, Omit<PageReadings, "readings"> {
+export interface ScannedPage extends PositionRange, PageReadings {
+  readonly messages: number;
   /** When the first message was stored, on the cluster's replicated clock. */
   readonly timestampMs: number;
   /** The time, position and value of each reading, in time order, also outside the queried period. */
@@ -44,33 +39,6 @@ export interface ScanPlan extends ReadingQuery {
   readonly nowMs: number;
 }
 
-/** Extracts the readings of consecutive messages of a topic. Returns `null` if there are no messages. */
-export async function scanPage(
-  messages: readonly StoredMessage[],
-  query: ReadingQuery,
-  around: ReadingContext,
-): Promise<ScannedPage | null> {
-  const first = messages[0];
-  const last = messages.at(-1);
-  if (first === undefined || last === undefined) return null;
-  const { readings, ambiguous, tally, toMs, expiresAtMs } = await readingsOf(
-    messages,
-    query.selection,
-    query,
-    around,
-  );
-  return {
-    after: first.position - 1,
-    through: last.position,
-    timestampMs: first.timestampMs,
-    toMs,
-    expiresAtMs,
-    tally,
-    ambiguous,
-    numbers: numbersOf(readings),
-  };
-}
-
 /** Encodes readings as the `numbers` of a scanned page. */
 export function numbersOf(readings: readonly SeriesReading[]): Float64Array {
   const numbers = new Float64Array(3 * readings.length);
@@ -84,7 +52,7 @@ export function numbersOf(readings: readonly SeriesReading[]): Float64Array {
 }
 
 /** Returns the readings of a scanned page, in time order. */
-export function readingsIn({ numbers }: ScannedPage): SeriesReading[] {
+export function readingsIn({ numbers }: Pick<ScannedPage, "numbers">): SeriesReading[] {
   const readings: SeriesReading[] = [];
   for (let at = 0; at < numbers.length; at += 3)
     readings.push({ timeMs: numbers[at] ?? 0, position: numbers[at + 1] ?? 0, value: numbers[at + 2] ?? 0 });

@@ -1,17 +1,12 @@
 /** Gives a time series query the readings and the stored summaries of one topic. */
+import { firstIndex } from "../../../common/search.js";
 import type { StoredMessage } from "../../state-machine/message.js";
 import type { CalendarView } from "../../state-machine/stream/calendar.js";
+import type { TopicIndex } from "../series-store.js";
+import { scanPage } from "./page-collector.js";
 import type { ReadingContext, ReadingSelection } from "./readings.js";
 import { type ListedPage, RepeatedHours } from "./repeated-hour.js";
-import {
-  type PositionRange,
-  type ReadingQuery,
-  type ScannedPage,
-  type ScanPlan,
-  type ScanResult,
-  scanPage,
-} from "./scan.js";
-import type { SummaryFile } from "./summary-format.js";
+import type { PositionRange, ReadingQuery, ScannedPage, ScanPlan, ScanResult } from "./scan.js";
 
 interface SeriesPage {
   readonly messages: readonly StoredMessage[];
@@ -34,8 +29,8 @@ export interface LineSource extends PositionRange {
   page<Result>(after: number, through: number, use: (page: SeriesPage) => Promise<Result>): Promise<Result>;
   /** Reads the first messages of `ranges` in a worker thread. See `SeriesStore.scan`. */
   scan(ranges: readonly PositionRange[], plan: ScanPlan): Promise<ScanResult | null>;
-  /** Lists the topic's summary files in position order. */
-  summaries(): readonly SummaryFile[];
+  /** The topic's summaries. If it is `null`, the query reads every message, and caches nothing. */
+  readonly index: TopicIndex | null;
   /**
    * Returns the position after which to read in order to get the topic's last `count` messages up to the
    * position `through`.
@@ -59,6 +54,14 @@ export function pause({ scheduler, owner }: ReadingContext): Promise<void> | und
   return scheduler.isDue() ? scheduler.nextTurn(owner) : undefined;
 }
 
+/** Returns what the sorted `ranges` have above `position`, up to the number of ranges for one scan. */
+function rangesAbove(ranges: readonly PositionRange[], position: number): PositionRange[] {
+  const from = firstIndex(ranges, ({ through }) => through > position);
+  return ranges
+    .slice(from, from + RANGES_PER_SCAN)
+    .map(({ after, through }) => ({ after: Math.max(after, position), through }));
+}
+
 export class SourceReader {
   readonly source: LineSource;
   readonly query: ReadingQuery;
@@ -77,26 +80,38 @@ export class SourceReader {
     });
   }
 
-  /** Reads the messages in `ranges`, which must not overlap, by position. No page spans two ranges. */
+  /**
+   * Reads the messages in `ranges`, which must not overlap, by position. No page spans two ranges, and the
+   * pages of one range follow each other without a gap.
+   */
   async *pages(ranges: readonly PositionRange[]): AsyncGenerator<ScannedPage> {
+    const sorted = ranges.filter((it) => it.after < it.through).sort((a, b) => a.after - b.after);
+    let end = 0;
+    for await (const page of this.#pagesOf(sorted)) {
+      const range = sorted[firstIndex(sorted, ({ through }) => through >= page.through)];
+      yield this.#repeatedHours.resolve({ ...page, after: Math.max(end, range?.after ?? 0) }, this.query);
+      end = page.through;
+    }
+  }
+
+  async *#pagesOf(sorted: readonly PositionRange[]): AsyncGenerator<ScannedPage> {
     const { local, dates, nowMs, expiryOf } = this.#around;
     const plan = { ...this.query, zone: local.zone?.name, dates: dates.placed, nowMs };
-    const sorted = ranges.map(({ after, through }) => ({ after, through })).sort((a, b) => a.after - b.after);
-    let next = 0;
-    for (const [at, { after, through }] of sorted.entries()) {
-      for (next = Math.max(next, after); next < through; ) {
-        const rest = [{ after: next, through }, ...sorted.slice(at + 1, at + RANGES_PER_SCAN)];
-        const scanned = await this.source.scan(rest, plan);
-        if (scanned === null) next = yield* this.#page(next, through);
-        for (const page of scanned?.pages ?? []) {
-          // The worker thread sees expiry times as they were stored. If downtime has since made one of its
-          // messages expire, read the page again here, where the times are corrected.
-          if (expiryOf(page) > nowMs) yield this.#repeatedHours.resolve(page, this.query);
-          else
-            for (let from = page.after; from < page.through; ) from = yield* this.#page(from, page.through);
-          await pause(this.#around);
-        }
-        next = scanned?.next ?? next;
+    let rest = rangesAbove(sorted, 0);
+    let nextScan: Promise<ScanResult | null> | null = null;
+    for (let first = rest[0]; first !== undefined; first = rest[0]) {
+      const scanned: ScanResult | null = await (nextScan ?? this.source.scan(rest, plan));
+      rest = rangesAbove(sorted, scanned?.next ?? (yield* this.#page(first.after, first.through)));
+      // The worker thread reads on while the caller aggregates these pages. The caller may stop before it
+      // awaits that scan, so a failure must not count as unhandled.
+      nextScan = scanned === null || rest.length === 0 ? null : this.source.scan(rest, plan);
+      nextScan?.catch(() => undefined);
+      for (const page of scanned?.pages ?? []) {
+        // The worker thread sees expiry times as they were stored. If downtime has since made one of its
+        // messages expire, read the page again here, where the times are corrected.
+        if (expiryOf(page) > nowMs) yield page;
+        else for (let from = page.after; from < page.through; ) from = yield* this.#page(from, page.through);
+        await pause(this.#around);
       }
     }
   }
@@ -104,7 +119,7 @@ export class SourceReader {
   /** Reads one page in this thread, and returns the position at which it ends. */
   async *#page(after: number, through: number): AsyncGenerator<ScannedPage, number> {
     const { page, next } = await this.#read(after, through);
-    if (page !== null) yield this.#repeatedHours.resolve(page, this.query);
+    if (page !== null) yield page;
     return next;
   }
 

@@ -21,7 +21,7 @@ import { type RunStatistics, SCALE } from "./sums.js";
  * The version of the format, which is part of each checksum, so that files of other versions are rebuilt.
  * Raise it also if a message would be read as another value or time, or if a statistic changes its meaning.
  */
-const VERSION = 3;
+export const SUMMARY_VERSION = 3;
 const HEADER_BYTES = 24;
 const NAME = /^(\d+)-(\d+)-(\d+)(?:-(\d+)-(\d+))?\.summary\.tmp$/;
 /** The significant digits that are stored of a fractional sum. The rest is noise that would not compress. */
@@ -46,10 +46,8 @@ export interface SummaryName extends PositionRange {
 }
 
 export interface SummaryFile extends SummaryName {
-  /** Reads the file. Returns no parts if it is missing or damaged, and it is then rebuilt. */
-  read(): Promise<readonly SummaryPart[]>;
-  /** Returns whether the store still has all messages in `range`, so that their summary is valid. */
-  isValid(range: PositionRange): boolean;
+  /** Reads the parts that overlap `range`. Returns none if the file is missing or damaged, and it is then rebuilt. */
+  read(range: PositionRange): Promise<readonly SummaryPart[]>;
 }
 
 export interface PageFacts extends PositionRange {
@@ -107,7 +105,7 @@ export function tableName(time: TimeSource, field?: FieldPath): string {
 }
 
 function checksumOf(part: Buffer, topicId: number): number {
-  return crc32(part.subarray(4), crc32(`${VERSION} ${topicId}`));
+  return crc32(part.subarray(4), crc32(`${SUMMARY_VERSION} ${topicId}`));
 }
 
 function storedSum(scaled: number): number {

@@ -6,7 +6,7 @@ import { firstIndex } from "../../../common/search.js";
 import type { FieldCondition } from "../../base/fields/syntax.js";
 import { DAY_MS } from "../../config/units.js";
 import type { ReadingSelection, Tally } from "./readings.js";
-import type { PositionRange } from "./scan.js";
+import { overlap, type PositionRange } from "./scan.js";
 import type { LineContext, SourceReader } from "./source.js";
 import { PartReader, type StoredPage, type TimeSource, type TimeSpan, tableName } from "./summary-format.js";
 import type { RunStatistics } from "./sums.js";
@@ -37,24 +37,30 @@ const UNKNOWN: Contribution = { run: undefined, tally: {} };
  */
 const LOCAL_SPAN_MS_MAX = 60 * DAY_MS;
 
-/** Yields the pages within `range` that have a valid summary, in position order, in batches. */
+/**
+ * Yields the pages within `range` that have a valid summary, in position order, in batches. It skips the
+ * files and parts of files whose messages in that range are `isCached`.
+ */
 export async function* summarizedPages(
-  { source, query: { selection } }: SourceReader,
+  { source: { index }, query: { selection } }: SourceReader,
   range: PositionRange,
   around: LineContext,
+  isCached: (range: PositionRange) => boolean,
 ): AsyncGenerator<readonly SummarizedPage[]> {
-  const overlaps = ({ after, through }: PositionRange): boolean =>
-    after < range.through && through > range.after;
+  if (index === null) return;
+  const isNeeded = (some: PositionRange): boolean =>
+    overlap(some, range) &&
+    !isCached({ after: Math.max(some.after, range.after), through: Math.min(some.through, range.through) });
   const withProperty = tablesOf(selection.time, selection);
   const withoutProperty = tablesOf(selection.time ?? "stored", selection);
-  for (const file of source.summaries().filter(overlaps)) {
-    for (const compressed of (await file.read()).filter(overlaps)) {
+  for (const file of index.summaries.filter(isNeeded)) {
+    for (const compressed of (await file.read(range)).filter(isNeeded)) {
       const part = new PartReader(compressed);
       const pages: SummarizedPage[] = [];
-      const isAllValid = file.isValid(compressed);
+      const isAllValid = index.isValid(compressed);
       for (const page of part.pages) {
         const { after, through, timestampMs, expiresAtMs } = page;
-        if (after < range.after || through > range.through || !(isAllValid || file.isValid(page))) continue;
+        if (after < range.after || through > range.through || !(isAllValid || index.isValid(page))) continue;
         const tables = page.hasOwnTime ? withProperty : withoutProperty;
         const times = timesOf(part, page, tables, around);
         if (times === null) continue;

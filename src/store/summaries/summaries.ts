@@ -11,6 +11,7 @@ import type { SegmentCatalog } from "../messages/segment-catalog.js";
 import { nextBlocks } from "../messages/series-scan.js";
 import type { StoredTopicState, TopicTable } from "../messages/topic-table.js";
 import type { RepairableStore } from "../repairs.js";
+import { overlap } from "../series/scan.js";
 import type { SummaryFile } from "../series/summary-format.js";
 import type { SummaryIndex, SummaryPolicy } from "../series-store.js";
 import { type BuiltPart, layoutOf, SAMPLED_MESSAGES, type SummaryJob } from "./build.js";
@@ -57,8 +58,7 @@ const TOPICS_PER_TURN = 20_000;
 const PAYLOAD_BYTES_MAX = 8 * 1024;
 
 interface SummaryParts {
-  readonly store: Pick<ReadableStore, "read" | "startOfHistory" | "trimmedThrough"> &
-    Pick<RepairableStore, "repairs">;
+  readonly store: Pick<ReadableStore, "read" | "startOfHistory"> & Pick<RepairableStore, "repairs">;
   readonly catalog: SegmentCatalog;
   readonly table: TopicTable;
   readonly files: SummaryFiles;
@@ -82,18 +82,16 @@ export class Summaries implements SummaryIndex {
   }
 
   of(topicId: number): readonly SummaryFile[] {
-    const { table, files, store } = this.#parts;
+    const { table, files } = this.#parts;
     const state = table.get(topicId);
     if (state === undefined) return [];
     this.#queried.add(state);
-    const topics = { ids: [topicId] };
     return files.of(topicId).map((file) => ({
       ...file,
-      isValid: ({ after, through }) => !files.isClosed && store.trimmedThrough(topics, after, through) === 0,
-      read: async () => {
+      read: async (range) => {
         const parts = await files.read(file);
         if (parts === null) this.#updatedAt.delete(state);
-        return parts ?? [];
+        return parts?.filter((part) => overlap(part, range)) ?? [];
       },
     }));
   }

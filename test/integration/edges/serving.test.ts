@@ -45,6 +45,35 @@ it("an edge replays with last or since, even when only its member has the messag
   expect((await (await streamAt(edge, "topic=a/1&since=1h")).count(4)).data).toEqual(["1", "2", "3", "4"]);
 });
 
+it("an edge lets its member scan a long time series, and repeats it from its cache until the topic is deleted", async () => {
+  const member = await started();
+  const lines = Array.from({ length: 1_000 }, (_, nth) =>
+    JSON.stringify({ v: nth, w: nth % 2, pad: "x".repeat(60) }),
+  );
+  const fill = () => post(member, "a", lines.join("\n"), { "content-type": "application/x-ndjson" });
+  for (let times = 0; times < 5; times += 1) await fill();
+  const edge = await edgeOf([member]);
+  const chart = async ({ url }: typeof edge) =>
+    (await fetch(`${url}/topics/a/series?field=v&where=w=1&step=100y`)).json();
+  const expected = await chart(member);
+  expect(expected).toMatchObject({ points: [{ count: 2_500 }], unselected: 2_500 });
+
+  const scans = vi.spyOn(SegmentStore.prototype, "scan");
+  const reads = vi.spyOn(SegmentStore.prototype, "read");
+  onTestFinished(() => void vi.restoreAllMocks());
+  expect(await chart(edge)).toEqual(expected);
+  expect(scans).toHaveBeenCalled();
+  scans.mockClear();
+  reads.mockClear();
+  expect(await chart(edge)).toEqual(expected);
+  expect(scans).not.toHaveBeenCalled();
+  expect(reads.mock.calls.length).toBeLessThanOrEqual(1);
+
+  await fetch(`${edge.url}/topic?topic=a`, { method: "DELETE" });
+  for (let times = 0; times < 2; times += 1) await fill();
+  await expect.poll(() => chart(edge)).toMatchObject({ points: [{ count: 1_000 }] });
+});
+
 it("an edge returns the same time series and history ranges as its member", async () => {
   const member = await started();
   for (const payload of ["1", "2", "x"]) await post(member, "a", payload);

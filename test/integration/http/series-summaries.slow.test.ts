@@ -14,7 +14,7 @@ const READINGS = 40_000;
 const chartOf = async ({ url }: { url: string }) =>
   (await fetch(`${url}/topics/meter/series?field=wh&time=time&kind=counter&step=1d`)).json();
 
-it("a series computed from stored summaries equals the one that an edge computes from the raw messages", {
+it("a series computed from stored summaries equals the one from the raw messages, also on an edge", {
   timeout: 90_000,
 }, async () => {
   const first = await autoClose(startTestNode());
@@ -37,9 +37,12 @@ it("a series computed from stored summaries equals the one that an edge computes
   expect(await chartOf(node)).toEqual(scanned);
   expect(reads).toHaveBeenCalledOnce();
   expect(scans.mock.settledResults.map(({ value }) => value)).toEqual([null]);
-  vi.restoreAllMocks();
   const edge = await autoClose(startTestNode({ edgeOf: [node.url] }));
+  vi.clearAllMocks();
   expect(await chartOf(edge)).toEqual(scanned);
+  expect(reads).toHaveBeenCalledOnce();
+  expect(scans.mock.settledResults.map(({ value }) => value)).toEqual([null]);
+  vi.restoreAllMocks();
 
   await sendJson(node.url, "DELETE /topic?topic=meter");
   await run(["topics", "erase", "--url", node.url]);

@@ -1,7 +1,13 @@
 /** Tests how an edge handles members that are broken, or belong to another release or cluster. The simulator has no such members. */
 import { setImmediate as nextTurn } from "node:timers/promises";
 import { describe, expect, it } from "vitest";
-import { encodeLinkFrame, WireKind } from "../../../cluster/transport/frame-codec.js";
+import {
+  decodeFrame,
+  encodeFrame,
+  encodeLinkFrame,
+  WireKind,
+} from "../../../cluster/transport/frame-codec.js";
+import type { CallParams, RequestFrame, ResponseFrame } from "../../../cluster/transport/transport.js";
 import { silentLogger } from "../../../src/base/runtime/logger.js";
 import { Mirror } from "../../../src/replica/feed/mirror.js";
 import { MirrorStore } from "../../../src/replica/feed/mirror-store.js";
@@ -72,6 +78,18 @@ class Edge {
 
   get member(): PlayedEnd {
     return this.links.at(-1)!;
+  }
+
+  get requests(): RequestFrame[] {
+    const frames = this.member.frames.filter(({ kind }) => kind === WireKind.Request);
+    return frames.map((frame) => decodeFrame(frame) as RequestFrame);
+  }
+
+  /** Responds to the latest request as its member. */
+  respond(params: CallParams, error: ResponseFrame["error"] = null): Promise<void> {
+    const { call } = this.requests.at(-1)!;
+    const response = { group: 0, call, isBulk: false, error, params, bytes: NOTHING };
+    return this.member.send(...encodeFrame({ kind: "response", ...response }).parts);
   }
 
   async pass(ms: number): Promise<void> {
@@ -201,6 +219,25 @@ describe("an edge", () => {
     const outcome = edge.uplink.ask("barrier", {}, 3 * LIMITS.beatMs).catch((error: unknown) => error);
     await edge.pass(3 * LIMITS.beatMs);
     expect(await outcome).toMatchObject({ code: "not_ready" });
+  });
+
+  it("does not repeat a single request that an older member rejects", async () => {
+    const edge = await fed();
+    const outcome = edge.uplink.askOnce("series-index", {}).catch((error: unknown) => error);
+    await edge.respond({}, { code: "call_failed", text: "this release knows no call series-index" });
+    expect(await outcome).toMatchObject({ code: "not_ready" });
+    await edge.pass(LIMITS.beatMs);
+    expect(edge.requests).toHaveLength(1);
+  });
+
+  it("holds back the response to a single request until it has applied what the member had", async () => {
+    const edge = await fed();
+    let isResolved = false;
+    void edge.uplink.askOnce("series-index", {}).then(() => (isResolved = true));
+    await edge.respond({ index: 3 });
+    expect(isResolved).toBe(false);
+    await edge.member.send(entry(3));
+    expect(isResolved).toBe(true);
   });
 });
 

@@ -1,15 +1,21 @@
 /** Tests that the fast decoders for fields and timestamps give the same results as the general decoders. */
 import fc from "fast-check";
-import { expect, it } from "vitest";
-import { parseDeviceTime } from "../../../common/device-time.js";
-import { FieldValue } from "../../../src/base/fields/field-value.js";
+import { expect, it, vi } from "vitest";
+import { fromUnixTime, parseDeviceTime } from "../../../common/device-time.js";
+import { FieldValue, meets } from "../../../src/base/fields/field-value.js";
+import { FieldScanner } from "../../../src/base/fields/scanner.js";
+import { parseCondition } from "../../../src/base/fields/syntax.js";
 import { stringOf } from "../../../src/base/fields/tokens.js";
 import {
   buildMessageProperties,
   EMPTY_PROPERTIES,
   TIME_PROPERTY,
+  timeProperties,
   timePropertyIn,
+  wholeTimePropertyIn,
 } from "../../../src/state-machine/message-properties.js";
+import { LayoutScanner } from "../../../src/store/series/layout-scanner.js";
+import { sample } from "../../support/effort.js";
 
 const text = fc.oneof(
   fc.string({ unit: fc.constantFrom(...'""\\ \nn1é\x7f'), maxLength: 5 }),
@@ -49,4 +55,101 @@ it("timePropertyIn finds the first jangada-time among any user properties", () =
     expect(timePropertyIn(bytes)).toBe(userProperties.find(([name]) => name === TIME_PROPERTY)?.[1] ?? null);
   });
   fc.assert(property, { numRuns: 500 });
+});
+
+it("a jangada-time that is read as a whole number gives the same time as its text", () => {
+  let wholes = 0;
+  const digits = fc.string({ unit: fc.constantFrom(..."0111234567899."), maxLength: 17, size: "max" });
+  const pairs = fc.array(fc.tuple(fc.constantFrom(TIME_PROPERTY, "jangada-tame"), digits), { maxLength: 2 });
+  const property = fc.property(pairs, fc.constantFrom(0, 1), (userProperties, payloadFormat) => {
+    const own = buildMessageProperties({ ...EMPTY_PROPERTIES, payloadFormat, userProperties });
+    // The bytes behind the properties look like a timestamp too.
+    const bytes = Buffer.concat([Buffer.from("x"), own, timeProperties(1e12)]);
+    const number = wholeTimePropertyIn(bytes, 1, 1 + own.length);
+    if (number === null) return;
+    wholes += 1;
+    expect(number).toBe(Number(timePropertyIn(own) ?? Number.NaN));
+    expect(fromUnixTime(number)).toBe(parseDeviceTime(timePropertyIn(own)!));
+  });
+  fc.assert(property, { numRuns: 1_000 });
+  expect(wholes).toBeGreaterThan(50);
+});
+
+it("a value without a text meets no condition", () => {
+  for (const written of ["{}", "[1]", '"\\x"', '"1'])
+    for (const condition of ["v > -1", "v <= 1", "v = 1", "v != 1"]) {
+      const value = new FieldValue(Buffer.from(written), 0, written.length);
+      expect([value.text, meets(value, parseCondition(condition, Error))]).toEqual([null, null]);
+    }
+});
+
+/** Parts of payloads, in which `#` stands for a number and `$` for the content of a string. */
+const FRAGMENTS = [
+  ...'{}[],: "#$\\\0',
+  '"a":',
+  '"b":',
+  '"1":',
+  '"$"',
+  '"a":#,',
+  '"b":"$"',
+  "null",
+  "e",
+  "\ufeff",
+];
+const USUAL_LAYOUTS = ['{"a":#,"b":"$"}', '{"a":{"b":#,"a":[#,"$"]},"b":#e#}\0', "#", '"$"', '[#,{"a":#}]'];
+const PATHS = [[], ["a"], ["b"], ["a", "b"], ["a", "a", "1"], ["0"], ["1", "a"], ["1"]];
+
+it("the scanner that reuses layouts finds the same fields as the general one, also in malformed payloads", () => {
+  const edits = fc.array(fc.tuple(fc.nat(40), fc.nat(2), fc.constantFrom("", ...FRAGMENTS)), {
+    maxLength: 3,
+  });
+  const layout = fc
+    .tuple(fc.constantFrom(...USUAL_LAYOUTS), edits)
+    .map(([usual, some]) =>
+      some.reduce((it, [at, cut, put]) => it.slice(0, at) + put + it.slice(at + cut), usual),
+    );
+  const filling = fc.constantFrom(
+    "1",
+    "1",
+    "-20.5",
+    "007",
+    "",
+    "a",
+    "b",
+    "é",
+    "1,2",
+    "}",
+    '"',
+    "\\",
+    " ",
+    "\0",
+    "/",
+  );
+  const payloads = fc.array(fc.tuple(fc.nat(1), fc.array(filling, { minLength: 2, maxLength: 2 })), {
+    minLength: 12,
+  });
+  const describe = (value?: FieldValue) => value && [value.text, value.number, value.end - value.start];
+  const property = fc.property(layout, layout, payloads, (one, other, all) => {
+    const scanner = new LayoutScanner(PATHS);
+    for (const [which, [number = "", string = ""]] of all) {
+      const payload = Buffer.from((which ? one : other).replaceAll("#", number).replaceAll("$", string));
+      const bytes = Buffer.concat([Buffer.from('"1'), payload, Buffer.from('1"}')]);
+      const found = scanner.scan(bytes, 2, 2 + payload.length).map(describe);
+      expect(found).toEqual(PATHS.map(new FieldScanner(PATHS).scan(payload)).map(describe));
+    }
+  });
+  fc.assert(property, { numRuns: sample(300, 50_000) });
+});
+
+it("payloads that alternate between two layouts need the general scanner only once for each", () => {
+  const scans = vi.spyOn(FieldScanner.prototype, "scan");
+  const scanner = new LayoutScanner([["a", "v"]]);
+  for (let nth = 0; nth < 100; nth += 1) {
+    const payload = Buffer.from(
+      nth % 2 ? `{"a":{"v":${nth}}}` : `{"at":"T${nth}","a":{"u":-1.5,"v":${nth}}}`,
+    );
+    expect(scanner.scan(payload, 0, payload.length)[0]?.number).toBe(nth);
+  }
+  expect(scans).toHaveBeenCalledTimes(2);
+  scans.mockRestore();
 });

@@ -3,11 +3,14 @@ import { systemScheduler } from "../../../common/scheduler.js";
 import { zoneNamed } from "../../../src/config/zone.js";
 import { TIME_PROPERTY, withUserProperty } from "../../../src/state-machine/message-properties.js";
 import { type CalendarView, dateIn } from "../../../src/state-machine/stream/calendar.js";
+import type { SegmentStore } from "../../../src/store/segment-store.js";
+import type { SeriesCache } from "../../../src/store/series/cache.js";
 import { type LinePlan, LineReader } from "../../../src/store/series/line.js";
 import { LocalTime } from "../../../src/store/series/local-time.js";
+import { RemoteSeries, type RemoteSeriesOptions, seriesHandlers } from "../../../src/store/series/remote.js";
 import type { Expiry, LineSource } from "../../../src/store/series/source.js";
 import type { OrderLimits } from "../../../src/store/series/time-order.js";
-import type { SummaryPolicy } from "../../../src/store/series-store.js";
+import type { SeriesStore, SummaryPolicy } from "../../../src/store/series-store.js";
 import type { SummarySizes } from "../../../src/store/summaries/summaries.js";
 import { query, Stream } from "../contracts/message-store.stream.js";
 import { PackedStore } from "../store/packed-store.js";
@@ -21,19 +24,38 @@ export const timeProperty = (time: number | string) =>
   withUserProperty(new Uint8Array(0), TIME_PROPERTY, `${time}`);
 export const localTimeIn = (zone: string | null) => new LocalTime(zone === null ? null : zoneNamed(zone));
 
+/** Returns an edge's view of a member's store. `ask` can replace the connection between them. */
+export function edgeOf(store: SegmentStore, options: Partial<RemoteSeriesOptions> = {}): RemoteSeries {
+  const handlers = seriesHandlers(store);
+  return new RemoteSeries({
+    ask: (method, params) => handlers[method]!(JSON.parse(JSON.stringify(params))),
+    connection: () => 1,
+    published: () => Infinity,
+    store: { readRecent: () => null, trimmedThrough: () => 0 },
+    pageMessages: 19,
+    ...options,
+  });
+}
+
 export type Question = Partial<Omit<LinePlan, "selection"> & LinePlan["selection"]>;
 
 export class House {
   readonly stream = new Stream();
   readonly home: PackedStore;
   live = 3;
+  /** Whether long ranges are read by the background task, which makes much larger pages. */
+  scans = true;
   /** The time on the replicated clock. */
   nowMs = 0;
   placed: CalendarView["placed"] = [];
   /** The downtime that is subtracted from every message's stored expiry time. */
   downtimeMs = 0;
+  cache: SeriesCache | undefined;
+  /** Replaces the store as the source of summaries and scans. */
+  series: SeriesStore | undefined;
   /** Counts what the last query read: messages on the main thread, readings in the background task, and summary files. */
   reads = { messages: 0, scanned: 0, files: 0 };
+  readonly #stores: object[] = [];
 
   constructor(sizes: Partial<SummarySizes> = {}) {
     this.home = new PackedStore({
@@ -71,21 +93,28 @@ export class House {
     };
   }
 
-  read(question: Question, hasSummaries = true, limits?: OrderLimits) {
+  async read(question: Question, hasSummaries = true, limits?: OrderLimits) {
     const plan = this.planOf(question);
     const after = this.stream.all.findLast((it) => this.dateOf(it.timestampMs) < plan.sinceMs)?.position ?? 0;
     const sources = [
-      { ...this.#source(this.live, hasSummaries), after, looksBack: true },
-      { ...this.#source(IMPORTED, hasSummaries), time: null },
+      { ...(await this.#source(this.live, hasSummaries)), after, looksBack: true },
+      { ...(await this.#source(IMPORTED, hasSummaries)), time: null },
     ];
-    const { nowMs, expiryOf } = this;
-    const around = { local: plan.local, dates: this, nowMs, expiryOf, scheduler: systemScheduler };
+    const { nowMs, expiryOf, cache } = this;
+    const around = { local: plan.local, dates: this, nowMs, expiryOf, cache, scheduler: systemScheduler };
     this.reads = { messages: 0, scanned: 0, files: 0 };
     return new LineReader(sources, plan, around, limits).read();
   }
 
-  #source(topicId: number, hasSummaries: boolean): LineSource {
+  #numberOf(store: object): number {
+    if (!this.#stores.includes(store)) this.#stores.push(store);
+    return this.#stores.indexOf(store);
+  }
+
+  async #source(topicId: number, hasSummaries: boolean): Promise<LineSource> {
     const { store } = this.home;
+    const series = this.series ?? store;
+    const index = (await series.index?.(topicId)) ?? null;
     const topics = { ids: [topicId] };
     return {
       after: 0,
@@ -97,18 +126,22 @@ export class House {
         return use({ messages: messages.map((it) => ({ ...it, expiresAtMs: this.expiryOf(it) })), next });
       },
       scan: async (ranges, plan) => {
-        const result = await store.scan(topicId, ranges, plan);
+        const result = (this.scans && index && (await series.scan?.(topicId, ranges, plan))) || null;
         for (const { numbers } of result?.pages ?? []) this.reads.scanned += numbers.length / 3;
         return result;
       },
-      summaries: () =>
-        (hasSummaries ? store.summaries!.of(topicId) : []).map((file) => ({
+      index: index && {
+        ...index,
+        // A test restarts a node by making a new store, which counts its openings from the start.
+        key: `${this.#numberOf(store)} ${index.key}`,
+        summaries: (hasSummaries ? index.summaries : []).map((file) => ({
           ...file,
-          read: () => {
+          read: (range) => {
             this.reads.files += 1;
-            return file.read();
+            return file.read(range);
           },
         })),
+      },
       startOfLast: (last, through) => store.startOfHistory({ topics, last, through, sinceMs: 0, nowMs: 0 }),
     };
   }

@@ -3,6 +3,7 @@ import fc from "fast-check";
 import { expect, it } from "vitest";
 import { parseCondition } from "../../../src/base/fields/syntax.js";
 import type { StoredMessage } from "../../../src/state-machine/message.js";
+import { SeriesCache } from "../../../src/store/series/cache.js";
 import { METERS } from "../../../src/store/series/counter-rules.js";
 import type { AggregatedLine, LinePlan } from "../../../src/store/series/line.js";
 import { KINDS } from "../../../src/store/series/points.js";
@@ -11,6 +12,7 @@ import { sample } from "../../support/effort.js";
 import { FOREVER, policy, readAll } from "../contracts/message-store.stream.js";
 import {
   DAY_MS,
+  edgeOf,
   HOUR_MS,
   House,
   IMPORTED,
@@ -190,6 +192,41 @@ it("a time series is the same with and without precomputed summaries, and equals
   });
   await fc.assert(property, { numRuns: sample(12, 300), endOnFailure: true });
   for (const figure of Object.values({ ...saved, ...seen })) expect(figure).toBeGreaterThan(1_000);
+});
+
+it("a repeated time series is the same from the cache, and through the RPCs of an edge, whatever happens in between", async () => {
+  let saved = 0;
+  const lives = fc.array(round, { minLength: 5, maxLength: 5 });
+  const setups = fc.record({ isEdge: fc.boolean(), hasSummaries: fc.boolean(), scans: fc.boolean() });
+  const property = fc.asyncProperty(
+    fc.constantFrom(...STARTS),
+    lives,
+    setups,
+    async (startMs, rounds, setup) => {
+      const house = Object.assign(new House(), { nowMs: startMs, scans: setup.scans });
+      const home = await house.home.start();
+      const meter = { value: 5_000 };
+      const cache = new SeriesCache(1e6);
+      for (const one of rounds) {
+        await home.write(messagesOf(house, meter, one));
+        if (setup.hasSummaries) await house.summarize();
+        for (const deed of one.deeds) await perform(house, deed, one.place);
+        for (const [nth, first] of rounds[0]!.asks.entries()) {
+          // Ask the first round's questions again, in part for another period or as another kind.
+          const { since, span, kind } = nth % 2 === 0 ? first : one.asks[nth]!;
+          const question = questionOf(startMs, { ...first, since, span, kind });
+          Object.assign(house, { cache: undefined, series: undefined });
+          const plain = await house.read(question, setup.hasSummaries);
+          saved += house.reads.messages + house.reads.scanned;
+          Object.assign(house, { cache, series: setup.isEdge ? edgeOf(home.store) : undefined });
+          expect(await house.read(question)).toEqual(plain);
+          saved -= house.reads.messages + house.reads.scanned;
+        }
+      }
+    },
+  );
+  await fc.assert(property, { numRuns: sample(8, 400), endOnFailure: true });
+  expect(saved).toBeGreaterThan(500);
 });
 
 /** The moments at which the clocks go back, and by how much. */

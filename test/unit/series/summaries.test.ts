@@ -100,6 +100,13 @@ it.each(["w != 3", "w != 4", "w = 3", "w < 4", "w > 4"])(
   },
 );
 
+it("a selector that matches several elements is reported, also if a condition has the same selector", async () => {
+  const house = await houseWith(() => ({ payload: '[{"n":"t","v":1},{"n":"t","v":2}]' }), { count: 10 });
+  const condition = parseCondition("[n=t].v > 0", Error);
+  const { tally } = await house.read({ path: [...condition.path], conditions: [condition] });
+  expect(tally.repeated?.count).toBe(10);
+});
+
 it("topics that are short or have no numbers get no summaries", async () => {
   expect((await houseWith(meter, { count: 19 })).files()).toEqual([]);
   expect((await houseWith(() => ({ payload: '{"text":"hello"}' }))).files()).toEqual([]);
@@ -186,7 +193,7 @@ async function growingFile() {
 it("a summary file that is extended during a query can still be read", async () => {
   const { extend, file } = await growingFile();
   await extend();
-  expect(await file.read()).toMatchObject([{ through: file.through }]);
+  expect(await file.read(file)).toMatchObject([{ through: file.through }]);
 });
 
 it("a summary file that a crash left extended but not renamed is rejected and rebuilt", async () => {

@@ -7,9 +7,10 @@ import { systemScheduler } from "../../../../common/scheduler.js";
 import type { FieldPath } from "../../../base/fields/syntax.js";
 import { limits } from "../../../base/limits/limits.js";
 import type { TopicView } from "../../../replica/broker.js";
+import type { CachingContext } from "../../../store/series/cache.js";
 import { readClosedAtEnd } from "../../../store/series/closed-end.js";
 import { LineReader } from "../../../store/series/line.js";
-import type { LineContext, LineSource } from "../../../store/series/source.js";
+import type { LineSource } from "../../../store/series/source.js";
 import { findReplayStart, type ReplayWindow, timeMsOf } from "../../replay-rules.js";
 import { type RangeEnd, resolveRangeEnd } from "./before.js";
 import type { SeriesRequestOptions } from "./series-query.js";
@@ -73,7 +74,7 @@ export async function readLine(
   // If the time series uses timestamps supplied by devices, also read the messages stored after `?before=`. A
   // device may upload a measurement long after taking it. A counter needs them to recognize a glitch.
   const readsOn = isByTime && Number.isFinite(beforeMs) && (!isStored || asked.kind === "counter");
-  const live = lineSourceOf(call, topic, source, {
+  const live = await lineSourceOf(call, topic, source, {
     after,
     through: Math.min(readsOn ? source.head : through, source.newest),
     looksBack: isByTime && !(isStored && asked.kind === "reading"),
@@ -86,18 +87,19 @@ export async function readLine(
       through: Math.min(imported.source.newest, end?.through ?? Number.POSITIVE_INFINITY),
       looksBack: false,
     };
-    sources.push({ ...lineSourceOf(call, imported.topic, imported.source, range), time: null });
+    sources.push({ ...(await lineSourceOf(call, imported.topic, imported.source, range)), time: null });
   }
   const plan = {
     ...{ ...asked, selection, sinceMs, beforeMs, leastStepMs },
     lastMs: Math.min(nowMs, beforeMs - 1),
     nowMs: Number.isFinite(end?.through) ? 0 : nowMs,
   };
-  const around: LineContext = {
+  const around: CachingContext = {
     local: asked.local,
     dates: broker.state.calendar,
     nowMs: broker.nowMs(),
     expiryOf: (message) => broker.messages.expiryOf(message),
+    cache: context.seriesCache,
     scheduler: systemScheduler,
     owner: { user },
   };

@@ -2,6 +2,7 @@
 import type { ServerResponse } from "node:http";
 import { limits } from "../../../base/limits/limits.js";
 import type { TopicView } from "../../../replica/broker.js";
+import type { SeriesCache } from "../../../store/series/cache.js";
 import type { LineSource } from "../../../store/series/source.js";
 import { findReplayStart, type ReplayWindow } from "../../replay-rules.js";
 import type { HttpContext } from "../context.js";
@@ -9,24 +10,26 @@ import { assertClientConnected, type HistoryReads } from "./history-reads.js";
 import type { HistorySource } from "./source.js";
 
 export interface SeriesCaller {
-  readonly context: HttpContext & { readonly historyReads: HistoryReads };
+  readonly context: HttpContext & { readonly historyReads: HistoryReads; readonly seriesCache: SeriesCache };
   readonly response: ServerResponse;
   readonly user: string;
 }
 
 const ALL_TIME: ReplayWindow["since"] = { atMs: 0 };
 
-export function lineSourceOf(
+export async function lineSourceOf(
   { context, response, user }: SeriesCaller,
   topic: TopicView,
   source: HistorySource,
   range: Pick<LineSource, "after" | "through" | "looksBack">,
-): LineSource {
+): Promise<LineSource> {
   const { broker, historyReads, responseBudget } = context;
   const inTurn = <Result>(read: () => Promise<Result>): Promise<Result> =>
     historyReads.run(user, response, limits.historyLimitMax, read);
+  const index = await broker.messages.index(topic.id);
   return {
     ...range,
+    index,
     page: (after, through, use) => {
       const read = () =>
         broker.messages.history(topic, after, limits.historyLimitMax, through, true).then(use);
@@ -34,11 +37,10 @@ export function lineSourceOf(
     },
     // Scans the topic's stored messages without waiting. Other reads are queued (`inTurn`) to keep the main
     // thread free for publishers, but a scan does almost all of its work on another thread.
-    scan(ranges, plan) {
+    async scan(ranges, plan) {
       assertClientConnected(response);
-      return broker.messages.scan(topic.id, ranges, plan);
+      return index && broker.messages.scan(topic.id, ranges, plan);
     },
-    summaries: () => broker.messages.summaries(topic.id),
     startOfLast: (last, through) =>
       inTurn(() =>
         findReplayStart(context, response, source.filters, { last, since: ALL_TIME }, through, true),

@@ -48,7 +48,7 @@ export class TimeIndex {
     const visitWithin: Visit = (message, timeMs) => {
       if (timeMs >= fromMs && timeMs <= toMs) visit(message, timeMs);
     };
-    const known = this.#pages.get(topic.id) ?? this.#summarized(topic);
+    const known = this.#pages.get(topic.id) ?? (await this.#summarized(topic));
     const rest = { ...ANY_TIME, after: known.at(-1)?.through ?? 0, through: topic.newestPosition };
     const pages: IndexedPage[] = [];
     for (const page of known.concat(rest)) {
@@ -65,9 +65,10 @@ export class TimeIndex {
   }
 
   /** Builds a topic's initial index from its summary files, so that a restart does not cost a full scan. */
-  #summarized({ id, newestPosition }: TopicView): IndexedPage[] {
+  async #summarized({ id, newestPosition }: TopicView): Promise<IndexedPage[]> {
+    const index = await this.#broker.messages.index(id);
     const pages: IndexedPage[] = [];
-    for (const { after, through, ownTimes } of this.#broker.messages.summaries(id)) {
+    for (const { after, through, ownTimes } of index?.summaries ?? []) {
       const end = pages.at(-1)?.through ?? 0;
       if (ownTimes === null || after < end || through > newestPosition) continue;
       pages.push({ ...ANY_TIME, after: end, through: after }, { ...ownTimes, after, through });

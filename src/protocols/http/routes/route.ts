@@ -38,6 +38,7 @@ import * as z from "zod";
 import { asJob, beginPiece, notePiece } from "../../../../common/job-notes.js";
 import type { ErrorCode } from "../../../base/errors.js";
 import { limits } from "../../../base/limits/limits.js";
+import type { SeriesCache } from "../../../store/series/cache.js";
 import { assertMet, type Requirement } from "../access/requirement.js";
 import { awaitConsistency } from "../consistency.js";
 import type { OpenPulls } from "../consumers/open-pulls.js";
@@ -80,6 +81,7 @@ export interface RouteContext extends HttpContext {
    * reads.
    */
   readonly seriesTurns: RequestQueue;
+  readonly seriesCache: SeriesCache;
   /** Returns the text of /openapi.json. */
   readonly openApi: () => string;
 }

@@ -13,6 +13,8 @@ import Fastify, {
 import { asError } from "../../../../common/errors.js";
 import { ERROR_CODES, JangadaError } from "../../../base/errors.js";
 import { limits } from "../../../base/limits/limits.js";
+import { givenBounds } from "../../../base/runtime/given-memory.js";
+import { SeriesCache } from "../../../store/series/cache.js";
 import { alarmRoutes } from "../alarms/alarms.js";
 import { type HttpContext, identityOf, originProblem } from "../context.js";
 import { HistoryReads } from "../history/history-reads.js";
@@ -382,6 +384,7 @@ function addRoutes(app: FastifyInstance, http: HttpContext, open: OpenResponses)
       clock,
       http.member?.isWorker === false ? limits.httpReadsAtOnce : 1,
     ),
+    seriesCache: new SeriesCache(givenBounds().seriesCacheBytes),
     seriesTurns: new RequestQueue(clock, 3 * limits.httpReadsAtOnce, {
       pauseRatio: 0,
       ofOneUser: limits.httpReadsAtOnce,
