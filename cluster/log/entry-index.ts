@@ -8,6 +8,7 @@
 import { crc32 } from "node:zlib";
 import { assertInvariant, invariantError } from "../../common/errors.js";
 import { EntryKind, isCommand, type LogIndex, type RaftEntry, type Term } from "../base/types.js";
+import { unboxed } from "../base/whole-numbers.js";
 
 const CHUNK_ENTRIES = 4096;
 
@@ -124,7 +125,7 @@ export class EntryIndex {
   }
 
   term(index: LogIndex): Term {
-    return this.#read(index, (chunk, nth) => chunk.terms[nth]);
+    return unboxed(this.#read(index, (chunk, nth) => chunk.terms[nth]));
   }
 
   segment(index: LogIndex): number {

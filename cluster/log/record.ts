@@ -19,6 +19,7 @@ import {
   type RaftEntry,
   type SnapshotMeta,
 } from "../base/types.js";
+import { readWholeNumber } from "../base/whole-numbers.js";
 import { isCount, parseJson, parseMeta, plainMeta } from "./snapshot-meta.js";
 
 /** The contents of one log frame, which are written atomically. */
@@ -164,7 +165,7 @@ export class RecordView {
       const bytes = this.#body.readUInt32LE(head + 9);
       if (nth >= from) {
         entries.push({
-          term: this.#body.readDoubleLE(head),
+          term: readWholeNumber(this.#body, head),
           index: this.firstIndex + nth,
           kind: this.#body[head + 8] === EntryKind.ConfChange ? EntryKind.ConfChange : EntryKind.Command,
           data: this.#body.subarray(at, at + bytes),
@@ -190,8 +191,8 @@ function readHardState(body: Buffer, at: number): Decoded<HardState> | null {
   const voteBytes = body.readUInt8(at + 16);
   const end = at + HARD_STATE_BYTES + voteBytes;
   if (end > body.byteLength) return null;
-  const term = body.readDoubleLE(at);
-  const commit = body.readDoubleLE(at + 8);
+  const term = readWholeNumber(body, at);
+  const commit = readWholeNumber(body, at + 8);
   if (!isCount(term) || !isCount(commit)) return null;
   const vote = body.toString("latin1", at + HARD_STATE_BYTES, end);
   return { value: { term, vote, commit }, at: end };
@@ -202,8 +203,8 @@ function readMarker(body: Buffer, at: number): Decoded<SnapshotMeta> | null {
   const end = at + MARKER_BYTES + body.readUInt32LE(at + 16);
   if (end > body.byteLength) return null;
   const value = parseMeta({
-    index: body.readDoubleLE(at),
-    term: body.readDoubleLE(at + 8),
+    index: readWholeNumber(body, at),
+    term: readWholeNumber(body, at + 8),
     confState: parseJson(body.toString("utf8", at + MARKER_BYTES, end)),
   });
   return value === null ? null : { value, at: end };
@@ -219,7 +220,7 @@ function entriesFit(body: Buffer, heads: number, count: number): boolean {
   if (end > body.byteLength) return false;
   for (let nth = 0; nth < count; nth += 1) {
     const head = heads + nth * ENTRY_BYTES;
-    if (!isCount(body.readDoubleLE(head)) || (body[head + 8] ?? 0) > EntryKind.ConfChange) return false;
+    if (!isCount(readWholeNumber(body, head)) || (body[head + 8] ?? 0) > EntryKind.ConfChange) return false;
     end += body.readUInt32LE(head + 9);
   }
   return roundUp(end, ALIGNMENT) === body.byteLength;
@@ -231,7 +232,7 @@ export function readRecord(body: Buffer): RecordView | null {
   const flags = body.readUInt32LE(0);
   if ((flags & ~FLAGS_KNOWN) !== 0) return null;
   const count = body.readUInt32LE(4);
-  const firstIndex = body.readDoubleLE(8);
+  const firstIndex = readWholeNumber(body, 8);
   if (!isCount(firstIndex) || !isCount(firstIndex + count)) return null;
   let at = FIXED_BYTES;
   const hardState = (flags & FLAG_HARD_STATE) === 0 ? null : readHardState(body, at);

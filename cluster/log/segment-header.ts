@@ -23,6 +23,7 @@ import { crc32 } from "node:zlib";
 import { DAMAGE_REMEDY } from "../../common/errors.js";
 import { ClusterError } from "../base/errors.js";
 import type { GroupId, HardState, LogIndex, SnapshotMeta } from "../base/types.js";
+import { readWholeNumber } from "../base/whole-numbers.js";
 import { ALIGNMENT, roundUp } from "./record.js";
 import { isCount, objectFields, parseHardState, parseJson, parseMeta, plainMeta } from "./snapshot-meta.js";
 
@@ -163,7 +164,9 @@ export function decodeHeader(path: string, read: (bytes: number) => Buffer): Rea
   if (hardState === null || (snapshot === null && state["snapshot"] !== null)) {
     throw corrupt(path, "the header's state cannot be read");
   }
-  const [number, capacity, firstSequence, lastIndex] = [32, 48, 56, 64].map((at) => bytes.readDoubleLE(at));
+  const [number, capacity, firstSequence, lastIndex] = [32, 48, 56, 64].map((at) =>
+    readWholeNumber(bytes, at),
+  );
   if (!isCount(number) || !isCount(capacity) || !isCount(firstSequence) || !isCount(lastIndex)) {
     throw corrupt(path, "the header has impossible numbers");
   }

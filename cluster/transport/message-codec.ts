@@ -17,6 +17,7 @@ import {
   type RaftEntry,
   type SnapshotMeta,
 } from "../base/types.js";
+import { readWholeNumber } from "../base/whole-numbers.js";
 import { isChangeData } from "../log/change-data.js";
 import { parseJson, parseMeta } from "../log/snapshot-meta.js";
 
@@ -190,7 +191,7 @@ class Reader {
   }
 
   integer(): number {
-    const value = this.#bytes.readDoubleLE(this.#take(8));
+    const value = readWholeNumber(this.#bytes, this.#take(8));
     if (!Number.isSafeInteger(value) || value < 0) throw malformed(`number ${value}`);
     return value;
   }
