@@ -52,7 +52,7 @@ export interface Pull {
    * Cancels the pull request because its client disconnected or the node is stopping. Messages already
    * reserved for it go back to the consumer's queue, without using up a delivery attempt.
    */
-  cancel(): void;
+  readonly cancel: () => void;
 }
 
 export interface AckRequest {

@@ -6,7 +6,7 @@ import type { ServerResponse } from "node:http";
 import type { Identity } from "../../../base/access/model.js";
 import { JangadaError } from "../../../base/errors.js";
 import type { Cancel } from "../../../base/runtime/clock.js";
-import type { JobDelivery, Pull, PullRequest } from "../../../services/consumers/consumers.js";
+import type { JobDelivery, PullRequest } from "../../../services/consumers/consumers.js";
 import type { Consumer } from "../../../state-machine/consumers/consumer-view.js";
 import { assertMaySeePublishers } from "../access/publisher-permission.js";
 import type { HttpContext } from "../context.js";
@@ -28,7 +28,7 @@ interface Open {
   readonly name: string;
   readonly identity: Identity;
   readonly response: ServerResponse;
-  readonly pull: Pull;
+  readonly cancel: Cancel;
 }
 
 export class OpenPulls {
@@ -38,14 +38,14 @@ export class OpenPulls {
   constructor(context: HttpContext) {
     this.#context = context;
     context.gate.onChange((isTouched) => {
-      for (const { name, identity, pull } of this.#open) {
+      for (const { name, identity, cancel } of this.#open) {
         if (!isTouched(identity)) continue;
         // Store the user's quota limits, which may have changed with the access rules. `usage.of` does that
         // as a side effect. This waiting request then counts towards the user's connection limit, even if
         // that limit is new.
         context.gate.usage.of(identity.user, context.gate.permissionsOf(identity).limits);
         const consumer = context.consumers.byName(name);
-        if (consumer !== undefined && !isAuthorizedWorker(context, identity, consumer)) pull.cancel();
+        if (consumer !== undefined && !isAuthorizedWorker(context, identity, consumer)) cancel();
       }
     });
   }
@@ -89,20 +89,21 @@ export class OpenPulls {
     if (response.destroyed) return [];
     if (withPublisher) assertMaySeePublishers(gate, identity, consumedFilters(this.#context, consumer));
     const releaseConnection = waitMs > 0 ? this.#reserveConnection(identity) : undefined;
-    const pull = consumers.pull(consumer, {
+    // No closure in this method may refer to the messages. The request's closures can outlive it until a full
+    // garbage collection, and would take every pulled message into V8's old generation.
+    const { deliveries: pulled, cancel } = consumers.pull(consumer, {
       max,
       waitMs,
       identity,
       reserve: (messages, bytes, read) =>
         responseBudget.make(response, messages * RECORD_BYTES + JSON_GROWTH * bytes, read),
     });
-    const open: Open = { name: consumer.name, identity, response, pull };
-    const cancel = (): void => pull.cancel();
+    const open: Open = { name: consumer.name, identity, response, cancel };
     const cancelExpiry = gate.atExpiry(identity, cancel);
     response.once("close", cancel);
     this.#open.add(open);
     try {
-      const deliveries = await pull.deliveries;
+      const deliveries = await pulled;
       try {
         // Check the client's permission again. Revoking it ends a waiting pull with no messages, and the
         // client should then get an error rather than an empty result.
@@ -117,7 +118,7 @@ export class OpenPulls {
         this.#release(consumer, deliveries);
         throw error;
       }
-      if (deliveries.length > 0) unlessWritten(response, () => this.#release(consumer, deliveries));
+      if (deliveries.length > 0) this.#releaseUnlessWritten(response, consumer, deliveries);
       return deliveries;
     } finally {
       this.#open.delete(open);
@@ -132,9 +133,9 @@ export class OpenPulls {
    * clients can reconnect to another node.
    */
   endAll(): void {
-    for (const { response, pull } of this.#open) {
+    for (const { response, cancel } of this.#open) {
       response.shouldKeepAlive = false;
-      pull.cancel();
+      cancel();
     }
   }
 
@@ -154,6 +155,14 @@ export class OpenPulls {
     return () => {
       account.connections -= 1;
     };
+  }
+
+  #releaseUnlessWritten(
+    response: ServerResponse,
+    consumer: Consumer,
+    deliveries: readonly JobDelivery[],
+  ): void {
+    unlessWritten(response, () => this.#release(consumer, deliveries));
   }
 
   /**
