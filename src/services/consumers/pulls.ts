@@ -101,7 +101,8 @@ export class Pulls implements ConsumerPort {
     // If these acknowledgements turn messages into dead letters, wait for the dead letters to be written
     // before responding. Otherwise a client that lists them right afterwards would not find them.
     const failed = acks.filter(({ outcome }) => outcome === "dead" || outcome === "retry");
-    await this.#until(number, (it) => failed.every(({ job }) => it.job(job)?.state !== "dying"));
+    if (failed.length > 0)
+      await this.#until(number, (it) => failed.every(({ job }) => it.job(job)?.state !== "dying"));
     return result.kind === "acked" ? result.stale.flatMap((at) => ackRequests[at]?.receipt ?? []) : [];
   }
 
@@ -267,8 +268,8 @@ export class Pulls implements ConsumerPort {
       if (typeof verdict === "string") acks.push(ackOf(lease, verdict));
       else if (verdict !== null) {
         const receipt = formatReceipt(streamTag, consumer.number, lease);
-        const alone = consumer.job(lease.number)?.isAlone === true && { isAlone: true as const };
-        deliveries.push({ ...verdict, receipt, attempt: lease.attempt, ...alone });
+        const delivery = { message: verdict.message, id: verdict.id, receipt, attempt: lease.attempt };
+        deliveries.push(consumer.job(lease.number)?.isAlone ? { ...delivery, isAlone: true } : delivery);
       }
     }
     this.#submitAcks(consumer.number, acks);

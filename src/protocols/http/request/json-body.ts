@@ -143,8 +143,10 @@ function textOf(body: unknown, type: string): string {
   }
 }
 
+type ReadRequest = Pick<FastifyRequest, "body" | "headers">;
+
 function jsonOf(
-  { body, headers }: FastifyRequest,
+  { body, headers }: ReadRequest,
   { entries, spareHeapBytes }: BodyLimits,
 ): { readonly json: unknown; readonly size: JsonSize } {
   const type = headers["content-type"] ?? "";
@@ -171,7 +173,7 @@ function jsonOf(
  * naming the first invalid field.
  */
 export function parseJsonBody<Shape>(
-  request: FastifyRequest,
+  request: ReadRequest,
   shape: z.ZodType<Shape>,
   within: BodyLimits,
 ): Shape | undefined {
