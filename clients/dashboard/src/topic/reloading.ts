@@ -1,6 +1,6 @@
 /**
- * Decides when a chart loads its data again. A node caches no time series, so each reload costs as much as
- * the first load. The functions are pure.
+ * Decides when a chart loads its data again. A node does not cache steps with few messages, so a reload can
+ * cost as much as the first load. The functions are pure.
  */
 import { parsePeriod } from "../periods.js";
 import type { ChartSpec } from "../pins.js";
@@ -36,7 +36,7 @@ export function reloadDelayMs(
   if (failure !== null) return Math.min(IDLE_DELAY_MS, DELAY_FACTOR * tookMs);
   const period = parsePeriod(range);
   if (period !== undefined && period.endMs <= atMs) return DELAY_MS_MAX;
-  // A condition makes the node read every message, so such a chart waits until it has moved by about a pixel.
+  // A condition can make the node read every message, so such a chart waits until it has moved by a pixel.
   const pixelMs = where ? (range === "all" ? atMs - firstMs : lengthMsOf(range)) / POINTS_MAX : 0;
   return Math.min(DELAY_MS_MAX, Math.max(DELAY_FACTOR * tookMs, pixelMs, hasChanged ? 0 : IDLE_DELAY_MS));
 }
