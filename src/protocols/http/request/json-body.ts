@@ -143,10 +143,8 @@ function textOf(body: unknown, type: string): string {
   }
 }
 
-type ReadRequest = Pick<FastifyRequest, "body" | "headers">;
-
 function jsonOf(
-  { body, headers }: ReadRequest,
+  { body, headers }: FastifyRequest,
   { entries, spareHeapBytes }: BodyLimits,
 ): { readonly json: unknown; readonly size: JsonSize } {
   const type = headers["content-type"] ?? "";
@@ -173,7 +171,7 @@ function jsonOf(
  * naming the first invalid field.
  */
 export function parseJsonBody<Shape>(
-  request: ReadRequest,
+  request: FastifyRequest,
   shape: z.ZodType<Shape>,
   within: BodyLimits,
 ): Shape | undefined {

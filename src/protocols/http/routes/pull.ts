@@ -1,7 +1,5 @@
 /** The HTTP routes with which clients pull a consumer's messages and acknowledge them. */
-import type { ServerResponse } from "node:http";
 import * as z from "zod";
-import type { Identity } from "../../../base/access/model.js";
 import { JangadaError } from "../../../base/errors.js";
 import { limits } from "../../../base/limits/limits.js";
 import { readDuration } from "../../../config/units.js";
@@ -11,13 +9,11 @@ import { refuseAmbiguous } from "../../duration-rules.js";
 import { publisherQuery } from "../access/publisher-permission.js";
 import { asWorker, consumerParams } from "../consumers/consumer-access.js";
 import { millisecondsOf, seconds } from "../consumers/consumer-settings.js";
-import { type HttpContext, identityOf } from "../context.js";
+import { identityOf } from "../context.js";
 import { envelopeJson, envelopeSchema } from "../message/envelope.js";
-import type { EntryLimit } from "../request/json-body.js";
-import type { ValuesOf } from "../request/query.js";
 import { paramsOf } from "../request/topic-path.js";
 import { ResponseText } from "../response-text.js";
-import { JSON_RESPONSE_TYPE, positive, type Route, type RouteContext, route, WRITE_ERRORS } from "./route.js";
+import { JSON_RESPONSE_TYPE, positive, type Route, route, WRITE_ERRORS } from "./route.js";
 
 const JSON_TYPE = "application/json";
 const WAIT_SECONDS_MAX = limits.pullWaitMsMax / 1_000;
@@ -109,7 +105,7 @@ const failure = z.union(
   'must be a receipt, or {"receipt": text, "afterSeconds"?: number, "reason"?: text}',
 );
 
-export const ackSchema = z
+const ackSchema = z
   .strictObject({
     done: z
       .array(receipt, LIST)
@@ -140,10 +136,7 @@ function tooManyReceipts(): JangadaError {
   );
 }
 
-/** Allows one JSON object for each message that a request may acknowledge, plus the top-level object. */
-export const ACK_ENTRIES: EntryLimit = { max: limits.acksMax + 1, refusal: tooManyReceipts };
-
-export function acknowledgementsOf(body: z.output<typeof ackSchema>): readonly AckRequest[] {
+function acknowledgementsOf(body: z.output<typeof ackSchema>): readonly AckRequest[] {
   const acknowledgements: AckRequest[] = [];
   for (const outcome of ["done", "retry", "extend", "dead", "release"] as const) {
     for (const one of body[outcome] ?? []) {
@@ -158,111 +151,94 @@ export function acknowledgementsOf(body: z.output<typeof ackSchema>): readonly A
   return acknowledgements;
 }
 
-export const pullQuery = {
-  max: z
-    .int()
-    .min(1)
-    .max(limits.pullMessagesMax)
-    .default(1)
-    .describe("The maximum number of messages to return."),
-  wait,
-  ...publisherQuery,
-};
+export const pullRoutes: readonly Route[] = [
+  route({
+    operationId: "pull",
+    method: "POST",
+    path: "/consumers/:name/pull",
+    tag: "consumers",
+    summary: `Pulls and leases a consumer's next messages; ${WORKERS}`,
+    requires: "admission",
+    isLenient: true,
+    params: consumerParams,
+    query: {
+      max: z
+        .int()
+        .min(1)
+        .max(limits.pullMessagesMax)
+        .default(1)
+        .describe("The maximum number of messages to return."),
+      wait,
+      ...publisherQuery,
+    },
+    // Reject any field in the body, because options sent there would be silently ignored.
+    body: z.strictObject({}, "a pull has its settings in the query, such as ?max=100&wait=30").optional(),
+    response: {
+      status: 200,
+      description:
+        "The leased messages, returned as soon as one is available. The list is empty if the wait times out or the node stops.",
+      body: { [JSON_TYPE]: pulledSchema },
+    },
+    errors: ["quota_exceeded", ...ERRORS],
+    async handle({ params, query, request, reply }, context) {
+      const identity = await identityOf(context, request);
+      const withPublisher = query.publisher === true;
+      const asked = { max: query.max, waitMs: millisecondsOf(query.wait), withPublisher };
+      return asWorker(context, identity, params.name, async (consumer) => {
+        const deliveries = await context.pulls.pull(reply.raw, consumer, identity, asked);
+        reply.type(JSON_RESPONSE_TYPE);
+        return pulledJson(
+          deliveries,
+          consumer.settings.ackWaitMs,
+          context.broker.state.calendar,
+          withPublisher,
+        );
+      });
+    },
+  }),
 
-export type PullQuery = ValuesOf<typeof pullQuery>;
-export type WorkerContext = HttpContext & Pick<RouteContext, "pulls">;
-
-/** Leases messages to a worker, and resolves with the JSON that the caller must send on `response`. */
-export function servePull(
-  context: WorkerContext,
-  response: ServerResponse,
-  identity: Identity,
-  name: string,
-  query: PullQuery,
-): Promise<string | Buffer> {
-  const withPublisher = query.publisher === true;
-  const asked = { max: query.max, waitMs: millisecondsOf(query.wait), withPublisher };
-  return asWorker(context, identity, name, async (consumer) => {
-    const deliveries = await context.pulls.pull(response, consumer, identity, asked);
-    return pulledJson(deliveries, consumer.settings.ackWaitMs, context.broker.state.calendar, withPublisher);
-  });
-}
-
-/** Commits a worker's acknowledgements, and resolves with the receipts that were stale. */
-export async function serveAck(
-  context: HttpContext,
-  identity: Identity,
-  name: string,
-  acknowledgements: readonly AckRequest[],
-): Promise<readonly string[]> {
-  // Let the event loop poll the sockets once more. A worker that reads ahead sends its next pull right after
-  // the acknowledgement, and the two can then share a log entry.
-  await new Promise<void>((resolve) => context.clock.soon(resolve));
-  return asWorker(context, identity, name, (it) => context.consumers.ack(it, acknowledgements, identity));
-}
-
-export const pullRoute: Route = route({
-  operationId: "pull",
-  method: "POST",
-  path: "/consumers/:name/pull",
-  tag: "consumers",
-  summary: `Pulls and leases a consumer's next messages; ${WORKERS}`,
-  requires: "admission",
-  isLenient: true,
-  params: consumerParams,
-  query: pullQuery,
-  // Reject any field in the body, because options sent there would be silently ignored.
-  body: z.strictObject({}, "a pull has its settings in the query, such as ?max=100&wait=30").optional(),
-  response: {
-    status: 200,
-    description:
-      "The leased messages, returned as soon as one is available. The list is empty if the wait times out or the node stops.",
-    body: { [JSON_TYPE]: pulledSchema },
-  },
-  errors: ["quota_exceeded", ...ERRORS],
-  async handle({ params, query, request, reply }, context) {
-    const identity = await identityOf(context, request);
-    const json = await servePull(context, reply.raw, identity, params.name, query);
-    reply.type(JSON_RESPONSE_TYPE);
-    return json;
-  },
-});
-
-export const ackRoute: Route = route({
-  operationId: "ack",
-  method: "POST",
-  path: ACK_PATH,
-  tag: "consumers",
-  summary: `Acknowledges pulled messages, or extends or releases their leases; ${WORKERS}`,
-  requires: "admission",
-  isLenient: true,
-  params: consumerParams,
-  body: ackSchema,
-  bodyBytesMax: limits.ackBodyBytesMax,
-  bodyEntries: () => ACK_ENTRIES,
-  response: {
-    status: 200,
-    description: "The acknowledgements are stored durably.",
-    body: z
-      .object({
-        stale: z
-          .array(z.string())
-          .describe(
-            "Receipts that had no effect, because the message was already completed or its lease had ended.",
-          ),
-      })
-      .meta({ id: "Acknowledged" }),
-  },
-  errors: ["batch_too_large", ...ERRORS],
-  async assertPermissions(request, context) {
-    const { name } = paramsOf(request.url ?? "", ACK_PATH, consumerParams);
-    await asWorker(context, await identityOf(context, request), name, async () => undefined);
-  },
-  async handle({ params, body, request }, context) {
-    const acknowledgements = acknowledgementsOf(body);
-    const identity = await identityOf(context, request);
-    return { stale: await serveAck(context, identity, params.name, acknowledgements) };
-  },
-});
-
-export const pullRoutes: readonly Route[] = [pullRoute, ackRoute];
+  route({
+    operationId: "ack",
+    method: "POST",
+    path: ACK_PATH,
+    tag: "consumers",
+    summary: `Acknowledges pulled messages, or extends or releases their leases; ${WORKERS}`,
+    requires: "admission",
+    isLenient: true,
+    params: consumerParams,
+    body: ackSchema,
+    bodyBytesMax: limits.ackBodyBytesMax,
+    // Limit the JSON objects in the body to one for each message that a request may acknowledge, plus the
+    // top-level object.
+    bodyEntries: () => ({ max: limits.acksMax + 1, refusal: tooManyReceipts }),
+    response: {
+      status: 200,
+      description: "The acknowledgements are stored durably.",
+      body: z
+        .object({
+          stale: z
+            .array(z.string())
+            .describe(
+              "Receipts that had no effect, because the message was already completed or its lease had ended.",
+            ),
+        })
+        .meta({ id: "Acknowledged" }),
+    },
+    errors: ["batch_too_large", ...ERRORS],
+    async assertPermissions(request, context) {
+      const { name } = paramsOf(request.url ?? "", ACK_PATH, consumerParams);
+      await asWorker(context, await identityOf(context, request), name, async () => undefined);
+    },
+    async handle({ params, body, request }, context) {
+      const acknowledgements = acknowledgementsOf(body);
+      const identity = await identityOf(context, request);
+      // Let the event loop poll the sockets once more. A worker that reads ahead sends its next pull right
+      // after the acknowledgement, and the two can then share a log entry.
+      await new Promise<void>((resolve) => context.clock.soon(resolve));
+      const stale = await asWorker(context, identity, params.name, (it) =>
+        context.consumers.ack(it, acknowledgements, identity),
+      );
+      return { stale };
+    },
+  }),
+];

@@ -16,7 +16,6 @@ import { limits } from "../../../base/limits/limits.js";
 import { givenBounds } from "../../../base/runtime/given-memory.js";
 import { SeriesCache } from "../../../store/series/cache.js";
 import { alarmRoutes } from "../alarms/alarms.js";
-import { WorkerFastPath } from "../consumers/fast-path.js";
 import { type HttpContext, identityOf, originProblem } from "../context.js";
 import { HistoryReads } from "../history/history-reads.js";
 import { TimeIndex } from "../history/time-index.js";
@@ -167,8 +166,8 @@ export class RouteTable {
 export interface App {
   route(request: IncomingMessage, response: ServerResponse): void;
   /**
-   * Tries to handle a publish or a worker's acknowledgement that was parsed straight from the socket, bypassing
-   * Node's HTTP server for speed. Returns false if that server must handle the request after all.
+   * Tries to handle a publish request that was parsed straight from the socket, bypassing Node's HTTP server
+   * for speed. Returns false if that server must handle the request after all.
    */
   take(response: WholeResponse, body: Buffer): boolean;
 }
@@ -461,7 +460,6 @@ export async function buildApp(context: HttpContext, open: OpenResponses): Promi
   addRoutes(app, context, open);
   for (const path of addPageRoutes(app)) routes.add(["GET", "HEAD"], path);
   await app.ready();
-  const workers = new WorkerFastPath({ ...context, pulls: open.pulls });
   const problemBeforeRoute = (request: RequestHead): HttpProblem | null =>
     originProblem(context, request) ?? (publish.isKnown(request) ? null : addressProblem(routes, request));
   return {
@@ -471,11 +469,11 @@ export async function buildApp(context: HttpContext, open: OpenResponses): Promi
       else if (publish.isPublish(request)) {
         context.unknownParameters.report(request, PUBLISH, response);
         publish.handle(request, response);
-      } else if (!workers.takePull(request, response)) app.routing(request, response);
+      } else app.routing(request, response);
     },
     take: (response, body) =>
       !context.isStopping() &&
       problemBeforeRoute(response.req) === null &&
-      (workers.takeAck(response, body) || takePublish(context, publish, response, body)),
+      takePublish(context, publish, response, body),
   };
 }
