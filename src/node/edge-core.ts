@@ -16,7 +16,7 @@ import { MirrorStore } from "../replica/feed/mirror-store.js";
 import type { MemberStatus } from "../replica/feed/protocol.js";
 import { noMember, Uplink, type UplinkOptions } from "../replica/feed/uplink.js";
 import type { MachineOptions } from "../state-machine/machine.js";
-import { RemoteSeries } from "../store/series/remote.js";
+import { RemoteSeries } from "../store/summaries/remote.js";
 import type { ReplicationHalf } from "./core.js";
 import { sleep } from "./lifecycle.js";
 import type { MemberLimits, ServingPorts } from "./ports.js";

@@ -11,7 +11,7 @@ import type { GroupControl } from "../replica/group-control.js";
 import type { Replica } from "../replica/replica.js";
 import { diskStatusOf } from "../replica/storage.js";
 import type { TagRenewal } from "../replica/tag-renewal.js";
-import { seriesHandlers } from "../store/series/remote.js";
+import { seriesHandlers } from "../store/summaries/remote.js";
 import type { MemberPorts } from "./ports.js";
 import type { Serving } from "./serving.js";
 

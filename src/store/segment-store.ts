@@ -56,7 +56,8 @@ import {
   THREAD_TASK_BYTES_MIN,
 } from "./segment-parts.js";
 import type { PositionRange, ScanPlan, ScanResult } from "./series/scan.js";
-import type { SummaryIndex, TopicIndex } from "./series-store.js";
+import type { TopicIndex } from "./series/source.js";
+import type { SummaryIndex } from "./series-store.js";
 import type { StoreFile } from "./snapshot-files.js";
 import { SummaryFiles } from "./summaries/files.js";
 import { SUMMARY_SIZES } from "./summaries/summaries.js";

@@ -1,6 +1,7 @@
 /** The message store's interface for time series: ways to get readings without fetching each message. */
 
 import type { PositionRange, ScanPlan, ScanResult } from "./series/scan.js";
+import type { TopicIndex } from "./series/source.js";
 import type { SummaryFile } from "./series/summary-format.js";
 
 export interface SummaryPolicy {
@@ -11,16 +12,6 @@ export interface SummaryPolicy {
   readonly isBusy: () => boolean;
   /** Returns false to stop building summaries. */
   readonly isWanted: () => boolean;
-}
-
-/** What a query can use in place of one topic's messages. */
-export interface TopicIndex {
-  /** Identifies the topic and the store in caches. It changes when a snapshot replaces the store. */
-  readonly key: string;
-  /** The topic's summary files in position order. */
-  readonly summaries: readonly SummaryFile[];
-  /** Returns whether the store still has all messages in `range`, so that statistics of them are valid. */
-  isValid(range: PositionRange): boolean;
 }
 
 /** The stored statistics of numeric fields, from which long time series are computed. */

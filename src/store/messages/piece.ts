@@ -35,6 +35,7 @@ import { assertInvariant } from "../../base/errors.js";
 import { NO_PROPERTIES } from "../../state-machine/command.js";
 import type { StoredMessage, TopicRef } from "../../state-machine/message.js";
 import type { Publisher } from "../../state-machine/publisher.js";
+import { MessageView } from "../series/message-view.js";
 import {
   BLOCK_HEADER_BYTES,
   type BlockEntry,
@@ -50,7 +51,6 @@ import {
   scratch,
   sealBlock,
 } from "./block.js";
-import { MessageView } from "./message-view.js";
 import { storeCorrupt } from "./segment-format.js";
 import { decodeStoredPublisher } from "./stored-publisher.js";
 import { RecordReader, writeVarint } from "./varints.js";

@@ -2,11 +2,21 @@
 import { firstIndex } from "../../../common/search.js";
 import type { StoredMessage } from "../../state-machine/message.js";
 import type { CalendarView } from "../../state-machine/stream/calendar.js";
-import type { TopicIndex } from "../series-store.js";
 import { scanPage } from "./page-collector.js";
 import type { ReadingContext, ReadingSelection } from "./readings.js";
 import { type ListedPage, RepeatedHours } from "./repeated-hour.js";
 import type { PositionRange, ReadingQuery, ScannedPage, ScanPlan, ScanResult } from "./scan.js";
+import type { SummaryFile } from "./summary-format.js";
+
+/** What a query can use in place of one topic's messages. */
+export interface TopicIndex {
+  /** Identifies the topic and the store in caches. It changes when a snapshot replaces the store. */
+  readonly key: string;
+  /** The topic's summary files in position order. */
+  readonly summaries: readonly SummaryFile[];
+  /** Returns whether the store still has all messages in `range`, so that statistics of them are valid. */
+  isValid(range: PositionRange): boolean;
+}
 
 interface SeriesPage {
   readonly messages: readonly StoredMessage[];

@@ -3,7 +3,7 @@ import { expect, it } from "vitest";
 import { parseCondition } from "../../../src/base/fields/syntax.js";
 import { SeriesCache } from "../../../src/store/series/cache.js";
 import { KINDS } from "../../../src/store/series/points.js";
-import { seriesHandlers } from "../../../src/store/series/remote.js";
+import { seriesHandlers } from "../../../src/store/summaries/remote.js";
 import { type Detail, FOREVER, policy } from "../contracts/message-store.stream.js";
 import { DAY_MS, edgeOf, HOUR_MS, House, MINUTE_MS, type Question, timeProperty } from "./house.js";
 

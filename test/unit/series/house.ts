@@ -7,10 +7,14 @@ import type { SegmentStore } from "../../../src/store/segment-store.js";
 import type { SeriesCache } from "../../../src/store/series/cache.js";
 import { type LinePlan, LineReader } from "../../../src/store/series/line.js";
 import { LocalTime } from "../../../src/store/series/local-time.js";
-import { RemoteSeries, type RemoteSeriesOptions, seriesHandlers } from "../../../src/store/series/remote.js";
 import type { Expiry, LineSource } from "../../../src/store/series/source.js";
 import type { OrderLimits } from "../../../src/store/series/time-order.js";
 import type { SeriesStore, SummaryPolicy } from "../../../src/store/series-store.js";
+import {
+  RemoteSeries,
+  type RemoteSeriesOptions,
+  seriesHandlers,
+} from "../../../src/store/summaries/remote.js";
 import type { SummarySizes } from "../../../src/store/summaries/summaries.js";
 import { query, Stream } from "../contracts/message-store.stream.js";
 import { PackedStore } from "../store/packed-store.js";

@@ -12,9 +12,16 @@
 import { ByteReader } from "../../base/codec/byte-reader.js";
 import { ByteWriter } from "../../base/codec/byte-writer.js";
 import type { ReadableStore } from "../message-store.js";
-import type { SeriesStore, TopicIndex } from "../series-store.js";
-import { overlap, type PositionRange, type ScannedPage, type ScanPlan, type ScanResult } from "./scan.js";
-import { SUMMARY_VERSION, type SummaryName, type SummaryPart } from "./summary-format.js";
+import {
+  overlap,
+  type PositionRange,
+  type ScannedPage,
+  type ScanPlan,
+  type ScanResult,
+} from "../series/scan.js";
+import type { TopicIndex } from "../series/source.js";
+import { SUMMARY_VERSION, type SummaryName, type SummaryPart } from "../series/summary-format.js";
+import type { SeriesStore } from "../series-store.js";
 
 type Params = Readonly<Record<string, unknown>>;
 type Handler = (params: Params) => Promise<{ readonly bytes: Uint8Array }>;
