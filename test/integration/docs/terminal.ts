@@ -23,7 +23,7 @@ const run = promisify(execFile);
 
 /** Commands that run until they are stopped. */
 const GOES_ON =
-  /^(npx jangada (serve|sub)|npm (start|run cluster)|docker compose .* up|curl -N|mosquitto_sub|mosquitto -c|nginx(?!.* -s stop)|caddy)\b/;
+  /^(npx jangada (serve|sub)|npm (start|run cluster)|docker compose .* up|curl -N|mosquitto_sub(?!.* -E)|mosquitto -c|nginx(?!.* -s stop)|caddy)\b/;
 /** Commands that have child processes, and stop them on SIGTERM. */
 const ENDS_OTHERS = /^(npm run cluster|docker compose|nginx)\b/;
 /** Commands whose whole process group gets the signal, because Docker 20 does not pass it on to its Compose plugin. */
