@@ -107,8 +107,6 @@ const REST_MS_MAX = 30_000;
 const LONG_AGE = { fromMs: 86_400_000, stepMs: 120_000 } as const;
 /** Above this rate of messages, summaries are built only for charted topics and imported readings. */
 const BUSY_MESSAGES_PER_SECOND = 1_000;
-/** For this long after a restart, a node also counts as busy, because all its clients reconnect and catch up. */
-const BUSY_AFTER_RESTART_MS = 60_000;
 /** The message rate is averaged over at least this long, so that one batch does not look like heavy load. */
 const RATE_WINDOW_MS_MIN = 1_000;
 /** Summaries are built only while maintenance may use at least this much free disk space. */
@@ -134,7 +132,6 @@ export class ReplicaMaintenance {
   #checkpointAtMs = 0;
   /** The last measurement of the message rate, with the time and the stream position at which it ended. */
   #rate = { perSecond: 0, timeMs: 0, position: 0 };
-  #busyUntilMs = 0;
   #isStopped = false;
   #running: Promise<void> = Promise.resolve();
 
@@ -156,7 +153,6 @@ export class ReplicaMaintenance {
       return this.#options.replica.checkpoint();
     });
     this.#rate = { perSecond: 0, timeMs: clock.monotonicMs(), position: this.#options.replica.machine.head };
-    if (this.#rate.position > 0) this.#busyUntilMs = clock.monotonicMs() + BUSY_AFTER_RESTART_MS;
     // Retention does not wait for summaries, which can take minutes to build after an upgrade.
     const summarize = this.#oneAtATime(() => this.#summarize());
     const round = this.#oneAtATime(() => this.#roundUnlessTooSoon().then(summarize));
@@ -289,10 +285,9 @@ export class ReplicaMaintenance {
 
   async #summarize(): Promise<void> {
     if (this.#isStopped) return;
-    const { store, clock, freeSpaceBytes = () => Number.POSITIVE_INFINITY } = this.#options;
+    const { store, freeSpaceBytes = () => Number.POSITIVE_INFINITY } = this.#options;
     await store.summaries?.maintain({
-      isBusy: () =>
-        this.#messagesPerSecond() > BUSY_MESSAGES_PER_SECOND || clock.monotonicMs() < this.#busyUntilMs,
+      isBusy: () => this.#messagesPerSecond() > BUSY_MESSAGES_PER_SECOND,
       isWanted: () => !this.#isStopped && freeSpaceBytes() >= SUMMARY_FREE_BYTES_MIN,
     });
   }

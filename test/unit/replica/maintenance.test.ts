@@ -134,18 +134,6 @@ it("the building of time series summaries is told that the node is busy only whi
   expect(await isBusyAfter(1_100, 2)).toBe(false);
 });
 
-it("a node that restarts with messages counts as busy for a minute, while its clients reconnect", async () => {
-  const maintain = vi.fn<SummaryIndex["maintain"]>(async () => undefined);
-  const home = new Home({ of: () => [], maintain });
-  home.driver.apply(publishOf("a", "x"));
-  await home.maintenance.start();
-  await home.pass(59);
-  const [{ isBusy }] = maintain.mock.calls[0]!;
-  expect(isBusy()).toBe(true);
-  await home.pass(1);
-  expect(isBusy()).toBe(false);
-});
-
 it("the cutoff of a long retention age advances every two minutes, and never removes a message early", async () => {
   const DAY_MS = 86_400_000;
   const home = new Home();
