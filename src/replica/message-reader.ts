@@ -144,7 +144,10 @@ export class MessageReader {
     return isPaused?.() ? null : (series?.index?.(topicId) ?? null);
   }
 
-  /** Corrects an expiry time from `scan` or a summary for downtime that the cluster noticed late. */
+  /**
+   * Returns when a message really expires. Scans and summaries give the expiry time as it was stored, which is
+   * too late if the cluster has since found that it was down for longer than it had counted.
+   */
   expiryOf(message: Expiry): number {
     return this.#options.replica.machine.missedDowntime.expiryOf(message);
   }

@@ -92,7 +92,7 @@ const TIME_PREFIX = Uint8Array.of(
   0,
 );
 
-/** The most digits that a double holds exactly. */
+/** A whole number with up to this many decimal digits is exact as a JavaScript number. */
 const EXACT_DIGITS = 15;
 
 /**

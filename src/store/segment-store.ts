@@ -77,7 +77,10 @@ export class SegmentStore implements MemberStore {
   #opened: SegmentParts | null = null;
   /** Resolves when the latest call of `open` has succeeded or failed. */
   #opening: Promise<unknown> = Promise.resolve();
-  /** How often the store has begun to open, each time with what may be other messages. */
+  /**
+   * Counts the calls of `open`. Installing a snapshot reopens the store with other messages, so cached
+   * statistics are valid only while this number stays the same.
+   */
   #openings = 0;
   #holds = 0;
   /** The paths of the files to delete once no snapshot needs them. */

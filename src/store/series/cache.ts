@@ -21,7 +21,7 @@ export interface CachedPage extends PositionRange, TimeSpan, Expiry {
   readonly tally: Tally;
 }
 
-/** The context of a query that may use a cache. */
+/** Adds the cache to what a time series query is given. Without one, the query reuses no earlier results. */
 export interface CachingContext extends LineContext {
   readonly cache?: SeriesCache | undefined;
 }

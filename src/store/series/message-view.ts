@@ -9,11 +9,11 @@ export class MessageView {
   position = 0;
   timestampMs = 0;
   expiresAtMs = 0;
-  /** The bytes that contain the payload, from `payloadStart` up to `payloadEnd`. */
+  /** A buffer that may hold many messages. This one's payload is from `payloadStart` up to `payloadEnd`. */
   payloadBytes: Uint8Array = new Uint8Array(0);
   payloadStart = 0;
   payloadEnd = 0;
-  /** The bytes that contain the properties, from `propertiesStart` up to `propertiesEnd`. */
+  /** A buffer that has the message's encoded MQTT 5 properties from `propertiesStart` up to `propertiesEnd`. */
   propertiesBytes = NO_PROPERTIES;
   propertiesStart = 0;
   propertiesEnd = 0;

@@ -64,7 +64,10 @@ export function pause({ scheduler, owner }: ReadingContext): Promise<void> | und
   return scheduler.isDue() ? scheduler.nextTurn(owner) : undefined;
 }
 
-/** Returns what the sorted `ranges` have above `position`, up to the number of ranges for one scan. */
+/**
+ * Returns the next ranges to read: the parts of the sorted `ranges` that come after `position`. It returns at
+ * most `RANGES_PER_SCAN` of them.
+ */
 function rangesAbove(ranges: readonly PositionRange[], position: number): PositionRange[] {
   const from = firstIndex(ranges, ({ through }) => through > position);
   return ranges

@@ -45,7 +45,10 @@ interface Response<Content> {
 interface ListedIndex {
   readonly key: string;
   readonly summaries: readonly SummaryName[];
-  /** The position of the newest message that the member lacks because of retention or disk damage. */
+  /**
+   * The position of the topic's newest message that retention or disk damage has removed at the member. The
+   * edge must not use cached statistics that include it or an earlier message.
+   */
   readonly trimmedThrough: number;
 }
 
@@ -120,7 +123,10 @@ export function seriesHandlers(
 }
 
 export interface RemoteSeriesOptions {
-  /** Sends an RPC once, and resolves when this edge has applied the log as far as the member had. */
+  /**
+   * Sends an RPC to the member, without retries. It resolves only after this edge has applied every log entry
+   * that the member had applied, so that the edge knows of each deletion that the response reflects.
+   */
   readonly ask: (method: string, params: Params) => Promise<{ readonly bytes: Uint8Array }>;
   /** Returns a number that changes whenever this edge connects to a member. */
   readonly connection: () => number;
