@@ -1,7 +1,8 @@
 /** Tests that a dead letter's payload cannot be read anywhere once the topic that it came from is deleted. */
 import { readdirSync, readFileSync } from "node:fs";
 import { join } from "node:path";
-import { expect, it, vi } from "vitest";
+import { expect, it, onTestFinished, vi } from "vitest";
+import { MessageReader } from "../../../src/replica/message-reader.js";
 import { Submitter } from "../../../src/replica/submitter.js";
 import { autoClose } from "../../support/cleanup.js";
 import { publishMessage, sendJson } from "../../support/http-calls.js";
@@ -78,3 +79,16 @@ it.each([
     expect(await payloadsOf(restarted.url, "$dead/mail")).toEqual(["another user's", ""]);
   },
 );
+
+it("a series of dead letters is offered to the background scan, although they have no summaries", async () => {
+  const node = await autoClose(startTestNode());
+  await sendJson(node.url, "PUT /consumers/mail", { filters: ["users/#"] });
+  await publishMessage(node.url, "users/7/mail", `{"iban":${SECRET}}`);
+  const pulled = await sendJson(node.url, "POST /consumers/mail/pull?wait=30");
+  const { messages } = (await pulled.json()) as { messages: { receipt: string }[] };
+  await sendJson(node.url, "POST /consumers/mail/ack", { dead: [{ receipt: messages[0]!.receipt }] });
+  const scan = vi.spyOn(MessageReader.prototype, "scan");
+  onTestFinished(() => scan.mockRestore());
+  expect(await read(`${node.url}/topic/series?topic=$dead/mail&field=iban&since=1h`)).toContain(SECRET);
+  expect(scan).toHaveBeenCalled();
+});

@@ -1,6 +1,7 @@
 /** Connects a time series query to a topic's stored messages, within the limits on one request's reads. */
 import type { ServerResponse } from "node:http";
 import { limits } from "../../../base/limits/limits.js";
+import { isCacheable } from "../../../base/topic-names/topic-name.js";
 import type { TopicView } from "../../../replica/broker.js";
 import type { SeriesCache } from "../../../store/series/cache.js";
 import type { LineSource } from "../../../store/series/source.js";
@@ -27,6 +28,9 @@ export async function lineSourceOf(
   const inTurn = <Result>(read: () => Promise<Result>): Promise<Result> =>
     historyReads.run(user, response, limits.historyLimitMax, read);
   const index = await broker.messages.index(topic.id);
+  // An edge gets no index if its member cannot scan either, and then should not ask again for every page.
+  // Dead letters are the exception, because they never have an index.
+  const mayScan = index !== null || !isCacheable(topic);
   return {
     ...range,
     index,
@@ -39,7 +43,7 @@ export async function lineSourceOf(
     // thread free for publishers, but a scan does almost all of its work on another thread.
     async scan(ranges, plan) {
       assertClientConnected(response);
-      return index && broker.messages.scan(topic.id, ranges, plan);
+      return mayScan ? broker.messages.scan(topic.id, ranges, plan) : null;
     },
     startOfLast: (last, through) =>
       inTurn(() =>
