@@ -287,7 +287,7 @@ export const series: Part = {
   note: "One device's readings, one a minute, each with four numbers and a jangada-time. The chart has the count, min, max, mean and last of one number. The filter makes a node read every message for the first request. Each server is loaded once and has all cores. It is killed and started again before each first request, with its files in the page cache. Check: every point has the correct values.",
   page: {
     title: TITLE,
-    text: "A chart of one field over 2.6 million readings, one a minute, in at most 500 points. Each figure times a single request, not 20 s of load. A run restarts the server, with its files in the page cache, and requests the chart twice. The filter (`where`) makes Jangada read every message instead of its summaries.",
+    text: "A chart of one field over 2.6 million readings, one a minute, in at most 500 points. Each figure times a single request, not 20 s of load. A run restarts the server, with its files in the page cache, and requests the chart twice. The filter (`where`) makes Jangada read every message for the first request, instead of its summaries. It caches what it has read for the second.",
     columns: COLUMNS,
     headlines: [
       { figure: "first", work: PLAIN },
