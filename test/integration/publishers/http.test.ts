@@ -57,7 +57,37 @@ test("a filter needs the permission for all the topics that the client may read,
   const request = "GET /topic/retained?topic=rooms/a&publisher=true";
   expect((await stage.fetch(ana, request, undefined, { "if-none-match": etag })).status).toBe(403);
   expect(await failure(stage, ROOT, `GET /stream?${all}&format=raw`)).toMatch(/^400 .*only payloads/);
-  expect(await failure(stage, ROOT, "GET /messages?topic=a&publisher=ana")).toMatch(/^400 .*true or false/);
+});
+
+test("a read ignores and reports a program's own ?publisher=acme, as release 1.1.0 did", async () => {
+  const stage = await Stage.start();
+  await stage.publish("a");
+  const ticket = await stage.json<{ url: string }>(ROOT, "POST /tickets", { topics: ["a"] });
+  const pages = [
+    "/messages?topic=a",
+    "/topic/messages?topic=a",
+    "/retained?topic=a",
+    "/topic/retained?topic=a",
+  ];
+  for (const path of pages) {
+    const response = await stage.ok(ROOT, `GET ${path}&publisher=acme`);
+    expect(response.headers.get("jangada-unknown-parameters"), path).toBe("publisher");
+    expect(response.headers.get("jangada-publisher"), path).toBeNull();
+    expect(await response.text(), path).not.toContain("root");
+  }
+  for (const [login, path] of [
+    [ROOT, "/stream?topic=a"],
+    [null, ticket.url.replace(stage.node.url, "")],
+  ] as const) {
+    const stream = await streamOf(stage, login, `${path}&retained=true&publisher=acme`);
+    expect((await stream.count(1)).text, path).not.toContain("root");
+  }
+  await stage.json(ROOT, "PUT /consumers/work", { filters: ["a"] });
+  await stage.ok(ROOT, "POST /consumers/work/pull?wait=0&publisher=acme");
+  // This route has always refused unknown parameters.
+  await expect(stage.ok(ROOT, "POST /stream?publisher=acme", { topics: [{ topic: "a" }] })).rejects.toThrow(
+    /^400 .*true or false/,
+  );
 });
 
 test("a token's grants give the permission to that token and its tickets, and a ticket's holder cannot add it", async () => {

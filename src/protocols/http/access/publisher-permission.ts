@@ -3,20 +3,18 @@
  * return. It is refused otherwise, so that a response never has the publisher in only some of its records.
  */
 import type { IncomingMessage } from "node:http";
-import * as z from "zod";
 import type { Identity } from "../../../base/access/model.js";
 import type { Gate } from "../../../services/security/gate.js";
 import type { FilterSet } from "../../../topics/filter-set.js";
+import { lenientFlag } from "../request/query.js";
 import type { Guard } from "./guard.js";
 import { accessError } from "./requirement.js";
 
 export const publisherQuery = {
-  publisher: z
-    .boolean()
-    .optional()
-    .describe(
+  publisher: lenientFlag({
+    description:
       "Adds each message's `publisher`. Requires the `publisher` permission for all topics that the request can return.",
-    ),
+  }),
 };
 
 /** Throws a 401 or 403 error unless the client has the `publisher` permission for all of `filters`. */

@@ -31,7 +31,7 @@ function queryWithin({ topics, presence, info, grace, publisher }: TicketScope, 
   // Only the ticket can ask for publishers, because it carries all the permissions of its creator. Its holder
   // may repeat what it says, as a client library does.
   fixed.set("publisher", publisher ? ["true"] : []);
-  const isRepeated = asked.flag("publisher") === (publisher ?? false);
+  const isRepeated = asked.lenientFlag("publisher") === (publisher ?? false);
   const added = asked.names().filter((name) => name !== "ticket" && !(name === "publisher" && isRepeated));
   const clash = added.find((name) => fixed.has(name));
   if (clash !== undefined) {

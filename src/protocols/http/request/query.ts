@@ -91,10 +91,15 @@ export class Query {
    */
   flag(name: string, alias?: string): boolean {
     const value = this.one(name);
-    if (value === undefined && alias !== undefined) return this.all(alias).map(switchOf).includes(true);
+    if (value === undefined && alias !== undefined) return this.lenientFlag(alias);
     const isOn = switchOf(value ?? false);
     if (typeof isOn === "boolean") return isOn;
     throw invalid(notFlag(name));
+  }
+
+  /** Parses a boolean query parameter like `flag`, but ignores any other value. See `lenientFlag` below. */
+  lenientFlag(name: string): boolean {
+    return this.all(name).map(switchOf).includes(true);
   }
 
   /**
@@ -151,6 +156,7 @@ export function queryOf<Declared extends ParameterSchemas>(
 ): ValuesOf<Declared> {
   const query = new Query(url);
   const values = Object.entries(fields).map(([name, field]) => {
+    if (isLenientFlag(field)) return [name, query.lenientFlag(name) || undefined];
     const schema = innerOf(field);
     const value = converted(schema, query.all(name));
     const parsed = field.safeParse(value, { error: () => errorMessageFor(name, schema, value) });
@@ -164,6 +170,23 @@ export function queryOf<Declared extends ParameterSchemas>(
 /** The schema of a boolean query parameter that defaults to false. */
 export const flag = z.boolean().default(false);
 
+const LENIENT_FLAGS = new WeakSet<z.ZodType>();
+
+/**
+ * Returns the schema of an optional boolean query parameter whose name older releases ignored. A program may
+ * use that name for a value of its own, such as `?publisher=acme`. A value that is not a boolean is therefore
+ * treated as an unknown parameter, and not as an error.
+ */
+export function lenientFlag(meta: z.GlobalMeta): z.ZodOptional<z.ZodBoolean> {
+  const schema = z.boolean().optional().meta(meta);
+  LENIENT_FLAGS.add(schema);
+  return schema;
+}
+
+export function isLenientFlag(field: z.ZodType): boolean {
+  return LENIENT_FLAGS.has(field);
+}
+
 /**
  * Returns the OpenAPI schema for another name of a boolean query parameter, such as `retained` for `retain`.
  * The main parameter, `name`, must not declare a default. Generated clients would always send that default,
@@ -171,7 +194,7 @@ export const flag = z.boolean().default(false);
  */
 export function flagAlias(name: string): z.ZodType {
   const description = `An alias of \`${name}\`, used only if \`${name}\` is omitted.`;
-  return z.boolean().optional().meta({ description, "x-alias-of": name });
+  return lenientFlag({ description, "x-alias-of": name });
 }
 
 /**

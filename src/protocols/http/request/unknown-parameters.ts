@@ -10,7 +10,7 @@ import type { Clock } from "../../../base/runtime/clock.js";
 import type { Logger } from "../../../base/runtime/logger.js";
 import { switchOf } from "../../../config/kinds.js";
 import { nearestWord } from "../../../config/nearest.js";
-import type { ParameterSchemas } from "./query.js";
+import { isLenientFlag, type ParameterSchemas } from "./query.js";
 import type { RequestHead } from "./request-head.js";
 
 export const UNKNOWN_PARAMETERS_HEADER = "Jangada-Unknown-Parameters";
@@ -76,7 +76,7 @@ interface Known {
    * parsing the query of a correct URL.
    */
   readonly suspect: RegExp;
-  readonly aliases: readonly string[];
+  readonly lenientFlags: readonly string[];
 }
 
 export interface UnknownParameter {
@@ -90,13 +90,14 @@ function knownOf({ params, query }: Described): Known {
   const fields = Object.entries({ ...query, ...params }).map(([name, field]) => ({
     name,
     isAlias: field.meta()?.["x-alias-of"] !== undefined,
+    isLenient: isLenientFlag(field),
   }));
-  // An alias of a boolean parameter, such as `retained` for `retain`, is ignored unless its value is a
-  // boolean. The pattern passes the usual spellings, and `undeclaredIn` checks the others.
-  const forms = fields.map(({ name, isAlias }) => (isAlias ? `${name}=(?:true|false)` : name));
+  // A lenient flag counts as unknown unless its value is a boolean. The pattern passes the usual spellings,
+  // and `undeclaredIn` checks the others.
+  const forms = fields.map(({ name, isLenient }) => (isLenient ? `${name}=(?:true|false)` : name));
   return {
     names: fields.filter(({ isAlias }) => !isAlias).map(({ name }) => name),
-    aliases: fields.filter(({ isAlias }) => isAlias).map(({ name }) => name),
+    lenientFlags: fields.filter(({ isLenient }) => isLenient).map(({ name }) => name),
     suspect: new RegExp(`[?&](?!(?:${forms.join("|")})(?:[=&]|$))`),
   };
 }
@@ -126,14 +127,14 @@ const NONE: readonly UndeclaredParameter[] = [];
  */
 export function undeclaredIn(url: string, route: Described): readonly UndeclaredParameter[] {
   if (!url.includes("?")) return NONE;
-  const { suspect, aliases } = knownTo(route);
+  const { suspect, lenientFlags } = knownTo(route);
   if (!suspect.test(url)) return NONE;
   const pairs = url.slice(url.indexOf("?") + 1).split("&");
   return pairs.flatMap((pair, nth) => {
     // Decode without throwing on a malformed percent escape. This code only looks for unknown parameters, and
     // must not fail a request to a route that never reads its query string.
     const [name = "", value] = pair.split("=", 2).map((piece) => unescaped(piece.replaceAll("+", " ")));
-    if (aliases.includes(name) && typeof switchOf(value) === "boolean") return [];
+    if (lenientFlags.includes(name) && typeof switchOf(value) === "boolean") return [];
     const isKnown = !suspect.test(`&${encodeURIComponent(name)}=${encodeURIComponent(value ?? "")}`);
     return isKnown || pair === "" ? [] : { name, value, isFirst: nth === 0 };
   });
@@ -143,7 +144,7 @@ export const isCacheBuster = (name: string): boolean => SILENT.test(name);
 
 /** Returns the declared parameter that an unknown name probably meant, by synonym or similar spelling. */
 export function nearestParameter(name: string, route: Described): string | undefined {
-  const { names } = knownTo(route);
+  const names = knownTo(route).names.filter((known) => known !== name);
   return names.find((known) => SYNONYMS[known]?.includes(name.toLowerCase())) ?? nearestWord(name, names);
 }
 

@@ -115,6 +115,8 @@ function assertParameters(request: RequestHead, operation: Operation): void {
       ? !isGuard(request, operation, name, value)
       : !isGuardName(name) && (IGNORABLE_PARAMETER.test(name) || isWholeBuster(name, value, isFirst));
     if (isHarmless) continue;
+    if (Object.hasOwn(operation.query ?? {}, name))
+      refuse(`?${name}= is either true or false`, "correct it or leave it out");
     const nearest = nearestParameter(name, operation);
     const meant = `write ?${nearest}=${isDryRunName(nearest ?? "") ? "true" : ""}`;
     const escaping = value === undefined && !isFirst ? "; an & within a value is written %26" : "";

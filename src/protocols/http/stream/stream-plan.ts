@@ -144,7 +144,7 @@ function styleOf(request: IncomingMessage, query: Query, isBare: boolean): Strea
     accept === EVENT_STREAM_TYPE ? accept : preferredType(accept, [EVENT_STREAM_TYPE, NDJSON_TYPE]);
   if (type === null)
     throw new JangadaError("not_acceptable", "Accept has neither text/event-stream nor application/x-ndjson");
-  const withPublisher = query.flag("publisher");
+  const withPublisher = query.lenientFlag("publisher");
   if (withPublisher && asked === "raw")
     throw invalid("?format=raw sends only payloads, so it cannot have ?publisher=: leave one of them out");
   const withPresenceUser = query.flag("presenceUser");
