@@ -6,18 +6,19 @@
  * - `DEB`: a package that is already built.
  * - `DEBIAN_TREE`: a root file system made by `debootstrap --variant=minbase`.
  * - `SYSTEMD_TREE`: the same, plus the packages listed in `WITH_SYSTEMD` below.
- * - `OLD_BUILD`: a built checkout of the last release.
+ * - `OLD_BUILD`: a built checkout of 4d5b3ab, the last release that had no .deb.
+ * - `RELEASED_DEBS`: a folder with the packages of earlier releases, under their usual names.
  */
 import { cpSync, existsSync, mkdirSync, readdirSync, symlinkSync, writeFileSync } from "node:fs";
 import { basename, join, resolve } from "node:path";
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
+import { RELEASES } from "../../../load/lib/releases.js";
 import { removeDirectory, temporaryDirectory } from "../../../load/lib/support.js";
 import { commandsIn, commandsOf } from "../../integration/docs/doc-commands.js";
 import { readText } from "../../tidy/source.js";
 import { ADDRESS, Machine, onHost } from "./systemd-machine.js";
 
-const LAST_RELEASE = "4d5b3ab";
-const RELEASE_1_0_0 = "33484220";
+const RELEASE_WITHOUT_DEB = "4d5b3ab";
 /** The packages of a machine with systemd. libnss-systemd is included because it makes DynamicUser accounts look real. */
 const WITH_SYSTEMD = "systemd systemd-sysv libnss-systemd dbus sudo man-db zsh fish";
 const DATA = "/var/lib/jangada";
@@ -46,19 +47,19 @@ beforeAll(async () => {
   }
   if (!existsSync(oldBuild)) {
     mkdirSync(oldBuild);
-    await onHost("sh", "-c", `git archive ${LAST_RELEASE} | tar -x -C "$0"`, oldBuild);
+    await onHost("sh", "-c", `git archive ${RELEASE_WITHOUT_DEB} | tar -x -C "$0"`, oldBuild);
     symlinkSync(resolve("node_modules"), join(oldBuild, "node_modules"));
     await onHost("npm", "run", "build", "--prefix", oldBuild);
   }
 });
 afterAll(() => removeDirectory(folder));
 
-/** Returns the package of release 1.0.0, which `RELEASED_DEB` can name. */
-async function releasedDeb(): Promise<string> {
-  if (env["RELEASED_DEB"]) return env["RELEASED_DEB"];
-  const checkout = join(folder, "released");
+/** Returns the package of an earlier release, such as 1.0.0. */
+async function releasedDeb(release: string): Promise<string> {
+  if (env["RELEASED_DEBS"]) return join(env["RELEASED_DEBS"], `jangada_${release}_amd64.deb`);
+  const checkout = join(folder, release);
   await onHost("git", "clone", "--shared", "--no-checkout", ".", checkout);
-  await onHost("git", "-C", checkout, "checkout", RELEASE_1_0_0);
+  await onHost("git", "-C", checkout, "checkout", RELEASES.get(release)!);
   await onHost("npm", "ci", "--prefix", checkout);
   await onHost("npm", "run", "release", "--prefix", checkout, "--", "--out", checkout, "--only", "deb");
   return join(checkout, readdirSync(checkout).find((file) => file.endsWith(".deb")) ?? "");
@@ -402,7 +403,7 @@ describe.each(["", "auto-replace: true"])(
   },
 );
 
-describe("a machine that runs the last release, installed as its manual described", () => {
+describe("a machine that runs a release without a .deb, installed as its manual described", () => {
   useMachine(systemdTree);
   const COUNT = 500;
   const LOCAL = "http://127.0.0.1:8080";
@@ -460,7 +461,7 @@ describe("a machine with the .deb of 1.0.0", () => {
 
   it("is upgraded and rolled back as the manual says, with its data", async () => {
     await type("mv jangada_*.deb new.deb");
-    cpSync(await releasedDeb(), join(machine.root, "root/old.deb"));
+    cpSync(await releasedDeb("1.0.0"), join(machine.root, "root/old.deb"));
     await type("dpkg --install old.deb && jangada pub a before");
     const commands = section("operations/upgrades", "Rolling back the .deb").map((command) =>
       command.replace(`jangada_${version}_amd64`, "new").replace("jangada_1.0.0_amd64", "old"),
@@ -474,6 +475,36 @@ describe("a machine with the .deb of 1.0.0", () => {
     expect(await type("jangada --version 2>&1")).toContain("behaviour 8");
     expect(await history("a")).toMatch(/before.*during/s);
     await type(`jangada restore ${BACKUPS}/*.backup --data-dir restored`);
+  });
+});
+
+describe("a machine with the .deb of 1.1.0", () => {
+  useMachine(systemdTree);
+  const mqtt = (program: string, ...options: string[]): Promise<string> =>
+    machine.inNetwork(program, "-h", "127.0.0.1", "-q", "1", "-t", "a", ...options);
+
+  it("is upgraded and rolled back with max-cluster-version, with its data", async () => {
+    await type("mv jangada_*.deb new.deb");
+    cpSync(await releasedDeb("1.1.0"), join(machine.root, "root/old.deb"));
+    await type("echo 'max-cluster-version: 9' > setting");
+    await type("dpkg --install old.deb && cat setting >> /etc/jangada.yaml && jangada pub a before");
+    await type("dpkg --install new.deb && jangada pub a during");
+    await type("dpkg --install old.deb");
+    expect(await type("jangada --version 2>&1")).toContain("1.1.0");
+    expect(await history("a")).toMatch(/before.*during/s);
+  });
+
+  it("is upgraded with no other step, and keeps its settings, messages and sessions", async () => {
+    await type("sed -i '/^max-cluster-version:/d' /etc/jangada.yaml && cp /etc/jangada.yaml kept.yaml");
+    await mqtt("mosquitto_sub", "-i", "lamp", "-c", "-E");
+    await mqtt("mosquitto_pub", "-m", "queued");
+    expect(await type("apt-get install --yes ./new.deb")).toContain("is running.");
+    await type("cmp /etc/jangada.yaml kept.yaml");
+    expect(await type("jangada --version 2>&1")).toContain(version);
+    expect(await mqtt("mosquitto_sub", "-i", "lamp", "-c", "-C", "1", "-W", "30")).toContain("queued");
+    await expect.poll(() => curl("http://127.0.0.1:8080/metrics")).toMatch(/^jangada_behaviour\S* 10$/m);
+    await mqtt("mosquitto_pub", "-i", "phone", "-m", "after");
+    expect(await type("jangada history a --json --publisher")).toMatch(/before.*during.*queued.*"phone"/s);
   });
 });
 
