@@ -31,6 +31,12 @@ export function adoptBehaviour(machine: Machine, clusterVersion: number): void {
   machine.apply({ origin: "leader", incarnation: index, sequence: 1, timeMs: 0, commands }, index);
 }
 
+export const FANOUT_LIMITS: FanoutLimits = {
+  ...limits,
+  recentBatchBytesMax: 2 ** 25,
+  fanoutBytesMax: 2 ** 28,
+};
+
 export abstract class ArrayBroker extends LocalBroker {
   readonly machine: Machine;
   readonly store: ArrayMessageStore;
@@ -41,10 +47,7 @@ export abstract class ArrayBroker extends LocalBroker {
   ready: Readiness = { ready: true };
   readonly #accessEvents: AccessEvents;
 
-  constructor(
-    { machine, store, clock }: Parts,
-    fanout: FanoutLimits = { ...limits, recentBatchBytesMax: 2 ** 25, fanoutBytesMax: 2 ** 28 },
-  ) {
+  constructor({ machine, store, clock }: Parts, fanout: FanoutLimits = FANOUT_LIMITS) {
     const accessEvents = new AccessEvents();
     const ids = new EventIds(0, { streamTag: "test", formerTags: [] });
     const brokers = new TopicBrokers({

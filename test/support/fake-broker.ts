@@ -17,7 +17,7 @@ import type { Command, PublishCommand } from "../../src/state-machine/command.js
 import type { CommandResult } from "../../src/state-machine/effects.js";
 import { Machine } from "../../src/state-machine/machine.js";
 import { admissionOf } from "./admission.js";
-import { ArrayBroker, adoptBehaviour, type SessionEffect } from "./array-broker.js";
+import { ArrayBroker, adoptBehaviour, FANOUT_LIMITS, type SessionEffect } from "./array-broker.js";
 import { ArrayMessageStore } from "./array-message-store.js";
 import { keepChanges, recordsOf } from "./kept-records.js";
 
@@ -39,8 +39,8 @@ export class FakeBroker extends ArrayBroker {
   readonly #records = new Map<string, Uint8Array>();
   #drained: (() => void)[] = [];
 
-  constructor(clock: Clock = systemClock, behaviour = NEWEST_CLUSTER_VERSION) {
-    super({ machine: new Machine(), store: new ArrayMessageStore(), clock });
+  constructor(clock: Clock = systemClock, behaviour = NEWEST_CLUSTER_VERSION, fanout = FANOUT_LIMITS) {
+    super({ machine: new Machine(), store: new ArrayMessageStore(), clock }, fanout);
     this.#submitter = new Submitter({
       origin: "1",
       incarnation: () => 1,

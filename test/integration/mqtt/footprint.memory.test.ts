@@ -1,6 +1,8 @@
 /** Measures the heap that an idle MQTT client and its session use, without the socket. */
 import { Duplex } from "node:stream";
 import { expect, it, onTestFinished } from "vitest";
+import { FANOUT_LIMITS } from "../../support/array-broker.js";
+import { FakeBroker } from "../../support/fake-broker.js";
 import { heapBytes } from "../../support/garbage.js";
 import { bytes, connectPacket, publishPacket, subscribePacket } from "./support/raw-client.js";
 import { startMqtt } from "./support/server.js";
@@ -27,11 +29,14 @@ class Device extends Duplex {
 
 it.each([
   { session: "persistent", flags: 0, bytesMax: 5_000 },
-  { session: "clean", flags: 2, bytesMax: 5_400 },
+  { session: "clean", flags: 2, bytesMax: 5_000 },
 ])(
   "an idle MQTT client with a $session session uses less than $bytesMax bytes of heap",
   async ({ flags, bytesMax }) => {
-    const { mqttServer, broker, close } = await startMqtt({ connectionsMax: 2 * CLIENTS });
+    // The cache of recent messages is off. It belongs to no client, and how much it holds depends on timing.
+    const fanout = { ...FANOUT_LIMITS, recentBatchBytesMax: 0 };
+    const broker = new FakeBroker(undefined, undefined, fanout);
+    const { mqttServer, close } = await startMqtt({ broker, connectionsMax: 2 * CLIENTS });
     const devices = Array.from({ length: 2 * CLIENTS }, () => new Device());
     onTestFinished(async () => {
       for (const device of devices) device.destroy();
