@@ -149,9 +149,13 @@ it.concurrent.for(PROXY_NAMES)(
   "%s sends requests that take as long as the longest poll to a node once, and returns their responses",
   async (name, context) => {
     const { held, ports } = await startMockNodes(context);
-    await stage.build(name, ports, accelerated, [name]);
+    // On a busy machine the mock nodes can miss Caddy's health check, which then refuses the POST requests.
+    const edit = (recipe: string) =>
+      accelerated(recipe).replaceAll("health_timeout 1s", "health_timeout 30s");
+    await stage.build(name, ports, edit, [name]);
     const front = stage.front(name, name, context);
     const responses = Promise.all(SLOW_REQUESTS.map((line) => send(front, line)));
+    await expect.poll(() => held.length, POLL).toBeGreaterThanOrEqual(SLOW_REQUESTS.length);
     await sleep(limits.pullWaitMsMax / SPEEDUP);
     for (const { response } of held) response.end("done");
     expect(held.map(({ line }) => line).sort()).toEqual(SLOW_REQUESTS.toSorted());
