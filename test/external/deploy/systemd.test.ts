@@ -480,8 +480,6 @@ describe("a machine with the .deb of 1.0.0", () => {
 
 describe("a machine with the .deb of 1.1.0", () => {
   useMachine(systemdTree);
-  const mqtt = (program: string, ...options: string[]): Promise<string> =>
-    machine.inNetwork(program, "-h", "127.0.0.1", "-q", "1", "-t", "a", ...options);
 
   it("is upgraded and rolled back with max-cluster-version, with its data", async () => {
     await type("mv jangada_*.deb new.deb");
@@ -496,15 +494,34 @@ describe("a machine with the .deb of 1.1.0", () => {
 
   it("is upgraded with no other step, and keeps its settings, messages and sessions", async () => {
     await type("sed -i '/^max-cluster-version:/d' /etc/jangada.yaml && cp /etc/jangada.yaml kept.yaml");
+    const password = await type("jangada user add admin");
+    const mqtt = (program: string, ...options: string[]): Promise<string> =>
+      machine.inNetwork(
+        program,
+        "-h",
+        ADDRESS,
+        "-u",
+        "admin",
+        "-P",
+        password,
+        "-q",
+        "1",
+        "-t",
+        "a",
+        ...options,
+      );
     await mqtt("mosquitto_sub", "-i", "lamp", "-c", "-E");
     await mqtt("mosquitto_pub", "-m", "queued");
     expect(await type("apt-get install --yes ./new.deb")).toContain("is running.");
     await type("cmp /etc/jangada.yaml kept.yaml");
     expect(await type("jangada --version 2>&1")).toContain(version);
     expect(await mqtt("mosquitto_sub", "-i", "lamp", "-c", "-C", "1", "-W", "30")).toContain("queued");
-    await expect.poll(() => curl("http://127.0.0.1:8080/metrics")).toMatch(/^jangada_behaviour\S* 10$/m);
+    const metrics = (): Promise<string> => curl("--user", `admin:${password}`, `${URL}/metrics`);
+    await expect.poll(metrics).toMatch(/^jangada_behaviour\S* 10$/m);
     await mqtt("mosquitto_pub", "-i", "phone", "-m", "after");
-    expect(await type("jangada history a --json --publisher")).toMatch(/before.*during.*queued.*"phone"/s);
+    expect(await type("jangada history a --json --publisher")).toMatch(
+      /before.*during.*queued.*"admin".*"phone"/s,
+    );
   });
 });
 
