@@ -256,7 +256,7 @@ const consumerCommand: fc.Arbitrary<Command> = fc.oneof(
     kind: fc.constant("bury"),
     consumer: safeNumber,
     job: safeNumber,
-    letter: fc.option(fc.record({ payload, contentType: text, properties: payload })),
+    letter: fc.option(fc.record({ payload, contentType: text, properties })),
   }),
   fc.record({
     kind: fc.constant("receive"),
