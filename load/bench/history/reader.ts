@@ -1,6 +1,6 @@
 /** Reads the history that `fill` has stored. */
 import { askOnce, HttpConnection, metricOf } from "../../lib/http-client.js";
-import type { Server } from "../../lib/server.js";
+import type { Address, Server } from "../../lib/server.js";
 import { openSse } from "../../lib/sse-stream.js";
 import { delay } from "../../lib/support.js";
 import { topicOf } from "./fill.js";
@@ -12,16 +12,17 @@ const SETTLE_MS = 12_000;
 const SEGMENT_BYTES = 64 * 2 ** 20;
 
 /** Whether full segments are waiting for compression. Always false for an older build that lacks the metric. */
-async function hasFullSegments({ http }: Server): Promise<boolean> {
+async function hasFullSegments(http: Address): Promise<boolean> {
   const bytes = await metricOf(http, "jangada_store_bytes");
   return bytes - (await metricOf(http, "jangada_store_packed_bytes")) > SEGMENT_BYTES;
 }
 
 /** Waits until the node has finished compressing and merging its segments. */
-export async function settle(node: Server): Promise<void> {
+export async function settle({ http }: Pick<Server, "http">): Promise<void> {
   for (let before = -1; ; await delay(SETTLE_MS)) {
-    const bytes = await metricOf(node.http, "jangada_store_bytes");
-    if (bytes === before && !(await hasFullSegments(node))) return;
+    const bytes = await metricOf(http, "jangada_store_bytes");
+    if (Number.isNaN(bytes)) throw new Error("the node's metrics cannot be read; it may require a login");
+    if (bytes === before && !(await hasFullSegments(http))) return;
     before = bytes;
   }
 }

@@ -4,7 +4,7 @@ import { join } from "node:path";
 import { Administrator } from "../../lib/accounts.js";
 import { PUBACK, publishPacket } from "../../lib/mqtt-packets.js";
 import { connectMqtt } from "../../lib/mqtt-socket.js";
-import type { Server } from "../../lib/server.js";
+import type { Address, Server } from "../../lib/server.js";
 import { inParallel, seededRandom } from "../../lib/support.js";
 import { formatNumber } from "../../lib/table.js";
 import { cpuMeter } from "../clients/meter.js";
@@ -31,9 +31,8 @@ class Fleet {
   #onAck: () => void = () => undefined;
   #onClose: (error: Error) => void = () => undefined;
 
-  static async connect({ http, mqtt }: Server, count: number): Promise<Fleet> {
+  static async connect({ mqtt }: Server, administrator: Administrator, count: number): Promise<Fleet> {
     const fleet = new Fleet();
-    const administrator = await Administrator.first(http);
     await administrator.grant("@devices", ["write"], "fleet/%u/#");
     const random = seededRandom(1);
     // The client ids are MAC addresses, which compression cannot shorten.
@@ -103,7 +102,8 @@ function compressedBytesEach(dataDir: string): number {
 }
 
 interface Target {
-  readonly node: Server;
+  /** The node's HTTP address, with the administrator's login. */
+  readonly http: Address;
   readonly fleet: Fleet;
 }
 
@@ -119,16 +119,18 @@ export const publishers: Part = {
       name: `${OURS}, ${name}`,
       async start(group) {
         const node = await group.serve({ cpu: SERVER_CPU, flags: [...KEEP_ALL, ...flags] });
-        return { node, fleet: await Fleet.connect(node, devices) };
+        const administrator = await Administrator.first(node.http);
+        const http = { ...node.http, login: administrator.account };
+        return { http, fleet: await Fleet.connect(node, administrator, devices) };
       },
     });
-    const measure: Measure<Target> = async ({ node, fleet }, group) => {
+    const measure: Measure<Target> = async ({ http, fleet }, group) => {
       let round = 0;
       while (round < warmUpRounds) await fleet.publishRound(round++);
       const used = cpuMeter(group.pids);
       // Fill exactly one segment, so that both nodes compress all of their readings.
       while (segmentsIn(group.directory(0)).length < 2) await fleet.publishRound(round++);
-      await settle(node);
+      await settle({ http });
       const packedEach = compressedBytesEach(group.directory(0));
       const proof = packedEach > 0 ? "ok" : "NOT COMPRESSED";
       return { packedEach, cpuEach: (used() / ((round - warmUpRounds) * devices)) * 1e6, proof };
