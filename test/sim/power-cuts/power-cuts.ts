@@ -202,6 +202,8 @@ export class PowerCuts {
       dialer: { open: unused },
     });
     intercept(ports.lifecycle, "fail", () => (error) => {
+      // A read that was pending at a power cut fails afterwards, in a process that no longer exists.
+      if (!scope.alive) return;
       world.check(faults.explains(error), () => `the node stopped by itself: ${error.message}`);
       scope.alive = false;
     });
