@@ -80,7 +80,9 @@ export class Terminal {
   async type(commands: readonly string[]): Promise<void> {
     for (const command of commands) {
       const [, name, value] = /^export (\w+)=(.*)$/.exec(command) ?? [];
+      const [, variable, inner = ""] = /^(\w+)=\$\((.*)\)$/.exec(command) ?? [];
       if (name !== undefined && value !== undefined) this.#environment[name] = this.#translated(value);
+      else if (variable !== undefined) this.#environment[variable] = await this.#run(inner);
       else if (GOES_ON.test(command)) await this.#leaveRunning(command);
       else await this.#run(command);
     }
@@ -122,15 +124,18 @@ export class Terminal {
     }
   }
 
-  async #run(command: string): Promise<void> {
+  /** Runs one command, and returns what it printed. */
+  async #run(command: string): Promise<string> {
     await this.#nodesServe();
     const { env, cwd } = this.#place();
     const options = { cwd, env: { ...process.env, ...env }, timeout: PATIENCE_MS };
-    await run("sh", ["-c", this.#translated(command)], options).catch(({ code, signal, stdout, stderr }) => {
+    const done = run("sh", ["-c", this.#translated(command)], options);
+    const { stdout } = await done.catch(({ code, signal, stdout, stderr }) => {
       throw new Error(
         `this command failed (${signal ?? code}): ${command}\n${stdout}${stderr}\n${this.#tails()}`,
       );
     });
+    return stdout.trim();
   }
 
   #tails(): string {
