@@ -92,7 +92,7 @@ const TIME_PREFIX = Uint8Array.of(
   0,
 );
 
-/** A whole number with up to this many decimal digits is exact as a JavaScript number. */
+/** The most decimal digits that an integer can have and always fit in a JavaScript number without rounding. */
 const EXACT_DIGITS = 15;
 
 /**

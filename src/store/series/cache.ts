@@ -21,7 +21,7 @@ export interface CachedPage extends PositionRange, TimeSpan, Expiry {
   readonly tally: Tally;
 }
 
-/** Adds the cache to what a time series query is given. Without one, the query reuses no earlier results. */
+/** The context of a time series query, plus an optional cache of the statistics that earlier queries computed. */
 export interface CachingContext extends LineContext {
   readonly cache?: SeriesCache | undefined;
 }

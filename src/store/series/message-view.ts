@@ -9,11 +9,11 @@ export class MessageView {
   position = 0;
   timestampMs = 0;
   expiresAtMs = 0;
-  /** A buffer that may hold many messages. This one's payload is from `payloadStart` up to `payloadEnd`. */
+  /** The payload is the range from `payloadStart` to `payloadEnd` of this buffer, which may hold other messages. */
   payloadBytes: Uint8Array = new Uint8Array(0);
   payloadStart = 0;
   payloadEnd = 0;
-  /** A buffer that has the message's encoded MQTT 5 properties from `propertiesStart` up to `propertiesEnd`. */
+  /** The encoded MQTT 5 properties are the range from `propertiesStart` to `propertiesEnd` of this buffer. */
   propertiesBytes = NO_PROPERTIES;
   propertiesStart = 0;
   propertiesEnd = 0;

@@ -28,8 +28,8 @@ export async function lineSourceOf(
   const inTurn = <Result>(read: () => Promise<Result>): Promise<Result> =>
     historyReads.run(user, response, limits.historyLimitMax, read);
   const index = await broker.messages.index(topic.id);
-  // An edge gets no index if its member cannot scan either, and then should not ask again for every page.
-  // Dead letters are the exception, because they never have an index.
+  // A missing index usually means that scans are unavailable too, and on an edge each attempt costs an RPC.
+  // Dead-letter topics never have an index, but can be scanned.
   const mayScan = index !== null || !isCacheable(topic);
   return {
     ...range,

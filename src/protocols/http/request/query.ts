@@ -97,7 +97,10 @@ export class Query {
     throw invalid(notFlag(name));
   }
 
-  /** Parses a boolean query parameter like `flag`, but ignores any other value. See `lenientFlag` below. */
+  /**
+   * Returns whether the query parameter `name` is set to true. Unlike `flag`, it never throws: a value that is
+   * not a boolean, such as `?publisher=acme`, counts as false, because older releases accepted such requests.
+   */
   lenientFlag(name: string): boolean {
     return this.all(name).map(switchOf).includes(true);
   }
