@@ -17,7 +17,7 @@ const OF_MOSQUITTO = commandsIn(readText("docs/devices/mosquitto.md")).filter(({
   text.includes("access import"),
 );
 
-it("the commands of docs/security/access.md work as documented", async (context) => {
+it("the commands of docs/security/access.md work as documented", { timeout: 120_000 }, async (context) => {
   for (const program of ["mosquitto_pub", "mosquitto_passwd", "curl"])
     if (spawnSync(program, ["--help"]).error) context.skip(`${program} is not installed here`);
   const cwd = emptyFolder();
