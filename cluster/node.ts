@@ -368,7 +368,9 @@ export class RaftNode {
   }
 
   #createKeeper(): SnapshotKeeper {
-    const { id, log, snapshots, machine, limits, onWarning, onSnapshot, crashPoint } = this.#options;
+    const { id, log, snapshots, machine, ticker, limits, onWarning, onSnapshot, crashPoint } = this.#options;
+    // A busy node retries a failed snapshot several times a second.
+    const warnings = new RateLimitedLog({ warn: onWarning }, ticker);
     return new SnapshotKeeper({
       log,
       diskHealth: this.diskHealth,
@@ -392,7 +394,7 @@ export class RaftNode {
         this.#loop?.kick();
         onSnapshot?.(meta.index);
       },
-      onWarning,
+      onWarning: (facts, text) => warnings.warn(text, facts, text),
       onBeyondRepair: (error) => this.#fail(error),
       crashPoint: (point) => crashPoint?.(point),
     });

@@ -19,6 +19,14 @@ interface Checkpoint {
   readonly letGo: () => void;
   /** Writes the records of `view` as the state file. */
   readonly writeState: (sink: SnapshotSink) => Promise<void>;
+  /** Called when the copy fails because one of `files` is damaged and has to be repaired. */
+  readonly onFileDamaged: (damage: FileDamage) => void;
+}
+
+/** A damaged message file, and the error with which its copy failed. */
+export interface FileDamage {
+  readonly name: string;
+  readonly error: unknown;
 }
 
 interface Checks {
@@ -27,7 +35,7 @@ interface Checks {
 }
 
 export function pinnedCheckpoint(
-  { index, view, files, letGo, writeState }: Checkpoint,
+  { index, view, files, letGo, writeState, onFileDamaged }: Checkpoint,
   { messageStore, onStateDamaged }: Checks,
 ): PinnedState {
   return {
@@ -41,17 +49,11 @@ export function pinnedCheckpoint(
       // Copying the message files for a backup may take minutes, and LMDB cannot reuse freed pages while
       // a view is open.
       view.release();
-      for (const { name, path, bytes } of files) {
-        const from = await sink.link(name, path, bytes).catch(async (error: unknown) => {
-          // The message file seems to be missing or truncated. Have the message store check it, so that
-          // the store learns of the damage too.
-          if (isDamage(error)) await messageStore.check({ name, path, from: 0, bytes });
+      for (const file of files) {
+        await addFile(sink, file, messageStore).catch((error: unknown) => {
+          if (systemCode(error) === "not_ready") onFileDamaged({ name: file.name, error });
           throw error;
         });
-        // Check the message file for corruption now that it has been added to the snapshot. Checking
-        // first would leave a gap: if the file became corrupt just after the check, the snapshot would
-        // compute its checksum from the corrupt bytes, and would look valid.
-        await messageStore.check({ name, path, from, bytes });
       }
     },
     release() {
@@ -59,6 +61,24 @@ export function pinnedCheckpoint(
       letGo();
     },
   };
+}
+
+/** Adds a message file to a snapshot or a backup, and rejects if the file is damaged. */
+async function addFile(
+  sink: SnapshotSink,
+  { name, path, bytes }: StoreFile,
+  messageStore: Checks["messageStore"],
+): Promise<void> {
+  const from = await sink.link(name, path, bytes).catch(async (error: unknown) => {
+    // The message file seems to be missing or truncated. Have the message store check it, so that the store
+    // learns of the damage too.
+    if (isDamage(error)) await messageStore.check({ name, path, from: 0, bytes });
+    throw error;
+  });
+  // Check the message file for corruption now that it has been added to the snapshot. Checking first would
+  // leave a gap: if the file became corrupt just after the check, the snapshot would compute its checksum
+  // from the corrupt bytes, and would look valid.
+  await messageStore.check({ name, path, from, bytes });
 }
 
 /**

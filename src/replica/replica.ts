@@ -23,6 +23,7 @@ import {
 import type { StoredMessage } from "../state-machine/message.js";
 import type { ErasableStore } from "../store/erasable-store.js";
 import type { MessageStore, StoreMark } from "../store/message-store.js";
+import type { RepairableStore } from "../store/repairs.js";
 import type { SnapshotFiles } from "../store/snapshot-files.js";
 import type { StateStore, StateView } from "../store/state/state-store.js";
 import { addedBytes, RECORD_BYTES } from "./added-bytes.js";
@@ -34,7 +35,7 @@ import {
 } from "./client-events.js";
 import { isOutgrown } from "./outgrown-snapshot.js";
 import { type ErasureBatch, PendingErasure } from "./pending-erasure.js";
-import { freeSpaceCheck, pinnedCheckpoint } from "./pinned-checkpoint.js";
+import { type FileDamage, freeSpaceCheck, pinnedCheckpoint } from "./pinned-checkpoint.js";
 import { readStateFile, STATE_FILE, writeStateFile } from "./state-file.js";
 import {
   decodeMark,
@@ -47,7 +48,10 @@ import {
 
 export interface ReplicaOptions {
   readonly stateStore: StateStore;
-  readonly messageStore: MessageStore & SnapshotFiles & Pick<ErasableStore, "hideLetters">;
+  readonly messageStore: MessageStore &
+    SnapshotFiles &
+    Pick<ErasableStore, "hideLetters"> &
+    Pick<RepairableStore, "repairs">;
   /**
    * Called for each event that applying a log entry produces, such as a topic being created. The calls are
    * synchronous and in log order, and come before `onApplied` for the same entry.
@@ -166,6 +170,8 @@ export class Replica implements StateMachine {
    * It is used to estimate the size of the next snapshot's state file.
    */
   #filePerMemory = 1;
+  /** The damaged message file that made the last snapshot fail, or `null`. */
+  #snapshotDamage: FileDamage | null = null;
   /**
    * The error from a failed checkpoint or a partially applied log entry, or `null`. Once it is set, no more
    * checkpoints are written. They could miss state changes, or refer to messages that were never stored.
@@ -348,6 +354,7 @@ export class Replica implements StateMachine {
    */
   pin(purpose: "snapshot" | "backup" = "snapshot"): Promise<PinnedState> {
     return this.#inTurn(async () => {
+      if (purpose === "snapshot") this.#assertSnapshotMayBeRetried();
       await this.#checkpoint();
       const { stateStore, messageStore } = this.#options;
       const letGo = messageStore.hold();
@@ -362,8 +369,23 @@ export class Replica implements StateMachine {
         );
         this.#filePerMemory = Math.max(1, bytes / (memoryBytes + 1));
       };
-      return pinnedCheckpoint({ index: this.#durableIndex, view, files, letGo, writeState }, this.#options);
+      const onFileDamaged = (damage: FileDamage): void => {
+        if (purpose === "snapshot") this.#snapshotDamage = damage;
+      };
+      const index = this.#durableIndex;
+      return pinnedCheckpoint({ index, view, files, letGo, writeState, onFileDamaged }, this.#options);
     });
+  }
+
+  /**
+   * Throws the last snapshot's error again while the file at which it failed awaits repair. Another attempt
+   * would fail too, and would hold the message files meanwhile. A repair cannot replace a file that is held,
+   * so repeated attempts could postpone it for ever.
+   */
+  #assertSnapshotMayBeRetried(): void {
+    const damage = this.#snapshotDamage;
+    if (damage !== null && this.#options.messageStore.repairs?.awaitsRepair(damage.name)) throw damage.error;
+    this.#snapshotDamage = null;
   }
 
   hasOutgrown({ files }: SnapshotSource): boolean {

@@ -90,6 +90,8 @@ export interface Repairs {
   readonly damaged: readonly DamagedFile[];
   /** Whether no file is damaged or waiting for `examine`. */
   readonly isIntact: boolean;
+  /** Returns whether `examine` has found damage in the segment of the file `name`, which is not repaired yet. */
+  awaitsRepair(name: string): boolean;
   /**
    * Reads every file once to verify its checksums. A corrupt file is queued for `examine`, as after any other
    * failed read.

@@ -108,6 +108,11 @@ export class SegmentRepairs implements Repairs {
     return this.#damage.size + numbers.size + miscounted.size === 0;
   }
 
+  awaitsRepair(name: string): boolean {
+    const parsed = parseStoreFileName(name);
+    return parsed !== null && this.#damage.has(parsed.kind === "trims" ? TRIMS : parsed.number);
+  }
+
   async scrub(pace: Pace): Promise<void> {
     const { catalog, writer, reclaimer, scrubSealed } = this.#parts;
     for (const { number } of this.#segments()) {
