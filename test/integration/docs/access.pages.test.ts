@@ -17,7 +17,7 @@ const OF_MOSQUITTO = commandsIn(readText("docs/devices/mosquitto.md")).filter(({
   text.includes("access import"),
 );
 
-it("the commands of docs/security/access.md work as documented", { timeout: 120_000 }, async (context) => {
+it("the commands of docs/security/access.md work as documented", async (context) => {
   for (const program of ["mosquitto_pub", "mosquitto_passwd", "curl"])
     if (spawnSync(program, ["--help"]).error) context.skip(`${program} is not installed here`);
   const cwd = emptyFolder();
@@ -32,7 +32,8 @@ it("the commands of docs/security/access.md work as documented", { timeout: 120_
       .replace("mosquitto_pub", `mosquitto_pub -p ${mqttPort}`)
       .replace("http://127.0.0.1:8080", url),
   );
-  const env = { PATH: process.env["PATH"], JANGADA_URL: url };
+  const { PATH, NODE_COMPILE_CACHE } = process.env;
+  const env = { PATH, NODE_COMPILE_CACHE, JANGADA_URL: url };
   const shell = promisify(execFile)("sh", ["-ec", lines.join("\n")], { cwd, env });
   shell.child.stdin?.end("\ufeff pão de açúcar\r\n");
   const { stdout, stderr } = await shell;
