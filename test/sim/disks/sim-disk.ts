@@ -10,6 +10,7 @@ import type { MemorySnapshotImage } from "../../support/memory-snapshot-store.js
 import type { MemoryStateImage } from "../../support/memory-state-store.js";
 import type { MemoryMessageImage } from "../../support/memory-store.js";
 import type { Chance } from "../world/chance.js";
+import type { Scope } from "../world/event-queue.js";
 import { type FileBase, GROUP_DIRECTORY } from "./file-stores.js";
 import { SimFiles } from "./sim-files.js";
 
@@ -69,13 +70,14 @@ export class SimDisk {
   readonly base: FileBase | null;
   /** The messages that were appended but not synced, which the operating system may write at any time. */
   unsynced: StoredMessage[] = [];
+  readonly #scope: Scope;
   readonly #wait: () => Promise<void>;
   readonly #underWay = new Set<Write>();
   /** Called first in a crash, so that a planted bug can drop what it falsely reported as durable. */
   onPowerLoss: () => void = () => undefined;
 
-  /** Creates a disk that holds `images`. `wait` simulates the time that one sync takes. */
-  constructor(images: Images, wait: () => Promise<void>, base: FileBase | null = null) {
+  /** Creates a disk that holds `images`, for the process of `scope`. `wait` simulates the time that one sync takes. */
+  constructor(images: Images, scope: Scope, wait: () => Promise<void>, base: FileBase | null = null) {
     const { log, snapshots, state, messages, staged, files } = copyOf(images);
     this.files = files;
     this.base = base;
@@ -84,16 +86,20 @@ export class SimDisk {
     this.state = state;
     this.messages = messages;
     this.staged = staged;
+    this.#scope = scope;
     this.#wait = wait;
   }
 
-  /** Performs an atomic write, which is durable when the promise resolves. */
+  /**
+   * Performs an atomic write, which is durable when the promise resolves. A write that begins after the crash has no
+   * effect. Such writes occur because the simulator cannot cancel the promise callbacks of a crashed process.
+   */
   async write(finish: () => void | Promise<void>): Promise<void> {
-    const write = { finish };
+    const write = { finish: this.#scope.alive ? finish : (): void => undefined };
     this.#underWay.add(write);
     await this.#wait();
     try {
-      await finish();
+      await write.finish();
     } finally {
       this.#underWay.delete(write);
     }

@@ -345,7 +345,7 @@ export class SimNode {
     const random = seededRandom(chance.whole(0, 2 ** 31));
     const base = this.#fileBase(scope, clock, wait);
     this.faults = base?.mount.faults ?? null;
-    const disk = new SimDisk(this.#images, wait, base);
+    const disk = new SimDisk(this.#images, scope, wait, base);
     this.#lastDisk = disk;
     this.#lives += 1;
     if (this.#lives > 1 && this.#builds.of(0.5)) this.#behaviour = NEWEST_CLUSTER_VERSION;

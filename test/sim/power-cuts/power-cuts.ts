@@ -184,7 +184,7 @@ export class PowerCuts {
       world.counts["rounds of packing"] += 1;
     };
     const base = { mount, sizes: this.#sizes, onPacked };
-    const disk = new SimDisk(this.#images, wait, base);
+    const disk = new SimDisk(this.#images, scope, wait, base);
     const log = fileLog(base, durability);
     const stores = { log: () => log, messageStore: () => new FileMessages(base, () => log.deferred.sync()) };
     const host: Host = {
