@@ -11,6 +11,7 @@ import type { ErrorCode } from "../base/errors.js";
 import type { Cancel, Clock } from "../base/runtime/clock.js";
 import type { Logger } from "../base/runtime/logger.js";
 import type { NodeBroker } from "../replica/broker.js";
+import { holdId, PresenceInfo, type PresenceInfoOptions } from "./presence-info.js";
 
 export interface PresenceRequest {
   readonly topic: string;
@@ -43,7 +44,7 @@ export interface Hold {
 }
 
 export interface PresenceServiceOptions {
-  readonly broker: Pick<NodeBroker, "submit" | "state" | "listenToAccess">;
+  readonly broker: PresenceInfoOptions["broker"] & Pick<NodeBroker, "listenToAccess">;
   readonly autoCreate: boolean;
   readonly clock: Clock;
   readonly logger: Logger;
@@ -72,6 +73,7 @@ const REVOKED: ReadonlySet<ErrorCode> = new Set(["login_failed", "login_required
 export class PresenceService {
   readonly #options: PresenceServiceOptions;
   readonly #log: RateLimitedLog;
+  readonly #info: PresenceInfo;
   readonly #held = new Map<number, HoldRequest>();
   /**
    * The ids of the client connections that this process has not yet proposed to Raft as "online", for example
@@ -84,12 +86,13 @@ export class PresenceService {
    * delay in milliseconds. Each group has the connections' ids (`holds`) and one timer, which `cancel` stops.
    */
   readonly #retries = new Map<number, { readonly holds: Set<number>; readonly cancel: Cancel }>();
-  #lastHold = 0;
+  #lastSerial = 0;
   #isStopped = false;
 
   constructor(options: PresenceServiceOptions) {
     this.#options = options;
     this.#log = new RateLimitedLog(options.logger, options.clock);
+    this.#info = new PresenceInfo({ ...options, holdAgain: (hold) => this.#submit(hold) });
     options.broker.listenToAccess((isTouched) => {
       for (const [hold, request] of this.#held)
         if (isTouched(request.identity) && !this.#mayHold(request)) this.#revoke(hold);
@@ -102,8 +105,8 @@ export class PresenceService {
   }
 
   hold(request: HoldRequest): Hold {
-    this.#lastHold += 1;
-    const hold = this.#lastHold;
+    this.#lastSerial += 1;
+    const hold = holdId(this.#lastSerial, request.info);
     this.#held.set(hold, request);
     this.#unproposed.add(hold);
     const refusal = new Promise<ErrorCode | null>((resolve) => {
@@ -127,6 +130,7 @@ export class PresenceService {
 
   stop(): void {
     this.#isStopped = true;
+    this.#info.stop();
     for (const { cancel } of this.#retries.values()) cancel();
   }
 
@@ -138,6 +142,7 @@ export class PresenceService {
   #release(hold: number): HoldRequest | undefined {
     const request = this.#held.get(hold);
     if (!this.#held.delete(hold)) return undefined;
+    this.#info.forget(hold);
     if (this.#unproposed.delete(hold)) for (const { holds } of this.#retries.values()) holds.delete(hold);
     else this.#submit(hold);
     return request;
@@ -172,6 +177,8 @@ export class PresenceService {
       { kind: "hold-presence", hold, topic, info, graceMs, clientId, autoCreate },
       (result) => {
         isRefusedAtOnce = result.kind === "failed";
+        if (result.kind !== "failed" && info !== null && this.#held.has(hold) && !this.#isStopped)
+          this.#info.watch(hold, { topic, info, identity, clientId });
         told(result.kind === "failed" ? this.#failed(hold, topic, result.code) : null);
       },
       identity,

@@ -96,7 +96,7 @@ describe("a stream's presence (online status)", () => {
   it("can be shared by several streams, and ends when the last of them closes", async () => {
     const watcher = await real.stream("topic=online/%2B&format=raw");
     const first = await real.stream("topic=online/%2B&format=raw&presence=online/ann&info=Ann&grace=0");
-    const second = await real.stream("presence=online/ann&info=again&grace=0");
+    const second = await real.stream("presence=online/ann&grace=0");
     expect(JSON.parse((await first.count(1)).data[0]!)).toEqual({
       user: "",
       since: expect.any(Number),

@@ -4,8 +4,8 @@
  *
  * Each open tab has a "hold", a record that keeps the tab's topic online. A hold ends only when the tab closes or its
  * node is declared dead. The topic gets a message (an "arrival") when it comes online, and an empty message when it
- * goes offline. The first log entry after the topic's grace period must publish the empty message, unless the disks are
- * full.
+ * goes offline. A node may replace the arrival's `info` with that of one of the topic's tabs. The first log entry
+ * after the topic's grace period must publish the empty message, unless the disks are full.
  */
 
 import type { Command, Envelope, HoldPresenceCommand } from "../../../src/state-machine/command.js";
@@ -53,6 +53,8 @@ export class PresenceBook {
   readonly #dropped = new Set<Tab>();
   /** The messages that the current batch must publish. */
   #due: string[] = [];
+  /** The messages of the current batch that replace the `info` of an arrival. */
+  #replacements: string[] = [];
   #timeMs = 0;
   /** The difference between the date and log time at the current command. A clock correction can change it within a batch. */
   #offsetMs = 0;
@@ -87,6 +89,7 @@ export class PresenceBook {
   applied(envelope: Envelope, { results, effects }: Applied): void {
     this.#timeMs = Math.max(this.#timeMs, envelope.timeMs);
     this.#due = [];
+    this.#replacements = [];
     if (envelope.lacksCapacity !== true) this.#endGraces();
     for (const [at, command] of envelope.commands.entries()) this.#command(command, results[at]!, envelope);
     const messages = effects
@@ -100,6 +103,7 @@ export class PresenceBook {
 
   #alternates({ topic: { name }, payload, retain }: StoredMessage): void {
     const isArrival = payload.byteLength > 0;
+    if (this.#arrived.has(name) && this.#replacements.includes(`${name} ${Buffer.from(payload)}`)) return;
     this.#world.check(retain, () => `presence: a message of ${name} is not retained`);
     this.#world.check(
       isArrival !== this.#arrived.has(name),
@@ -127,6 +131,9 @@ export class PresenceBook {
     if (provesStart(command, result)) this.#lose((it) => it.node === node && it.incarnation < incarnation);
     if (command.kind === "node-down")
       this.#lose((it) => it.node === command.node && it.incarnation === command.incarnation);
+    if (command.kind === "transaction" && result.kind !== "failed")
+      for (const { topic, messages } of command.writes)
+        if (topic.startsWith(ONLINE)) this.#replaced(topic, `${Buffer.from(messages[0]!.payload)}`);
     if (command.kind !== "hold-presence" && command.kind !== "release-presence") return;
     const key = `${node} ${incarnation} ${command.hold}`;
     const known = this.#holders.get(key);
@@ -141,6 +148,19 @@ export class PresenceBook {
       );
       this.#release(key, known);
     }
+  }
+
+  /** Checks a write that replaces the `info` of a topic's arrival. */
+  #replaced(topic: string, payload: string): void {
+    const { user, info } = JSON.parse(payload);
+    const tab = this.#tabs.get(info);
+    this.#world.check(
+      this.#graceEndsMs.has(topic) && tab?.topic === topic && tab.user === user,
+      () => `presence: ${topic} is replaced with ${payload}`,
+    );
+    this.#world.counts["infos replaced"] += 1;
+    this.#replacements.push(`${topic} ${payload}`);
+    this.#due.push(`${topic} ${payload}`);
   }
 
   /** Checks a refused presence command. The only valid reason is a permission change, because these runs reach no limit. */

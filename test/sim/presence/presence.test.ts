@@ -10,6 +10,7 @@ const SEEDS = sample(4, 60);
 const WAYS = [
   "presences ended",
   "further holders",
+  "infos replaced",
   "back within the grace",
   "holds lost with their node",
   "held again by a node taken for dead",

@@ -1,7 +1,7 @@
 /**
  * Checks transactions against the committed log, with a model that shares no code with the product. Nothing but
  * transactions writes to the topics whose names start with `VALUES`, so the model can predict every message there.
- * `ConsumerBook` checks the jobs that a transaction marks as done.
+ * `ConsumerBook` checks the jobs that a transaction marks as done, and `PresenceBook` the writes to presence topics.
  */
 import type {
   Command,
@@ -17,6 +17,7 @@ import {
   type Published,
 } from "../../../src/state-machine/effects.js";
 import type { StoredMessage } from "../../../src/state-machine/message.js";
+import { ONLINE } from "../presence/presence-book.js";
 import { Downtime } from "../time/downtime.js";
 import type { World } from "../world/world.js";
 
@@ -49,7 +50,9 @@ export class TransactionBook {
       this.#downtime.applied(command, result);
       if (command.kind === "genesis") this.#tag ||= command.streamTag;
       if (command.kind === "delete-topic" && result.kind === "done") this.#retained.delete(command.topic);
-      return command.kind === "transaction" ? this.#judge(command, result) : [[command, result]];
+      if (command.kind !== "transaction") return [[command, result]];
+      const [write] = command.writes;
+      return write?.topic.startsWith(ONLINE) ? [[command, result]] : this.#judge(command, result);
     });
     this.#check(this.#messages.length === 0, "a message appears that no committed transaction has");
     return [

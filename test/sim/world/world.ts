@@ -107,6 +107,7 @@ export interface Counts {
   "delays cancelled": number;
   "delayed without the right": number;
   "presences ended": number;
+  "infos replaced": number;
   "further holders": number;
   "back within the grace": number;
   "holds lost with their node": number;
@@ -228,6 +229,7 @@ export const NO_COUNTS: Readonly<Counts> = {
   "delays cancelled": 0,
   "delayed without the right": 0,
   "presences ended": 0,
+  "infos replaced": 0,
   "further holders": 0,
   "back within the grace": 0,
   "holds lost with their node": 0,

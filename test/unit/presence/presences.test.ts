@@ -19,6 +19,9 @@ function setUp(refusal?: ErrorCode) {
   const presences = new PresenceService({
     broker: {
       state,
+      messages: { retained: () => [] },
+      eventId: String,
+      nowMs: () => 0,
       submit: ({ kind }, done) =>
         refusal ? done({ kind: "failed", code: refusal }) : void pending.push([kind, done]),
       listenToAccess: (it) => void listeners.push(it),
