@@ -1,6 +1,6 @@
 /** Launches Chromium with Playwright, for the browser tests and the screenshots. */
 import { existsSync } from "node:fs";
-import { type BrowserContext, chromium } from "playwright-core";
+import { type Browser, type BrowserContext, chromium } from "playwright-core";
 import { findProgram } from "./paths.js";
 
 /** The browser to launch. The headless shell comes first, because it needs half the CPU time of the full browser. */
@@ -26,6 +26,15 @@ export async function launchBrowser(profileDir: string, env = process.env): Prom
     args: LAUNCH_ARGS,
     headless: true,
     env,
+  });
+}
+
+/** Starts the full Chromium with its back/forward cache, which the headless shell lacks and Playwright disables. */
+export function launchBrowserWithPageCache(): Promise<Browser> {
+  return chromium.launch({
+    executablePath: process.env["CHROMIUM"] ?? "/usr/bin/chromium",
+    args: LAUNCH_ARGS,
+    ignoreDefaultArgs: ["--disable-back-forward-cache"],
   });
 }
 

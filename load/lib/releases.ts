@@ -11,6 +11,7 @@ import { temporaryDirectory } from "./support.js";
 export const RELEASES: ReadonlyMap<string, string> = new Map([
   ["1.0.0", "33484220"],
   ["1.1.0", "25900700"],
+  ["1.2.0", "c60308c5"],
 ]);
 
 /** Returns the file that Node runs to start a node of a built checkout. */

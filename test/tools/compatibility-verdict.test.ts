@@ -39,3 +39,13 @@ it("the compatibility check fails as NOT MEASURED if a release has no measuremen
   expect(judge(good("stored", 30), releases(Number.NaN, 30))).toEqual(notMeasured);
   expect(judge(good("stored", 0), releases(0, 0))).toEqual(notMeasured);
 });
+
+it("the compatibility check fails a measurement that misses its required value, even if every release misses it too", () => {
+  const verdicts = [
+    judge(good("stored", 2, { required: 3 }), releases(2, 2)),
+    judge(good("stored", 3, { required: 3 }), releases(0, 0)),
+    judge(bad("duplicates", 1, { required: 0 }), releases(1, 1)),
+    judge(bad("duplicates", 0, { required: 0 }), releases(1, 1)),
+  ];
+  expect(verdicts.map(({ text }) => text)).toEqual(["MUST BE 3", "ok", "MUST BE 0", "ok"]);
+});

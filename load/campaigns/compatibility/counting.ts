@@ -24,3 +24,14 @@ export async function storedSoon(client: Jangada, prefix: string, expected: numb
   await waitUntil(async () => (await stored(client, prefix)) >= expected, TIMEOUT_MS, 200);
   return Math.min(expected, await stored(client, prefix));
 }
+
+export async function texts(messages: AsyncIterable<{ text(): string }>): Promise<string[]> {
+  const all: string[] = [];
+  for await (const message of messages) all.push(message.text());
+  return all;
+}
+
+/** Counts the messages whose text is their own index, starting at 0. */
+export async function inOrder(messages: AsyncIterable<{ text(): string }>): Promise<number> {
+  return (await texts(messages)).filter((text, index) => text === String(index)).length;
+}

@@ -1,6 +1,7 @@
 /**
  * `npm run campaign compatibility -- [--only PROGRAMS] [--releases BUILDS] [--candidate BUILD]` runs short user
- * programs on each release and on this build. It exits with 1 if this build does worse than any release.
+ * programs on each release and on this build. It exits with 1 if this build does worse than any release, or
+ * misses a required value.
  */
 
 import { Options } from "../../lib/options.js";
@@ -12,13 +13,26 @@ import { messageOf } from "../harness/campaign.js";
 import { BUFFERS } from "./programs/buffers.js";
 import { DEFAULTS } from "./programs/defaults.js";
 import { EVICTION } from "./programs/eviction.js";
+import { PAGES } from "./programs/pages.js";
 import { PUBLISHING } from "./programs/publishing.js";
 import { RUNTIMES } from "./programs/runtimes.js";
 import { SCHEDULES } from "./programs/schedules.js";
+import { WRITE_QUEUE } from "./programs/write-queue.js";
 import { type Build, loadBuild, type Program, Stage } from "./stage.js";
 import { type Count, judge, type Verdict } from "./verdict.js";
 
-const PROGRAMS = { ...PUBLISHING, ...RUNTIMES, ...EVICTION, ...SCHEDULES, ...BUFFERS, ...DEFAULTS };
+/** The programs, grouped by their file. `--only` takes the names of groups and of programs. */
+const GROUPS: Readonly<Record<string, Readonly<Record<string, Program>>>> = {
+  publishing: PUBLISHING,
+  "write-queue": WRITE_QUEUE,
+  runtimes: RUNTIMES,
+  pages: PAGES,
+  eviction: EVICTION,
+  schedules: SCHEDULES,
+  buffers: BUFFERS,
+  defaults: DEFAULTS,
+};
+const PROGRAMS: Readonly<Record<string, Program>> = Object.assign({}, ...Object.values(GROUPS));
 const PROGRAM_MS_MAX = 600_000;
 
 interface Row extends Verdict {
@@ -29,7 +43,9 @@ interface Row extends Verdict {
 
 async function main(): Promise<number> {
   const given = new Options(["only", "releases", "candidate"]);
-  const names = given.words("only", Object.keys(PROGRAMS));
+  const names = given
+    .words("only", [...Object.keys(GROUPS), ...Object.keys(PROGRAMS)])
+    .flatMap((name) => Object.keys(GROUPS[name] ?? { [name]: true }));
   const releases: Build[] = [];
   for (const source of given.text("releases", [...RELEASES.keys()].join()).split(","))
     releases.push(await loadBuild(await builtCheckout(source)));

@@ -8,9 +8,11 @@ export interface Count {
   readonly tolerance?: number;
   /** Allows the build under test to be worse than the named release. It must still match all other releases. */
   readonly deliberate?: { readonly release: string; readonly reason: string };
+  /** The value that the candidate must reach, even if no release does. */
+  readonly required?: number;
 }
 
-type Allowances = Pick<Count, "tolerance" | "deliberate">;
+type Allowances = Pick<Count, "tolerance" | "deliberate" | "required">;
 
 /** A count of something desirable, such as stored messages. */
 export function good(name: string, value: number, allowances: Allowances = {}): Count {
@@ -31,7 +33,9 @@ export interface Verdict {
 
 /** Judges one count of the build under test. `releases` has each release's value of the same count. */
 export function judge(candidate: Count, releases: ReadonlyMap<string, number>): Verdict {
-  const { value, better, tolerance = 0, deliberate } = candidate;
+  const { value, better, tolerance = 0, deliberate, required } = candidate;
+  if (required !== undefined && (better === "more" ? value < required : value > required))
+    return { passes: false, text: `MUST BE ${required}` };
   const values = [value, ...releases.values()];
   // Fail if the count is missing, or is zero on every build. The program is then broken, and would otherwise always pass.
   if (values.some(Number.isNaN) || (better === "more" && values.every((each) => each === 0)))

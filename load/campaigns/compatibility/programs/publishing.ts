@@ -1,14 +1,12 @@
 /** Back ends that publish with the JavaScript client. */
 
 import { AsyncLocalStorage } from "node:async_hooks";
-import { randomBytes, randomUUID } from "node:crypto";
-import { SignJWT } from "jose";
 import type { Jangada } from "../../../../clients/js/src/index.js";
-import { Administrator } from "../../../lib/accounts.js";
 import type { Address } from "../../../lib/server.js";
 import { delay } from "../../../lib/support.js";
 import type { TcpProxy } from "../../../lib/tcp-proxy.js";
-import { stored, storedSoon, succeeded, times } from "../counting.js";
+import { sign, startChat } from "../chat.js";
+import { inOrder, stored, storedSoon, succeeded, times } from "../counting.js";
 import { type Program, type Stage, TIMEOUT_MS } from "../stage.js";
 import { bad, type Count, good } from "../verdict.js";
 
@@ -22,7 +20,6 @@ export const PUBLISHING: Readonly<Record<string, Program>> = {
 };
 
 const ROOM = "rooms/1";
-const KEY = randomBytes(32);
 const USERS = times(20, (index) => `user-${index}`);
 
 /** One user's token function throws, and other users then publish to the same room. */
@@ -116,31 +113,6 @@ async function publishAndClose(client: Jangada, reader: Jangada): Promise<Count[
 
 function publishNumbers(client: Jangada, topic: string, count: number): Promise<number> {
   return succeeded(times(count, (index) => client.publish(topic, String(index))));
-}
-
-/** Counts the messages from `publishNumbers` that were stored in the right order. */
-async function inOrder(messages: AsyncIterable<{ text(): string }>): Promise<number> {
-  const texts: string[] = [];
-  for await (const message of messages) texts.push(message.text());
-  return texts.filter((text, index) => text === String(index)).length;
-}
-
-/** Starts a node that lets the tokens of `sign` publish to all rooms. */
-async function startChat(stage: Stage): Promise<{ http: Address; admin: Jangada }> {
-  const { http } = await stage.node();
-  const { name, password } = (await Administrator.first(http)).account;
-  const admin = stage.client(http, { user: name, password });
-  const keys = [{ kty: "oct", k: KEY.toString("base64url") }];
-  await admin.issuers.set("app", { audience: "jangada", algorithms: ["HS256"], keys, groupsClaim: "groups" });
-  await admin.grants.add("@chat", "write", "rooms/#");
-  return { http, admin };
-}
-
-function sign(user: string): Promise<string> {
-  return new SignJWT({ iss: "app", aud: "jangada", sub: user, groups: ["chat"], jti: randomUUID() })
-    .setProtectedHeader({ alg: "HS256" })
-    .setExpirationTime("1h")
-    .sign(KEY);
 }
 
 /** Returns a function that publishes as a user, through one client whose token function reads the current session. */

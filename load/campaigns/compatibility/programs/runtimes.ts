@@ -1,11 +1,11 @@
 /** Compatibility programs that run the JavaScript client in a browser or a Cloudflare Worker, where the caller can be ended at any time. */
 
 import { join } from "node:path";
-import { build } from "esbuild";
 import { launchBrowser } from "../../../lib/browser.js";
 import { delay } from "../../../lib/support.js";
 import { installWorkerd, startWorker } from "../../../lib/workerd.js";
 import { stored, storedSoon, succeeded, times } from "../counting.js";
+import { bundle } from "../site.js";
 import { type Program, type Stage, TIMEOUT_MS, urlOf } from "../stage.js";
 import { type Count, good } from "../verdict.js";
 
@@ -62,12 +62,4 @@ async function pagehide(stage: Stage): Promise<Count[]> {
     good("stored with keepalive, of 2", await storedSoon(client, "keepalive", 2)),
     good("stored without keepalive, of 1", await storedSoon(client, "plain", 1)),
   ];
-}
-
-/** Bundles `source`. The name `Jangada` in it refers to the JavaScript client of the build under test. */
-async function bundle(stage: Stage, source: string): Promise<string> {
-  const contents = `import { Jangada } from ${JSON.stringify(stage.build.clientFile)};\n${source}`;
-  const stdin = { contents, resolveDir: stage.directory };
-  const { outputFiles } = await build({ stdin, bundle: true, format: "esm", write: false });
-  return outputFiles.map(({ text }) => text).join("");
 }
