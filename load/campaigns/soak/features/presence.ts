@@ -53,6 +53,8 @@ const device: Connect = async (stage, node, topic) => {
 export async function begin(stage: Stage): Promise<Feature> {
   /** The `info` field of each client that is online, by presence topic. */
   const online = new Map<string, number>();
+  /** The `since` field of each topic's presence. It stays the same if a reconnect only replaces the `info`. */
+  const beginnings = new Map<string, number>();
   const work = { begun: 0, ended: 0, "looks that found all lasting tabs online": 0 };
   const compareMembers = await stage.follow("presence/#", (payload, topic) => {
     const sinceMs = online.get(topic);
@@ -62,8 +64,12 @@ export async function begin(stage: Stage): Promise<Feature> {
       online.delete(topic);
       work.ended += 1;
     } else {
+      const { since, info } = JSON.parse(payload) as { since: number; info: string };
+      const isReplacement = since === beginnings.get(topic) && Number(info) !== sinceMs;
+      online.set(topic, Number(info));
+      if (sinceMs !== undefined && isReplacement) return;
       if (sinceMs !== undefined) stage.report("doubled", `${topic} began twice`);
-      online.set(topic, Number((JSON.parse(payload) as { info: string }).info));
+      beginnings.set(topic, since);
       work.begun += 1;
     }
   });
