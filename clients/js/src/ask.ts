@@ -3,6 +3,7 @@
  * timeout expires.
  */
 import { ESCAPED_SLASH_ERRORS, withoutSlashes } from "./address.js";
+import type { Author } from "./author.js";
 import { isRetryable, JangadaError } from "./errors.js";
 import { Exchange, type Request } from "./exchange.js";
 import type { Nodes } from "./nodes.js";
@@ -20,8 +21,8 @@ export interface FailoverOptions {
    * is normally retried.
    */
   readonly isFinal?: (failure: JangadaError) => boolean;
-  /** Called before each attempt. It can throw to prevent the attempt. */
-  readonly onAttempt?: () => void;
+  /** The user as whom the request is sent. Without it, each attempt gets a token from `credentials`. */
+  readonly author?: Author;
   /** An additional error code to treat as retryable for this request. */
   readonly temporaryCode?: string;
 }
@@ -40,7 +41,10 @@ export function ask(
   request: Request & FailoverOptions,
   timeoutMs = TIMEOUT_MS,
 ): Promise<unknown> {
-  return withFailover(nodes, (node) => askAt(node, request), request, timeoutMs);
+  const { author, signal } = request;
+  const attemptAt = (node: URL): Promise<unknown> =>
+    author?.send((credentials) => askAt(node, { ...request, credentials }), signal) ?? askAt(node, request);
+  return withFailover(nodes, attemptAt, request, timeoutMs);
 }
 
 /**
@@ -50,22 +54,17 @@ export function ask(
 export function withFailover<Result>(
   nodes: Nodes,
   attemptAt: (node: URL) => Promise<Result>,
-  { signal, pauseMsMax, isFinal, onAttempt, temporaryCode }: FailoverOptions,
+  { signal, pauseMsMax, isFinal, temporaryCode }: FailoverOptions,
   timeoutMs: number,
 ): Promise<Result> {
   const endsAt = performance.now() + Number(timeoutMs);
   let node = nodes.current;
   const askCurrent = (): Promise<Result> => {
-    onAttempt?.();
     node = nodes.current;
     return attemptAt(node);
   };
   const waitMs = (failure: JangadaError, attempt: number): number | undefined => {
-    // Decide whether to wait as long as the Retry-After header asks. The retry goes to the next node, which
-    // may not be busy, so normally wait only once every node has been tried. Always wait if the error is
-    // about the user's own rate limit or quota.
-    const isHeeded = attempt % nodes.count === 0 || USER_LIMITS.has(failure.code);
-    const wantedMs = (isHeeded ? (failure.retryAfterMs ?? 0) : 0) + fullJitterMs(attempt, FIRST_WAIT_MS_MAX);
+    const wantedMs = namedDelayMs(failure, attempt, nodes) + fullJitterMs(attempt, FIRST_WAIT_MS_MAX);
     const ms = Math.min(wantedMs, pauseMsMax ?? wantedMs);
     const isTemporary = failure.code === temporaryCode || isRetryable(failure);
     if (!isTemporary || isFinal?.(failure) || performance.now() + ms >= endsAt) return undefined;
@@ -73,6 +72,16 @@ export function withFailover<Result>(
     return ms;
   };
   return retrying(askCurrent, { waitMs }, signal);
+}
+
+/**
+ * Returns how long the retry after failed attempt number `attempt` must wait because of a Retry-After header.
+ * The retry goes to the next node, which may not be busy, so it normally waits only once every node has been
+ * tried. It always waits if the error is about the user's own rate limit or quota.
+ */
+export function namedDelayMs(failure: JangadaError, attempt: number, nodes: Nodes): number {
+  const isHeeded = attempt % nodes.count === 0 || USER_LIMITS.has(failure.code);
+  return isHeeded ? (failure.retryAfterMs ?? 0) : 0;
 }
 
 /**

@@ -1,14 +1,16 @@
-/** Decides which of a topic's waiting publishes are sent next, and in which requests. */
+/** Decides how many of a topic's waiting publishes go into the next request. */
 
-import type { Caller } from "./caller.js";
+import { isUnloading, keepaliveBudget } from "./page-unload.js";
 import {
   BATCH_BYTES_MAX,
   fitsRecord,
   haveSameOptions,
   type RateLimit,
   recordBytes,
+  separateLineBytes,
 } from "./publish-records.js";
 import type { Publish } from "./publishing.js";
+import type { Write } from "./write.js";
 
 /**
  * The maximum number of requests that wait for each other because their publishes cannot be batched. Beyond
@@ -19,22 +21,29 @@ export const SERIAL_REQUESTS_MAX = 32;
 export const BATCH_MESSAGES_MAX = 1_000;
 
 export interface Waiting {
+  readonly write: Write;
   readonly publish: Publish;
-  readonly timeoutMs: number;
-  /** Whether the message must keep its idempotency key, because the caller chose it or it may be stored. */
-  readonly keepsKey: boolean;
-  readonly caller: Caller;
+  /** Whether the caller chose the idempotency key. */
+  readonly hasCallersKey: boolean;
+  /** Whether a request with the message's own idempotency key may have stored it. */
+  readonly hasUsedKey: boolean;
 }
 
 /** Returns whether two messages can share an atomic batch, which has one key and one set of options. */
 export function areUniform(one: Waiting, other: Waiting): boolean {
+  if (one.hasCallersKey || one.hasUsedKey || other.hasCallersKey || other.hasUsedKey) return false;
   // After an unknown outcome, a message is retried for as long as its batch, so timeouts must be similar.
-  const timeoutsDiffer = one.timeoutMs > 2 * other.timeoutMs || other.timeoutMs > 2 * one.timeoutMs;
-  return !(one.keepsKey || other.keepsKey || timeoutsDiffer) && haveSameOptions(one.publish, other.publish);
+  const oneMs = one.write.timeoutMs;
+  const otherMs = other.write.timeoutMs;
+  return oneMs <= 2 * otherMs && otherMs <= 2 * oneMs && haveSameOptions(one.publish, other.publish);
 }
 
-function canShare(one: Waiting, other: Waiting, canSeparate: boolean): boolean {
-  return one.caller.batchKey === other.caller.batchKey && (canSeparate || areUniform(one, other));
+/** Returns whether two messages can share a request. A page that is being left needs only the same user for that. */
+export function canShare(one: Waiting, other: Waiting, canSeparate: boolean): boolean {
+  const { author } = one.write;
+  const hasSameAuthor =
+    author.hasSameToken(other.write.author) || (isUnloading() && author.hasSameName(other.write.author));
+  return hasSameAuthor && (canSeparate || areUniform(one, other));
 }
 
 /**
@@ -59,7 +68,18 @@ export function batchLength(
       !canShare(first ?? message, message, canSeparate)
     );
   });
-  return end === -1 ? messages.length : Math.max(1, end);
+  const length = end === -1 ? messages.length : end;
+  return Math.max(1, isUnloading() ? keepaliveLength(messages.slice(0, length)) : length);
+}
+
+/** Returns how many of the first messages a page that is being left can still send as one batch. */
+function keepaliveLength(messages: readonly Waiting[]): number {
+  let { freeBytes } = keepaliveBudget;
+  const end = messages.findIndex(({ write, publish }) => {
+    freeBytes -= separateLineBytes(publish) - keepaliveBudget.setAsideFor(write);
+    return freeBytes < 0;
+  });
+  return end === -1 ? messages.length : end;
 }
 
 /**

@@ -1,275 +1,269 @@
 /**
- * Batches a user's consecutive publishes to one topic. When a publish has its turn, its request also carries
- * the messages that are waiting behind it. No message waits for a batch to fill.
+ * Sends publishes. When one has its turn, its request also carries the user's publishes that are waiting behind
+ * it. No message waits for a batch to fill.
  */
-import { TIMEOUT_MS } from "./ask.js";
-import { areUniform, BATCH_MESSAGES_MAX, batchLength, isLongBacklog, type Waiting } from "./batch-plan.js";
-import { type Batch, BatchSender, isRefusal } from "./batch-sender.js";
-import { PENDING } from "./caller.js";
-import { hasCode, JangadaError, withUnknownOutcome } from "./errors.js";
-import { TIMER_MS_MAX } from "./lifetime.js";
-import { isUnloading, KEEPALIVE_BYTES_MAX } from "./page-unload.js";
-import { type Results, recordBytes } from "./publish-records.js";
-import type { CallOptions, Publish, Published } from "./publishing.js";
-import { warn } from "./warnings.js";
-import type { Write } from "./write.js";
-import { isStrict, startQueueTimer, unsentReason, type WriteOrder } from "./write-order.js";
+import { askAt } from "./ask.js";
+import { Batch, type Message, mayBeStored, settle } from "./batch.js";
+import { areUniform, BATCH_MESSAGES_MAX, batchLength, isLongBacklog } from "./batch-plan.js";
+import { cancelRequest, type DelaySupport } from "./delays.js";
+import { hasCode, isRetryable, JangadaError } from "./errors.js";
+import { byteLength } from "./exchange.js";
+import type { Nodes } from "./nodes.js";
+import { page } from "./page.js";
+import { afterMicrotasks, isUnloading, keepaliveBudget } from "./page-unload.js";
+import { fitsRecord, type RateLimit, UNLIMITED } from "./publish-records.js";
+import { type Publish, type Published, randomKey } from "./publishing.js";
+import { mayBePublished } from "./requesting.js";
+import { Retries } from "./retries.js";
+import { unsentReason, type Write } from "./write.js";
+import type { WriteQueue } from "./write-queue.js";
 
-/** A request that is in flight or waiting for a retry. */
-interface Sending {
+/** The rate limit that is assumed until a node reports the real one. It keeps the first batch small. */
+const ASSUMED_LIMIT: RateLimit = { publishesPerSecond: 16, bytesPerSecond: 0 };
+const REMEMBERED_MAX = 10_000;
+/** How long separate batches are avoided after a refusal. The nodes may have been upgraded by then. */
+const UNSUPPORTED_MS = 60_000;
+const BACKLOG_WARNING =
+  "many publishes to one topic cannot be batched, so they are sent concurrently and may be reordered. The cause is a custom fetch, changing tokens, other writes in between, or a 1.0.0 node. Pass ordered: true to keep their order, or ordered: false";
+
+/** One attempt to send a batch, and the backoff after it. */
+interface Attempt {
+  readonly batch: Batch;
   readonly controller: AbortController;
+  /** The messages whose callers are still waiting. */
   readonly unsettled: Set<Message>;
-  mayBeDone: boolean;
-  finished?: Promise<void>;
-}
-
-/**
- * A batch that was split although an attempt had an unknown outcome. Its parts reuse its idempotency key, so
- * the first part that is stored proves that the whole batch was not.
- */
-interface Resent {
-  readonly key: string | undefined;
-  readonly messages: readonly Message[];
-}
-
-/** A publish that is encoded and validated, and whose user is identified. */
-interface Message extends Waiting {
-  readonly order: WriteOrder;
-  readonly write: Write;
-  readonly topic: string;
-  readonly user: string;
-  sending?: Sending | undefined;
-  resent?: Resent | undefined;
-  /** The limit of a batch that starts here. Each refusal halves it, which isolates a refused message. */
-  batchSize: number;
-  keepsKey: boolean;
-  /** Whether a request with this message's idempotency key failed in a way that may have stored it. */
-  mayBeStored?: boolean;
-  readonly endsAtMs: number;
-  /** Rejects the call at its timeout. It is stopped during an attempt. */
-  timer?: ReturnType<typeof setTimeout>;
-  readonly resolve: (result: Published) => void;
-  readonly reject: (failure: unknown) => void;
+  isInFlight: boolean;
 }
 
 export class Batcher {
-  readonly #sender = new BatchSender();
-  /** The message of each write that is a publish. It is `undefined` until it is ready. */
-  readonly #messages = new WeakMap<Write, Message | undefined>();
-  readonly #checkSupport: (batch: Batch) => Promise<void>;
+  readonly #nodes: Nodes;
+  readonly #support: DelaySupport;
+  readonly #messages = new WeakMap<Write, Message>();
+  readonly #attempts = new WeakMap<Message, Attempt>();
+  readonly #rateLimits = new Map<string | undefined, RateLimit>();
+  /**
+   * For each user and topic, the idempotency key of a request that was given up with an unknown outcome. It may
+   * still be on its way, and should not be stored after later messages. The next batch therefore reuses the key,
+   * so that the cluster rejects whichever of the two comes second.
+   */
+  readonly #abandonedKeys = new Map<string, string>();
+  #separateAgainAtMs = 0;
 
-  /** `checkSupport` rejects if the cluster is too old for a batch. */
-  constructor(checkSupport: (batch: Batch) => Promise<void>) {
-    this.#checkSupport = checkSupport;
-  }
-
-  /** Publishes a message, which keeps its place while `prepare` encodes and validates it. */
-  publish(
-    order: WriteOrder,
-    topic: string,
-    prepare: () => Promise<Publish>,
-    options: CallOptions,
-  ): Promise<Published> {
-    const { signal, timeoutMs = TIMEOUT_MS, idempotencyKey = null } = options;
-    const endsAtMs = performance.now() + Number(timeoutMs);
-    return new Promise((resolveCall, rejectCall) => {
-      signal?.throwIfAborted();
-      const { write, identified } = order.enter([topic], { isStrict: isStrict(options) }, options);
-      this.#messages.set(write, undefined);
-      let message: Message | undefined;
-      const resolve = (result: Published): void => {
-        write.end();
-        resolveCall(result);
-      };
-      const reject = (failure: unknown): void => {
-        const isUnknown = failure instanceof JangadaError && (message?.mayBeStored || message?.resent);
-        write.end();
-        rejectCall(isUnknown ? withUnknownOutcome(failure) : failure);
-      };
-      const abort = (): void =>
-        reject(message?.sending?.mayBeDone || message?.mayBeStored ? signal?.reason : unsentReason(signal));
-      signal?.addEventListener("abort", abort);
-      write.onEnd(() => {
-        signal?.removeEventListener("abort", abort);
-        if (message !== undefined) this.#remove(message);
-      });
-      const run = async (): Promise<void> => {
-        const publish = await prepare();
-        const caller = await identified;
-        if (write.isOver) return;
-        order.reserve(write, publish.body.length);
-        message = {
-          order,
-          write,
-          topic,
-          user: String(write.user),
-          publish,
-          caller,
-          batchSize: BATCH_MESSAGES_MAX,
-          keepsKey: idempotencyKey !== null,
-          timeoutMs: Number(timeoutMs),
-          endsAtMs,
-          resolve,
-          reject,
-        };
-        this.#deliver(message).catch(reject);
-      };
-      run().catch(reject);
-    });
+  constructor(nodes: Nodes, support: DelaySupport) {
+    this.#nodes = nodes;
+    this.#support = support;
   }
 
   /** Sends a message in its turn, unless the request of an earlier message settles it first. */
-  async #deliver(message: Message): Promise<void> {
-    const { write } = message;
+  async deliver(
+    write: Write,
+    publish: Publish,
+    hasCallersKey: boolean,
+    queue: WriteQueue,
+  ): Promise<Published> {
+    queue.reserve(write, write.bytes);
+    const sizeMax = BATCH_MESSAGES_MAX;
+    const message: Message = {
+      write,
+      publish,
+      hasCallersKey,
+      hasUsedKey: false,
+      sizeMax,
+      retrySize: sizeMax,
+    };
     this.#messages.set(write, message);
-    restartTimer(message);
-    while (!write.isOver) {
-      await write.turn();
-      if (!write.isOver) await (message.sending ?? this.#sendFrom(message)).finished;
+    write.onEnd(() => this.#remove(message));
+    if (isUnloading()) void afterMicrotasks().then(() => this.#joinPrevious(message, queue));
+    try {
+      while (!write.isOver) {
+        await write.turn();
+        if (write.isWaiting) void this.#send(message, message.repeats ?? this.#plan(message, queue));
+      }
+    } catch (failure) {
+      settle(message, { failure });
     }
+    const { outcome } = message;
+    if (outcome === undefined) throw mayBeStored(message) ? write.signal.reason : unsentReason(write.signal);
+    if ("result" in outcome) return outcome.result;
+    throw outcome.failure;
   }
 
+  /** Takes a message that has ended out of its attempt, which is aborted once no caller is waiting for it. */
   #remove(message: Message): void {
-    this.#messages.delete(message.write);
-    clearTimeout(message.timer);
-    // Abort a request only when none of its callers is waiting for it any more.
-    const { sending } = message;
-    if (sending?.unsettled.delete(message) && sending.unsettled.size === 0) sending.controller.abort();
+    const attempt = this.#attempts.get(message);
+    if (attempt === undefined) return;
+    const { batch, unsettled } = attempt;
+    this.#attempts.delete(message);
+    if (attempt.isInFlight) batch.markUnknown(message);
+    if (!unsettled.delete(message) || unsettled.size > 0) return;
+    attempt.controller.abort();
+    if (batch.key !== undefined && mayBeStored(message))
+      remember(this.#abandonedKeys, nameOf(message), batch.key);
   }
 
-  /** Sends `first` with the messages that can join it. Those that it leaves unsettled are sent again. */
-  #sendFrom(first: Message): Sending {
-    const { write, user, order, resent } = first;
-    const canSeparate = !resent && this.#sender.supportsSeparate;
-    if (!resent && !write.isReleased) this.#releaseLongBacklog(write, canSeparate);
+  /** While a page is being left, repeats the request before a new message, so that one request holds both. */
+  #joinPrevious(message: Message, queue: WriteQueue): void {
+    const { write } = message;
+    const earlier = write.isWaiting ? write.place.findEarlier((it) => write.follows(it)) : undefined;
+    const previous = earlier && this.#messages.get(earlier);
+    const batch = previous && this.#attempts.get(previous)?.batch;
+    if (batch === undefined || batch.kind === "atomic") return;
+    const messages = [...batch.messages, message];
+    if (this.#lengthOf(message, messages, queue) === messages.length) earlier?.retries?.resend();
+  }
+
+  /** Returns a batch of `first` and the messages that can join it. */
+  #plan(first: Message, queue: WriteQueue): Batch {
+    const { write, split } = first;
+    const hasTime = !write.isLastChance && !isUnloading();
+    const followers = this.#followersOf(write);
+    if (hasTime && write.startedAtMs === undefined && !write.isAhead)
+      this.#releaseLongBacklog(first, followers);
+    const sizeMax = Math.min(first.sizeMax, hasTime ? first.retrySize : first.sizeMax);
     const ready = [first];
-    for (const follower of write.followers()) {
+    for (const follower of followers) {
       const message = this.#messages.get(follower);
-      if (message === undefined || message.sending || ready.length === first.batchSize) break;
-      if (write.isReleased && !follower.isReleased) break;
+      if (message === undefined || !follower.isWaiting || ready.length === sizeMax) break;
+      if (message.repeats !== undefined || (write.isAhead && follower.isStrict)) break;
       ready.push(message);
     }
-    // A batch is larger than its messages, so sending them alone fits more into the browser's limit.
-    if (isUnloading() && ready.reduce((sum, it) => sum + recordBytes(it.publish), 0) > KEEPALIVE_BYTES_MAX)
-      for (const message of ready) message.batchSize = 1;
-    const rateLimit = this.#sender.rateLimit(user, order.topicCount(write.user));
-    const messages = ready.slice(0, Math.min(first.batchSize, batchLength(ready, rateLimit, canSeparate)));
-    const sending: Sending = {
-      controller: new AbortController(),
-      unsettled: new Set(messages),
-      mayBeDone: false,
-    };
-    const startedAtMs = performance.now();
-    for (const message of messages) {
-      message.sending = sending;
-      message.write.startedAtMs = startedAtMs;
-    }
-    sending.finished = this.#send(first, messages, sending);
-    return sending;
+    const others = ready.slice(1, this.#lengthOf(first, ready, queue));
+    const canBeAtomic = fitsRecord(first.publish) && [first, ...others].every((it) => areUniform(first, it));
+    const abandonedKey = hasTime && !write.isAhead ? this.#abandonedKeys.get(nameOf(first)) : undefined;
+    // A page prefers separate batches, because it can add later messages to those when it is left.
+    const wantsAtomic = others.length > 0 && (page.document === undefined || !this.#canSeparate(first));
+    const key =
+      split?.key ?? (canBeAtomic ? (abandonedKey ?? (wantsAtomic ? randomKey() : undefined)) : undefined);
+    return new Batch(topicOf(first), [first, ...others], key);
   }
 
-  #releaseLongBacklog(first: Write, canSeparate: boolean): void {
-    if (first.placement.isStrict) return;
-    const writes = [first];
-    for (const write of first.followers()) {
-      // A publish that is not ready may still join a batch, so it must not count as a boundary between two.
-      const isUnready = this.#messages.has(write) && this.#messages.get(write) === undefined;
-      if (
-        write.placement.isStrict ||
-        isUnready ||
-        write.user === PENDING ||
-        writes.length === BATCH_MESSAGES_MAX
-      )
-        break;
-      writes.push(write);
-    }
-    if (
-      !isLongBacklog(
-        writes.map((write) => this.#messages.get(write)),
-        canSeparate,
-      )
-    )
-      return;
-    warn(
-      "many publishes to one topic cannot be batched, so they are sent concurrently and may be reordered. The cause is a custom fetch, changing tokens, other writes in between, or a 1.0.0 node. Pass ordered: true to keep their order, or ordered: false",
-    );
-    for (const write of writes) write.release();
+  /** Returns the next writes that wait for `first`, up to the size of a batch. */
+  #followersOf(first: Write): Write[] {
+    const followers: Write[] = [];
+    for (const write of first.place.later())
+      if (write.follows(first) && followers.push(write) === BATCH_MESSAGES_MAX - 1) break;
+    return followers;
   }
 
-  async #send(first: Message, messages: readonly Message[], sending: Sending): Promise<void> {
-    const { controller, unsettled } = sending;
-    const isSeparate = !first.resent && !messages.every((message) => areUniform(first, message));
-    const onAttempt = (mayBeDone: boolean): void => {
-      // Restart without the calls that were aborted or timed out. That is unsafe for an atomic batch after an
-      // unknown outcome, because its retry is deduplicated only if the body is unchanged.
-      if ((isSeparate || !mayBeDone) && unsettled.size < messages.length) controller.abort();
-      controller.signal.throwIfAborted();
-      sending.mayBeDone = true;
-      for (const message of messages) clearTimeout(message.timer);
+  #lengthOf(first: Message, messages: readonly Message[], queue: WriteQueue): number {
+    const { author, isLastChance } = first.write;
+    const limit =
+      isLastChance || isUnloading() ? UNLIMITED : (this.#rateLimits.get(author.name) ?? ASSUMED_LIMIT);
+    const topics = queue.topicCount(author.user);
+    const share = {
+      publishesPerSecond: limit.publishesPerSecond / topics,
+      bytesPerSecond: limit.bytesPerSecond / topics,
     };
-    const batch: Batch = {
-      ask: first.order.askAs(first.write, first.caller),
-      user: first.user,
-      topic: first.topic,
-      publishes: messages.map((message) => message.publish),
-      isSeparate,
-      signal: controller.signal,
-      endsAtMs: Math.max(...messages.map((message) => message.endsAtMs)),
-      resentKey: first.resent?.key,
-      onAttempt,
-      onFailedAttempt: (failure) => onFailedAttempt(sending, failure, isSeparate),
-    };
+    return batchLength(messages, share, this.#canSeparate(first));
+  }
+
+  #canSeparate({ split }: Message): boolean {
+    return split === undefined && performance.now() >= this.#separateAgainAtMs;
+  }
+
+  #releaseLongBacklog(first: Message, followers: readonly Write[]): void {
+    // A write that is not ready may be a publish that can join a batch, so it must not count as a boundary.
+    const end = followers.findIndex((write) => write.isStrict || write.isPreparing);
+    const writes = end === -1 ? followers : followers.slice(0, end);
+    const messages = [first, ...writes.map((write) => this.#messages.get(write))];
+    if (first.write.isStrict || !isLongBacklog(messages, this.#canSeparate(first))) return;
+    for (const write of writes) write.release(BACKLOG_WARNING);
+  }
+
+  /** Makes one attempt. The messages that it leaves unsettled return to the queue after the backoff. */
+  async #send(first: Message, batch: Batch): Promise<void> {
+    const unsettled = new Set(batch.messages.filter(({ write }) => !write.isOver));
+    const attempt: Attempt = { batch, controller: new AbortController(), unsettled, isInFlight: false };
+    const { signal } = attempt.controller;
+    const retries = first.write.retries ?? new Retries(this.#nodes);
+    const writes = [...unsettled].map(({ write }) => write);
+    for (const message of unsettled) this.#attempts.set(message, attempt);
+    for (const write of writes) write.start(retries);
+    if (isUnloading()) keepaliveBudget.spend(byteLength(batch.request.body), writes);
+    let isRetrying = false;
     try {
-      await this.#checkSupport(batch);
-      const results = await this.#sender.send(batch);
-      unsettled.clear();
-      settle(messages, results);
+      const response = await retries.attempt((node, own) => this.#request(node, own, first, attempt), signal);
+      const { results, rateLimit } = batch.parse(response);
+      attempt.isInFlight = false;
+      if (rateLimit !== undefined) remember(this.#rateLimits, first.write.author.name, rateLimit);
+      this.#forgetKey(first, batch);
+      for (const message of unsettled) this.#attempts.delete(message);
+      batch.onResults(results);
     } catch (failure) {
-      if (!controller.signal.aborted) this.#splitOrReject(batch, messages, failure);
+      if (failure instanceof JangadaError && attempt.isInFlight && mayBePublished(failure))
+        for (const message of unsettled) batch.markUnknown(message);
+      attempt.isInFlight = false;
+      isRetrying = isRetryable(failure);
+      if (signal.aborted) return;
+      if (isRetryable(failure)) await this.#backOff(first, attempt, retries, failure);
+      else this.#onRejected(first, attempt, failure);
     }
-    for (const message of messages) {
-      message.sending = undefined;
-      message.write.startedAtMs = undefined;
-      if (!message.write.isOver) restartTimer(message);
+    for (const message of unsettled) {
+      this.#attempts.delete(message);
+      // Only the first message continues the backoff, because the others may be sent in requests of their own.
+      if (!message.write.isOver) message.write.requeue(isRetrying && message === first ? retries : undefined);
     }
   }
 
-  #splitOrReject(batch: Batch, messages: readonly Message[], failure: unknown): void {
-    // Nodes and proxies may have different size limits, so another one may have accepted an earlier attempt.
-    const mustResend = failure instanceof JangadaError && failure.status === 413 && failure.mayBeDone;
-    const earlier = messages[0]?.resent?.messages ?? [];
-    if (earlier.length > 0 && hasCode(failure, "idempotency_conflict")) {
-      const lost = new JangadaError("no_answer", "the response was lost: the message was probably stored");
-      for (const message of earlier) message.reject(lost);
-    } else if (messages.length > 1 && (mustResend || isRefusal(failure))) {
-      for (const message of messages) message.batchSize = Math.ceil(messages.length / 2);
-      if (!mustResend || batch.isSeparate) return;
-      const resent: Resent = { key: this.#sender.unresolvedKey(batch), messages: [...earlier, ...messages] };
-      for (const message of resent.messages) message.resent = resent;
-    } else for (const message of messages) message.reject(failure);
+  async #request(node: URL, signal: AbortSignal, first: Message, attempt: Attempt): Promise<unknown> {
+    const { messages, request } = attempt.batch;
+    // The tokens differ only if a page is being left. It cannot renew one, so it sends the newest.
+    const { author } = ((isUnloading() ? messages.at(-1) : undefined) ?? first).write;
+    return author.send(async (credentials) => {
+      const cancel = (key: string): Promise<unknown> =>
+        askAt(node, { ...cancelRequest(topicOf(first), key), credentials, signal });
+      const publishes = messages.map(({ publish }) => publish);
+      if (this.#support.isUnknownFor(publishes)) await this.#support.checkEvents(cancel);
+      attempt.isInFlight = true;
+      return askAt(node, { ...request, credentials, signal });
+    }, signal);
+  }
+
+  async #backOff(first: Message, attempt: Attempt, retries: Retries, failure: JangadaError): Promise<void> {
+    const retryAtMs = retries.schedule(failure);
+    first.write.onFailedAttempt(failure);
+    for (const message of attempt.unsettled) {
+      message.retrySize = attempt.batch.messages.length;
+      if (retryAtMs >= message.write.endsAtMs) settle(message, { failure });
+    }
+    if (attempt.unsettled.size > 0) await retries.pause(attempt.controller.signal);
+  }
+
+  /** Handles a failure that a retry of the same request cannot fix. Each message gets the result it would alone. */
+  #onRejected(first: Message, { batch, unsettled }: Attempt, failure: unknown): void {
+    const isRefusal = failure instanceof JangadaError && batch.isRefusal(failure);
+    if (batch.kind === "atomic" && hasCode(failure, "idempotency_conflict")) {
+      this.#forgetKey(first, batch);
+      batch.onKeyTaken();
+    } else if (batch.kind === "separate" && hasCode(failure, ...NO_SEPARATE_BATCHES)) {
+      this.#separateAgainAtMs = performance.now() + UNSUPPORTED_MS;
+    } else if (isRefusal && batch.messages.length > 1) {
+      batch.onRefused(failure.status === 413);
+    } else if (isRefusal && batch.kind === "atomic" && !mayBeStored(first)) {
+      // The message is sent again as an ordinary publish, because a proxy may allow only that route.
+      this.#forgetKey(first, batch);
+    } else for (const message of unsettled) settle(message, { failure });
+  }
+
+  #forgetKey(first: Message, { key }: Batch): void {
+    if (this.#abandonedKeys.size === 0 || this.#abandonedKeys.get(nameOf(first)) !== key) return;
+    this.#abandonedKeys.delete(nameOf(first));
   }
 }
 
-function settle(messages: readonly Message[], results: Results): void {
-  for (const message of messages[0]?.resent?.messages ?? []) message.resent = undefined;
-  for (const [nth, result] of results.entries()) {
-    if (result instanceof JangadaError) messages[nth]?.reject(result);
-    else messages[nth]?.resolve(result);
-  }
+/** The errors with which an older node, or a proxy that blocks the route, refuses a separate batch. */
+const NO_SEPARATE_BATCHES = ["invalid_request", "not_found", "http_403", "http_404", "http_405"];
+
+function topicOf({ write }: Message): string {
+  return write.topics[0] ?? "";
 }
 
-/** Lets each call of a request fail with this error if its timeout ends before the next attempt. */
-function onFailedAttempt(sending: Sending, failure: JangadaError, isSeparate: boolean): void {
-  sending.mayBeDone = failure.mayBeDone;
-  for (const message of sending.unsettled) {
-    message.mayBeStored ||= isSeparate && failure.mayBeDone;
-    message.keepsKey ||= isSeparate;
-    const leftMs = Math.min(Math.max(0, message.endsAtMs - performance.now()), TIMER_MS_MAX);
-    message.timer = setTimeout(() => message.reject(failure), leftMs);
-  }
+function nameOf(message: Message): string {
+  return JSON.stringify([message.write.author.user, topicOf(message)]);
 }
 
-function restartTimer(message: Message): void {
-  clearTimeout(message.timer);
-  message.timer = startQueueTimer(message.endsAtMs - performance.now(), message.reject);
+/** Sets an entry, and removes the oldest one if the map is too large. */
+function remember<Key, Value>(map: Map<Key, Value>, key: Key, value: Value): void {
+  const [oldest = key] = map.set(key, value).keys();
+  if (map.size > REMEMBERED_MAX) map.delete(oldest);
 }

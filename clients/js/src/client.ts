@@ -5,10 +5,12 @@ import { Access, Grants, Issuers, Limits } from "./access.js";
 import type { Query } from "./address.js";
 import { Alarms } from "./alarms.js";
 import { ask, type FailoverOptions } from "./ask.js";
+import { Author } from "./author.js";
+import { Callers } from "./callers.js";
 import { type ConsumeOptions, consume, type Job } from "./consume.js";
 import { Consumers } from "./consumers.js";
 import { ContentionBackoff } from "./contention-backoff.js";
-import { type Credentials, checkedCredentials } from "./credentials.js";
+import { type Credentials, checkedCredentials, type Token } from "./credentials.js";
 import { DelayedMessages } from "./delayed-messages.js";
 import type { Delayed, DelayOptions, NoDelay } from "./delays.js";
 import { JangadaError } from "./errors.js";
@@ -20,7 +22,7 @@ import { type Identity, identityAt, logIn, logOut } from "./login.js";
 import { CANCELLABLE, type Cancellable, type Send, signalOf } from "./managing.js";
 import { TopicMessage } from "./message.js";
 import { Nodes } from "./nodes.js";
-import { checkOptions, type OperationKind, type OptionChecks } from "./options.js";
+import { checkOptions, type OperationKind, type OptionChecks, refuse } from "./options.js";
 import { page } from "./page.js";
 import { watchUnload } from "./page-unload.js";
 import { type PositionOptions, position } from "./position.js";
@@ -102,13 +104,17 @@ import {
   update,
 } from "./values.js";
 import { warnOfMisuse } from "./warnings.js";
-import { WriteOrder } from "./write-order.js";
+import { WriteQueue } from "./write-queue.js";
+import { AFTER_EARLIER, Writer } from "./writer.js";
 
 /**
  * The client's authentication options. In a browser, a client without a token or password uses the session
  * cookie set by `logIn`.
  */
 export interface ClientOptions extends Omit<Credentials, "isTicket"> {}
+
+/** The hidden option with which `as` gives a view its client. */
+const PARENT = Symbol("parent");
 
 export class Jangada {
   /** Lists, creates, updates and deletes topics. */
@@ -137,11 +143,12 @@ export class Jangada {
   readonly #nodes: Nodes;
   readonly #credentials: Credentials;
   readonly #hasAddresses: boolean;
-  readonly #lifetime = new Lifetime();
+  readonly #callers: Callers;
+  readonly #lifetime: Lifetime;
   readonly #reauthentication = new Reauthentication();
-  readonly #backoff = new ContentionBackoff();
-  readonly #order = new RequestLocal(() => new WriteOrder(this.#ask, this.#credentials));
-  readonly #publisher = new Publisher(this.#order);
+  readonly #backoff: ContentionBackoff;
+  readonly #writer: Writer;
+  readonly #publisher: Publisher;
 
   /**
    * Creates a client from the HTTP URLs of one or more nodes. All nodes serve the same data, so the client
@@ -149,10 +156,25 @@ export class Jangada {
    * `http://127.0.0.1:8080` elsewhere. Throws `invalid_request` for an invalid URL or malformed credentials.
    */
   constructor(nodes?: string | URL | readonly (string | URL)[], options: ClientOptions = {}) {
-    this.#nodes = new Nodes([nodes ?? page.location?.origin ?? "http://127.0.0.1:8080"].flat());
-    this.#hasAddresses = nodes !== undefined;
-    this.#credentials = checkedCredentials(options);
-    const send: Send = this.#ask;
+    const parent = (options as { readonly [PARENT]?: Jangada })[PARENT];
+    this.#callers = new Callers(checkedCredentials(options), parent !== undefined);
+    this.#credentials = this.#callers.credentials;
+    if (parent === undefined) {
+      this.#nodes = new Nodes([nodes ?? page.location?.origin ?? "http://127.0.0.1:8080"].flat());
+      this.#hasAddresses = nodes !== undefined;
+      this.#lifetime = new Lifetime();
+      this.#backoff = new ContentionBackoff();
+      this.#writer = new Writer(this.#nodes, new RequestLocal(() => new WriteQueue()), this.#callers);
+      this.#publisher = new Publisher(this.#writer);
+    } else {
+      this.#nodes = parent.#nodes;
+      this.#hasAddresses = parent.#hasAddresses;
+      this.#lifetime = new Lifetime(parent.#lifetime);
+      this.#backoff = parent.#backoff;
+      this.#writer = parent.#writer.as(this.#callers);
+      this.#publisher = new Publisher(this.#writer, parent.#publisher);
+    }
+    const send: Send = this.#manage;
     this.topics = new Topics(send);
     this.imports = new Imports(send);
     this.retention = new RetentionRules(send);
@@ -170,12 +192,25 @@ export class Jangada {
   }
 
   /**
+   * Returns a view of this client for one user, whose calls use `token`. It is cheap, because it shares the
+   * client's nodes, connections and `fetch`, and it need not be closed. Closing it ends only its own calls and
+   * subscriptions. Throws `invalid_request` if there is no token.
+   */
+  as(token: Token): Jangada {
+    if (typeof token !== "function" && (typeof token !== "string" || token.trim() === ""))
+      refuse("as needs a token, or a function that returns one");
+    const { fetch, withCredentials } = this.#credentials;
+    const options = { token, fetch, withCredentials, [PARENT]: this };
+    return new Jangada(undefined, options);
+  }
+
+  /**
    * Stops the client's subscriptions, `consume` loops and responders, and waits for in-flight work to finish
    * (two seconds by default). Afterwards the client no longer keeps the process alive, and calls throw
    * `client_closed`. This method is idempotent and never rejects.
    */
   close(options: CloseOptions = {}): Promise<void> {
-    return this.#lifetime.close(options, this.#order.current.backlog());
+    return this.#lifetime.close(options, this.#writer.backlog());
   }
 
   /** Closes the client at the end of an `await using` block. */
@@ -189,7 +224,7 @@ export class Jangada {
    */
   logIn(user: string, password: string, options: Cancellable = {}): Promise<Identity> {
     return this.#change("logIn", options, CANCELLABLE, ({ signal }) =>
-      logIn(this.#nodes, { credentials: this.#credentials, signal }, this.#order.current, user, password),
+      logIn(this.#nodes, { credentials: this.#credentials, signal }, this.#writer, user, password),
     );
   }
 
@@ -200,7 +235,7 @@ export class Jangada {
    */
   logOut(options: Cancellable = {}): Promise<void> {
     return this.#change("logOut", options, CANCELLABLE, ({ signal }) =>
-      logOut(this.#nodes, { credentials: this.#credentials, signal }, this.#order.current),
+      logOut(this.#nodes, { credentials: this.#credentials, signal }, this.#writer),
     );
   }
 
@@ -210,6 +245,7 @@ export class Jangada {
    * neither misses nor repeats a message, except that `retained: true` delivers the retained messages again.
    */
   reauthenticate(): void {
+    this.#callers.reauthentications += 1;
     this.#reauthentication.restartAll();
   }
 
@@ -344,7 +380,7 @@ export class Jangada {
       credentials: this.#credentials,
       lifetime: this.#lifetime,
       ask: this.#ask,
-      order: this.#order,
+      writer: this.#writer,
     };
     return consume(worker, consumer, options);
   }
@@ -526,7 +562,7 @@ export class Jangada {
    */
   async patch(topic: string, changes: object, options: PatchOptions = {}): Promise<TopicMessage> {
     const record = await this.#change("patch", options, PATCH_OPTIONS, (own) =>
-      this.#order.current.run([topic], own, {
+      this.#writer.run([topic], own, {
         prepare: () => ({ body: jsonOf(changes) }),
         send: (ask, { body }, timeoutMs) => sendPatch(ask, topic, body, { ...own, timeoutMs }),
       }),
@@ -558,10 +594,12 @@ export class Jangada {
     change: Change<Value>,
     options: UpdateOptions & AnySchema = {},
   ): Promise<Updated<Value>> {
-    return this.#change("update", options, UPDATE_OPTIONS, async (own) => {
-      const timeoutMs = await this.#order.current.afterEarlier(own, [topic]);
-      return update(this.#ask, this.#backoff, topic, change, { ...own, timeoutMs });
-    });
+    return this.#change("update", options, UPDATE_OPTIONS, (own) =>
+      this.#writer.run([topic], own, {
+        ...AFTER_EARLIER,
+        send: (ask, _, timeoutMs) => update(ask, this.#backoff, topic, change, { ...own, timeoutMs }),
+      }),
+    );
   }
 
   /**
@@ -599,7 +637,7 @@ export class Jangada {
   ): Promise<Reply>;
   request(topic: string, payload?: unknown, options: RequestOptions & RequestSchemas = {}): Promise<Reply> {
     return this.#change("request", options, REQUEST_OPTIONS, (own) =>
-      request(this.#nodes, this.#credentials, topic, payload, own, this.#order.current),
+      request(this.#writer, topic, payload, own),
     );
   }
 
@@ -690,6 +728,12 @@ export class Jangada {
 
   readonly #ask = (request: Request & FailoverOptions, timeoutMs?: number): Promise<unknown> =>
     this.#run(request, (own) => ask(this.#nodes, { credentials: this.#credentials, ...own }, timeoutMs));
+
+  /** Sends a request of the management API. One that changes data keeps its user through retries. */
+  readonly #manage: Send = (request) =>
+    request.method === "GET" || request.credentials !== undefined
+      ? this.#ask(request)
+      : this.#ask({ ...request, author: new Author(this.#callers) });
 
   /**
    * Runs `call` and tracks it, so that the client's `close()` waits for it to finish. `call` receives a copy

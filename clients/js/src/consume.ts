@@ -16,7 +16,6 @@ import { publisherQuery } from "./publisher-option.js";
 import type { Payload, Published, PublishOptions } from "./publishing.js";
 import { PullCoordinator } from "./pull-coordinator.js";
 import { consumerPath, type HeldJob, type JobSource, pullJobs } from "./pulling.js";
-import type { RequestLocal } from "./request-local.js";
 import { fullJitterMs } from "./retry.js";
 import {
   type AnySchema,
@@ -28,7 +27,7 @@ import {
   type WithSchema,
 } from "./schema.js";
 import { type AnyPublish, type Conditional, PUBLISH_OPTIONS, type Transaction } from "./transactions.js";
-import type { WriteOrder } from "./write-order.js";
+import type { Writer } from "./writer.js";
 
 export interface ConsumeOptions extends PublisherOptions {
   /**
@@ -192,7 +191,7 @@ interface Worker {
   readonly credentials: Credentials;
   readonly lifetime: Lifetime;
   readonly ask: Send;
-  readonly order: RequestLocal<WriteOrder>;
+  readonly writer: Writer;
 }
 
 export function consume(
@@ -228,7 +227,7 @@ async function* jobs(
   if (signal?.aborted === true) end();
   try {
     for await (const held of pullJobs(sourceOf(worker, name, options, over.signal), over.signal)) {
-      const calls = new JobCalls(held, name, worker.lifetime, worker.order, over.signal);
+      const calls = new JobCalls(held, name, worker.lifetime, worker.writer, over.signal);
       try {
         yield new Job(held, calls);
       } finally {

@@ -2,7 +2,7 @@
 import { JangadaError } from "./errors.js";
 
 /**
- * A token for `Authorization: Bearer`, or a function that returns one for each request. If the node rejects
+ * A token for `Authorization: Bearer`, or a function that returns one for each call. If the node rejects
  * the token, the function is called once more with `{ isRefused: true }`, so that it can bypass its cache.
  * If the function throws, it is retried, unless it throws a `Response` or an error with a permanent `status`,
  * such as 401.

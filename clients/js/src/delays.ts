@@ -2,8 +2,10 @@
  * The options and result of a delayed publish, and the checks that detect nodes too old to support delays.
  */
 import type { Query } from "./address.js";
-import { JangadaError } from "./errors.js";
+import { hasCode, JangadaError } from "./errors.js";
+import type { Request } from "./exchange.js";
 import type { OptionChecks } from "./options.js";
+import { isUnloading } from "./page-unload.js";
 import { shaped } from "./shape.js";
 import { unsupported } from "./stream-options.js";
 import type * as Wire from "./wire.js";
@@ -125,7 +127,7 @@ const UNUSED_KEY_BYTES = 16;
  * that route, and answers `not_found`. The answer `delayed_not_found` means that every node in the cluster
  * supports delays. Other errors are rethrown.
  */
-export async function checkDelaySupport(cancel: (key: string) => Promise<unknown>): Promise<void> {
+async function checkDelaySupport(cancel: Cancel): Promise<void> {
   const key = crypto.getRandomValues(new Uint8Array(UNUSED_KEY_BYTES)).join("-");
   try {
     await cancel(key);
@@ -141,18 +143,40 @@ export async function checkDelaySupport(cancel: (key: string) => Promise<unknown
   }
 }
 
+type Cancel = (key: string) => Promise<unknown>;
+
+export function cancelRequest(topic: string, key: string): Request {
+  return { method: "DELETE", path: "delayed", query: { topic, key } };
+}
+
 /**
- * Throws `unsupported` if the cluster is too old for the publish options `event` and `end`.
- *
- * The release that added these options also added delayed messages. So the test is whether the cluster
- * understands a request to cancel a made-up delayed message. `cancel` sends that request.
+ * Checks once that a client's cluster supports delays, and the publish options `event` and `end`, which came in the
+ * same release. A page that is being left skips the check, because it would never get the response.
  */
-export function checkEventSupport(cancel: (key: string) => Promise<unknown>): Promise<void> {
-  return checkDelaySupport(cancel).catch((failure: unknown) => {
-    const isOld =
-      failure instanceof JangadaError && /^(delay_unsupported|upgrade_pending)$/.test(failure.code);
-    throw isOld ? unsupported('"event" and "end", so nothing was published') : failure;
-  });
+export class DelaySupport {
+  #isConfirmed = false;
+
+  /** Returns whether `checkEvents` has to pass before these publishes are sent. */
+  isUnknownFor(publishes: readonly { readonly query: Query }[]): boolean {
+    return (
+      !this.#isConfirmed && publishes.some(({ query: { event, end } }) => event !== undefined || end === true)
+    );
+  }
+
+  /** Throws `delay_unsupported` if the cluster is too old. */
+  async checkDelays(cancel: Cancel): Promise<void> {
+    if (this.#isConfirmed || isUnloading()) return;
+    await checkDelaySupport(cancel);
+    this.#isConfirmed = true;
+  }
+
+  /** Throws `unsupported` if the cluster is too old. */
+  checkEvents(cancel: Cancel): Promise<void> {
+    return this.checkDelays(cancel).catch((failure: unknown) => {
+      const isOld = hasCode(failure, "delay_unsupported", "upgrade_pending");
+      throw isOld ? unsupported('"event" and "end", so nothing was published') : failure;
+    });
+  }
 }
 
 /**

@@ -47,6 +47,8 @@ export type ClientErrorCode =
   | "client_closed"
   /** Too many writes are waiting for the topic. Nothing was sent. */
   | "queue_full"
+  /** Another user has logged in since the call began. It was not sent as that user. */
+  | "user_changed"
   /** The worker no longer holds the job's lease. This is the abort reason of the job's `signal`. */
   | "lease_lost"
   /** The arguments cannot be sent as a request. */

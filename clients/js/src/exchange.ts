@@ -9,6 +9,7 @@ import { JangadaError, NEVER_ARRIVED, problemIn, retryAfterMsIn } from "./errors
 import { networkErrorHint, noteResponse, tokenSizeHint } from "./network-errors.js";
 import { isUnloading, KEEPALIVE_BYTES_MAX } from "./page-unload.js";
 import { isPermanent, thrownFailure } from "./thrown-status.js";
+import { fetchToken } from "./token-function.js";
 import { WARNING_HEADER, warn } from "./warnings.js";
 
 /** An HTTP request that can be sent to any node. */
@@ -64,12 +65,12 @@ export class Exchange {
     const sendWith = (text: string | undefined): Promise<FetchResponse> =>
       isTicket ? this.#send(undefined, text) : this.#send(text === undefined ? undefined : bearer(text));
     if (typeof token !== "function") return sendWith(token);
-    const first = await this.#fetchToken(() => token());
+    const first = await fetchToken(token, this.#connection.signal, isTicket);
     try {
       return await sendWith(first);
     } catch (failure) {
       if (!(failure instanceof JangadaError) || failure.status !== 401) throw failure;
-      const second = await this.#fetchToken(() => token({ isRefused: true }));
+      const second = await fetchToken(() => token({ isRefused: true }), this.#connection.signal, isTicket);
       if (second === first) throw failure;
       return sendWith(second);
     }
@@ -79,7 +80,7 @@ export class Exchange {
     const { method, path, query, headers, body, credentials } = this.#request;
     const send: Fetch = credentials?.fetch ?? fetch;
     // A browser cancels the other requests of a page that is left, even between a preflight and its request.
-    const keepalive = isUnloading() && body !== undefined && body.length <= KEEPALIVE_BYTES_MAX;
+    const keepalive = isUnloading() && this.#isWrite && byteLength(body) <= KEEPALIVE_BYTES_MAX;
     const pending = send(addressAt(this.#node, path, { ...query, ticket }), {
       method,
       headers: { ...headers, ...(authorization === undefined ? {} : { authorization }) },
@@ -178,33 +179,6 @@ export class Exchange {
     this.#connection.abort();
   };
 
-  /**
-   * Calls the user's token function with a timeout. The function may use the network, so its errors and
-   * timeouts become retryable `unreachable` errors, unless they have a permanent status such as 401.
-   */
-  #fetchToken(token: () => string | Promise<string>): Promise<string> {
-    const { signal } = this.#connection;
-    return new Promise((resolve, reject) => {
-      const fail = (cause: unknown): void => {
-        clearTimeout(timer);
-        const isTicket = this.#request.credentials?.isTicket;
-        // The application's function for fetching credentials has failed. Normally report that as
-        // `unreachable`, so that the request is retried. But if it was fetching a signed URL (ticket) and
-        // threw a `JangadaError`, keep that error. It may be one that retrying cannot fix, such as a missing
-        // permission.
-        if (isTicket && cause instanceof JangadaError) reject(cause);
-        else reject(thrownFailure(`there is no ${isTicket ? "ticket" : "token"}`, cause));
-      };
-      const timer = setTimeout(fail, RESPONSE_MS_MAX, "the function timed out");
-      signal.addEventListener("abort", () => fail("the request was aborted"));
-      if (signal.aborted) fail("the request was aborted");
-      Promise.resolve()
-        .then(token)
-        .then(resolve, fail)
-        .finally(() => clearTimeout(timer));
-    });
-  }
-
   get #serverName(): string {
     return this.#request.serverName ?? "node";
   }
@@ -220,6 +194,10 @@ export class Exchange {
       ? new JangadaError("no_answer", `the ${this.#serverName} at ${origin} did not respond in time`, details)
       : new JangadaError("unreachable", `there is no connection to ${origin}`, details);
   }
+}
+
+export function byteLength(body: Request["body"] = ""): number {
+  return typeof body === "string" ? new TextEncoder().encode(body).length : body.length;
 }
 
 /**

@@ -3,6 +3,7 @@
  * order in which the worker called them.
  */
 
+import { TIMEOUT_MS } from "./ask.js";
 import type { Delayed } from "./delays.js";
 import { hasCode, JangadaError } from "./errors.js";
 import type { Request } from "./exchange.js";
@@ -10,7 +11,6 @@ import { type JobAck, retryThroughOutage } from "./leases.js";
 import type { Lifetime } from "./lifetime.js";
 import type { CallOptions, Published } from "./publishing.js";
 import type { HeldJob } from "./pulling.js";
-import type { RequestLocal } from "./request-local.js";
 import {
   type Ask,
   commit,
@@ -21,14 +21,14 @@ import {
   type TransactionMessage,
   transactionRequest,
 } from "./transactions.js";
-import type { WriteOrder } from "./write-order.js";
+import type { Writer } from "./writer.js";
 
 export class JobCalls {
   readonly #held: HeldJob;
   readonly #receipt: Receipt;
   readonly #lifetime: Lifetime;
   /** Orders the job's messages with the client's own. Different jobs do not wait for each other. */
-  readonly #order: RequestLocal<WriteOrder>;
+  readonly #writer: Writer;
   readonly #stopping: AbortSignal | undefined;
   /**
    * The promise of the latest request made for this job, such as `job.publish` or `job.done`. The next
@@ -42,13 +42,13 @@ export class JobCalls {
     held: HeldJob,
     consumer: string,
     lifetime: Lifetime,
-    order: RequestLocal<WriteOrder>,
+    writer: Writer,
     stopping: AbortSignal | undefined,
   ) {
     this.#held = held;
     this.#receipt = { consumer, receipt: held.receipt };
     this.#lifetime = lifetime;
-    this.#order = order;
+    this.#writer = writer;
     this.#stopping = stopping;
   }
 
@@ -62,14 +62,13 @@ export class JobCalls {
    * transaction is rejected, the job remains unacknowledged.
    */
   async finish(parts: Omit<Transaction, "done">): Promise<boolean> {
-    const isOver = (): boolean => this.#isLeft || this.#stopping?.aborted === true;
     const namesOthers = parts.if?.some((it) => "consumer" in it && it.consumer !== this.#receipt.consumer);
     return this.#fenced(
       { ...parts, done: [this.#receipt] },
       { timeoutMs: Number.POSITIVE_INFINITY },
       "done[0]",
       async (ask, ready) => {
-        await this.#held.finish(() => retryThroughOutage(() => commit(ask, ready), isOver));
+        await this.#held.finish(() => retryThroughOutage(() => commit(ask, ready), this.#isOver));
         this.#isAcknowledged = true;
         return true;
       },
@@ -143,10 +142,14 @@ export class JobCalls {
         throw isLost ? failure : this.#held.lost.reason;
       }
     };
-    // Leave the retries of a failing token function to `send`, which knows when the job is over.
-    const steps = { isConcurrent: true, tokenRetryMs: 0, prepare, send: sendFenced };
+    // A call without a timeout stops retrying a failing token function when the job is over.
+    const identify = (tryFor: (timeoutMs: number) => Promise<void>): Promise<unknown> =>
+      options.timeoutMs === Number.POSITIVE_INFINITY
+        ? retryThroughOutage(() => tryFor(TIMEOUT_MS), this.#isOver)
+        : tryFor(Number(options.timeoutMs ?? TIMEOUT_MS));
+    const steps = { isConcurrent: true, identify, prepare, send: sendFenced };
     const run = (signal: AbortSignal): Promise<Result> =>
-      this.#order.current.run(queuesOf(parts), { ...options, signal }, steps);
+      this.#writer.run(queuesOf(parts), { ...options, signal }, steps);
     return this.#asLast(this.#lifetime.run(options.signal, run));
   }
 
@@ -157,6 +160,8 @@ export class JobCalls {
     this.#last = last;
     return last;
   }
+
+  readonly #isOver = (): boolean => this.#isLeft || this.#stopping?.aborted === true;
 
   readonly #falseIfLost = (failure: unknown): false => {
     if (hasCode(failure, "lease_lost") && this.#held.lost.aborted) return false;

@@ -3,7 +3,7 @@
  * no connections or timers behind.
  */
 import { JangadaError } from "./errors.js";
-import { pause } from "./retry.js";
+import { pause, TIMER_MS_MAX } from "./retry.js";
 
 export interface CloseOptions {
   /**
@@ -15,9 +15,11 @@ export interface CloseOptions {
 
 /** The writes that are unfinished when a client starts closing. */
 export interface Backlog {
+  /** Shortens their backoff. */
+  hurry(): void;
   /** Returns when the latest request that is still in flight started, as a value of `performance.now()`. */
   lastStartMs(): number;
-  /** Sends the writes that are still waiting for their turn, and resolves when they have finished. */
+  /** Sends the writes that are still unacknowledged, and resolves when they have finished. */
   flush(): Promise<void>;
 }
 
@@ -25,8 +27,6 @@ const CLOSE_MS = 2_000;
 /** With `GIVE_UP_MS_MAX`, this stays below the ten seconds that Docker gives a process to stop. */
 const BACKLOG_MS_MAX = 8_000;
 const GIVE_UP_MS_MAX = 1_000;
-/** The longest delay that `setTimeout` supports. A timer with a longer delay fires immediately. */
-export const TIMER_MS_MAX = 2 ** 31 - 1;
 
 /**
  * An operation that the client has in progress, such as a request. Closing the client waits for it to finish,
@@ -50,16 +50,24 @@ export class Lifetime {
   readonly #over = new AbortController();
   #isClosing = false;
   #closed: Promise<void> | undefined;
+  /** This lifetime, and for a view from `as` also its client's. Closing either one ends the view's operations. */
+  readonly #owners: readonly Lifetime[];
+
+  constructor(parent?: Lifetime) {
+    this.#owners = parent === undefined ? [this] : [this, ...parent.#owners];
+  }
 
   get isClosing(): boolean {
-    return this.#isClosing;
+    return this.#owners.some((owner) => owner.#isClosing);
   }
 
   /** Registers `end` to be called when the client starts closing. Returns a function that unregisters it. */
   onClosing(end: () => void): () => void {
-    if (this.#isClosing) end();
-    else this.#loops.add(end);
-    return () => this.#loops.delete(end);
+    if (this.isClosing) end();
+    else for (const owner of this.#owners) owner.#loops.add(end);
+    return () => {
+      for (const owner of this.#owners) owner.#loops.delete(end);
+    };
   }
 
   /**
@@ -74,18 +82,20 @@ export class Lifetime {
     task: (signal: AbortSignal) => Promise<Result>,
     giveUp?: Work["giveUp"],
   ): Promise<Result> {
-    if (this.#over.signal.aborted) throw closedError();
+    if (this.#owners.some((owner) => owner.#over.signal.aborted)) throw closedError();
     const work = { cut: new AbortController(), giveUp };
     const follow = (): void => work.cut.abort(signal?.reason);
     signal?.addEventListener("abort", follow);
     if (signal?.aborted === true) follow();
-    this.#works.add(work);
+    for (const owner of this.#owners) owner.#works.add(work);
     try {
       return await task(work.cut.signal);
     } finally {
       signal?.removeEventListener("abort", follow);
-      this.#works.delete(work);
-      this.#endIfIdle();
+      for (const owner of this.#owners) {
+        owner.#works.delete(work);
+        owner.#endIfIdle();
+      }
     }
   }
 
@@ -103,6 +113,7 @@ export class Lifetime {
   async #close(timeoutMs: number | undefined, backlog: Backlog): Promise<void> {
     for (const end of [...this.#loops]) end();
     this.#loops.clear();
+    backlog.hurry();
     this.#endIfIdle();
     if (timeoutMs === undefined) await this.#waitWhileSending(backlog);
     else await pause(Math.min(timeoutMs, TIMER_MS_MAX), this.#over.signal);

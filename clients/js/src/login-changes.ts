@@ -5,12 +5,15 @@
 import type { Channel } from "./page.js";
 import { channel } from "./tabs.js";
 
-const listeners = new Set<() => void>();
+type Listener = (hasUserLeft: boolean) => void;
+
+const listeners = new Set<Listener>();
 /** The broadcast channel to the other tabs. It is open only while there are listeners. */
 let others: Channel | undefined;
 
-function tellListeners(): void {
-  for (const listener of [...listeners]) listener();
+/** Tabs with an older client send `null`. */
+function tellListeners(hasUserLeft: unknown): void {
+  for (const listener of [...listeners]) listener(hasUserLeft === true);
 }
 
 function join(): Channel | undefined {
@@ -23,11 +26,7 @@ function join(): Channel | undefined {
   }
 }
 
-/**
- * Calls `listener` after `logIn` or `logOut` in any tab of this origin. Returns a function that removes the
- * listener.
- */
-export function onLoginChange(listener: () => void): () => void {
+function listen(listener: Listener): () => void {
   listeners.add(listener);
   others ??= join();
   return () => {
@@ -38,9 +37,22 @@ export function onLoginChange(listener: () => void): () => void {
   };
 }
 
-export function announceLoginChange(): void {
+/**
+ * Calls `listener` after `logIn` or `logOut` in any tab of this origin. Returns a function that removes the
+ * listener.
+ */
+export function onLoginChange(listener: () => void): () => void {
+  return listen(() => listener());
+}
+
+/** Like `onLoginChange`, but only if a user has logged out or was replaced by another. */
+export function onUserChange(listener: () => void): () => void {
+  return listen((hasUserLeft) => hasUserLeft && listener());
+}
+
+export function announceLoginChange(hasUserLeft: boolean): void {
   const joined = others ?? join();
-  joined?.postMessage(null);
+  joined?.postMessage(hasUserLeft);
   if (joined !== others) joined?.close();
-  tellListeners();
+  tellListeners(hasUserLeft);
 }

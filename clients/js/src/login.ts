@@ -9,7 +9,7 @@ import type { Nodes } from "./nodes.js";
 import { page } from "./page.js";
 import { type Shape, shaped } from "./shape.js";
 import type * as Wire from "./wire.js";
-import type { WriteOrder } from "./write-order.js";
+import { AFTER_EARLIER, type Writer } from "./writer.js";
 
 /** The user that a client is authenticated as, with that user's groups and permissions. */
 export interface Identity extends Wire.Identity {}
@@ -48,12 +48,14 @@ export async function identityAt(nodes: Nodes, caller: Caller, timeoutMs = TIMEO
 export async function logIn(
   nodes: Nodes,
   caller: Caller,
-  order: WriteOrder,
+  writer: Writer,
   user: string,
   password: string,
 ): Promise<Identity> {
   checkCookie(caller);
-  await finishWrites(order, caller);
+  await finishWrites(writer, caller);
+  // Other tabs may have unfinished writes too. They must fail if this login replaces their user.
+  const before = await identityAt(nodes, caller, 0).catch(() => OPEN);
   const headers = { "content-type": "application/json" };
   const request: Request = {
     ...caller,
@@ -67,7 +69,7 @@ export async function logIn(
   // cookies for each. Failures are ignored, so that one node being down does not fail the login.
   const hosts = nodes.byHost();
   if (hosts.length > 1) await Promise.allSettled(hosts.map((host) => ask(host, request, 0)));
-  announceLoginChange();
+  announceLoginChange(before.user !== null && before.user !== user);
   const identity = await identityAt(nodes, caller);
   if (identity.open || identity.user !== null) return identity;
   throw new JangadaError(
@@ -76,18 +78,19 @@ export async function logIn(
   );
 }
 
-export async function logOut(nodes: Nodes, caller: Caller, order: WriteOrder): Promise<void> {
+export async function logOut(nodes: Nodes, caller: Caller, writer: Writer): Promise<void> {
   checkCookie(caller);
-  await finishWrites(order, caller);
+  await finishWrites(writer, caller);
   const request: Request = { ...caller, method: "POST", path: "logout" };
   const outcomes = await Promise.allSettled(nodes.byHost().map((host) => ask(host, request, TIMEOUT_MS)));
-  announceLoginChange();
+  announceLoginChange(true);
   for (const outcome of outcomes) if (outcome.status === "rejected") throw outcome.reason;
 }
 
 /** Waits for the client's earlier writes, which would otherwise be sent with the next user's cookie. */
-async function finishWrites(order: WriteOrder, { signal }: Caller): Promise<void> {
-  await order.afterEarlier({ signal, timeoutMs: TIMEOUT_MS, ordered: true });
+async function finishWrites(writer: Writer, { signal }: Caller): Promise<void> {
+  const options = { signal, timeoutMs: TIMEOUT_MS, ordered: true };
+  await writer.run(writer.busyTopics, options, { ...AFTER_EARLIER, send: async () => undefined });
 }
 
 function checkCookie({ credentials }: Caller): void {

@@ -3,25 +3,81 @@ import { page } from "./page.js";
 
 /** How many bytes a page may have in requests that outlive it (WHATWG Fetch, `keepalive`). */
 export const KEEPALIVE_BYTES_MAX = 64 * 1_024;
+/** Far more microtasks than the client needs to prepare a call or to repeat a request. */
+const MICROTASKS = 100;
 
-/** The functions to call on `pagehide`. */
-export const unloadListeners = new Set<() => void>();
+interface Sized {
+  readonly bytes: number;
+}
+
+/**
+ * Divides the browser's limit between a page's last requests. A batch is larger than its messages, so their own
+ * sizes are set aside first, and batches grow only into what is left.
+ */
+class KeepaliveBudget {
+  #freeBytes = KEEPALIVE_BYTES_MAX;
+  #setAside = new WeakMap<Sized, number>();
+
+  get freeBytes(): number {
+    return this.#freeBytes;
+  }
+
+  /** Sets a write's size aside, unless that was done before or it can never fit. */
+  setAside(write: Sized): void {
+    if (this.#setAside.has(write) || write.bytes > KEEPALIVE_BYTES_MAX) return;
+    this.#setAside.set(write, write.bytes);
+    this.#freeBytes -= write.bytes;
+  }
+
+  setAsideFor(write: Sized): number {
+    return this.#setAside.get(write) ?? 0;
+  }
+
+  /** Counts a request that carries `writes`. */
+  spend(bytes: number, writes: readonly Sized[]): void {
+    if (bytes <= KEEPALIVE_BYTES_MAX) this.#freeBytes -= bytes;
+    for (const write of writes) {
+      this.#freeBytes += this.setAsideFor(write);
+      this.#setAside.set(write, 0);
+    }
+  }
+
+  reset(): void {
+    this.#freeBytes = KEEPALIVE_BYTES_MAX;
+    this.#setAside = new WeakMap();
+  }
+}
+
+export const keepaliveBudget = new KeepaliveBudget();
+const listeners = new Set<() => void>();
 let isLeft: boolean | undefined;
 
 /** Starts listening. It must precede the writes, because a listener added during an event misses that event. */
 export function watchUnload(): void {
   if (page.document === undefined || isLeft !== undefined) return;
   isLeft = false;
-  page.addEventListener?.("pagehide", () => {
-    isLeft = true;
-    for (const listener of unloadListeners) listener();
-  });
-  page.addEventListener?.("pageshow", () => {
-    isLeft = false;
-  });
+  const onEvent = ({ type }: { readonly type: string }): void => {
+    if (isLeft === (type === "pagehide")) return;
+    isLeft = !isLeft;
+    if (!isLeft) keepaliveBudget.reset();
+    for (const listener of listeners) listener();
+  };
+  page.addEventListener?.("pagehide", onEvent);
+  page.addEventListener?.("pageshow", onEvent);
+}
+
+/** Calls `listener` when the page is left, and when it comes back. Returns a function that removes it. */
+export function onPageTransition(listener: () => void): () => void {
+  listeners.add(listener);
+  return () => listeners.delete(listener);
 }
 
 export function isUnloading(): boolean {
   // The application's listener may run before ours.
   return isLeft === true || page.event?.type === "pagehide";
+}
+
+/** Waits for pending work that needs no I/O. It replaces a timer, which a page that is being left no longer runs. */
+export async function afterMicrotasks(): Promise<void> {
+  for (let turn = 0; turn < MICROTASKS; turn += 1) await undefined;
 }

@@ -1,7 +1,7 @@
 /** Combines single publishes to one topic into a request for `POST /topics/:topic/records`. */
 import { topicPath } from "./address.js";
 import { JangadaError } from "./errors.js";
-import type { Request } from "./exchange.js";
+import { byteLength, type Request } from "./exchange.js";
 import { base64Of, type Publish, type Published, publishedIn, randomKey } from "./publishing.js";
 import { shaped } from "./shape.js";
 import type * as Wire from "./wire.js";
@@ -78,23 +78,29 @@ export function recordsRequest(topic: string, publishes: readonly Publish[], key
   };
 }
 
+function separateLine(publish: Publish): string {
+  // Send options as text, as in a URL. JSON would turn an invalid `NaN` into an ignored `null`.
+  const [retain, expires, qos] = ["retain", "expires", "qos"].map((name) => {
+    const value = publish.query[name];
+    return value === undefined || value === false ? undefined : String(value);
+  });
+  const idempotencyKey = textOfHeader(publish.headers["idempotency-key"] ?? "");
+  return JSON.stringify({ message: recordOf(publish), idempotencyKey, retain, expires, qos });
+}
+
+/** Returns the exact size of a publish in a `separateRequest`. */
+export function separateLineBytes(publish: Publish): number {
+  return byteLength(separateLine(publish)) + 1;
+}
+
 /** Builds a request in which each publish keeps its own idempotency key and options. */
 export function separateRequest(topic: string, publishes: readonly Publish[]): Request {
-  const lines = publishes.map((publish) => {
-    // Send options as text, as in a URL. JSON would turn an invalid `NaN` into an ignored `null`.
-    const [retain, expires, qos] = ["retain", "expires", "qos"].map((name) => {
-      const value = publish.query[name];
-      return value === undefined || value === false ? undefined : String(value);
-    });
-    const idempotencyKey = textOfHeader(publish.headers["idempotency-key"] ?? "");
-    return JSON.stringify({ message: recordOf(publish), idempotencyKey, retain, expires, qos });
-  });
   return {
     method: "POST",
     path: topicPath(topic, "/records"),
     query: { separate: true },
     headers: { "content-type": "application/x-ndjson" },
-    body: lines.join("\n"),
+    body: publishes.map(separateLine).join("\n"),
   };
 }
 
@@ -104,12 +110,10 @@ export interface RateLimit {
   readonly bytesPerSecond: number;
 }
 
-const UNLIMITED: RateLimit = { publishesPerSecond: 0, bytesPerSecond: 0 };
+export const UNLIMITED: RateLimit = { publishesPerSecond: 0, bytesPerSecond: 0 };
 
-export type Results = readonly (Published | JangadaError)[];
-
-interface BatchResponse {
-  readonly results: Results;
+export interface BatchResponse {
+  readonly results: readonly (Published | JangadaError)[];
   readonly rateLimit: RateLimit;
 }
 

@@ -1,12 +1,11 @@
 /** Implements the client's methods that publish: chooses each one's route, and sends it in call order. */
 import { topicPath } from "./address.js";
-import type { AskWithFailover } from "./ask.js";
 import { Batcher } from "./batcher.js";
 import {
-  checkDelaySupport,
-  checkEventSupport,
+  cancelRequest,
   type Delayed,
   type DelayOptions,
+  DelaySupport,
   delayedIn,
   delayQuery,
   isDelayed,
@@ -27,7 +26,6 @@ import {
   publishLines,
   publishOne,
 } from "./publishing.js";
-import type { RequestLocal } from "./request-local.js";
 import type { AnySchema } from "./schema.js";
 import {
   type AnyPublish,
@@ -40,7 +38,7 @@ import {
   transactionRequest,
 } from "./transactions.js";
 import type { Placement } from "./write.js";
-import { isOrdered, type WaitOptions, type WriteOrder } from "./write-order.js";
+import { isOrdered, type WaitOptions, type Writer } from "./writer.js";
 
 export type AnyBatch = BatchOptions & (DelayOptions | NoDelay) & AnySchema;
 
@@ -48,14 +46,15 @@ export type AnyBatch = BatchOptions & (DelayOptions | NoDelay) & AnySchema;
 const ONE_AT_A_TIME = { isConcurrent: false };
 
 export class Publisher {
-  readonly #order: RequestLocal<WriteOrder>;
-  readonly #batcher = new Batcher(({ ask, topic, publishes, signal, endsAtMs }) =>
-    this.#checkEventSupport(ask, topic, publishes, { signal, timeoutMs: endsAtMs - performance.now() }),
-  );
-  #supportsDelays = false;
+  readonly #writer: Writer;
+  readonly #support: DelaySupport;
+  readonly #batcher: Batcher;
 
-  constructor(order: RequestLocal<WriteOrder>) {
-    this.#order = order;
+  /** The publisher of a view shares its batches with that of its client, `parent`. */
+  constructor(writer: Writer, parent?: Publisher) {
+    this.#writer = writer;
+    this.#support = parent === undefined ? new DelaySupport() : parent.#support;
+    this.#batcher = parent === undefined ? new Batcher(writer.nodes, this.#support) : parent.#batcher;
   }
 
   async publish(topic: string, payload: Payload, options: AnyPublish): Promise<Published | Delayed> {
@@ -77,7 +76,10 @@ export class Publisher {
     // A generated reply topic takes no batches.
     const isAlone = !topic || /^\$reply\//.test(topic) || !isOrdered(options);
     if (isAlone) return publishedIn(await this.#sendAlone(topic, prepare, options));
-    return this.#batcher.publish(this.#order.current, String(topic), prepare, options);
+    const hasCallersKey = (options.idempotencyKey ?? null) !== null;
+    return this.#writer.enqueue([topic], options, { prepare }, (write, publish, queue) =>
+      this.#batcher.deliver(write, publish, hasCallersKey, queue),
+    );
   }
 
   async publishBatch(
@@ -92,8 +94,12 @@ export class Publisher {
     return batchIn(await this.#sendAlone(topic, prepare, options));
   }
 
-  commit(parts: Transaction, options: CallOptions, placement: Placement = {}): Promise<Committed> {
-    return this.#order.current.run(queuesOf(parts), options, {
+  commit(
+    parts: Transaction,
+    options: CallOptions,
+    placement: Pick<Placement, "isConcurrent"> = {},
+  ): Promise<Committed> {
+    return this.#writer.run(queuesOf(parts), options, {
       ...placement,
       prepare: () => transactionRequest(parts, options),
       send: commit,
@@ -101,19 +107,20 @@ export class Publisher {
   }
 
   cancelDelayed(topic: string, key: string, options: WaitOptions): Promise<unknown> {
-    return this.#order.current.run(delayedQueue(topic, key), options, {
+    return this.#writer.run(delayedQueue(topic, key), options, {
       ...ONE_AT_A_TIME,
       prepare: () => ({}),
-      send: (ask, _, timeoutMs) => cancel(ask, topic, key, { ...options, timeoutMs }),
+      send: (ask, _, timeoutMs) => ask(cancelRequest(topic, key), timeoutMs),
     });
   }
 
   #sendAlone(topic: string, prepare: () => Promise<Publish>, options: CallOptions): Promise<unknown> {
     const path = topicPath(topic, "/messages");
-    return this.#order.current.run([topic], options, {
+    return this.#writer.run([topic], options, {
       prepare,
       send: async (ask, publish, timeoutMs) => {
-        await this.#checkEventSupport(ask, topic, [publish], { ...options, timeoutMs });
+        if (this.#support.isUnknownFor([publish]))
+          await this.#support.checkEvents((key) => ask(cancelRequest(topic, key), timeoutMs));
         return ask({ ...publish, path }, timeoutMs);
       },
     });
@@ -125,42 +132,14 @@ export class Publisher {
     options: CallOptions & DelayOptions,
   ): Promise<Delayed> {
     const path = topicPath(topic, "/messages");
-    return this.#order.current.run(delayedQueue(topic, options.key), options, {
+    return this.#writer.run(delayedQueue(topic, options.key), options, {
       ...ONE_AT_A_TIME,
       prepare,
       send: async (ask, publish, timeoutMs) => {
-        if (!this.#supportsDelays)
-          await checkDelaySupport((key) => cancel(ask, topic, key, { ...options, timeoutMs }));
-        this.#supportsDelays = true;
+        await this.#support.checkDelays((key) => ask(cancelRequest(topic, key), timeoutMs));
         const query = { ...publish.query, ...delayQuery(options) };
         return delayedIn(await ask({ ...publish, path, query }, timeoutMs));
       },
     });
   }
-
-  /**
-   * Throws `unsupported` if a publish uses the `event` or `end` option on a cluster so old that it would
-   * ignore them. Those options were released together with delayed messages, so this reuses the check for
-   * delayed message support.
-   */
-  async #checkEventSupport(
-    ask: AskWithFailover,
-    topic: string,
-    publishes: readonly Publish[],
-    options: WaitOptions,
-  ): Promise<void> {
-    const needsCheck = ({ query: { event, end } }: Publish): boolean => event !== undefined || end === true;
-    if (this.#supportsDelays || !publishes.some(needsCheck)) return;
-    await checkEventSupport((key) => cancel(ask, topic, key, options));
-    this.#supportsDelays = true;
-  }
-}
-
-function cancel(
-  ask: AskWithFailover,
-  topic: string,
-  key: string,
-  { signal, timeoutMs }: WaitOptions,
-): Promise<unknown> {
-  return ask({ method: "DELETE", path: "delayed", query: { topic, key }, signal }, timeoutMs);
 }

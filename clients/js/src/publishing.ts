@@ -94,10 +94,9 @@ export interface CallOptions {
   /** How long the client waits for earlier writes and retries, in milliseconds. Defaults to 60,000. */
   readonly timeoutMs?: number;
   /**
-   * Whether the call keeps its place among its user's writes to the topic. By default it does, except that
-   * consecutive transactions, patches and batches run concurrently, as does a long backlog of publishes that
-   * cannot be batched. `true` orders those too.
-   * With `false`, the call is sent immediately in a request of its own.
+   * Whether the call waits for its user's earlier writes to the topic. By default it does, unless it could then
+   * time out or stay unsent, and except that consecutive transactions, patches and batches run concurrently. With
+   * `true` it always waits. With `false` it is sent immediately, in a request of its own.
    */
   readonly ordered?: boolean;
 }

@@ -4,7 +4,7 @@
  */
 
 import { withFailover } from "./ask.js";
-import type { Credentials } from "./credentials.js";
+import type { Author } from "./author.js";
 import { hasCode, JangadaError, withUnknownOutcome } from "./errors.js";
 import { Exchange, RESPONSE_MS_MAX, type Request } from "./exchange.js";
 import type { Nodes } from "./nodes.js";
@@ -13,12 +13,14 @@ import {
   base64Of,
   type CallOptions,
   MESSAGE_OPTIONS,
+  type Publish,
   type PublishOptions,
   publishOne,
 } from "./publishing.js";
 import { checked, checkSchema, type Schema } from "./schema.js";
 import { orUnsupported } from "./stream-options.js";
-import { queueTimeout, type WriteOrder } from "./write-order.js";
+import { queueTimeout } from "./write.js";
+import { AFTER_EARLIER, type Writer } from "./writer.js";
 
 export interface RequestOptions
   extends Pick<PublishOptions, "contentType" | "userProperties" | "qos" | "signal" | "ordered"> {
@@ -143,24 +145,38 @@ export function mayBePublished({ code, mayBeDone }: JangadaError): boolean {
 }
 
 export async function request(
-  nodes: Nodes,
-  credentials: Credentials,
+  writer: Writer,
   topic: string,
   payload: unknown,
   options: RequestOptions & RequestSchemas,
-  order: WriteOrder,
 ): Promise<Reply> {
-  const { timeoutSeconds = REPLY_SECONDS, reply, match, client, signal, replySchema } = options;
+  const { timeoutSeconds = REPLY_SECONDS, replySchema } = options;
   checkSchema(replySchema);
   if (!(Number.isFinite(timeoutSeconds) && timeoutSeconds > 0))
     throw new JangadaError("invalid_request", "timeoutSeconds is a number above 0");
-  // `publishOne` adds an idempotency key. Without it, the message could be published twice, because browsers
-  // silently resend a POST when a keep-alive connection breaks.
-  const prepared = publishOne(options.schema === undefined && payload === undefined ? "" : payload, options);
-  const [publish, timeoutMs] = await Promise.all([
-    prepared,
-    order.afterEarlier({ ...options, timeoutMs: timeoutSeconds * 1_000 }, [topic]),
-  ]);
+  return writer.run(
+    [topic],
+    { ...options, timeoutMs: timeoutSeconds * 1_000 },
+    {
+      ...AFTER_EARLIER,
+      // `publishOne` adds an idempotency key. Without it, the message could be published twice, because browsers
+      // silently resend a POST when a keep-alive connection breaks.
+      prepare: () =>
+        publishOne(options.schema === undefined && payload === undefined ? "" : payload, options),
+      send: (_, publish, timeoutMs, author) =>
+        send(writer.nodes, author, topic, publish, { ...options, timeoutMs }),
+    },
+  );
+}
+
+async function send(
+  nodes: Nodes,
+  author: Author,
+  topic: string,
+  publish: Publish,
+  options: RequestOptions & RequestSchemas & { readonly timeoutMs: number },
+): Promise<Reply> {
+  const { timeoutMs, reply, match, client, signal, replySchema } = options;
   const endsAt = performance.now() + timeoutMs;
   if (timeoutMs <= 0) throw queueTimeout();
   const attempt = async (node: URL): Promise<Reply> => {
@@ -170,7 +186,8 @@ export async function request(
     const query = { ...publish.query, topic, timeout: `${leftMs}ms`, reply, match, client };
     const responseMsMax = leftMs + RESPONSE_MS_MAX;
     try {
-      return await replyAt(node, { ...publish, path: "topic/requests", query, responseMsMax, credentials });
+      const asked = { ...publish, path: "topic/requests", query, responseMsMax };
+      return await author.send((credentials) => replyAt(node, { ...asked, credentials }), signal);
     } catch (failure) {
       if (!(failure instanceof JangadaError && mayBePublished(failure))) throw failure;
       // The request may have been published, so do not retry: the responder could run it twice. Switch to

@@ -15,6 +15,8 @@ export interface RetryPolicy {
    * only `last` would wrongly suggest that nothing happened.
    */
   readonly unknownOutcome?: (last: JangadaError, earlier: JangadaError) => JangadaError;
+  /** Waits before a retry. The default is a timer for the result of `waitMs`. */
+  readonly pause?: () => Promise<void>;
 }
 
 /**
@@ -23,7 +25,7 @@ export interface RetryPolicy {
  */
 export async function retrying<Result>(
   task: () => Promise<Result>,
-  { waitMs, unknownOutcome = withUnknownOutcome }: RetryPolicy,
+  { waitMs, unknownOutcome = withUnknownOutcome, pause: ownPause }: RetryPolicy,
   signal?: AbortSignal,
 ): Promise<Result> {
   let unknown: JangadaError | undefined;
@@ -38,12 +40,14 @@ export async function retrying<Result>(
       const ms = waitMs(failure, attempt);
       if (ms === undefined)
         throw unknown === undefined || unknown === failure ? failure : unknownOutcome(failure, unknown);
-      await pause(ms, signal);
+      await (ownPause?.() ?? pause(ms, signal));
     }
   }
 }
 
 const CEILING_MS_MAX = 10_000;
+/** The longest delay that `setTimeout` supports. A timer with a longer delay fires immediately. */
+export const TIMER_MS_MAX = 2 ** 31 - 1;
 
 /**
  * Returns a random backoff delay in milliseconds for retry number `attempt` (starting at 1). The delay is
@@ -66,4 +70,25 @@ export function pause(ms: number, signal: AbortSignal | undefined, until?: Promi
     if (signal?.aborted === true) end();
     void until?.then(end);
   });
+}
+
+/** Lets one task sleep until a time, or until something that it waits for may have changed. */
+export class Alarm {
+  #wake: (() => void) | undefined;
+  #timer: ReturnType<typeof setTimeout> | undefined;
+
+  /** Resolves at `atMs`, a value of `performance.now()`, or earlier. The caller must check why it was woken. */
+  sleepUntil(atMs: number): Promise<void> {
+    if (atMs !== Number.POSITIVE_INFINITY)
+      this.#timer = setTimeout(this.ring, Math.min(Math.ceil(atMs - performance.now()), TIMER_MS_MAX));
+    return new Promise((resolve) => {
+      this.#wake = resolve;
+    });
+  }
+
+  readonly ring = (): void => {
+    clearTimeout(this.#timer);
+    this.#wake?.();
+    this.#wake = undefined;
+  };
 }

@@ -1,14 +1,24 @@
 /**
- * One call's place in the order of its topics. A write waits for the earlier writes of its user, and then
- * sends its own request, in its own async context. It never waits for a later write, so there is no deadlock.
+ * One call that changes data, from the call to its result. It waits for the earlier writes to its topics that may
+ * be the same user's, and then sends its request in its own async context. It never waits for a later write, so
+ * there is no deadlock.
  */
-import { NOBODY, PENDING, UNKNOWN, type User } from "./caller.js";
-import type { JangadaError } from "./errors.js";
-import { TOKEN_LAG_MS_MAX } from "./opaque-tokens.js";
+import type { Author } from "./author.js";
+import { JangadaError } from "./errors.js";
+import { type Lists, Place } from "./place.js";
+import { HURRIED_MS, type Retries } from "./retries.js";
+import { Alarm } from "./retry.js";
 import { warn } from "./warnings.js";
 
+/** The shortest timeout in a queue. It lets a call with `timeoutMs: 0` still make its one attempt. */
+const WAIT_MS_MIN = 1_000;
+/** How long a stuck write that may be another user's delays later ones. */
+const STUCK_MS_MAX = 2_000;
+const STUCK_WARNING =
+  "a write was overtaken, because it has no token or keeps failing, and may be another user's: use client.as(token) for each user, or pass ordered: true";
+
 export interface Placement {
-  /** Whether the call has `ordered: true`, so that it is never sent ahead of its turn. */
+  /** Whether the call has `ordered: true`, so that it is never stored ahead of its user's earlier writes. */
   readonly isStrict?: boolean;
   /** Whether the write may be in flight together with others that set this too, such as transactions. */
   readonly isConcurrent?: boolean;
@@ -16,180 +26,236 @@ export interface Placement {
   readonly isIgnored?: boolean;
 }
 
-/** An element of a topic's doubly linked list of unfinished writes, which is in call order. */
-export interface Link {
-  readonly topic: string;
-  readonly write: Write;
-  previous: Link | undefined;
-  next: Link | undefined;
-  /** The nearest earlier write that is not concurrent. It lets a concurrent write skip thousands of its kind. */
-  previousSerial: Link | undefined;
+export interface WriteOptions extends Placement {
+  readonly author: Author;
+  readonly topics: readonly string[];
+  readonly signal: AbortSignal;
+  readonly timeoutMs: number;
 }
 
 export class Write {
-  readonly placement: Placement;
-  /** When the request started. It is `undefined` while the write is waiting. */
+  readonly author: Author;
+  readonly topics: readonly string[];
+  readonly signal: AbortSignal;
+  readonly timeoutMs: number;
+  readonly isStrict: boolean;
+  readonly place: Place<Write>;
+  /** The value of `performance.now()` after which no retry starts. */
+  endsAtMs: number;
+  /** When the write's first request started. */
   startedAtMs: number | undefined;
-  readonly #lastLinks: Map<string, Link>;
-  readonly #links: readonly Link[];
-  readonly #onEnd: (() => void)[] = [];
+  /** The attempts of the token function or the request that the write depends on at present. */
+  retries: Retries | undefined;
+  /** The size of the request's body. */
+  bytes = 0;
+  /** Whether the client is closing, and has no time left for one request after another. */
+  isLastChance = false;
+  /** Whether the write's turn came before that of an earlier write. */
+  isAhead = false;
+  readonly #isIgnored: boolean;
+  readonly #alarm = new Alarm();
   /** The writes to wake when this one changes. */
   readonly #waiters: Write[] = [];
-  #wake: (() => void) | undefined;
-  #user: User = PENDING;
-  #tokenAskedAtMs = performance.now();
-  #tokenMs = 0;
-  #failures = 0;
+  readonly #onEnd: (() => void)[] = [];
+  #state: "preparing" | "waiting" | "sending" | "over" = "preparing";
+  #readyAtMs = 0;
+  /** When the writes ahead of this one were last hurried. */
+  #hurriedAtMs = Number.NEGATIVE_INFINITY;
+  /** When the first of the writes that have waited for this one while it was stuck was ready. */
+  #delaysSinceMs = Number.POSITIVE_INFINITY;
   #hasOwnFailure = false;
-  #isReleased = false;
-  #isOver = false;
+  /** The users whose strict writes have overtaken this one while it had no token. */
+  #overtakenBy: Map<string | undefined, Author> | undefined;
+  /** Why the write may be sent ahead of its turn, as the text of a warning. */
+  #releasedFor: string | undefined;
 
-  /** Appends the write to each topic's list, whose end is in `lastLinks`. */
-  constructor(lastLinks: Map<string, Link>, topics: readonly string[], placement: Placement) {
-    this.placement = placement;
-    this.#lastLinks = lastLinks;
-    this.#links = topics.map((topic) => {
-      const previous = lastLinks.get(topic);
-      const previousSerial = previous?.write.placement.isConcurrent ? serialBefore(previous) : previous;
-      const link: Link = { topic, write: this, previous, previousSerial, next: undefined };
-      if (link.previous !== undefined) link.previous.next = link;
-      lastLinks.set(topic, link);
-      return link;
-    });
+  constructor(lists: Lists<Write>, options: WriteOptions) {
+    this.author = options.author;
+    this.topics = options.topics;
+    this.signal = options.signal;
+    this.timeoutMs = options.timeoutMs;
+    this.endsAtMs = performance.now() + options.timeoutMs;
+    this.isStrict = options.isStrict ?? false;
+    this.#isIgnored = options.isIgnored ?? false;
+    this.place = new Place(lists, options.topics, this, options.isConcurrent ?? false);
+    this.signal.addEventListener("abort", this.end);
   }
 
-  get user(): User {
-    return this.#user;
+  get isPreparing(): boolean {
+    return this.#state === "preparing";
   }
 
-  get topics(): readonly string[] {
-    return this.#links.map(({ topic }) => topic);
+  get isWaiting(): boolean {
+    return this.#state === "waiting";
   }
 
   get isOver(): boolean {
-    return this.#isOver;
+    return this.#state === "over";
   }
 
-  get isReleased(): boolean {
-    return this.#isReleased;
+  /** Returns whether this write is ordered after an earlier one to the same topic. */
+  follows(earlier: Write): boolean {
+    return !earlier.#isIgnored && this.author.mayBeSameAs(earlier.author);
   }
 
-  /** Whether any user has an earlier, unfinished write to one of the topics. */
-  get hasEarlier(): boolean {
-    return this.#links.some(({ previous }) => previous !== undefined);
-  }
-
-  get mustWait(): boolean {
-    return this.startedAtMs === undefined && this.#blocker() !== undefined;
-  }
-
-  setUser(user: User): void {
-    this.#user = user;
-    if (user === PENDING) this.#tokenAskedAtMs = performance.now();
-    else this.#tokenMs = performance.now() - this.#tokenAskedAtMs;
+  /** Called when the write has its token. Throws if it could now be stored only out of order. */
+  onIdentified(): void {
+    this.retries = undefined;
+    this.#hasOwnFailure = false;
     this.#notify();
+    for (const author of this.#overtakenBy?.values() ?? [])
+      if (author.mayBeSameAs(this.author))
+        throw new JangadaError("unreachable", "there was no token before a later call with ordered: true");
   }
 
-  /** Resolves when no earlier write has to finish first, or when this one has succeeded or failed. */
+  /** Called when the write has its token and its request. Throws if it was aborted meanwhile. */
+  onReady(bytes: number): void {
+    if (this.signal.aborted) throw unsentReason(this.signal);
+    this.#state = "waiting";
+    this.bytes = bytes;
+    this.#readyAtMs = performance.now();
+    this.#hurryEarlier();
+  }
+
+  /** Resolves when the write may be sent, or has ended. Throws if it times out in the queue. */
   async turn(): Promise<void> {
-    for (let blocker = this.#blocker(); blocker !== undefined; blocker = this.#blocker()) {
-      const woken = new Promise<void>((resolve) => {
-        this.#wake = resolve;
+    while (this.#state === "sending") await this.#alarm.sleepUntil(Number.POSITIVE_INFINITY);
+    const givesUpAtMs = Math.max(this.endsAtMs, performance.now() + WAIT_MS_MIN);
+    while (this.#state === "waiting") {
+      const nowMs = performance.now();
+      const passed: Write[] = [];
+      const blocker = this.place.findEarlier((earlier) => {
+        if (!this.follows(earlier)) return false;
+        if (this.#overtakesAtMs(earlier) > nowMs) return true;
+        passed.push(earlier);
+        return false;
       });
+      if (blocker === undefined || this.#releasedFor !== undefined) return this.#goAhead(passed, blocker);
+      if (nowMs >= givesUpAtMs) throw queueTimeout();
       blocker.#waiters.push(this);
-      const waitMs = this.#waitMsFor(blocker);
-      const timer = Number.isFinite(waitMs) ? setTimeout(() => this.#wake?.(), waitMs) : undefined;
-      await woken;
-      clearTimeout(timer);
+      void blocker.author.compareWith(this.author)?.then(this.#alarm.ring);
+      await this.#alarm.sleepUntil(Math.min(givesUpAtMs, this.#overtakesAtMs(blocker)));
     }
   }
 
-  /** Yields the later writes to this write's first topic that may have the same user. */
-  *followers(): Generator<Write, void, void> {
-    for (let link = this.#links[0]?.next; link !== undefined; link = link.next)
-      if (mayBeSame(this.#user, link.write.#user)) yield link.write;
+  /** Called when a request that carries the write starts. */
+  start(retries?: Retries): void {
+    this.#state = "sending";
+    this.retries = retries;
+    this.startedAtMs ??= performance.now();
+    this.#releasedFor = undefined;
+    if (this.#isIgnored) this.place.remove();
   }
 
-  /** Lets the write be sent ahead of its turn, unless it is strict. */
-  release(): void {
-    this.#isReleased = !this.placement.isStrict;
-    this.#wake?.();
+  /** Returns the write to its place in the queue, after a request that has not settled it. */
+  requeue(retries: Retries | undefined): void {
+    this.#state = "waiting";
+    this.retries = retries;
+    this.#alarm.ring();
   }
 
-  /**
-   * Lets later writes pass if this one's user is unknown, and it is failing for a reason that need not apply
-   * to them: a rate limit, or an application's function that keeps throwing. A network error is a `TypeError`.
-   */
+  /** Lets a write that is not strict be sent ahead of its turn, with a warning. `undefined` withdraws that. */
+  release(warning: string | undefined): void {
+    if (this.isStrict || this.#state === "sending") return;
+    this.#releasedFor = warning;
+    this.#alarm.ring();
+  }
+
+  /** Notes whether an attempt failed because of its user: a rate limit, or an error from a custom `fetch`. */
   onFailedAttempt({ status, code, cause }: JangadaError): void {
-    this.#failures += 1;
-    const keepsThrowing = this.#failures > 1 && code === "unreachable" && !(cause instanceof TypeError);
-    if (this.#user !== UNKNOWN || !(status === 429 || keepsThrowing)) return;
-    warn("a failing write may be overtaken, because its user is unknown: pass ordered: true to prevent that");
-    this.#hasOwnFailure = true;
+    // A network error is a `TypeError`.
+    this.#hasOwnFailure = status === 429 || (code === "unreachable" && !(cause instanceof TypeError));
     this.#notify();
   }
 
   onEnd(listener: () => void): void {
-    if (this.#isOver) listener();
+    if (this.isOver) listener();
     else this.#onEnd.push(listener);
   }
 
-  /** Removes the write from its topics. */
-  end(): void {
-    if (this.#isOver) return;
-    this.#isOver = true;
-    for (const link of this.#links) {
-      const { topic, previous, next } = link;
-      if (previous !== undefined) previous.next = next;
-      if (next !== undefined) next.previous = previous;
-      else if (previous !== undefined) this.#lastLinks.set(topic, previous);
-      else this.#lastLinks.delete(topic);
-      link.previous = undefined;
-      link.next = undefined;
-      link.previousSerial = serialBefore(link);
-    }
+  readonly end = (): void => {
+    if (this.isOver) return;
+    this.#state = "over";
+    this.signal.removeEventListener("abort", this.end);
+    this.place.remove();
     for (const listener of this.#onEnd) listener();
-    this.#wake?.();
+    this.#alarm.ring();
     this.#notify();
-  }
+  };
 
   #notify(): void {
-    for (const waiter of this.#waiters.splice(0)) waiter.#wake?.();
+    for (const waiter of this.#waiters.splice(0)) waiter.#alarm.ring();
   }
 
-  /** Returns the nearest earlier write that this one must wait for. Concurrent writes skip each other. */
-  #blocker(): Write | undefined {
-    if (this.#isReleased || this.#isOver) return undefined;
-    const { isConcurrent } = this.placement;
-    const before = (link: Link): Link | undefined => (isConcurrent ? serialBefore(link) : link.previous);
-    for (const own of this.#links)
-      for (let link = before(own); link !== undefined; link = before(link))
-        if (this.#waitMsFor(link.write) > 0) return link.write;
-    return undefined;
+  /** Returns when this write may overtake an earlier one, which is only if that is stuck and may be another user's. */
+  #overtakesAtMs(earlier: Write): number {
+    const { author } = earlier;
+    const isStuck = author.isIdentified
+      ? !this.isStrict &&
+        earlier.#hasOwnFailure &&
+        author.callers.areUnknown &&
+        !author.hasSameToken(this.author)
+      : !author.callers.haveOneUser && (author.hasFailed || !this.isStrict);
+    if (!isStuck) return Number.POSITIVE_INFINITY;
+    earlier.#delaysSinceMs = Math.min(earlier.#delaysSinceMs, this.#readyAtMs);
+    // If this write's token function has recovered, the earlier write's may recover too, so the wait starts anew.
+    const sinceMs = this.author.hasFailed ? this.#readyAtMs : earlier.#delaysSinceMs;
+    return sinceMs + Math.min(STUCK_MS_MAX, Math.max(this.timeoutMs, WAIT_MS_MIN) / 2);
   }
 
-  /** Returns how much longer this write may wait for an earlier one. */
-  #waitMsFor(earlier: Write): number {
-    const { isStrict } = this.placement;
-    if (earlier.placement.isIgnored) return 0;
-    if (!mayBeSame(this.#user, earlier.#user)) return 0;
-    if (isStrict) return Number.POSITIVE_INFINITY;
-    if (earlier.#user !== PENDING) return earlier.#hasOwnFailure ? 0 : Number.POSITIVE_INFINITY;
-    const leftMs = earlier.#tokenAskedAtMs + this.#tokenMs + TOKEN_LAG_MS_MAX - performance.now();
-    if (leftMs <= 0)
-      warn("a write whose token function is slow may be overtaken: pass ordered: true to prevent that");
-    return leftMs;
+  #goAhead(passed: readonly Write[], blocker: Write | undefined): void {
+    this.isAhead = passed.length > 0 || blocker !== undefined;
+    if (!this.isStrict) {
+      if (this.isAhead) warn(this.#releasedFor ?? STUCK_WARNING);
+      return;
+    }
+    for (const earlier of passed) {
+      earlier.#overtakenBy ??= new Map();
+      earlier.#overtakenBy.set(this.author.user, this.author);
+    }
+  }
+
+  /**
+   * Shortens the backoff of the writes that this one waits for, also through a transaction's other topics. The walk
+   * stops where another has just been, so that a long queue is not walked for every call.
+   */
+  #hurryEarlier(): void {
+    const nowMs = this.#readyAtMs;
+    let hurriedAtMs = nowMs;
+    const waiting = new Set<Write>([this]);
+    for (const write of waiting)
+      write.place.walkEarlier((earlier) => {
+        if (!write.follows(earlier)) return true;
+        earlier.retries?.hurry();
+        if (nowMs - earlier.#hurriedAtMs < HURRIED_MS) {
+          hurriedAtMs = Math.min(hurriedAtMs, earlier.#hurriedAtMs);
+          return false;
+        }
+        earlier.#onHurried(nowMs);
+        if (earlier.topics.length > 1) waiting.add(earlier);
+        return true;
+      });
+    this.#onHurried(hurriedAtMs);
+  }
+
+  #onHurried(atMs: number): void {
+    // A write stands for those ahead of it only if it waits for all of its user's.
+    if (this.author.isIdentified && !this.place.isConcurrent) this.#hurriedAtMs = atMs;
   }
 }
 
-/** Returns the nearest earlier link whose write is unfinished and not concurrent. */
-function serialBefore({ previousSerial }: Link): Link | undefined {
-  let link = previousSerial;
-  while (link?.write.isOver) link = link.previousSerial;
-  return link;
+export function queueTimeout(): JangadaError {
+  return new JangadaError(
+    "no_answer",
+    "the call timed out while waiting for earlier requests: check the nodes, publish more slowly, or raise the timeout",
+  );
 }
 
-function mayBeSame(one: User, other: User): boolean {
-  if (typeof one === "string" && typeof other === "string") return one === other;
-  return one !== NOBODY && other !== NOBODY;
+/** Returns the error for a write that was aborted in its queue, and therefore certainly had no effect. */
+export function unsentReason({ reason }: AbortSignal): unknown {
+  if (!(reason instanceof JangadaError && reason.code === "client_closed")) return reason;
+  return new JangadaError(
+    reason.code,
+    "the client was closed before the call was sent: await it first, or give close a longer timeoutMs",
+  );
 }

@@ -4,12 +4,7 @@
  */
 
 import type { Query } from "../../../clients/js/src/address.js";
-import {
-  checkDelaySupport,
-  checkEventSupport,
-  delayedIn,
-  isScheduled,
-} from "../../../clients/js/src/delays.js";
+import { DelaySupport, delayedIn, isScheduled } from "../../../clients/js/src/delays.js";
 import {
   commit,
   onlyResult,
@@ -88,9 +83,10 @@ ${optionsHelp(options)}`,
       queryOf(lines === null ? given : { ...given, end: false }),
     );
     const key = givenKey ?? systemRandom.tag(KEY_LENGTH);
+    const support = new DelaySupport();
     deferOutputErrors();
     if (given.event !== undefined || given.end === true)
-      await checkEventSupport((unused) => cancelDelayed(base, topic, unused));
+      await support.checkEvents((unused) => cancelDelayed(base, topic, unused));
     if (lines !== null) {
       await publishLines(publisher, lines, { ...given, key, isAgain: givenKey !== undefined });
       // With `--end`, tell subscribers that the stream is finished in an extra, empty message. The last input
@@ -105,7 +101,7 @@ ${optionsHelp(options)}`,
       await report(patchOrCommit(base, topic, payload, key, given), key, given);
     } else if (isDelayed(given)) {
       const payload = await readPayloadArgument("pub", message, given.file);
-      await checkDelaySupport((unused) => cancelDelayed(base, topic, unused));
+      await support.checkDelays((unused) => cancelDelayed(base, topic, unused));
       await publishOne(publisher, payload, key, given);
     } else await publishOne(publisher, await readPayloadArgument("pub", message, given.file), key, given);
     return 0;

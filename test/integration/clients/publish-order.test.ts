@@ -4,7 +4,7 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { afterAll, beforeAll, beforeEach, expect, it, onTestFinished, vi } from "vitest";
 import * as z from "zod";
 import { type ClientOptions, Jangada, type TopicMessage } from "../../../clients/js/src/index.js";
-import { queueFull, WriteOrder } from "../../../clients/js/src/write-order.js";
+import { queueFull, WriteQueue } from "../../../clients/js/src/write-queue.js";
 import { seededRandom } from "../../../load/lib/support.js";
 import { startTestNode, type TestNode } from "../../support/test-node.js";
 import { until } from "../../support/until.js";
@@ -394,7 +394,7 @@ it("a job is not acknowledged if its publish failed with queue_full", async () =
   await client.consumers.set("full", { filters: ["full"] });
   await client.publish("full", "");
   for await (const job of client.consume("full")) {
-    const reserve = vi.spyOn(WriteOrder.prototype, "reserve").mockImplementationOnce(() => {
+    const reserve = vi.spyOn(WriteQueue.prototype, "reserve").mockImplementationOnce(() => {
       throw queueFull();
     });
     const calls = [job.publish(topic, 0), job.done()].map(outcomeOf);

@@ -172,13 +172,24 @@ it("one user's rate limit does not shrink another user's batches", async () => {
   expect(posts.map(({ lines }) => lines)).toEqual([10, 10]);
 });
 
-it("when a request hangs, close still sends the writes queued behind that request, unless they have ordered: true", async () => {
+it("when a request hangs, close repeats it together with the publishes behind it", async () => {
   const { client, posts } = connectTo(node.url, (deliver, nth) => (nth === 0 ? never() : deliver()));
-  void outcomeOf(client.publish(topic, "stuck"));
+  const calls = [client.publish(topic, 0)];
+  await until(() => posts.length === 1);
+  calls.push(client.publish(topic, 1), client.publish(topic, 2, { ordered: true }));
+  await client.close({ timeoutMs: 10 });
+  await Promise.all(calls);
+  expect([posts.map(({ lines }) => lines), await texts()]).toEqual([[1, 3], numbers(3)]);
+});
+
+it("when a request keeps hanging, close still sends the writes behind it, unless they have ordered: true", async () => {
+  const network: Network = (deliver, _, url) => (url.pathname.endsWith("transactions") ? never() : deliver());
+  const { client, posts } = connectTo(node.url, network);
+  void outcomeOf(client.transaction({ publish: [{ topic, payload: "stuck" }] }));
   await until(() => posts.length === 1);
   for (const n of numbers(3)) void outcomeOf(client.publish(topic, n));
   const strict = outcomeOf(client.publish(topic, "strict", { ordered: true }));
   await client.close({ timeoutMs: 10 });
-  expect([posts.map(({ lines }) => lines), await strict]).toEqual([[1, 3], "client_closed"]);
+  expect([posts.map(({ lines }) => lines), await strict]).toEqual([[1, 1, 3], "client_closed"]);
   await expect.poll(texts).toEqual(numbers(3));
 });

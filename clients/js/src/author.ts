@@ -1,0 +1,177 @@
+/**
+ * The user as whom one call is sent. The call keeps its first token until a node refuses it, and fails if the
+ * next token provably names another user.
+ */
+import type { Callers, NamedToken, Recheck } from "./callers.js";
+import { type Credentials, type Token, usesCookie } from "./credentials.js";
+import { JangadaError } from "./errors.js";
+import { fetchToken } from "./token-function.js";
+
+type TokenFunction = Exclude<Token, string>;
+
+export class Author {
+  readonly callers: Callers;
+  /** Whether the token function has failed for this call. */
+  hasFailed = false;
+  /** The call's first token. It is `undefined` until the token function has returned one. */
+  #first: NamedToken | undefined;
+  #current: string | undefined;
+  #state: "new" | "sent" | "refused" = "new";
+  #hasLostCookie = false;
+  readonly #tokenBefore: string | undefined;
+  readonly #reauthenticationsBefore: number;
+  /** Calls the token function again. Only this call may use it, because the result depends on the async context. */
+  #recheck: (() => Promise<Recheck>) | undefined;
+  /** The same for other calls to use. */
+  #recheckOnce: (() => Promise<Recheck>) | undefined;
+  #comparison: Promise<void> | undefined;
+
+  constructor(callers: Callers) {
+    this.callers = callers;
+    this.#tokenBefore = callers.latestToken;
+    this.#reauthenticationsBefore = callers.reauthentications;
+    const { token } = callers.credentials;
+    if (typeof token !== "function") this.#first = callers.named(token);
+  }
+
+  get isIdentified(): boolean {
+    return this.#first !== undefined;
+  }
+
+  /** The name under which the call is ordered, or `undefined` while it has no token. */
+  get user(): string | undefined {
+    return this.#first && this.callers.userOf(this.#first);
+  }
+
+  /** What the call's first token says about its user. */
+  get name(): string | undefined {
+    return this.#first?.name;
+  }
+
+  /** Gets the call's first token, unless it has one. Throws `JangadaError`. */
+  async identify(signal: AbortSignal | undefined): Promise<void> {
+    const { callers } = this;
+    const { token } = callers.credentials;
+    if (this.isIdentified || typeof token !== "function") return;
+    try {
+      this.#current = await fetchToken(token, signal);
+    } catch (failure) {
+      this.hasFailed = true;
+      throw failure;
+    }
+    const first = callers.named(this.#current);
+    // The user may have changed while the call had no token. It then began with the user of the token before.
+    const isLate = this.hasFailed || callers.reauthentications !== this.#reauthenticationsBefore;
+    if (isLate && callers.haveOneUser) checkSameUser(callers.named(this.#tokenBefore), first);
+    this.#first = first;
+    if (first.hasSubject || !callers.canLearn) return;
+    this.#recheck = async () => [first, callers.named(await fetchToken(token, signal))];
+    this.#recheckOnce = inThisContext(this.#recheck);
+  }
+
+  /** Runs `request` with the call's credentials, and once more if they are refused and can be renewed. */
+  async send<Result>(
+    request: (credentials: Credentials) => Promise<Result>,
+    signal: AbortSignal | undefined,
+  ): Promise<Result> {
+    const { credentials } = this.callers;
+    const { token } = credentials;
+    if (this.#hasLostCookie) throw userChanged();
+    if (typeof token !== "function") return request(credentials);
+    await this.identify(signal);
+    if (this.#state === "refused") await this.#renew(token, signal);
+    const isRetry = this.#state === "sent";
+    this.#state = "sent";
+    try {
+      return await request({ ...credentials, token: this.#current });
+    } catch (failure) {
+      // On a retry, a 403 counts as a refusal too, because the user may have got more permissions meanwhile.
+      const status = failure instanceof JangadaError ? failure.status : undefined;
+      if (status !== 401 && !(status === 403 && isRetry)) throw failure;
+      if (!(await this.#renew(token, signal))) throw failure;
+      return request({ ...credentials, token: this.#current });
+    }
+  }
+
+  /** Makes the call's further attempts fail if they would be sent with the next user's session cookie. */
+  onCookieChange(): void {
+    this.#hasLostCookie = usesCookie(this.callers.credentials);
+  }
+
+  /** Returns whether two calls may be the same user's. A view never waits for a call without a token. */
+  mayBeSameAs(other: Author): boolean {
+    const areIdentified = this.isIdentified && other.isIdentified;
+    return areIdentified ? this.user === other.user : this.callers === other.callers;
+  }
+
+  /**
+   * Returns whether two calls can share a request. The same user is not enough, because a message with a forged
+   * token would be stored under a valid one.
+   */
+  hasSameToken(other: Author): boolean {
+    const { callers } = this;
+    const areComparable =
+      callers === other.callers || !(callers.hasTokenFunction || other.callers.hasTokenFunction);
+    const areEqual = this.#first?.text === other.#first?.text && this.#hasLostCookie === other.#hasLostCookie;
+    return areComparable && areEqual && !callers.mayFetchAddCredentials;
+  }
+
+  /** Returns whether two calls of one client or view have tokens with the same name. */
+  hasSameName(other: Author): boolean {
+    const areEqual = this.name === other.name && this.#hasLostCookie === other.#hasLostCookie;
+    return this.callers === other.callers && areEqual;
+  }
+
+  /**
+   * Finds out whether this call and a later one have different tokens because their users differ. Tokens without
+   * a subject do not show that. It must be called in the later call's async context. Returns `undefined` if there is nothing to find out.
+   */
+  compareWith(later: Author): Promise<void> | undefined {
+    const { callers } = this;
+    if (this.#recheckOnce === undefined || later.#recheck === undefined) return undefined;
+    if (!callers.canLearn || later.hasSameName(this)) return undefined;
+    this.#comparison ??= Promise.all([this.#recheckOnce(), later.#recheck()])
+      .then((rechecks) => callers.learn(...rechecks))
+      // A failing token function teaches nothing, and the calls keep their order.
+      .catch(() => undefined)
+      .finally(() => {
+        this.#recheckOnce = undefined;
+      });
+    return this.#comparison;
+  }
+
+  /** Replaces a refused token, and returns whether there is another one to try. Throws `JangadaError`. */
+  async #renew(token: TokenFunction, signal: AbortSignal | undefined): Promise<boolean> {
+    this.#state = "refused";
+    const next = await fetchToken(() => token({ isRefused: true }), signal);
+    checkSameUser(this.#first, this.callers.named(next));
+    this.#state = "sent";
+    // After a logout the function may return no token, with which the call would be stored as anonymous.
+    if (!next || next === this.#current) return false;
+    this.#current = next;
+    return true;
+  }
+}
+
+function checkSameUser(earlier: NamedToken | undefined, later: NamedToken): void {
+  if (earlier?.hasSubject && later.hasSubject && earlier.name !== later.name) throw userChanged();
+}
+
+function userChanged(): JangadaError {
+  return new JangadaError(
+    "user_changed",
+    "the user has changed since the call began, so it is not sent as the new one: await calls before a logout",
+  );
+}
+
+/** Returns a function that runs `task` once, in the async context of this call, which a promise preserves. */
+function inThisContext<Result>(task: () => Promise<Result>): () => Promise<Result> {
+  let start: () => void;
+  const result = new Promise<void>((resolve) => {
+    start = resolve;
+  }).then(task);
+  return () => {
+    start();
+    return result;
+  };
+}

@@ -1,0 +1,83 @@
+/** The call order of unfinished writes, as one doubly linked list for each topic. */
+
+interface Link<Item> {
+  readonly topic: string;
+  readonly place: Place<Item>;
+  previous: Link<Item> | undefined;
+  next: Link<Item> | undefined;
+  /** The nearest earlier item that is not concurrent. It lets a concurrent item skip thousands of its kind. */
+  previousSerial: Link<Item> | undefined;
+}
+
+/** The end of each topic's list. */
+export type Lists<Item> = Map<string, Link<Item>>;
+
+/** One item's position in the lists of its topics. */
+export class Place<Item> {
+  readonly isConcurrent: boolean;
+  isRemoved = false;
+  readonly #lists: Lists<Item>;
+  readonly #item: Item;
+  readonly #links: readonly Link<Item>[];
+
+  /** Appends an item to each topic's list. Concurrent items have no order among themselves. */
+  constructor(lists: Lists<Item>, topics: readonly string[], item: Item, isConcurrent: boolean) {
+    this.#lists = lists;
+    this.#item = item;
+    this.isConcurrent = isConcurrent;
+    this.#links = topics.map((topic) => {
+      const previous = lists.get(topic);
+      const previousSerial = previous?.place.isConcurrent ? Place.#serialBefore(previous) : previous;
+      const link: Link<Item> = { topic, place: this, previous, previousSerial, next: undefined };
+      if (previous !== undefined) previous.next = link;
+      lists.set(topic, link);
+      return link;
+    });
+  }
+
+  /** Returns the nearest earlier item that matches, in the first topic that has one. */
+  findEarlier(matches: (item: Item) => boolean): Item | undefined {
+    for (const own of this.#links)
+      for (let link = this.#before(own); link !== undefined; link = this.#before(link))
+        if (matches(link.place.#item)) return link.place.#item;
+    return undefined;
+  }
+
+  /** Visits the earlier items of each topic, nearest first, for as long as `visit` returns true. */
+  walkEarlier(visit: (item: Item) => boolean): void {
+    for (const own of this.#links) {
+      let link = this.#before(own);
+      while (link !== undefined && visit(link.place.#item)) link = this.#before(link);
+    }
+  }
+
+  /** Yields the later items of the first topic. */
+  *later(): Generator<Item, void, void> {
+    for (let link = this.#links[0]?.next; link !== undefined; link = link.next) yield link.place.#item;
+  }
+
+  remove(): void {
+    if (this.isRemoved) return;
+    this.isRemoved = true;
+    for (const link of this.#links) {
+      const { topic, previous, next } = link;
+      if (previous !== undefined) previous.next = next;
+      if (next !== undefined) next.previous = previous;
+      else if (previous !== undefined) this.#lists.set(topic, previous);
+      else this.#lists.delete(topic);
+      link.previous = undefined;
+      link.next = undefined;
+      link.previousSerial = Place.#serialBefore(link);
+    }
+  }
+
+  #before(link: Link<Item>): Link<Item> | undefined {
+    return this.isConcurrent ? Place.#serialBefore(link) : link.previous;
+  }
+
+  static #serialBefore<Item>({ previousSerial }: Link<Item>): Link<Item> | undefined {
+    let link = previousSerial;
+    while (link?.place.isRemoved) link = link.previousSerial;
+    return link;
+  }
+}
