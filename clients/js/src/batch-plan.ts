@@ -69,17 +69,14 @@ export function batchLength(
     );
   });
   const length = end === -1 ? messages.length : end;
-  return Math.max(1, isUnloading() ? keepaliveLength(messages.slice(0, length)) : length);
+  return Math.max(
+    1,
+    isUnloading() ? keepaliveBudget.countFitting(messages.slice(0, length).map(sizesOf)) : length,
+  );
 }
 
-/** Returns how many of the first messages a page that is being left can still send as one batch. */
-function keepaliveLength(messages: readonly Waiting[]): number {
-  let { freeBytes } = keepaliveBudget;
-  const end = messages.findIndex(({ write, publish }) => {
-    freeBytes -= separateLineBytes(publish) - keepaliveBudget.setAsideFor(write);
-    return freeBytes < 0;
-  });
-  return end === -1 ? messages.length : end;
+function sizesOf({ write, publish }: Waiting): readonly [Write, number] {
+  return [write, separateLineBytes(publish)];
 }
 
 /**

@@ -11,39 +11,44 @@ interface Sized {
 }
 
 /**
- * Divides the browser's limit between a page's last requests. A batch is larger than its messages, so their own
- * sizes are set aside first, and batches grow only into what is left.
+ * Divides the browser's limit between a page's last requests. A batch is larger than its messages, so if all writes
+ * fit one by one, their sizes are set aside, and batches grow only into the rest. Otherwise the earliest come first.
  */
 class KeepaliveBudget {
-  #freeBytes = KEEPALIVE_BYTES_MAX;
+  #unspentBytes = KEEPALIVE_BYTES_MAX;
+  #setAsideBytes = 0;
   #setAside = new WeakMap<Sized, number>();
-
-  get freeBytes(): number {
-    return this.#freeBytes;
-  }
 
   /** Sets a write's size aside, unless that was done before or it can never fit. */
   setAside(write: Sized): void {
     if (this.#setAside.has(write) || write.bytes > KEEPALIVE_BYTES_MAX) return;
     this.#setAside.set(write, write.bytes);
-    this.#freeBytes -= write.bytes;
+    this.#setAsideBytes += write.bytes;
   }
 
-  setAsideFor(write: Sized): number {
-    return this.#setAside.get(write) ?? 0;
+  /** Returns how many of the first writes fit into one request, given the size that each has in it. */
+  countFitting(writes: readonly (readonly [Sized, number])[]): number {
+    const allFit = this.#setAsideBytes <= this.#unspentBytes;
+    let freeBytes = this.#unspentBytes - (allFit ? this.#setAsideBytes : 0);
+    const end = writes.findIndex(([write, bytes]) => {
+      freeBytes -= bytes - (allFit ? (this.#setAside.get(write) ?? 0) : 0);
+      return freeBytes < 0;
+    });
+    return end === -1 ? writes.length : end;
   }
 
-  /** Counts a request that carries `writes`. */
+  /** Counts a request that carries `writes`. The browser refuses it if it does not fit. */
   spend(bytes: number, writes: readonly Sized[]): void {
-    if (bytes <= KEEPALIVE_BYTES_MAX) this.#freeBytes -= bytes;
+    if (bytes <= this.#unspentBytes) this.#unspentBytes -= bytes;
     for (const write of writes) {
-      this.#freeBytes += this.setAsideFor(write);
+      this.#setAsideBytes -= this.#setAside.get(write) ?? 0;
       this.#setAside.set(write, 0);
     }
   }
 
   reset(): void {
-    this.#freeBytes = KEEPALIVE_BYTES_MAX;
+    this.#unspentBytes = KEEPALIVE_BYTES_MAX;
+    this.#setAsideBytes = 0;
     this.#setAside = new WeakMap();
   }
 }

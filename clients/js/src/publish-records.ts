@@ -2,6 +2,7 @@
 import { topicPath } from "./address.js";
 import { JangadaError } from "./errors.js";
 import { byteLength, type Request } from "./exchange.js";
+import { isUnloading } from "./page-unload.js";
 import { base64Of, type Publish, type Published, publishedIn, randomKey } from "./publishing.js";
 import { shaped } from "./shape.js";
 import type * as Wire from "./wire.js";
@@ -44,7 +45,7 @@ function recordOf({ body, headers, query: { event, end } }: Publish): object {
   const type = headers["content-type"];
   const responseTopic = headers["jangada-response-topic"];
   return {
-    payloadBase64: base64Of(body),
+    ...payloadOf(body),
     contentType: type && textOfHeader(type),
     event: event === undefined || event === false ? undefined : String(event),
     end: String(end) === "true" || undefined,
@@ -54,6 +55,17 @@ function recordOf({ body, headers, query: { event, end } }: Publish): object {
     responseTopic: responseTopic && decodeURIComponent(responseTopic),
     correlationData: headers["jangada-correlation-data"],
   };
+}
+
+/** A page that is being left has little space, so it sends a payload as text if that is shorter. */
+function payloadOf(body: Uint8Array): object {
+  const payloadBase64 = base64Of(body);
+  if (!isUnloading()) return { payloadBase64 };
+  const payload = new TextDecoder("utf-8", { ignoreBOM: true }).decode(body);
+  const isExact = !payload.includes("\uFFFD");
+  return isExact && byteLength(JSON.stringify(payload)) < payloadBase64.length
+    ? { payload }
+    : { payloadBase64 };
 }
 
 /** Decodes a header value that has one character for each byte of UTF-8. */

@@ -3,9 +3,10 @@ import { type AskWithFailover, askAt, TIMEOUT_MS } from "./ask.js";
 import { Author } from "./author.js";
 import type { Callers } from "./callers.js";
 import { JangadaError } from "./errors.js";
-import type { Request } from "./exchange.js";
+import { byteLength, type Request } from "./exchange.js";
 import type { Backlog } from "./lifetime.js";
 import type { Nodes } from "./nodes.js";
+import { isUnloading, keepaliveBudget } from "./page-unload.js";
 import type { RequestLocal } from "./request-local.js";
 import { Retries } from "./retries.js";
 import { type Placement, unsentReason, Write } from "./write.js";
@@ -140,7 +141,10 @@ export class Writer {
       const retries = new Retries(this.nodes);
       const sendTo = (node: URL, own: AbortSignal): Promise<unknown> =>
         author.send((credentials) => askAt(node, { ...request, credentials, signal: own }), own);
-      const attempt = (): Promise<unknown> => noting(write, retries.attempt(sendTo, signal));
+      const attempt = (): Promise<unknown> => {
+        if (isUnloading()) keepaliveBudget.spend(byteLength(request.body), [write]);
+        return noting(write, retries.attempt(sendTo, signal));
+      };
       write.retries = retries;
       return retries.run(attempt, performance.now() + Number(timeoutMs), signal);
     };
