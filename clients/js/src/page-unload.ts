@@ -61,14 +61,16 @@ let isLeft: boolean | undefined;
 export function watchUnload(): void {
   if (page.document === undefined || isLeft !== undefined) return;
   isLeft = false;
-  const onEvent = ({ type }: { readonly type: string }): void => {
-    if (isLeft === (type === "pagehide")) return;
-    isLeft = !isLeft;
-    if (!isLeft) keepaliveBudget.reset();
-    for (const listener of listeners) listener();
-  };
-  page.addEventListener?.("pagehide", onEvent);
-  page.addEventListener?.("pageshow", onEvent);
+  page.addEventListener?.("pagehide", () => setLeft(true));
+  page.addEventListener?.("pageshow", () => setLeft(false));
+}
+
+/** Tells the listeners that the page is being left or has come back, unless they know already. */
+export function setLeft(value: boolean): void {
+  if (isLeft === value) return;
+  isLeft = value;
+  if (!isLeft) keepaliveBudget.reset();
+  for (const listener of listeners) listener();
 }
 
 /** Calls `listener` when the page is left, and when it comes back. Returns a function that removes it. */

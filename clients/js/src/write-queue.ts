@@ -4,7 +4,7 @@ import { JangadaError } from "./errors.js";
 import type { Backlog } from "./lifetime.js";
 import { onUserChange } from "./login-changes.js";
 import { page } from "./page.js";
-import { afterMicrotasks, isUnloading, keepaliveBudget, onPageTransition } from "./page-unload.js";
+import { afterMicrotasks, isUnloading, keepaliveBudget, onPageTransition, setLeft } from "./page-unload.js";
 import type { Lists } from "./place.js";
 import type { Write } from "./write.js";
 
@@ -45,7 +45,10 @@ export class WriteQueue {
 
   /** Called when a write has its token and its request. */
   onReady(write: Write): void {
-    if (isUnloading()) this.#leavePage([write]);
+    if (!isUnloading()) return;
+    // The application's listener may have run before ours, and the earlier writes must be sent first.
+    setLeft(true);
+    this.#leavePage([write]);
   }
 
   /** Counts a write against its user's limits until it ends. Throws `queue_full`. */
