@@ -300,15 +300,21 @@ export const accessLimits = {
    */
   userBurstMs: 1_000,
   /**
-   * The longest time for which a user's rate limit delays an HTTP publish, an MQTT CONNECT, or an MQTT 5
-   * client's next acknowledgement. An operation that would wait longer is rejected.
+   * The longest time for which a user's rate limit delays an HTTP publish, or the user's other connections delay an
+   * MQTT 5 publish at QoS 1 or 2. A publish that would wait longer is rejected.
    */
   userWaitMsMax: 5_000,
   /**
-   * When an MQTT connection ends, its throttled publishes are stored at once. If that puts its user further
-   * ahead of its rate than this, new connections wait. It covers a full queue at ten publishes per second.
+   * When an MQTT connection ends, its throttled publishes are stored at once, as an overdraft on its user's rate. Up
+   * to this much of the overdraft slows nothing down.
    */
   userOverdraftMs: 900_000,
+  /**
+   * The overdraft may exceed `userOverdraftMs` by this many publishes or bytes. That is twice the longest queue, so
+   * that one fits at any rate.
+   */
+  userOverdraftPublishes: 32_768,
+  userOverdraftBytes: 8 * 1024 * 1024,
   /**
    * The maximum total size of the publishes from one MQTT connection that may wait because the user has
    * exceeded a rate limit. Beyond this size, the node stops reading from the connection.

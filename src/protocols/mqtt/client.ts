@@ -182,6 +182,10 @@ export class Client
     return this.#isEnded;
   }
 
+  get isClosing(): boolean {
+    return this.#pacer?.isClosing === true;
+  }
+
   get countsDiscarded(): boolean {
     return this.#pacer?.hasOverflowed === true;
   }
@@ -319,7 +323,7 @@ export class Client
   }
 
   stopping(): void {
-    this.#pacer?.overdraw();
+    this.#pacer?.beforeStop();
   }
 
   discarded(): void {
@@ -435,7 +439,6 @@ export class Client
 
   ended(departure: DisconnectReason): void {
     this.#pacer?.flush();
-    this.#pacer?.stop();
     this.context.connectionLog.left(this, departure);
     if (departure.code === "taken_over") watchTakeover(this.context.clientEvents, this.id, this.connection);
     this.flush();

@@ -79,8 +79,6 @@ export class Handshake implements PacketHandler {
   /** The size of the current packet's length field, which is checked once the protocol level is known. */
   #lengthBytes = 0;
   #isOpening = false;
-  /** Cancels the timer of a CONNECT that waits for its user's rate limit, and releases its memory. */
-  #endDelay: Cancel | null = null;
   #access: ClientAccess | null = null;
   #presence: PresenceRequest | null = null;
 
@@ -134,7 +132,6 @@ export class Handshake implements PacketHandler {
 
   ended(departure: DisconnectReason): void {
     this.#deadline.cancel();
-    this.#endDelay?.();
     this.#access?.end();
     this.#noteRefusal(departure);
   }
@@ -214,50 +211,10 @@ export class Handshake implements PacketHandler {
     const heldBytes = context.gate.hasLoginService ? bytes.length : 0;
     const onWait = (check: Promise<unknown>): void => this.#pending.reserveUntil(check, heldBytes);
     authenticateConnect(context, connection, connect, onWait, (identity) =>
-      this.#afterOverdraft(identity, bytes, () =>
-        withQuotaUsage(context, connection, connect, this.#clientId, identity, () =>
-          this.#open(connect, identity, arrivedMs),
-        ),
+      withQuotaUsage(context, connection, connect, this.#clientId, identity, () =>
+        this.#open(connect, identity, arrivedMs),
       ),
     );
-  }
-
-  /**
-   * Calls `open` once the user is back within its overdraft (see `Pacer`), or throws `PacketRefused` if that
-   * would take too long. This loses nothing, because a client keeps its messages until it is connected.
-   */
-  #afterOverdraft(identity: Identity, packet: Buffer, open: () => void): void {
-    const { gate } = this.#context;
-    const connection = this.#connection;
-    const account = gate.usage.find(identity.user);
-    // The user's rate may have been changed since, which clears the overdraft.
-    if (account !== undefined && account.connectWaitMs > 0)
-      account.setLimits(gate.permissionsOf(identity, this.#clientId).limits, gate.usage.revision);
-    const waitMs = account?.connectWaitMs ?? 0;
-    if (account === undefined || waitMs === 0) {
-      open();
-      return;
-    }
-    this.#authenticatedUser = identity.user;
-    if (waitMs > limits.userWaitMsMax) {
-      account.refuse();
-      throw new PacketRefused(
-        "rate_limited",
-        `the user is far ahead of its publish rate: connect in ${Math.ceil(waitMs / 1_000)} seconds, or raise it with \`jangada user limit\``,
-      );
-    }
-    account.countDelay();
-    connection.pause(Pause.Opening);
-    connection.retain(packet);
-    const cancel = gate.usage.clock.after(waitMs, () => {
-      this.#endDelay?.();
-      connection.attempt(open);
-    });
-    this.#endDelay = (): void => {
-      this.#endDelay = null;
-      cancel();
-      connection.release(packet);
-    };
   }
 
   #open(connect: ConnectPacket, identity: Identity, arrivedMs: number): void {

@@ -1,22 +1,22 @@
 /**
- * Throttles one connection's publishes to its user's rate limits, by queueing them. The socket is still read,
- * so pings, acknowledgements and the end of the connection are noticed.
+ * Throttles one connection's publishes to its user's rate limits, by queueing them. The rules are:
  *
- * When the connection ends, the queue is submitted at once, as an overdraft on the user's rate. The messages
- * thus precede the will message and the client's next connection, without delaying either. So that
- * reconnecting does not evade the limit, `Handshake` holds back a user whose overdraft is too large.
+ * 1. Publishes are delayed in order. The socket is still read, so pings, acknowledgements and the end of the
+ *    connection are noticed.
+ * 2. A publish is rejected only at the head of the queue, and only if other connections make it wait too long.
+ * 3. When the connection ends, the queue is submitted without delays, as an overdraft on the user's rate. The
+ *    messages thus precede the will message and the client's next connection, without delaying either.
+ * 4. What does not fit into the overdraft is dropped and reported, so that reconnecting does not evade the limit.
  */
 import { limits } from "../../base/limits/limits.js";
 import type { Cancel, Clock } from "../../base/runtime/clock.js";
 import { Pause } from "./connection.js";
 import { LEVEL_5 } from "./packets/protocol.js";
-import type { DeferredPublish, MqttPublisher, PublishingClient } from "./publisher.js";
+import type { DeferredPublish, Handling, MqttPublisher, PublishingClient } from "./publisher.js";
 import { reportDiscarded } from "./refusal-notices.js";
 
 interface Queued {
   readonly publish: DeferredPublish;
-  readonly arrivedMs: number;
-  isCharged: boolean;
   /** Whether a PUBREL for this packet's identifier must be handled after it. */
   isReleased: boolean;
 }
@@ -37,20 +37,15 @@ export class Pacer {
   /** The longest wait in a full queue for which the socket is paused. */
   readonly #pauseMsMax: number;
   readonly #queue: Queued[] = [];
-  /** The queued publishes that can get a negative acknowledgement: those of MQTT 5 at QoS 1 and 2. */
-  readonly #rejectable: Queued[] = [];
   /** The newest queued QoS 2 publish with each packet identifier. */
   #qos2: Map<number, Queued> | null = null;
   #bytes = 0;
-  /** When a publish at QoS 1 or 2 was last accepted, or the node's backpressure last ended. */
-  #progressMs = 0;
-  /** Whether the last `drain` left the queue waiting for the cluster. */
-  #wasBlocked = false;
-  /** Cancels the delay of the first queued publish. It is `null` if that publish is not being delayed. */
+  /** Cancels the delay of the first queued publish, which has been charged. It is `null` if there is no delay. */
   #cancelDelay: Cancel | null = null;
-  #cancelDeadline: Cancel | null = null;
-  /** Whether the queue is being submitted without delays. */
-  #isOverdrawing = false;
+  /** The monotonic time until which this connection's last publish delays its next one. */
+  #ownDelayEndsMs = 0;
+  /** Whether the queue is submitted without delays, because the connection or the node is ending. */
+  #isUnthrottled = false;
   /** Closes the connection. It is set once only the queue keeps the connection open. */
   #close: (() => void) | null = null;
 
@@ -76,16 +71,15 @@ export class Pacer {
    * first byte, and `skipped` counts the bytes discarded from an oversized packet. Throws `PacketRefused`.
    */
   take(first: number, body: Buffer, skipped: number): void {
-    const { connection, publisher, level } = this.#client;
+    const { connection, publisher } = this.#client;
     const publish = publisher.defer(first, Buffer.from(body), skipped);
     if (publish.qos === 0 && this.#isTooLong) {
       this.#client.access.account.refuse();
-      publisher.publishDeferred(publish, true);
+      publisher.publishDeferred(publish, "reject");
       return;
     }
-    const queued = { publish, arrivedMs: this.#clock.monotonicMs(), isCharged: false, isReleased: false };
+    const queued = { publish, isReleased: false };
     this.#queue.push(queued);
-    if (publish.qos > 0 && level === LEVEL_5) this.#rejectable.push(queued);
     if (publish.qos === 2) this.#qos2 = (this.#qos2 ?? new Map()).set(publish.packetId, queued);
     this.#bytes += body.length + OVERHEAD_BYTES;
     connection.retain(publish.body);
@@ -111,13 +105,9 @@ export class Pacer {
   drain(): void {
     const { connection } = this.#client;
     connection.attempt(() => {
-      if (this.#wasBlocked) this.#progressMs = this.#clock.monotonicMs();
-      for (let next = this.#queue[0]; next !== undefined; next = this.#queue[0]) {
-        if (this.#isBlocked || this.#cancelDelay !== null) break;
-        this.#advance(next);
-      }
-      this.#wasBlocked = this.#isBlocked;
-      if (!this.#wasBlocked) this.#rejectOverdue();
+      while (!this.isEmpty && this.#cancelDelay === null && !this.#isBlocked)
+        if (this.#isUnthrottled) this.#submitFirst(this.isClosing ? "submit_last" : "submit");
+        else this.#chargeFirst();
       if (this.isEmpty) this.#close?.();
     });
     if (this.#bytes <= limits.pacedBytesMax && connection.isPausedBy(Pause.Rate))
@@ -126,29 +116,33 @@ export class Pacer {
 
   /** Ends the current delay, and continues to submit the queue. */
   resume(): void {
-    this.#cancelDelay?.();
-    this.#cancelDelay = null;
+    if (this.#stopDelay()) this.#client.connection.attempt(() => this.#submitFirst("submit"));
     this.drain();
   }
 
-  /** Submits the queued publishes without waiting for the rate limit, because the connection is ending. */
-  overdraw(): void {
-    this.#isOverdrawing = true;
-    this.resume();
-  }
-
-  /** Calls `close` once the queue has been submitted. Only the first call has an effect. */
+  /** Submits the queue without delays, and then calls `close`. Only the first call has an effect. */
   closeAfterQueue(close: () => void): void {
     if (this.isClosing) return;
+    this.#overdraw();
+    this.#isUnthrottled = true;
     this.#close = close;
-    this.overdraw();
+    this.drain();
   }
 
-  /** Submits the whole queue synchronously, despite any backpressure. */
+  /** Submits the whole queue without delays, because the node is stopping. The client has not evaded anything. */
+  beforeStop(): void {
+    this.#stopDelay();
+    this.#isUnthrottled = true;
+    this.drain();
+  }
+
+  /** Submits the queue synchronously, despite any backpressure, because the connection is being closed. */
   flush(): void {
+    this.#overdraw();
     this.#client.connection.attempt(() => {
-      for (let next = this.#queue[0]; next !== undefined; next = this.#queue[0]) this.#submitEarly(next);
+      while (!this.isEmpty) this.#submitFirst("submit_last");
     });
+    this.#discardFrom(0);
   }
 
   /**
@@ -158,17 +152,6 @@ export class Pacer {
   beforeTakeover(): void {
     this.flush();
     this.#close?.();
-  }
-
-  /** Cancels the timers, and reports the publishes that are still queued as lost. */
-  stop(): void {
-    this.#cancelDelay?.();
-    this.#cancelDeadline?.();
-    const discarded = this.#queue.splice(0);
-    this.#rejectable.length = 0;
-    this.#qos2 = null;
-    for (const { publish } of discarded) this.#client.connection.release(publish.body);
-    if (discarded.length > 0) reportDiscarded(this.#client, discarded.length);
   }
 
   /**
@@ -189,61 +172,59 @@ export class Pacer {
     return publisher.hasFailed || connection.isPausedBy(Pause.Publishes | Pause.Saturated);
   }
 
-  /** Submits or rejects the first queued publish, or charges it and starts its delay. */
-  #advance(next: Queued): void {
-    const { account } = this.#client.access;
-    if (this.#isOverdrawing) this.#submitEarly(next);
-    else if (next.isCharged) this.#handle(next, false);
-    else if (next === this.#rejectable[0] && !account.mayPublish()) this.#handle(next, true);
-    else {
-      // Only the first publish is charged, so that a user's connections take turns.
-      next.isCharged = true;
-      const waitMs = account.publish(1, next.publish.body.length);
-      if (waitMs > 0) this.#cancelDelay = this.#clock.after(waitMs, () => this.resume());
+  /** Submits, delays or rejects the first publish. Only that one is charged, so that a user's connections take turns. */
+  #chargeFirst(): void {
+    const { access, level } = this.#client;
+    const { account } = access;
+    const { qos, body } = (this.#queue[0] as Queued).publish;
+    const nowMs = this.#clock.monotonicMs();
+    // Only MQTT 5 has negative acknowledgements, so other publishes wait however long it takes.
+    if (level === LEVEL_5 && qos > 0 && !account.mayPublish(Math.max(0, this.#ownDelayEndsMs - nowMs))) {
+      this.#submitFirst("reject");
+      return;
     }
+    const waitMs = account.publish(1, body.length);
+    this.#ownDelayEndsMs = nowMs + account.waitMs;
+    if (waitMs > 0) this.#cancelDelay = this.#clock.after(waitMs, () => this.resume());
+    else this.#submitFirst("submit");
   }
 
-  #submitEarly(next: Queued): void {
+  /** Cancels the delay of the first publish, and returns whether there was one. */
+  #stopDelay(): boolean {
+    const cancel = this.#cancelDelay;
+    this.#cancelDelay = null;
+    cancel?.();
+    return cancel !== null;
+  }
+
+  /** Charges the queue to the user's overdraft, and drops the publishes at its end that do not fit. */
+  #overdraw(): void {
+    if (this.isEmpty || this.#isUnthrottled) return;
     const { account } = this.#client.access;
+    const sizes = this.#queue.map(({ publish }) => publish.body.length);
     // Nobody waits for this charge any more. Left in place, such charges would add up without backpressure.
-    if (next.isCharged) account.refund(1, next.publish.body.length);
-    account.overdraw(1, next.publish.body.length);
-    this.#handle(next, false);
+    if (this.#stopDelay()) account.refund(1, sizes[0] ?? 0);
+    this.#discardFrom(account.overdraw(sizes));
   }
 
-  /**
-   * Rejects publishes whose client has waited too long for its next acknowledgement. Each accepted publish
-   * restarts the wait, so an upload at QoS 1 that is making progress loses nothing.
-   */
-  #rejectOverdue(): void {
-    if (this.#cancelDeadline !== null || this.isClosing) return;
-    for (let next = this.#rejectable[0]; next !== undefined; next = this.#rejectable[0]) {
-      // `#advance` decides about the first publish in the queue.
-      if (next === this.#queue[0]) return;
-      const waitedMs = this.#clock.monotonicMs() - Math.max(next.arrivedMs, this.#progressMs);
-      if (waitedMs < limits.userWaitMsMax) {
-        this.#cancelDeadline = this.#clock.after(limits.userWaitMsMax - waitedMs, () => {
-          this.#cancelDeadline = null;
-          this.drain();
-        });
-        return;
-      }
-      this.#client.access.account.refuse();
-      this.#handle(next, true);
-    }
+  #submitFirst(handling: Handling): void {
+    const { publisher } = this.#client;
+    const queued = this.#queue.shift() as Queued;
+    this.#release(queued);
+    publisher.publishDeferred(queued.publish, handling);
+    if (queued.isReleased) publisher.release(queued.publish.packetId);
   }
 
-  #handle(queued: Queued, isOverRate: boolean): void {
-    const { connection, publisher } = this.#client;
-    const { publish } = queued;
-    if (queued === this.#queue[0]) this.#queue.shift();
-    else this.#queue.splice(this.#queue.indexOf(queued), 1);
-    if (queued === this.#rejectable[0]) this.#rejectable.shift();
-    if (queued === this.#qos2?.get(publish.packetId)) this.#qos2.delete(publish.packetId);
-    if (publish.qos > 0 && !isOverRate) this.#progressMs = this.#clock.monotonicMs();
-    this.#bytes -= publish.body.length + OVERHEAD_BYTES;
-    connection.release(publish.body);
-    publisher.publishDeferred(publish, isOverRate);
-    if (queued.isReleased) publisher.release(publish.packetId);
+  #discardFrom(start: number): void {
+    const discarded = this.#queue.splice(start);
+    for (const queued of discarded) this.#release(queued);
+    if (discarded.length > 0) reportDiscarded(this.#client, discarded.length);
+  }
+
+  #release(queued: Queued): void {
+    const { packetId, body } = queued.publish;
+    if (queued === this.#qos2?.get(packetId)) this.#qos2.delete(packetId);
+    this.#bytes -= body.length + OVERHEAD_BYTES;
+    this.#client.connection.release(body);
   }
 }

@@ -38,6 +38,7 @@ import {
   type ReceivedMessage,
 } from "./publish-window.js";
 import { clientWarningLogger, logRefused } from "./refusal-notices.js";
+import { Resends } from "./resends.js";
 
 const NOT_AUTHORIZED: MessageFault = { code: "not_authorized", detail: ERROR_CODES.not_authorized };
 const RATE_LIMITED: MessageFault = { code: "rate_limited", detail: ERROR_CODES.rate_limited };
@@ -73,6 +74,14 @@ export interface DeferredPublish extends Pick<PublishPacket, "qos" | "packetId">
   readonly target: Target;
 }
 
+/**
+ * What to do with a deferred PUBLISH. `reject` gives it `rate_limited`. `submit_last` is for a connection that is
+ * ending, whose client gets no acknowledgement and may therefore resend the publish.
+ */
+export type Handling = "submit" | "submit_last" | "reject";
+
+type Idempotency = PublishCommand["idempotency"];
+
 /** The part of a `Client` that its publisher uses. */
 export interface PublishingClient {
   readonly id: string;
@@ -82,6 +91,8 @@ export interface PublishingClient {
   readonly level: ProtocolLevel;
   readonly session: ClientSession;
   readonly access: ClientAccess;
+  /** Whether the connection stays open only until its throttled publishes are submitted. */
+  readonly isClosing: boolean;
   received(messages: number, bytes: number): void;
   unpause(reason: Pause): void;
   fail(code: MqttRefusalCode, detail: string): void;
@@ -106,6 +117,7 @@ export class MqttPublisher implements PublishWindowOwner {
    * stored twice.
    */
   #ending: MessageFault | null = null;
+  #resends: Resends | null = null;
 
   constructor(client: PublishingClient) {
     this.#client = client;
@@ -136,7 +148,7 @@ export class MqttPublisher implements PublishWindowOwner {
   publish(first: number, bytes: Buffer, start: number, end: number, skipped: number): void {
     if (this.hasFailed) return;
     const packet = readPublish(this.level, first, bytes, start, end, skipped);
-    this.#handle(packet, this.#targetOf(packet, bytes), bytes, skipped, false);
+    this.#handle(packet, this.#targetOf(packet, bytes), bytes, skipped, false, null);
   }
 
   /**
@@ -149,26 +161,40 @@ export class MqttPublisher implements PublishWindowOwner {
     return { first, body, skipped, qos, packetId, target: this.#targetOf(packet, body) };
   }
 
-  /** Handles a deferred PUBLISH, or rejects it with `rate_limited` if `isOverRate` is set. */
-  publishDeferred({ first, body, skipped, qos, target }: DeferredPublish, isOverRate: boolean): void {
+  publishDeferred({ first, body, skipped, qos, target }: DeferredPublish, handling: Handling): void {
     // The client will resend this message after the one that failed, which it must not overtake.
     if (this.hasFailed && qos > 0) return;
     const packet = readPublish(this.level, first, body, 0, body.length, skipped);
-    this.#handle(packet, target, body, skipped, isOverRate);
+    const key = handling === "reject" ? null : this.#resendKeyOf(packet, handling === "submit_last");
+    this.#handle(packet, target, body, skipped, handling === "reject", key);
   }
 
-  #handle(packet: PublishPacket, target: Target, bytes: Buffer, skipped: number, isOverRate: boolean): void {
+  #resendKeyOf(packet: PublishPacket, isLast: boolean): Idempotency {
+    const { session } = this.#client;
+    if (packet.qos !== 1 || !session.isPersistent || !(isLast || packet.isDup)) return null;
+    this.#resends ??= new Resends(session);
+    return this.#resends.keyOf(packet, isLast);
+  }
+
+  #handle(
+    packet: PublishPacket,
+    target: Target,
+    bytes: Buffer,
+    skipped: number,
+    isOverRate: boolean,
+    key: Idempotency,
+  ): void {
     const payloadBytes = packet.payload.length + skipped;
     if (typeof target === "string") {
-      if (this.#admit(packet, target, payloadBytes, isOverRate)) this.#submit(packet, target);
+      if (this.#admit(packet, target, payloadBytes, isOverRate)) this.#submit(packet, target, key);
     } else if ("code" in target) this.#refuse(packet, topicForLog(packet, bytes), payloadBytes, target);
     else if (conditionalIn(packet, target.topic) !== null)
       this.#refuse(packet, target.topic, payloadBytes, NOT_CONDITIONAL);
     else {
-      const key = delayKeyOf(packet.properties) ?? this.#client.context.delayKeys.next();
-      if (typeof key !== "string") this.#refuse(packet, target.topic, payloadBytes, key);
+      const delayKey = delayKeyOf(packet.properties) ?? this.#client.context.delayKeys.next();
+      if (typeof delayKey !== "string") this.#refuse(packet, target.topic, payloadBytes, delayKey);
       else if (this.#admit(packet, target.topic, payloadBytes, isOverRate))
-        this.#submitDelayed(packet, target, key);
+        this.#submitDelayed(packet, target, delayKey);
     }
   }
 
@@ -207,7 +233,9 @@ export class MqttPublisher implements PublishWindowOwner {
   acknowledge(): void {
     const { connection, context } = this.#client;
     const { acknowledgements, messages, bytes } = this.#window.flush();
-    if (acknowledgements !== null) connection.reply(acknowledgements);
+    // An acknowledgement would free a packet identifier for a new message, which could be taken for a resend.
+    const isMuted = this.#resends !== null && this.#client.isClosing;
+    if (acknowledgements !== null && !isMuted) connection.reply(acknowledgements);
     if (messages > 0) {
       context.metrics.messagesIn.inc(messages);
       context.metrics.bytesIn.inc(bytes);
@@ -286,9 +314,9 @@ export class MqttPublisher implements PublishWindowOwner {
     if (this.#receipts?.size === 0) this.#receipts = null;
   }
 
-  #submit(packet: PublishPacket, topic: string): void {
+  #submit(packet: PublishPacket, topic: string, key: Idempotency): void {
     const conditional = conditionalIn(packet, topic);
-    if (conditional === null) this.#submitPlain(packet, topic);
+    if (conditional === null) this.#submitPlain(packet, topic, key);
     else if ("code" in conditional) this.#refuse(packet, topic, packet.payload.length, conditional);
     else if (isReplyTopic(topic)) this.#refuse(packet, topic, packet.payload.length, CONDITIONAL_REPLY);
     else if (this.#client.access.permissions.mayRead(topic))
@@ -336,7 +364,7 @@ export class MqttPublisher implements PublishWindowOwner {
     return { reason, reasonString, userProperty: [VERSION_PROPERTY, version] };
   }
 
-  #submitPlain(packet: PublishPacket, topic: string): void {
+  #submitPlain(packet: PublishPacket, topic: string, key: Idempotency): void {
     const { context, access } = this.#client;
     const { qos, expirySeconds, packetId, payload } = packet;
     const expiresAtMs = expirySeconds === null ? 0 : context.broker.nowMs() + expirySeconds * 1000;
@@ -344,7 +372,7 @@ export class MqttPublisher implements PublishWindowOwner {
     context.broker.submit(
       // A publish to a reply topic is the response to a request. It needs no QoS 2 deduplication, because the
       // requester accepts only the first copy.
-      isReplyTopic(topic) ? replyCommand(topic, message) : this.#commandOf(packet, topic, message),
+      isReplyTopic(topic) ? replyCommand(topic, message) : this.#commandOf(packet, topic, message, key),
       this.#window.open(ackTypeOf(qos), packetId, payload.length, topic),
       access.identity,
     );
@@ -369,14 +397,19 @@ export class MqttPublisher implements PublishWindowOwner {
     this.#applyBackpressure();
   }
 
-  #commandOf({ qos, packetId }: PublishPacket, topic: string, message: OutgoingMessage): PublishCommand {
+  #commandOf(
+    { qos, packetId }: PublishPacket,
+    topic: string,
+    message: OutgoingMessage,
+    idempotency: Idempotency = null,
+  ): PublishCommand {
     const { context, session } = this.#client;
     return {
       kind: "publish",
       topic,
       messages: [message],
       autoCreate: context.autoCreate,
-      idempotency: null,
+      idempotency,
       sessionNumber: session.number,
       epoch: session.epoch,
       receipt: qos === 2 && session.isPersistent ? { epoch: session.epoch, packetId } : null,

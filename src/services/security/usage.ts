@@ -81,7 +81,7 @@ export class UserAccount {
   /** The user's limits as of the user's most recent operation. */
   limits: UserLimits;
   /**
-   * The number of publishes and MQTT connections delayed by a rate limit. `refused` counts the operations
+   * The number of publishes delayed by a rate limit. `refused` counts the operations
    * rejected by any limit.
    */
   slowed = 0;
@@ -109,15 +109,12 @@ export class UserAccount {
    */
   #paidAtMs = 0;
   /**
-   * Like `#paidAtMs`, but it also includes overdrafts. An overdraft thus delays no other publish, and is
-   * repaid only while the user stays below its rate.
+   * Like `#paidAtMs`, but it also includes the overdraft: the publishes that were submitted without waiting, because
+   * their connection ended. An overdraft thus delays no other publish, and is repaid while the user stays below its
+   * rate.
    */
   #repaidAtMs = 0;
-  /**
-   * The monotonic time from which the user may open MQTT connections. Only an overdraft moves it, so a client
-   * that keeps publishing at the full rate cannot lock the others out.
-   */
-  #connectAtMs = 0;
+  #publishedAtMs = 0;
   /**
    * How much of its publish rate limit the user has used on this process since the node's other processes
    * were last told. The unit is time: at a limit of 10 per second, 5 publishes count as 500 ms. A refund
@@ -170,7 +167,6 @@ export class UserAccount {
     if (revision !== this.revision && !hasSameRates(limits, this.limits)) {
       this.#paidAtMs = 0;
       this.#repaidAtMs = 0;
-      this.#connectAtMs = 0;
       this.#unreportedMs = 0;
     }
     const { sharing } = this.#usage;
@@ -193,10 +189,11 @@ export class UserAccount {
 
   /**
    * Returns whether the user may publish. Publishes above the user's rate limit are normally only delayed. If
-   * the delay would exceed its maximum, this returns false and counts a rejection.
+   * the delay would exceed its maximum, this returns false and counts a rejection. `ownMs` is the part of the delay that
+   * the same connection has caused, which does not count.
    */
-  mayPublish(): boolean {
-    return this.waitMs <= this.#waitMsMax || this.refuse();
+  mayPublish(ownMs = 0): boolean {
+    return this.waitMs - ownMs <= this.#waitMsMax || this.refuse();
   }
 
   /** How long the user has to wait before the next publish. */
@@ -209,28 +206,37 @@ export class UserAccount {
     return Math.max(0, this.#repaidAtMs - this.#usage.clock.monotonicMs() - ceilings.userBurstMs);
   }
 
-  /** How long a new MQTT connection has to wait, because the user has exceeded its overdraft. */
-  get connectWaitMs(): number {
-    return Math.max(0, this.#connectAtMs - this.#usage.clock.monotonicMs());
-  }
-
   /**
-   * Records a publish that was submitted without waiting for the rate limit, because its connection ended. Too
-   * many of these delay the user's next connection.
+   * Charges publishes that cannot wait to the overdraft, given their sizes, and returns how many of the first ones
+   * fit. As much as they cost together must stay free, so that a long queue never leaves a shorter one without space.
    */
-  overdraw(messages: number, bytes: number): void {
+  overdraw(sizes: readonly number[]): number {
     const nowMs = this.#usage.clock.monotonicMs();
-    this.#repaidAtMs = Math.max(this.#repaidAtMs, nowMs) + this.costMs(messages, bytes);
-    this.#connectAtMs = this.#repaidAtMs - ceilings.userBurstMs - ceilings.userOverdraftMs;
+    const limitMs =
+      ceilings.userOverdraftMs + this.costMs(ceilings.userOverdraftPublishes, ceilings.userOverdraftBytes);
+    const costsMs = sizes.map((bytes) => this.costMs(1, bytes));
+    let freeMs = limitMs - this.#overdraftMs(nowMs) - costsMs.reduce((sum, costMs) => sum + costMs, 0);
+    let count = 0;
+    this.#repaidAtMs = Math.max(this.#repaidAtMs, nowMs);
+    for (const costMs of costsMs) {
+      freeMs -= costMs;
+      if (freeMs < 0) break;
+      this.#repaidAtMs += costMs;
+      count += 1;
+    }
+    this.refuse(sizes.length - count);
+    return count;
   }
 
   /** Charges a publish to the user's rate limits, and returns how many milliseconds it must be delayed. */
   publish(messages: number, bytes: number): number {
+    const nowMs = this.#usage.clock.monotonicMs();
+    this.#repay(nowMs);
     const { waitMs } = this;
     const costMs = this.costMs(messages, bytes);
-    this.#charge(costMs, this.#usage.clock.monotonicMs());
+    this.#charge(costMs, nowMs);
     this.#shareCost(costMs);
-    if (waitMs > 0) this.countDelay();
+    if (waitMs > 0) this.#countDelay();
     return waitMs;
   }
 
@@ -277,6 +283,22 @@ export class UserAccount {
     return seconds * 1000;
   }
 
+  /**
+   * Gives a large overdraft half of the time since the last publish in which the rate was fully used. Otherwise one
+   * busy connection would keep it from being repaid, and the user's other devices would lose their publishes.
+   */
+  #repay(nowMs: number): void {
+    const busyMs = Math.min(nowMs, this.#paidAtMs) - this.#publishedAtMs;
+    this.#publishedAtMs = nowMs;
+    if (busyMs <= 0 || this.#overdraftMs(nowMs) <= ceilings.userOverdraftMs) return;
+    this.#paidAtMs += busyMs / 2;
+    this.#shareCost(busyMs / 2);
+  }
+
+  #overdraftMs(nowMs: number): number {
+    return Math.max(0, this.#repaidAtMs - Math.max(this.#paidAtMs, nowMs));
+  }
+
   #charge(costMs: number, nowMs: number): void {
     this.#paidAtMs = Math.max(this.#paidAtMs, nowMs) + costMs;
     this.#repaidAtMs = Math.max(this.#repaidAtMs, nowMs) + costMs;
@@ -296,15 +318,15 @@ export class UserAccount {
   }
 
   /** Counts an operation that the user's rate limit has delayed. */
-  countDelay(): void {
+  #countDelay(): void {
     this.slowed += 1;
     this.#usage.slowed += 1;
   }
 
-  /** Counts an operation that one of the user's limits has rejected. */
-  refuse(): false {
-    this.refused += 1;
-    this.#usage.refused += 1;
+  /** Counts operations that one of the user's limits has rejected. */
+  refuse(count = 1): false {
+    this.refused += count;
+    this.#usage.refused += count;
     return false;
   }
 }

@@ -1,5 +1,5 @@
 /** Tests what happens to an MQTT client's publishes and connection while its user is over a rate limit. */
-import { afterEach, assert, beforeEach, describe, expect, it } from "vitest";
+import { afterEach, beforeEach, describe, expect, it } from "vitest";
 import type { AccessChange } from "../../../src/base/access/model.js";
 import { limits } from "../../../src/base/limits/limits.js";
 import { silentLogger } from "../../../src/base/runtime/logger.js";
@@ -196,18 +196,25 @@ it("a QoS 2 publish that is retransmitted while it waits is stored once", async 
 });
 
 describe("an MQTT 5 publish at QoS 1 from a rate-limited user", () => {
-  it("gets rate_limited after waiting five seconds behind 600 QoS 0 messages, which are all stored", async () => {
+  it("is stored after the 600 QoS 0 messages that its connection has sent before", async () => {
     const client = await upload(5, 600);
     client.send(v5.publishPacket("alarm", "fire", { id: 1 }));
     await client.expectNothing();
-    clock.advance(4_999);
-    await client.expectNothing();
-    clock.advance(1);
-    await client.expect("40 03 00 01 97");
-    expect(server.metrics.of("refused rate_limited")).toBe(1);
-    expect(warnings).toMatchObject([{ clientId: "dev", code: "rate_limited", topic: "alarm" }]);
     clock.advance(60_000);
-    await expect.poll(stored).toEqual(readings(600));
+    await client.expect("40 02 00 01");
+    expect(stored()).toEqual([...readings(600), "fire"]);
+  });
+
+  it("waits for its connection's large message, but gets rate_limited for another connection's", async () => {
+    await set(limit("a", { bytesPerSecond: 100 }));
+    const [camera, siren] = [await upload(5, 0), await upload(5, 0, "siren")];
+    camera.send(Buffer.concat([backlog(5, ["a".repeat(2_000)]), v5.publishPacket("t", "own", { id: 1 })]));
+    await camera.expectNothing();
+    siren.send(v5.publishPacket("alarm", "fire", { id: 1 }));
+    await siren.expect("40 03 00 01 97");
+    expect(warnings).toMatchObject([{ clientId: "siren", code: "rate_limited", topic: "alarm" }]);
+    clock.advance(20_000);
+    await camera.expect("40 02 00 01");
   });
 
   it("is accepted after 110 short connections of its user have each published once", async () => {
@@ -238,7 +245,7 @@ describe("an MQTT 5 publish at QoS 1 from a rate-limited user", () => {
     expect(stored()).toEqual([...readings(40), "fire"]);
   });
 
-  it("that is rejected still changes its topic alias, but not for the publishes queued before it", async () => {
+  it("changes its topic alias, but not for the publishes queued before it", async () => {
     const client = await upload(5, 100);
     const properties = "23 00 01";
     for (const [topic, id] of [
@@ -250,9 +257,9 @@ describe("an MQTT 5 publish at QoS 1 from a rate-limited user", () => {
       client.send(v5.publishPacket(topic, "m", { id, properties }));
     await client.expectNothing();
     clock.advance(20_000);
-    await client.expect("40 03 00 01 97");
+    await client.expect("40 02 00 01");
     const topics = () => server.broker.store.messages.slice(100).map(({ topic }) => topic.name);
-    await expect.poll(topics).toEqual(["old", "old", "new"]);
+    await expect.poll(topics).toEqual(["old", "old", "new", "new"]);
   });
 
   it("is delayed but not rejected during a long upload, as long as earlier publishes keep being acknowledged", async () => {
@@ -333,59 +340,66 @@ it("ten devices of one rate-limited user upload and reconnect without losing a m
   expect(stored()).toEqual(readings(10).flatMap(() => readings(200)));
 });
 
-describe("a user who is barred from connecting for 20 seconds after far exceeding the rate limit", () => {
-  const first = readings((limits.userBurstMs + limits.userOverdraftMs) / 1_000 + 20);
-  let other: RawClient;
+async function uploadAndLeave(count: number, id: string): Promise<void> {
+  (await upload(5, count, id)).send(DISCONNECT);
+  await closed(id);
+}
+
+it("after eight devices of a user have each uploaded 1,440 readings, another connects and subscribes", async () => {
+  for (const id of readings(8)) await uploadAndLeave(1_440, id);
+  await v5.subscribe(await upload(5, 0, "new"), "command", 1);
+  expect([stored().length, dropped()]).toEqual([8 * 1_440, 0]);
+});
+
+describe("a client that reconnects to evade the limit", () => {
+  const OVERDRAFT = limits.userOverdraftMs / 100 + limits.userOverdraftPublishes;
   beforeEach(async () => {
-    await set(limit("a", { publishesPerSecond: 1 }));
-    other = await upload(4, 0, "other");
-    (await upload(5, first.length)).send(DISCONNECT);
-    await closed();
+    for (const id of readings(7)) await uploadAndLeave(7_000, id);
   });
 
-  it("still has its queued publishes stored at DISCONNECT, without the will", async () => {
-    other.send(Buffer.concat([backlog(4, readings(50)), DISCONNECT]));
-    await closed("other");
-    expect(stored()).toEqual([...first, ...readings(50)]);
+  it("loses what exceeds the overdraft, while another device of its user loses nothing", async () => {
+    expect([stored().length, dropped()]).toEqual([OVERDRAFT - 7_000 + BURST, 7 * 7_000 - stored().length]);
+    expect(warnings).toContainEqual(expect.objectContaining({ clientId: "6", messages: 7_000 }));
+    await uploadAndLeave(1_440, "neighbour");
+    expect(stored().slice(-1_440)).toEqual(readings(1_440));
   });
 
-  it.each<[Level, number]>([
-    [4, 0x03],
-    [5, 0x9f],
-  ])("cannot evade the limit with a new client id at protocol level %i", async (level, code) => {
+  it("gets half of the rate while it stays connected, so that the overdraft is repaid", async () => {
+    const before = stored().length;
+    await upload(5, 1_000);
+    clock.advance(100_000);
+    await expect.poll(() => Math.round((stored().length - before) / 100)).toBe(5);
+  });
+});
+
+describe("40 publishes at QoS 1 of a persistent session whose socket is closed", () => {
+  /** Sends the publishes from number `from` on, with or without the DUP flag. */
+  async function send(from: number, first: number): Promise<RawClient> {
     const client = await RawClient.open(server.port);
-    client.send(connectPacket(level, "new"));
-    expect((await client.takePacket())[3]).toBe(code);
-    expect(server.metrics.of("refused rate_limited")).toBe(1);
+    client.send(packet(0x10, text("MQTT"), Buffer.of(4, 0xc0, 0, 0), text("dev"), text("a"), text("pw")));
+    await client.takePacket();
+    for (let id = from; id < 40; id += 1)
+      client.send(packet(first, text("t"), Buffer.of(0, id + 1), Buffer.from(String(id))));
+    return client;
+  }
+
+  beforeEach(async () => {
+    const client = await send(0, 0x32);
+    for (const _ of readings(BURST)) await client.takePacket();
+    client.drop();
+    await expect.poll(stored).toEqual(readings(40));
+    clock.advance(10_000);
   });
 
-  it("has a CONNECT delayed instead of refused in the last five seconds, and loses nothing sent after it", async () => {
-    const [connected] = server.mqttServer.clients();
-    assert(connected instanceof Client);
-    clock.advance(15_000);
-    const { account } = connected.access;
-    const { slowed } = account;
-    const client = await RawClient.open(server.port);
-    client.send(Buffer.concat([connectPacket(4), backlog(4, readings(50)), DISCONNECT]));
-    await until(() => account.slowed > slowed);
-    clock.advance(4_999);
-    await other.publish("t", "earlier");
-    expect(client.receivedBytes).toBe(0);
-    clock.advance(1);
-    await client.expect("20 02 00 00");
-    await expect.poll(stored).toEqual([...first, "earlier", ...readings(50)]);
-  });
-
-  it("keeps publishing at its rate, and may still connect after 20 seconds", async () => {
-    other.send(backlog(4, readings(50)));
-    await other.expectNothing();
-    clock.advance(20_000);
-    await expect.poll(stored).toEqual([...first, ...readings(20)]);
-    await upload(5, 0);
-  });
-
-  it("may connect as soon as its rate is raised", async () => {
-    await set(limit("a", { publishesPerSecond: 2 }));
-    await v5.publish(await upload(5, 0), "alarm", "fire");
+  it.each([
+    ["are not stored again when they are resent with DUP", 0x3a, []],
+    ["are stored again without DUP, because they may be new", 0x32, readings(40).slice(BURST)],
+  ])("%s", async (_, first, again) => {
+    const client = await send(BURST, first);
+    for (let id = BURST; id < 40; id += 1) {
+      clock.advance(100);
+      await client.expect(Buffer.of(0x40, 2, 0, id + 1));
+    }
+    expect(stored()).toEqual([...readings(40), ...again]);
   });
 });

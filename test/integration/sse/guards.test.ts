@@ -23,12 +23,14 @@ it.each([{ origin: "https://other.example" }, { "sec-fetch-site": "cross-site" }
   },
 );
 
-it("opening a stream with a new presence counts towards the user's rate limit, but joining an existing presence does not", async () => {
+it("a new presence counts towards the user's rate limit, which nevertheless refuses no stream", async () => {
   const host = await closedHost([grant("ann", "write", "on/#"), limit("ann", { bytesPerSecond: 10 })]);
   const { stream, status } = siteAt(() => host.url);
   const queryOf = (name: string) => `presence=on/${name}&info=${"x".repeat(1_000)}`;
   await stream(queryOf("a"), as("ann"));
-  expect([await status(queryOf("a"), as("ann")), await status(queryOf("b"), as("ann"))]).toEqual([200, 429]);
+  expect([await status(queryOf("a"), as("ann")), await status(queryOf("b"), as("ann"))]).toEqual([200, 200]);
+  const publish = { method: "POST", headers: as("ann"), body: "x" };
+  expect((await fetch(`${host.url}/topic/messages?topic=on/c`, publish)).status).toBe(429);
 });
 
 it("a stream that is refused at the user's connection limit creates no presence, even among concurrent requests", async () => {

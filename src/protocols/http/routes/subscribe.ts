@@ -256,7 +256,8 @@ function openStream(
 /**
  * Counts the message that announces a stream's client as online (`?presence=`) against the user's publish
  * rate limit. Nothing is counted if the client is already shown as online, as with a second tab or a
- * reconnect. Throws `rate_limited`.
+ * reconnect. Above the rate it goes to the overdraft, because a limit on publishes must not refuse a
+ * subscription. Throws `rate_limited` only if a flood of presences has used that up.
  */
 function chargeArrival(
   { broker }: HttpContext,
@@ -264,11 +265,12 @@ function chargeArrival(
   { topic, info }: PresenceRequest,
 ): void {
   if (!hasRates(account.limits) || broker.messages.retained(topic).length > 0) return;
-  if (!account.mayPublish()) {
-    const detail = "presences of this user arrive faster than its rate of publishes allows";
+  const bytes = Buffer.byteLength(info ?? "");
+  if (account.waitMs === 0) account.publish(1, bytes);
+  else if (account.overdraw([bytes]) === 0) {
+    const detail = "presences of this user keep arriving faster than its rate of publishes allows";
     throw new JangadaError("rate_limited", detail, { retryAfterSeconds: Math.ceil(account.waitMs / 1_000) });
   }
-  account.publish(1, Buffer.byteLength(info ?? ""));
 }
 
 /**

@@ -45,8 +45,8 @@ const CAUSES: Readonly<Record<string, readonly [string, string]>> = {
     "`jangada access why USER read|write TOPIC` explains the decision, and `jangada grant` adds the permission.",
   ],
   rate_limited: [
-    "it tried too often",
-    "Let it wait longer between attempts. For messages, `jangada user limit` raises the rate.",
+    "it exceeded a rate limit",
+    "For messages, let it publish less, or raise the rate with `jangada user limit`. For logins, let it wait longer between attempts.",
   ],
   identifier_rejected: [
     "its client id is not valid",
