@@ -18,6 +18,7 @@ export class Author {
   #current: string | undefined;
   #state: "new" | "sent" | "refused" = "new";
   #hasLostCookie = false;
+  readonly #isOnlyUser: boolean;
   readonly #tokenBefore: string | undefined;
   readonly #reauthenticationsBefore: number;
   /** Calls the token function again. Only this call may use it, because the result depends on the async context. */
@@ -28,7 +29,8 @@ export class Author {
 
   constructor(callers: Callers) {
     this.callers = callers;
-    this.#tokenBefore = callers.latestToken;
+    this.#isOnlyUser = callers.haveOneUser;
+    this.#tokenBefore = callers.knownToken;
     this.#reauthenticationsBefore = callers.reauthentications;
     const { token } = callers.credentials;
     if (typeof token !== "function") this.#first = callers.named(token);
@@ -38,9 +40,11 @@ export class Author {
     return this.#first !== undefined;
   }
 
-  /** The name under which the call is ordered, or `undefined` while it has no token. */
-  get user(): string | undefined {
-    return this.#first && this.callers.userOf(this.#first);
+  /** The name that the call shares with those that it is ordered with, once it has a token. */
+  get user(): string {
+    const { callers } = this;
+    const first = this.#isOnlyUser ? undefined : this.#first;
+    return first !== undefined && callers.tellsUser(first) ? first.name : callers.orderName;
   }
 
   /** What the call's first token says about its user. */
@@ -62,7 +66,8 @@ export class Author {
     const first = callers.named(this.#current);
     // The user may have changed while the call had no token. It then began with the user of the token before.
     const isLate = this.hasFailed || callers.reauthentications !== this.#reauthenticationsBefore;
-    if (isLate && callers.haveOneUser) checkSameUser(callers.named(this.#tokenBefore), first);
+    if (callers.isView || (isLate && this.#isOnlyUser))
+      checkSameUser(callers.named(this.#tokenBefore), first);
     this.#first = first;
     if (first.hasSubject || !callers.canLearn) return;
     this.#recheck = async () => [first, callers.named(await fetchToken(token, signal))];
@@ -98,10 +103,13 @@ export class Author {
     this.#hasLostCookie = usesCookie(this.callers.credentials);
   }
 
-  /** Returns whether two calls may be the same user's. A view never waits for a call without a token. */
+  /** Returns whether two calls with the same `orderName` may be the same user's. */
   mayBeSameAs(other: Author): boolean {
-    const areIdentified = this.isIdentified && other.isIdentified;
-    return areIdentified ? this.user === other.user : this.callers === other.callers;
+    const own = this.#first;
+    const others = other.#first;
+    if (this.#isOnlyUser || own === undefined || others === undefined || own.name === others.name)
+      return true;
+    return !this.callers.tellsUser(own) && !this.callers.tellsUser(others);
   }
 
   /**
@@ -109,17 +117,12 @@ export class Author {
    * token would be stored under a valid one.
    */
   hasSameToken(other: Author): boolean {
-    const { callers } = this;
-    const areComparable =
-      callers === other.callers || !(callers.hasTokenFunction || other.callers.hasTokenFunction);
-    const areEqual = this.#first?.text === other.#first?.text && this.#hasLostCookie === other.#hasLostCookie;
-    return areComparable && areEqual && !callers.mayFetchAddCredentials;
+    const isEqual = this.#first?.text === other.#first?.text && this.hasSameName(other);
+    return isEqual && !this.callers.mayFetchAddCredentials;
   }
 
-  /** Returns whether two calls of one client or view have tokens with the same name. */
   hasSameName(other: Author): boolean {
-    const areEqual = this.name === other.name && this.#hasLostCookie === other.#hasLostCookie;
-    return this.callers === other.callers && areEqual;
+    return this.name === other.name && this.#hasLostCookie === other.#hasLostCookie;
   }
 
   /**

@@ -104,7 +104,7 @@ export class Batcher {
   /** While a page is being left, repeats the request before a new message, so that one request holds both. */
   #joinPrevious(message: Message, queue: WriteQueue): void {
     const { write } = message;
-    const earlier = write.isWaiting ? write.place.findEarlier((it) => write.follows(it)) : undefined;
+    const earlier = write.isWaiting ? write.previous : undefined;
     const previous = earlier && this.#messages.get(earlier);
     const batch = previous && this.#attempts.get(previous)?.batch;
     if (batch === undefined || batch.kind === "atomic") return;
@@ -114,7 +114,7 @@ export class Batcher {
 
   /** Returns a batch of `first` and the messages that can join it. */
   #plan(first: Message, queue: WriteQueue): Batch {
-    const { write, split } = first;
+    const { write } = first;
     const hasTime = !write.isLastChance && !isUnloading();
     const followers = this.#followersOf(write);
     if (hasTime && write.startedAtMs === undefined && !write.isAhead)
@@ -127,14 +127,20 @@ export class Batcher {
       if (message.repeats !== undefined || (write.isAhead && follower.isStrict)) break;
       ready.push(message);
     }
-    const others = ready.slice(1, this.#lengthOf(first, ready, queue));
-    const canBeAtomic = fitsRecord(first.publish) && [first, ...others].every((it) => areUniform(first, it));
-    const abandonedKey = hasTime && !write.isAhead ? this.#abandonedKeys.get(nameOf(first)) : undefined;
+    const messages = [first, ...ready.slice(1, this.#lengthOf(first, ready, queue))] as const;
+    return new Batch(topicOf(first), messages, this.#atomicKeyFor(messages, hasTime));
+  }
+
+  /** Returns the key with which messages are sent as an atomic batch, or `undefined` if each keeps its own. */
+  #atomicKeyFor(messages: readonly [Message, ...Message[]], hasTime: boolean): string | undefined {
+    const [first] = messages;
+    if (first.split !== undefined) return first.split.key;
+    if (!fitsRecord(first.publish) || !messages.every((it) => areUniform(first, it))) return undefined;
+    const abandonedKey = this.#abandonedKeys.get(nameOf(first));
+    if (abandonedKey !== undefined && hasTime && !first.write.isAhead) return abandonedKey;
     // A page prefers separate batches, because it can add later messages to those when it is left.
-    const wantsAtomic = others.length > 0 && (page.document === undefined || !this.#canSeparate(first));
-    const key =
-      split?.key ?? (canBeAtomic ? (abandonedKey ?? (wantsAtomic ? randomKey() : undefined)) : undefined);
-    return new Batch(topicOf(first), [first, ...others], key);
+    const prefersSeparate = page.document !== undefined && this.#canSeparate(first);
+    return messages.length === 1 || prefersSeparate ? undefined : randomKey();
   }
 
   /** Returns the next writes that wait for `first`, up to the size of a batch. */

@@ -17,17 +17,20 @@ export interface NamedToken {
 /** A call's token, and what the token function returned when it was called again in that call's async context. */
 export type Recheck = readonly [first: NamedToken, again: NamedToken];
 
-/** The user of all calls that the client cannot tell apart, or need not. */
-const ANY_USER = "";
+let views = 0;
 
 export class Callers {
   readonly credentials: Credentials;
   readonly isView: boolean;
-  /** The token that the token function returned last, for any purpose. */
-  latestToken: string | undefined;
+  /**
+   * Writes are ordered only if this is equal. Views with fixed tokens share it if these name the same user. A view
+   * with a token function has its own, because its user is not known when a call begins.
+   */
+  readonly orderName: string;
+  /** The token that the token function returned last, or for a view first. It shows who the user is so far. */
+  knownToken: string | undefined;
   /** How often the application has called `reauthenticate`. */
   reauthentications = 0;
-  #viewUser: string | undefined;
   #lastNamed: NamedToken | undefined;
   /** Why tokens without a subject differ from each other. Until `learn` shows more, they keep one order. */
   #variation: "renewal" | "unclear" | "user" | "call" = "renewal";
@@ -37,6 +40,9 @@ export class Callers {
     this.credentials =
       typeof token === "function" ? { ...credentials, token: this.#noting(token) } : credentials;
     this.isView = isView;
+    if (!isView) this.orderName = "";
+    else if (typeof token === "function") this.orderName = `view ${++views}`;
+    else this.orderName = `user ${this.named(token).name}`;
   }
 
   get hasTokenFunction(): boolean {
@@ -65,13 +71,9 @@ export class Callers {
     return !this.haveOneUser && (this.#variation === "renewal" || this.#variation === "unclear");
   }
 
-  /** Returns the name under which a call with this token is ordered. */
-  userOf({ name, hasSubject }: NamedToken): string {
-    if (this.isView) {
-      this.#viewUser ??= name;
-      return this.#viewUser;
-    }
-    return !this.haveOneUser && (hasSubject || this.#variation === "user") ? name : ANY_USER;
+  /** Returns whether a token's name tells its user from the client's other users. */
+  tellsUser({ hasSubject }: NamedToken): boolean {
+    return hasSubject || this.#variation === "user";
   }
 
   named(text: string | undefined): NamedToken {
@@ -90,7 +92,7 @@ export class Callers {
 
   #noting(token: Exclude<Token, string>): Token {
     const note = (text: string): string => {
-      this.latestToken = text;
+      if (!this.isView || !this.knownToken) this.knownToken = text;
       return text;
     };
     return (...last) => {

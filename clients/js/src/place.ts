@@ -1,4 +1,4 @@
-/** The call order of unfinished writes, as one doubly linked list for each topic. */
+/** The call order of unfinished writes, as doubly linked lists. A write is in one list for each of its topics. */
 
 interface Link<Item> {
   readonly topic: string;

@@ -80,7 +80,10 @@ export class Alarm {
   /** Resolves at `atMs`, a value of `performance.now()`, or earlier. The caller must check why it was woken. */
   sleepUntil(atMs: number): Promise<void> {
     if (atMs !== Number.POSITIVE_INFINITY)
-      this.#timer = setTimeout(this.ring, Math.min(Math.ceil(atMs - performance.now()), TIMER_MS_MAX));
+      this.#timer = setTimeout(
+        this.ring,
+        Math.min(Math.max(0, Math.ceil(atMs - performance.now())), TIMER_MS_MAX),
+      );
     return new Promise((resolve) => {
       this.#wake = resolve;
     });

@@ -25,13 +25,18 @@ export class WriteQueue {
   readonly lists: Lists<Write> = new Map();
   readonly #writes = new Set<Write>();
   /** What each user has waiting for each topic. */
-  readonly #usage = new Map<string | undefined, Map<string, Usage>>();
+  readonly #usage = new Map<string, Map<string, Usage>>();
   /** These remove the listeners that the queue has in a page while it is not idle. */
   #stopWatchingPage: (() => void) | undefined;
   #stopWatchingCookie: (() => void) | undefined;
 
   get isIdle(): boolean {
     return this.#writes.size === 0;
+  }
+
+  /** The topics that have unfinished writes. */
+  get busyTopics(): readonly string[] {
+    return [...this.#writes].flatMap(({ topics }) => topics);
   }
 
   add(write: Write): void {
@@ -71,7 +76,7 @@ export class WriteQueue {
   }
 
   /** Returns the number of topics that a user is writing to. */
-  topicCount(user: string | undefined): number {
+  topicCount(user: string): number {
     return this.#usage.get(user)?.size ?? 1;
   }
 

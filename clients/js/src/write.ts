@@ -4,6 +4,7 @@
  * there is no deadlock.
  */
 import type { Author } from "./author.js";
+import type { Callers } from "./callers.js";
 import { JangadaError } from "./errors.js";
 import { type Lists, Place } from "./place.js";
 import { HURRIED_MS, type Retries } from "./retries.js";
@@ -59,13 +60,14 @@ export class Write {
   readonly #onEnd: (() => void)[] = [];
   #state: "preparing" | "waiting" | "sending" | "over" = "preparing";
   #readyAtMs = 0;
+  #hasWaited = false;
   /** When the writes ahead of this one were last hurried. */
   #hurriedAtMs = Number.NEGATIVE_INFINITY;
   /** When the first of the writes that have waited for this one while it was stuck was ready. */
   #delaysSinceMs = Number.POSITIVE_INFINITY;
   #hasOwnFailure = false;
   /** The users whose strict writes have overtaken this one while it had no token. */
-  #overtakenBy: Map<string | undefined, Author> | undefined;
+  #overtakenBy: Map<string, Author> | undefined;
   /** Why the write may be sent ahead of its turn, as the text of a warning. */
   #releasedFor: string | undefined;
 
@@ -77,7 +79,8 @@ export class Write {
     this.endsAtMs = performance.now() + options.timeoutMs;
     this.isStrict = options.isStrict ?? false;
     this.#isIgnored = options.isIgnored ?? false;
-    this.place = new Place(lists, options.topics, this, options.isConcurrent ?? false);
+    const names = options.topics.map((topic) => listName(options.author.callers, topic));
+    this.place = new Place(lists, names, this, options.isConcurrent ?? false);
     this.signal.addEventListener("abort", this.end);
   }
 
@@ -91,6 +94,11 @@ export class Write {
 
   get isOver(): boolean {
     return this.#state === "over";
+  }
+
+  /** The nearest unfinished write that this one is ordered after. */
+  get previous(): Write | undefined {
+    return this.place.findEarlier((earlier) => this.follows(earlier));
   }
 
   /** Returns whether this write is ordered after an earlier one to the same topic. */
@@ -114,7 +122,6 @@ export class Write {
     this.#state = "waiting";
     this.bytes = bytes;
     this.#readyAtMs = performance.now();
-    this.#hurryEarlier();
   }
 
   /** Resolves when the write may be sent, or has ended. Throws if it times out in the queue. */
@@ -132,6 +139,8 @@ export class Write {
       });
       if (blocker === undefined || this.#releasedFor !== undefined) return this.#goAhead(passed, blocker);
       if (nowMs >= givesUpAtMs) throw queueTimeout();
+      if (!this.#hasWaited) this.#hurryEarlier();
+      this.#hasWaited = true;
       blocker.#waiters.push(this);
       void blocker.author.compareWith(this.author)?.then(this.#alarm.ring);
       await this.#alarm.sleepUntil(Math.min(givesUpAtMs, this.#overtakesAtMs(blocker)));
@@ -144,7 +153,6 @@ export class Write {
     this.retries = retries;
     this.startedAtMs ??= performance.now();
     this.#releasedFor = undefined;
-    if (this.#isIgnored) this.place.remove();
   }
 
   /** Returns the write to its place in the queue, after a request that has not settled it. */
@@ -187,16 +195,22 @@ export class Write {
     for (const waiter of this.#waiters.splice(0)) waiter.#alarm.ring();
   }
 
-  /** Returns when this write may overtake an earlier one, which is only if that is stuck and may be another user's. */
-  #overtakesAtMs(earlier: Write): number {
+  /** Returns whether an earlier write is stuck for a reason that need not apply to this one, as another user's may be. */
+  #mayOvertake(earlier: Write): boolean {
     const { author } = earlier;
-    const isStuck = author.isIdentified
-      ? !this.isStrict &&
-        earlier.#hasOwnFailure &&
-        author.callers.areUnknown &&
-        !author.hasSameToken(this.author)
-      : !author.callers.haveOneUser && (author.hasFailed || !this.isStrict);
-    if (!isStuck) return Number.POSITIVE_INFINITY;
+    if (author.callers.haveOneUser) return false;
+    // Even a strict write passes a failing token function, so that one expired session cannot block everybody.
+    if (!author.isIdentified) return author.hasFailed || !this.isStrict;
+    const mayBeOthers = author.callers.areUnknown && !author.hasSameToken(this.author);
+    return earlier.#hasOwnFailure && mayBeOthers && !this.isStrict;
+  }
+
+  /**
+   * Returns when this write may overtake an earlier one. The wait counts from the first write that the earlier one
+   * has delayed, so that it is paid once and not by every later call.
+   */
+  #overtakesAtMs(earlier: Write): number {
+    if (!this.#mayOvertake(earlier)) return Number.POSITIVE_INFINITY;
     earlier.#delaysSinceMs = Math.min(earlier.#delaysSinceMs, this.#readyAtMs);
     // If this write's token function has recovered, the earlier write's may recover too, so the wait starts anew.
     const sinceMs = this.author.hasFailed ? this.#readyAtMs : earlier.#delaysSinceMs;
@@ -204,6 +218,7 @@ export class Write {
   }
 
   #goAhead(passed: readonly Write[], blocker: Write | undefined): void {
+    if (this.#isIgnored) this.place.remove();
     this.isAhead = passed.length > 0 || blocker !== undefined;
     if (!this.isStrict) {
       if (this.isAhead) warn(this.#releasedFor ?? STUCK_WARNING);
@@ -220,7 +235,7 @@ export class Write {
    * stops where another has just been, so that a long queue is not walked for every call.
    */
   #hurryEarlier(): void {
-    const nowMs = this.#readyAtMs;
+    const nowMs = performance.now();
     let hurriedAtMs = nowMs;
     const waiting = new Set<Write>([this]);
     for (const write of waiting)
@@ -242,6 +257,11 @@ export class Write {
     // A write stands for those ahead of it only if it waits for all of its user's.
     if (this.author.isIdentified && !this.place.isConcurrent) this.#hurriedAtMs = atMs;
   }
+}
+
+/** Returns the name of the list in which a client or view orders its writes to a topic. */
+function listName({ orderName }: Callers, topic: string): string {
+  return orderName === "" ? topic : `${orderName}\0${topic}`;
 }
 
 export function queueTimeout(): JangadaError {

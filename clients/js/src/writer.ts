@@ -46,9 +46,8 @@ export class Writer {
     this.#callers = callers;
   }
 
-  /** The topics that have unfinished writes. */
   get busyTopics(): readonly string[] {
-    return [...this.#queue.current.lists.keys()];
+    return this.#queue.current.busyTopics;
   }
 
   /** Returns a writer for other callers, whose writes join the same queue. */
@@ -74,8 +73,7 @@ export class Writer {
     const preparation = { isConcurrent: !isStrict(options), ...steps };
     return this.enqueue(topics, options, preparation, async (write, request, queue) => {
       // Bytes are limited only while they wait, because a request that starts at once is the network's concern.
-      const mustWait = write.place.findEarlier((earlier) => write.follows(earlier)) !== undefined;
-      if (!steps.isIgnored) queue.reserve(write, mustWait ? write.bytes : 0);
+      if (!steps.isIgnored) queue.reserve(write, write.previous === undefined ? 0 : write.bytes);
       await write.turn();
       if (write.isOver) throw unsentReason(write.signal);
       write.start();

@@ -139,6 +139,15 @@ it("a view whose token function hangs keeps its own order, and delays no other v
   expect(await texts()).toEqual(["bia", "0"]);
 });
 
+it("a view refuses the token of another user", async () => {
+  const tokens = [ANA, BIA];
+  const view = connectTo(node.url).client.as(() => tokens.shift()!);
+  expect(await Promise.all(numbers(2).map((n) => outcomeOf(view.publish(topic, n))))).toEqual([
+    "ok",
+    "user_changed",
+  ]);
+});
+
 it("closing a view ends only its own work, and closing the client ends that of all views", async () => {
   const { client, posts } = connectTo(node.url, never);
   const views = [client.as("ana"), client.as("bia")];
