@@ -40,11 +40,14 @@ export class Author {
     return this.#first !== undefined;
   }
 
+  /** Whether the call's token tells its user from other users of the same client. */
+  get isToldApart(): boolean {
+    return !this.#isOnlyUser && this.#first !== undefined && this.callers.tellsUser(this.#first);
+  }
+
   /** The name that the call shares with those that it is ordered with, once it has a token. */
   get user(): string {
-    const { callers } = this;
-    const first = this.#isOnlyUser ? undefined : this.#first;
-    return first !== undefined && callers.tellsUser(first) ? first.name : callers.orderName;
+    return (this.isToldApart ? this.name : undefined) ?? this.callers.orderName;
   }
 
   /** What the call's first token says about its user. */
@@ -105,11 +108,8 @@ export class Author {
 
   /** Returns whether two calls with the same `orderName` may be the same user's. */
   mayBeSameAs(other: Author): boolean {
-    const own = this.#first;
-    const others = other.#first;
-    if (this.#isOnlyUser || own === undefined || others === undefined || own.name === others.name)
-      return true;
-    return !this.callers.tellsUser(own) && !this.callers.tellsUser(others);
+    if (!this.isIdentified || !other.isIdentified || this.name === other.name) return true;
+    return !this.isToldApart && !other.isToldApart;
   }
 
   /**

@@ -3,6 +3,8 @@
 interface Link<Item> {
   readonly topic: string;
   readonly place: Place<Item>;
+  /** The item's user, once it is certain. Walks skip other users' items, of which there may be thousands. */
+  user: string | undefined;
   previous: Link<Item> | undefined;
   next: Link<Item> | undefined;
   /** The nearest earlier item that is not concurrent. It lets a concurrent item skip thousands of its kind. */
@@ -28,17 +30,28 @@ export class Place<Item> {
     this.#links = topics.map((topic) => {
       const previous = lists.get(topic);
       const previousSerial = previous?.place.isConcurrent ? Place.#serialBefore(previous) : previous;
-      const link: Link<Item> = { topic, place: this, previous, previousSerial, next: undefined };
+      const link: Link<Item> = {
+        topic,
+        place: this,
+        user: undefined,
+        previous,
+        previousSerial,
+        next: undefined,
+      };
       if (previous !== undefined) previous.next = link;
       lists.set(topic, link);
       return link;
     });
   }
 
+  setUser(user: string | undefined): void {
+    for (const link of this.#links) link.user = user;
+  }
+
   /** Returns the nearest earlier item that matches, in the first topic that has one. */
   findEarlier(matches: (item: Item) => boolean): Item | undefined {
     for (const own of this.#links)
-      for (let link = this.#before(own); link !== undefined; link = this.#before(link))
+      for (let link = this.#before(own, own); link !== undefined; link = this.#before(link, own))
         if (matches(link.place.#item)) return link.place.#item;
     return undefined;
   }
@@ -46,14 +59,17 @@ export class Place<Item> {
   /** Visits the earlier items of each topic, nearest first, for as long as `visit` returns true. */
   walkEarlier(visit: (item: Item) => boolean): void {
     for (const own of this.#links) {
-      let link = this.#before(own);
-      while (link !== undefined && visit(link.place.#item)) link = this.#before(link);
+      let link = this.#before(own, own);
+      while (link !== undefined && visit(link.place.#item)) link = this.#before(link, own);
     }
   }
 
   /** Yields the later items of the first topic. */
   *later(): Generator<Item, void, void> {
-    for (let link = this.#links[0]?.next; link !== undefined; link = link.next) yield link.place.#item;
+    const [own] = this.#links;
+    if (own === undefined) return;
+    for (let link = own.next; link !== undefined; link = link.next)
+      if (!areOthers(own, link)) yield link.place.#item;
   }
 
   remove(): void {
@@ -71,8 +87,11 @@ export class Place<Item> {
     }
   }
 
-  #before(link: Link<Item>): Link<Item> | undefined {
-    return this.isConcurrent ? Place.#serialBefore(link) : link.previous;
+  #before(start: Link<Item>, own: Link<Item>): Link<Item> | undefined {
+    let link: Link<Item> | undefined = start;
+    do link = this.isConcurrent ? Place.#serialBefore(link) : link.previous;
+    while (link !== undefined && areOthers(own, link));
+    return link;
   }
 
   static #serialBefore<Item>({ previousSerial }: Link<Item>): Link<Item> | undefined {
@@ -80,4 +99,8 @@ export class Place<Item> {
     while (link?.place.isRemoved) link = link.previousSerial;
     return link;
   }
+}
+
+function areOthers<Item>(one: Link<Item>, other: Link<Item>): boolean {
+  return one.user !== undefined && other.user !== undefined && one.user !== other.user;
 }

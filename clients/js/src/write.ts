@@ -110,6 +110,7 @@ export class Write {
   onIdentified(): void {
     this.retries = undefined;
     this.#hasOwnFailure = false;
+    this.place.setUser(this.author.isToldApart ? this.author.name : undefined);
     this.#notify();
     for (const author of this.#overtakenBy?.values() ?? [])
       if (author.mayBeSameAs(this.author))
