@@ -1,6 +1,7 @@
 /** The stores, limits and callbacks with which a member of a Raft group is created. */
 
 import type { EngineLimits, GroupId, LogIndex, NodeId, Ticker } from "./base/types.js";
+import type { ProposalNamer } from "./commit-watch.js";
 import type { CopyFlag } from "./copy-guard.js";
 import type { Space } from "./disk-pressure.js";
 import type { Timestamper } from "./engine/raft-core.js";
@@ -26,6 +27,7 @@ export interface RaftNodeOptions {
   readonly snapshots: SnapshotStore;
   readonly machine: StateMachine;
   readonly dating?: Timestamper;
+  readonly nameOf: ProposalNamer;
   /**
    * Returns when to sync an append of `entries`, by default at once. A new term, a new vote and a snapshot
    * are always synced at once.

@@ -30,6 +30,7 @@ import { type Restart, restart, tagsInLog } from "./restart.js";
 import { neededFrom, SnapshotKeeper } from "./snapshot-keeper.js";
 import { SnapshotReceiver } from "./snapshot-receiver.js";
 import { SnapshotSender } from "./snapshot-sender.js";
+import { StalledLeader } from "./stalled-leader.js";
 import { startTicks } from "./tick-timer.js";
 import type { PeerIdentity } from "./transport/handshake.js";
 import type { PeerFrame, PeerView } from "./transport/transport.js";
@@ -72,6 +73,7 @@ export class RaftNode {
   readonly diskPressure: DiskPressure;
   readonly diskHealth: DiskHealth;
   readonly copyGuard: CopyGuard;
+  readonly stalledLeader: StalledLeader;
   /** Called before a peer begins to read a snapshot. If it resolves to false, the peer is refused. */
   maySendSnapshot: (receiver: NodeId) => Promise<boolean> = async () => true;
   readonly #options: RaftNodeOptions;
@@ -103,7 +105,11 @@ export class RaftNode {
     const after = (delayMs: number, task: () => void): (() => void) => ticker.after(delayMs, task);
     const monotonicMs = (): number => ticker.monotonicMs();
     this.#core = this.#createCore();
-    this.propose = this.#core.propose.bind(this.#core);
+    this.propose = (payload) => {
+      const isAccepted = this.#core.propose(payload);
+      if (isAccepted && !this.#core.isLeader) this.stalledLeader.watch.forwarded(payload);
+      return isAccepted;
+    };
     const status = (): CoreStatus => this.#core.status();
     const isAlive = (member: NodeId): boolean => this.#isAlive(member);
     const send = (to: NodeId, frame: PeerFrame): void => transport.send(to, frame);
@@ -170,6 +176,7 @@ export class RaftNode {
       peers: () => this.peers(),
       onFailed: (error) => this.#fail(error),
     });
+    this.stalledLeader = this.#createStalledLeader(electionMs);
     transport.onFrame((from, frame) => this.#receive(from, frame));
     transport.onUnreachable((member, hasHungUp) => {
       this.#core.reportUnreachable(member, hasHungUp);
@@ -367,6 +374,26 @@ export class RaftNode {
     });
   }
 
+  #createStalledLeader(electionMs: number): StalledLeader {
+    const { id, log, transport, ticker, limits, nameOf, onWarning } = this.#options;
+    return new StalledLeader({
+      id,
+      calls: this.calls,
+      core: this.#core,
+      ticker,
+      electionTicks: limits.electionTicks,
+      electionMs,
+      nameOf,
+      voters: () => this.#membership.current.voters,
+      isAlive: (member) => this.#isAlive(member),
+      canHelp: () =>
+        !this.isAbstaining && !this.diskPressure.isPaused && this.diskHealth.condition().hungMs === null,
+      writtenIndex: () => log.lastIndex(),
+      receivedBytes: (from) => transport.receivedEntryBytes?.(from) ?? 0,
+      onWarning,
+    });
+  }
+
   #createKeeper(): SnapshotKeeper {
     const { id, log, snapshots, machine, ticker, limits, onWarning, onSnapshot, crashPoint } = this.#options;
     // A busy node retries a failed snapshot several times a second.
@@ -447,8 +474,7 @@ export class RaftNode {
     if (frame.group !== this.#options.group || !this.#core.isOpen) return;
     switch (frame.kind) {
       case "raft":
-        if (this.copyGuard.admits(frame.message) && this.diskPressure.admits(frame.message))
-          this.#step(frame.message);
+        if (this.#admits(frame.message)) this.#step(frame.message);
         return;
       case "proposal":
         this.#notices.proposed(from);
@@ -458,6 +484,14 @@ export class RaftNode {
       default:
         this.calls.receive(from, frame);
     }
+  }
+
+  #admits(message: PeerMessage): boolean {
+    return (
+      this.stalledLeader.admits(message) &&
+      this.copyGuard.admits(message) &&
+      this.diskPressure.admits(message)
+    );
   }
 
   /**
@@ -502,6 +536,7 @@ export class RaftNode {
   #tick(ticks: number): void {
     this.#core.tick();
     this.diskPressure.tick();
+    this.stalledLeader.tick();
     this.#keeper?.takeWhenDue(ticks);
   }
 

@@ -282,6 +282,10 @@ export class RaftCore {
     return this.#state.term;
   }
 
+  get commit(): LogIndex {
+    return this.#state.commit;
+  }
+
   get applied(): LogIndex {
     return this.#state.applied;
   }

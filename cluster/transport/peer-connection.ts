@@ -18,6 +18,7 @@ export interface ConnectionEvents {
 }
 
 export class PeerConnection {
+  receivedBytes = 0;
   readonly #socket: PeerSocket;
   readonly #events: ConnectionEvents;
   readonly #decoder = new FrameDecoder(HANDSHAKE_BODY_BYTES_MAX);
@@ -79,6 +80,7 @@ export class PeerConnection {
 
   #read(chunk: Buffer): void {
     if (this.#isOver) return;
+    this.receivedBytes += chunk.length;
     this.#events.onHeard();
     this.#decoder.push(chunk);
     while (!this.#isOver && this.#takeFrame());

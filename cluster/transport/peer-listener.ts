@@ -105,6 +105,11 @@ export class PeerListener {
     return this.#peers.has(keyOf(peer, lane));
   }
 
+  /** Returns how many bytes have arrived on the peer's current connection for `lane`. */
+  receivedBytes(peer: NodeId, lane: Lane): number {
+    return this.#peers.get(keyOf(peer, lane))?.receivedBytes ?? 0;
+  }
+
   get hasConnections(): boolean {
     return this.#unauthenticated.size + this.#peers.size > 0;
   }
@@ -199,6 +204,10 @@ class AcceptedConnection {
   /** The peer's node id, or `null` until the peer is authenticated. */
   get peer(): NodeId | null {
     return this.#peer;
+  }
+
+  get receivedBytes(): number {
+    return this.#connection?.receivedBytes ?? 0;
   }
 
   close(why: string): void {

@@ -219,6 +219,10 @@ export class TcpTransport implements Transport {
     }));
   }
 
+  receivedEntryBytes(from: NodeId): number {
+    return this.#listener.receivedBytes(from, "entries");
+  }
+
   /** Starts listening and connects to the peers. Rejects with `peer_port_taken` or `peer_listen_failed`. */
   async start(): Promise<void> {
     assertInvariant(this.#address === null, "a transport starts once");

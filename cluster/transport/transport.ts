@@ -96,6 +96,11 @@ export interface Transport {
   setPeers(peers: ReadonlyMap<NodeId, readonly string[]>): void;
   /** Returns the addresses and liveness of the peers last passed to `setPeers`. */
   peers(): readonly PeerView[];
+  /**
+   * Returns how many bytes a peer has sent on its current connection for entries, including those of an incomplete frame. A
+   * transport that delivers frames whole omits it.
+   */
+  receivedEntryBytes?(from: NodeId): number;
   start(): Promise<void>;
   /** Stops the transport. No frames are delivered afterwards. */
   stop(): Promise<void>;

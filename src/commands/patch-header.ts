@@ -66,3 +66,10 @@ export function markOutlivedLeader(payload: Uint8Array): Uint8Array {
   if ((flags & (format.HAS_DEADLINE | format.OUTLIVED_LEADER)) !== format.HAS_DEADLINE) return payload;
   return new Uint8Array(payload).fill(flags | format.OUTLIVED_LEADER, format.FLAGS_AT, format.FLAGS_AT + 1);
 }
+
+/** Returns a name for an encoded batch of commands that none of the functions above changes. */
+export function batchNameOf(payload: Uint8Array): string {
+  const sequence = payload.subarray(format.SEQUENCE_AT, format.TIME_AT);
+  const incarnation = payload.subarray(format.INCARNATION_AT, format.HEADER_BYTES);
+  return String.fromCharCode(...sequence, ...incarnation) + payload.length;
+}

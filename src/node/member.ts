@@ -6,7 +6,12 @@
 import { ClusterError } from "../../cluster/base/errors.js";
 import { RaftNode } from "../../cluster/node.js";
 import { ConfigError } from "../base/errors.js";
-import { markLacksCapacity, withLeaderTime, withoutPublishers } from "../commands/patch-header.js";
+import {
+  batchNameOf,
+  markLacksCapacity,
+  withLeaderTime,
+  withoutPublishers,
+} from "../commands/patch-header.js";
 import { ACKED_NEEDS_SINGLE_NODE } from "../config/durability.js";
 import type { DiskStatus } from "../replica/admission/check.js";
 import { awaitedByCopy, handleCopiedDirectory } from "../replica/copied-directory.js";
@@ -292,6 +297,7 @@ export class LocalMember {
         now: () => this.serving.clock.logTime(),
         dated: (payload, time) => this.#gated(withLeaderTime(this.#withRecordingSetting(payload), time)),
       },
+      nameOf: batchNameOf,
       syncTimingOf: (entries) => this.#syncPolicy.timingOf(entries),
       clusterVersion: ports.clusterVersion,
       activeClusterVersion: () => this.replica.machine.clusterVersion,

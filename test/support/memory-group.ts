@@ -100,6 +100,7 @@ export class MemoryGroup {
       log,
       snapshots,
       machine,
+      nameOf: (payload) => Buffer.from(payload).toString(),
       clusterVersion: 1,
       activeClusterVersion: () => 1,
       transport: this.network.join(id),

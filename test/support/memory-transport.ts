@@ -10,6 +10,8 @@ import type { PeerFrame, PeerView, Transport } from "../../cluster/transport/tra
 export class MemoryNetwork {
   readonly #members = new Map<NodeId, MemoryTransport>();
   readonly #cut = new Set<string>();
+  /** Decides whether a frame is lost without notice. */
+  drops: (from: NodeId, to: NodeId, frame: PeerFrame) => boolean = () => false;
 
   /** The transport of node `id`. */
   join(id: NodeId): Transport {
@@ -61,7 +63,7 @@ class MemoryTransport implements Transport {
       if (!this.#started) return;
       const target = this.#peers.has(to) ? this.#network.route(this.#id, to) : null;
       if (target === null) this.#unreachable(to);
-      else target.#receiver(this.#id, frame);
+      else if (!this.#network.drops(this.#id, to, frame)) target.#receiver(this.#id, frame);
     });
   }
 

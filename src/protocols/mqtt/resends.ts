@@ -1,0 +1,36 @@
+/**
+ * Recognizes a client's resends of the QoS 1 publishes that `Pacer` has submitted at the end of its last connection.
+ * Those were stored without an acknowledgement, because a device that sleeps never sends them again. They get an
+ * idempotency key, which the resends repeat, so the cluster deduplicates them on any node.
+ *
+ * Only a packet with the DUP flag counts as a resend. Without it, an equal packet may be a new message from a device
+ * that has restarted, and a loss is worse than a duplicate.
+ */
+import { createHash } from "node:crypto";
+import type { PublishCommand } from "../../state-machine/command.js";
+import type { ClientSession } from "./delivery/context.js";
+import type { PublishPacket } from "./packets/publish.js";
+
+export class Resends {
+  readonly #session: ClientSession;
+  /** The packet identifiers that have been resent. The client may use each for a new message afterwards. */
+  readonly #resentIds = new Set<number>();
+
+  constructor(session: ClientSession) {
+    this.#session = session;
+  }
+
+  /**
+   * Returns the key of a QoS 1 publish of a persistent session, if it needs one. `isLast` says that the publish will
+   * not be acknowledged on this connection.
+   */
+  keyOf({ isDup, packetId, payload }: PublishPacket, isLast: boolean): PublishCommand["idempotency"] {
+    const isResend = isDup && !this.#resentIds.has(packetId);
+    if (!isResend && !isLast) return null;
+    if (isResend) this.#resentIds.add(packetId);
+    const { number, epoch } = this.#session;
+    const digest = createHash("sha256").update(payload).digest("hex");
+    // No key from HTTP begins with a line feed and contains a space.
+    return { key: `\n${number} ${isResend ? epoch - 1 : epoch} ${packetId} ${digest.slice(0, 32)}`, digest };
+  }
+}
