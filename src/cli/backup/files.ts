@@ -20,7 +20,7 @@ import {
 import { ClientFailure } from "../base/failure.js";
 import { note, noteWarning, print } from "../base/output.js";
 import { open, requestOnce, withRetryAfter } from "../remote/http.js";
-import { freeSpaceCheck, isOnSameDisk, type SpaceCheck } from "./free-space.js";
+import { isOnSameDisk, type SpaceCheck, thresholdCheck } from "./free-space.js";
 
 const SIGNALS = ["SIGINT", "SIGTERM", "SIGHUP"] as const;
 /**
@@ -55,7 +55,7 @@ export async function verify(file: string): Promise<void> {
 export async function save(base: URL, file: string, dataDir: string): Promise<void> {
   if (file === "-") return await saveToOutput(base);
   const directory = dirname(await realpath(file).catch(() => file));
-  const check = (await isOnSameDisk(directory, dataDir)) ? freeSpaceCheck(directory) : undefined;
+  const check = (await isOnSameDisk(directory, dataDir)) ? thresholdCheck(directory) : undefined;
   await print(`saved ${(await saveToFile(base, file, check)).description}\n`);
 }
 

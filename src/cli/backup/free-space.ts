@@ -34,11 +34,30 @@ export function freeSpaceCheck(directory: string, { leavesSpaceToGrow = false } 
     const reservedBytes = leavesSpaceToGrow
       ? Math.min(space.totalBytes / 4, GROWTH_BYTES_MAX) + backupBytes
       : diskBounds(space.totalBytes).tight;
-    if (space.freeBytes - bytes >= reservedBytes) return;
-    throw new ClientFailure(
-      "disk_full",
-      `the backup would leave less than ${formatBytes(reservedBytes)} free in ${directory}, so it was not saved: ` +
-        "delete old backups and keep fewer, or use another disk",
-    );
+    assertFree(directory, space.freeBytes - bytes, reservedBytes);
   };
+}
+
+/**
+ * Creates a check for a single backup file, which only must not take the node across a threshold at which it
+ * rejects more writes. An operator can thus save a backup that fits before deleting topics from a full disk.
+ */
+export function thresholdCheck(directory: string, spaceOf: typeof diskSpace = diskSpace): SpaceCheck {
+  let reservedBytes: number | undefined;
+  return async (bytes) => {
+    const space = await spaceOf(directory);
+    if (space === null) return;
+    const { full, shared, pause, last } = diskBounds(space.totalBytes);
+    reservedBytes ??= [full + shared, full, pause].find((threshold) => threshold <= space.freeBytes) ?? last;
+    assertFree(directory, space.freeBytes - bytes, reservedBytes);
+  };
+}
+
+function assertFree(directory: string, freeBytes: number, reservedBytes: number): void {
+  if (freeBytes >= reservedBytes) return;
+  throw new ClientFailure(
+    "disk_full",
+    `the backup would leave less than ${formatBytes(reservedBytes)} free in ${directory}, so it was not saved: ` +
+      "delete old backups and keep fewer, or use another disk",
+  );
 }

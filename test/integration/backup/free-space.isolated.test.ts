@@ -6,6 +6,8 @@ import { testDirectory } from "../../support/cleanup.js";
 import { nodeIn, said } from "./support.js";
 
 const RESERVED_BYTES = 512 * 2 ** 20;
+/** The free space below which the node rejects the writes of its busiest user. */
+const FILE_RESERVED_BYTES = 320 * 2 ** 20;
 const disk = vi.hoisted(() => ({ path: "", freeBytes: 0, totalBytes: 2 ** 40 }));
 vi.mock(import("../../../src/store/file-system.js"), async (original) => {
   const real = await original();
@@ -26,6 +28,7 @@ it("a backup stops before it fills the disk, and keeps the earlier backup files"
   disk.path = folder;
   disk.freeBytes = RESERVED_BYTES;
   await expectRefused(`${folder} --keep 1 ${remote}`);
+  disk.freeBytes = FILE_RESERVED_BYTES;
   await expectRefused(`${folder}/one.backup ${local}`);
 
   // The backup would fit, but it must be refused, because it would leave the node too little free space to grow.
