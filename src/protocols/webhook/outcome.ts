@@ -45,16 +45,18 @@ function retryAfterMs(
 
 /**
  * The maximum delay that a webhook without a preset accepts from `retry_after` in a response body. The value
- * is read as seconds, but some APIs mean milliseconds.
+ * is read as seconds, but some APIs mean milliseconds, so a larger one is left to the usual backoff.
  */
 const PLAIN_BODY_DELAY_MS_MAX = 60_000;
 
 /** Returns the delay that `retry_after` requests in a JSON body, as Discord and Telegram send it. */
-function retryAfterMsInBody(body: string, preset: Preset | undefined): number | undefined {
+function retryAfterMsInBody(body: string, url: URL, preset: Preset | undefined): number | undefined {
   const seconds = /"retry_after"\s*:\s*(\d+(?:\.\d+)?)/.exec(body)?.[1];
   if (seconds === undefined) return undefined;
   const delayMs = Math.ceil(1_000 * Number(seconds));
-  return preset === undefined ? Math.min(delayMs, PLAIN_BODY_DELAY_MS_MAX) : delayMs;
+  if (preset !== undefined || delayMs <= PLAIN_BODY_DELAY_MS_MAX) return delayMs;
+  // The notification services are known to mean seconds.
+  return isFromService(url, body) ? PLAIN_BODY_DELAY_MS_MAX : undefined;
 }
 
 function redirectRemedy(location: string, from: URL): string {
@@ -109,7 +111,7 @@ function failureOf(
   if (status === 410)
     return { kind: "gone", reason: explained ?? `${reason}; resume the consumer to push again` };
   const askedMs =
-    retryAfterMs(headers, nowMs) ?? (status === 429 ? retryAfterMsInBody(body, preset) : undefined);
+    retryAfterMs(headers, nowMs) ?? (status === 429 ? retryAfterMsInBody(body, url, preset) : undefined);
   const asked = askedMs === undefined ? {} : { retryAfterMs: askedMs };
   if (status === 429) return { kind: "down", reason: explained ?? reason, isRateLimited: true, ...asked };
   if (explained !== undefined) return { kind: "refused", reason: explained, isDenied: true, ...asked };

@@ -79,7 +79,8 @@ it("each notification service is recognised from its address, and each form of a
 it.each([
   ['{"message": "slow", "retry_after": 0.25}', 250],
   ['{"ok":false,"parameters":{"retry_after":34}}', 34_000],
-  ['{"retry_after":60000}', 60_000],
+  ['{"retry_after":60}', 60_000],
+  ['{"retry_after":800}', undefined],
   ['{"retry_after":-1}', undefined],
 ])("a 429 with the body %s requests a delay of %s ms", async (body, retryAfterMs) => {
   const { url } = await receiver((_, response) => {
