@@ -17,6 +17,7 @@ import { PAGES } from "./programs/pages.js";
 import { PUBLISHING } from "./programs/publishing.js";
 import { RUNTIMES } from "./programs/runtimes.js";
 import { SCHEDULES } from "./programs/schedules.js";
+import { WEBHOOKS } from "./programs/webhooks.js";
 import { WRITE_QUEUE } from "./programs/write-queue.js";
 import { type Build, loadBuild, type Program, Stage } from "./stage.js";
 import { type Count, judge, type Verdict } from "./verdict.js";
@@ -30,6 +31,7 @@ const GROUPS: Readonly<Record<string, Readonly<Record<string, Program>>>> = {
   eviction: EVICTION,
   schedules: SCHEDULES,
   buffers: BUFFERS,
+  webhooks: WEBHOOKS,
   defaults: DEFAULTS,
 };
 const PROGRAMS: Readonly<Record<string, Program>> = Object.assign({}, ...Object.values(GROUPS));

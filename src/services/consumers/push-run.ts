@@ -18,6 +18,7 @@ import { type Lease, leaseOf } from "../../state-machine/effects.js";
 import { copyMessage } from "../../state-machine/message.js";
 import { evaluateLease, hasExpired, readJobs } from "./job-reader.js";
 import { ackOf, beforeRetry, type ConsumerParts, pushReportOf, sanitizeReason, submit } from "./parts.js";
+import { RefusalRatio } from "./refusal-ratio.js";
 import type { PushOutcome, PushSender } from "./sender.js";
 import { Slowdown } from "./slowdown.js";
 import { Throttle } from "./throttle.js";
@@ -115,6 +116,7 @@ export class PushRun {
   #rate = 0;
   readonly #throttle: Throttle;
   readonly #slowdown: Slowdown;
+  #refusals = new RefusalRatio();
   #revision = 0;
   /** The number of consecutive attempts that found the endpoint down, or 0 while it is up. */
   #outages = 0;
@@ -184,6 +186,7 @@ export class PushRun {
     this.#cancelPause = null;
     this.#throttle.reset();
     this.#slowdown.reset();
+    this.#refusals = new RefusalRatio();
     this.#outages = 0;
   }
 
@@ -197,7 +200,7 @@ export class PushRun {
 
   /**
    * Returns whether the rate limit allows another request to the endpoint now. While the endpoint is down,
-   * and after a 429 response, a minimum pause between requests applies too. If the result is false, a timer
+   * and after many 429 responses, a minimum pause between requests applies too. If the result is false, a timer
    * resumes sending when it is allowed.
    */
   #takesTurn({ downSinceMs }: Consumer): boolean {
@@ -348,9 +351,11 @@ export class PushRun {
     round: number,
   ): Promise<void> {
     const consumer = this.#consumer();
-    if (consumer === undefined || (round !== this.#round && kind !== "gone")) return;
-    if (isRateLimited) this.#slowdown.limited();
-    else if (kind === "done") this.#slowdown.succeeded();
+    if (consumer === undefined) return;
+    const isStale = round !== this.#round;
+    if (isRateLimited) this.#countRefusal();
+    else if (kind === "done") this.#countSuccess(isStale);
+    if (isStale && kind !== "gone") return;
     const hasOtherFailed = this.#lastFailed !== 0 && this.#lastFailed !== number;
     this.#lastFailed = kind === "failed" ? number : 0;
     // Decide whether to pause all requests to the endpoint. A `Retry-After` header normally delays only the
@@ -366,6 +371,20 @@ export class PushRun {
     const doubledMs = exponentialBackoffMs(this.#outages, limits.outageFirstMs, limits.outageMsMax);
     this.#pause(Math.min(Math.max(retryAfterMs ?? doubledMs, limits.outageFirstMs), limits.retryAfterMsMax));
     if (kind === "down" || kind === "gone") await this.#report(consumer, kind, sanitizeReason(reason));
+  }
+
+  /** Records a 429 response, and slows the webhook down if they are frequent. */
+  #countRefusal(): void {
+    this.#refusals.refused();
+    if (this.#refusals.isHigh) this.#slowdown.limited();
+  }
+
+  /** Records a success. A stale one, whose request began before the last backoff, shows no recovery. */
+  #countSuccess(isStale: boolean): void {
+    this.#refusals.accepted();
+    if (isStale) return;
+    if (this.#outages > 0) this.#refusals.recovered();
+    this.#slowdown.succeeded();
   }
 
   #pause(pauseMs: number): void {

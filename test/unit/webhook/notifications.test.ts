@@ -209,13 +209,13 @@ describe("a plain webhook (without a notification service preset)", () => {
     expect(texts.length).toBeGreaterThan(60 + 6 * 11);
   });
 
-  it("keeps a useful throughput if every seventh request gets a 429 regardless of the rate", async () => {
+  it.each([7, 50])("loses only a second to each 429 if one request in %i gets one", async (period) => {
     const { node, run, pass, faults } = await house("ntfy", plain);
     let requests = 0;
     faults.of = () =>
-      ++requests % 7 === 0 ? { kind: "down", reason: "429", isRateLimited: true } : { kind: "done" };
+      ++requests % period === 0 ? { kind: "down", reason: "429", isRateLimited: true } : { kind: "done" };
     await run(...readings("notes/", 500));
-    await pass(500, 0.25);
+    await pass(Math.ceil(500 / (period - 1)), 0.25);
     expect(node.consumer.counts.done).toBe(500);
   });
 
