@@ -33,6 +33,11 @@ const CAMPAIGNS: Readonly<Record<string, Campaign>> = {
     summary: "every member has to name each lasting fault, and no other; needs Prometheus, and root on Linux",
     short: ["--only kill-follower,hung-follower,slow-leader,link-followers,healthy --minutes 1"],
   },
+  "half-working": {
+    file: "load/campaigns/half-working/main.js",
+    summary: "one member half works, and the other two have to make progress; needs root on Linux",
+    short: ["--only large-packets,slow-link,unread-log --roles leader --steady 10"],
+  },
   sessions: {
     file: "load/campaigns/sessions/main.js",
     summary: "kept sessions, QoS 2 and wills while nodes, edges and workers die",

@@ -115,6 +115,12 @@ export class Child {
     if (!this.#ended) this.#process.kill(signal);
   }
 
+  /** Stops or resumes reading the child's standard output, as a log collector that stalls. */
+  stallOutput(isStalled: boolean): void {
+    if (isStalled) this.#process.stdout?.pause();
+    else this.#process.stdout?.resume();
+  }
+
   onLine(listener: (line: string) => void): () => void {
     this.#listeners.add(listener);
     return () => this.#listeners.delete(listener);

@@ -12,6 +12,12 @@ const PORTS = { http: 8080, mqtt: 1883, peer: 7000 } as const;
 const OUR_HOST = 254;
 const NODES_PREFIX_BITS = 25;
 const ID_MAX = 127;
+/** The smallest queue of a slow link, which holds four full packets. TCP would hardly work with fewer. */
+const QUEUE_BYTES_MIN = 4 * 1_514;
+const QUEUE_SECONDS = 0.2;
+
+/** The number of testbeds that this process has created. It keeps their names apart. */
+let created = 0;
 
 /** Returns what this machine lacks for creating network namespaces, or null if it lacks nothing. */
 export function namespacesUnavailable(): string | null {
@@ -21,24 +27,25 @@ export function namespacesUnavailable(): string | null {
 }
 
 export class NamespaceTestbed implements Testbed {
-  /** The prefix of all namespace and link names. The kernel allows 15 characters for a link's name. */
-  readonly #name = `jf${process.pid}`;
+  /** The prefix of all namespace names. */
+  readonly #name = `jf${process.pid}-${created++}`;
   /** The first three numbers of all addresses. */
-  readonly #net: string;
+  #net = "";
   readonly #directory: string;
   readonly #secretFile: string;
   readonly #undo = new UndoList();
   readonly #ids = new Set<number>();
+  /** The `tc` arguments that remove the bandwidth limits. */
+  readonly #unthrottles: (readonly string[])[] = [];
 
-  private constructor(directory: string, net: string) {
+  private constructor(directory: string) {
     this.#directory = directory;
-    this.#net = net;
     this.#secretFile = join(directory, "cluster-secret");
   }
 
   /** Creates the bridge and this process's interface on it. The data directories and the cluster secret go into `directory`. */
   static async create(directory: string): Promise<NamespaceTestbed> {
-    const testbed = new NamespaceTestbed(directory, await freeNet());
+    const testbed = new NamespaceTestbed(directory);
     const secret = "a secret of the fault campaign, long enough\n";
     writeFileSync(testbed.#secretFile, secret, { mode: 0o600 });
     try {
@@ -55,15 +62,48 @@ export class NamespaceTestbed implements Testbed {
   }
 
   async #makeBridge(): Promise<void> {
-    const leg = `${this.#name}us`;
     await this.#makeNamespace(this.#switch);
     await runCommand("ip", "-n", this.#switch, "link", "add", "br0", "type", "bridge");
     await runCommand("ip", "-n", this.#switch, "link", "set", "br0", "up");
-    await runCommand("ip", "link", "add", leg, "type", "veth", "peer", "name", "us", "netns", this.#switch);
-    this.#undo.push("ip", "link", "del", leg);
+    const leg = await this.#claimNet();
     await this.#plugIn("us");
     await runCommand("ip", "addr", "add", `${this.#net}.${OUR_HOST}/24`, "dev", leg);
     await runCommand("ip", "link", "set", leg, "up");
+  }
+
+  /**
+   * Chooses a /24 network that this machine has no route to, and creates this process's interface for it. Resolves with the
+   * interface's name. That name contains the network, so the kernel refuses the second of two testbeds that choose the same one.
+   */
+  async #claimNet(): Promise<string> {
+    const routes = await runCommand("ip", "route", "show", "table", "all");
+    for (let tries = 0; tries < 250; tries++) {
+      const net = `10.${100 + (process.pid % 100)}.${(Math.floor(process.pid / 100) + tries) % 250}`;
+      if (routes.includes(`${net}.`)) continue;
+      const leg = `jf${net}`;
+      try {
+        await runCommand(
+          "ip",
+          "link",
+          "add",
+          leg,
+          "type",
+          "veth",
+          "peer",
+          "name",
+          "us",
+          "netns",
+          this.#switch,
+        );
+      } catch (error) {
+        if (String(error).includes("File exists")) continue;
+        throw error;
+      }
+      this.#undo.push("ip", "link", "del", leg);
+      this.#net = net;
+      return leg;
+    }
+    throw new Error("found no free network for the namespaces");
   }
 
   async #makeNamespace(name: string): Promise<void> {
@@ -139,7 +179,46 @@ export class NamespaceTestbed implements Testbed {
     }
   }
 
+  /**
+   * Drops the packets between a node and its peers that the iptables arguments in `match` select, by default all. The
+   * receiver drops them, because a sender's own firewall would report each drop to its TCP stack, as no real network does.
+   */
+  async drop(id: number, cut: Cut, ...match: readonly string[]): Promise<void> {
+    const dropAt = (to: number, from: number): Promise<string> =>
+      this.#filter(to, "-A", "INPUT", "-s", this.addressOf(from), ...match, "-j", "DROP");
+    const others = [...this.#ids].filter((other) => other !== id);
+    await Promise.all([
+      ...(cut === "speaking" ? [] : others.map((other) => dropAt(id, other))),
+      ...(cut === "hearing" ? [] : others.map((other) => dropAt(other, id))),
+    ]);
+  }
+
+  /** Limits the bandwidth between a node and all its peers together, in each direction. It needs `tc`. */
+  async throttle(id: number, kbitPerSecond: number): Promise<void> {
+    const queueBytes = Math.max(QUEUE_BYTES_MIN, Math.round(kbitPerSecond * 125 * QUEUE_SECONDS));
+    const nodes = `${this.#net}.0/${NODES_PREFIX_BITS}`;
+    const limit = async (namespace: string, link: string, end: "src" | "dst"): Promise<void> => {
+      const add = (kind: string, rest: string): Promise<string> =>
+        runCommand("tc", "-n", namespace, kind, "add", "dev", link, ...rest.split(" "));
+      await add("qdisc", "root handle 1: htb");
+      this.#unthrottles.push(["-n", namespace, "qdisc", "del", "dev", link, "root"]);
+      await add("class", `parent 1: classid 1:1 htb rate ${kbitPerSecond}kbit quantum 1514`);
+      await add("qdisc", `parent 1:1 bfifo limit ${queueBytes}`);
+      await add("filter", `parent 1: protocol ip u32 match ip ${end} ${nodes} flowid 1:1`);
+    };
+    await Promise.all([limit(this.namespaceOf(id), "eth0", "dst"), limit(this.#switch, `n${id}`, "src")]);
+  }
+
+  /**
+   * Makes a node send packets of at most the MTU. By default a virtual link carries up to 64 KiB as one packet, which a firewall
+   * rule or a queue would drop as a whole. Call it before the node starts.
+   */
+  async disableSegmentationOffload(id: number): Promise<void> {
+    await runCommand("ip", "-n", this.namespaceOf(id), "link", "set", "eth0", "gso_max_segs", "1");
+  }
+
   async heal(): Promise<void> {
+    for (const args of this.#unthrottles.splice(0)) await runCommand("tc", ...args);
     for (const id of this.#ids) {
       await this.#filter(id, "-F");
       await this.#filter(id, "-t", "mangle", "-F");
@@ -153,14 +232,4 @@ export class NamespaceTestbed implements Testbed {
   async close(): Promise<void> {
     await this.#undo.run();
   }
-}
-
-/** Returns the first three numbers of an unused /24 network, which is one that this machine has no route to. */
-async function freeNet(): Promise<string> {
-  const routes = await runCommand("ip", "route", "show", "table", "all");
-  for (let tries = 0; tries < 250; tries++) {
-    const net = `10.${100 + (process.pid % 100)}.${(Math.floor(process.pid / 100) + tries) % 250}`;
-    if (!routes.includes(`${net}.`)) return net;
-  }
-  throw new Error("found no free network for the namespaces");
 }

@@ -1,8 +1,6 @@
 /** Runs one health scenario. It injects a fault, checks that the members, `jangada doctor`, metrics and alerts report it, and repairs it. */
 
-import { execFile } from "node:child_process";
 import type { ClusterNode } from "../../lib/cluster-node.js";
-import { builtFile } from "../../lib/paths.js";
 import { delay, waitUntil } from "../../lib/support.js";
 import { Campaign, messageOf, until } from "../harness/campaign.js";
 import { watchAlerts } from "./alerts.js";
@@ -17,6 +15,7 @@ import {
   problemsOf,
   summaryOf,
 } from "./diagnosis.js";
+import { runDoctor } from "./doctor.js";
 import { HANDOVERS, type Site } from "./site.js";
 
 /** Members that reach each other, and what they have to report. */
@@ -107,15 +106,6 @@ async function watch(groups: readonly Group[], withinMs: number, lastsMs = 0): P
       return { afterMs, complaints, summary };
     await delay(POLL_MS);
   }
-}
-
-function runDoctor({ http }: ClusterNode): Promise<{ code: number; output: string }> {
-  const args = [builtFile("jangada.js"), "doctor", "--url", `http://${http.host}:${http.port}`];
-  return new Promise((resolve) => {
-    execFile(process.execPath, args, { timeout: 60_000 }, (error, output) =>
-      resolve({ code: error === null ? 0 : Number(error.code ?? -1), output }),
-    );
-  });
 }
 
 /** Checks that `doctor` and `jangada_problems` say the same as the member's overview. Returns the exit code. */

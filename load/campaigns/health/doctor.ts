@@ -1,0 +1,16 @@
+/** Runs `jangada doctor` against a node. */
+
+import { execFile } from "node:child_process";
+import type { ClusterNode } from "../../lib/cluster-node.js";
+import { builtFile } from "../../lib/paths.js";
+
+/** Runs the `doctor` of the node's own build, and resolves with its exit code and its standard output. */
+export function runDoctor({ http, place }: ClusterNode): Promise<{ code: number; output: string }> {
+  const program = place.program ?? builtFile("jangada.js");
+  const args = [program, "doctor", "--url", `http://${http.host}:${http.port}`];
+  return new Promise((resolve) => {
+    execFile(process.execPath, args, { timeout: 60_000 }, (error, output) =>
+      resolve({ code: error === null ? 0 : Number(error.code ?? -1), output }),
+    );
+  });
+}
