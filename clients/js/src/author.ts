@@ -2,7 +2,7 @@
  * The user as whom one call is sent. The call keeps its first token until a node refuses it, and fails if the
  * next token provably names another user.
  */
-import type { Callers, NamedToken, Recheck } from "./callers.js";
+import type { Callers, NamedToken, Period, Recheck } from "./callers.js";
 import { type Credentials, type Token, usesCookie } from "./credentials.js";
 import { JangadaError } from "./errors.js";
 import { fetchToken } from "./token-function.js";
@@ -20,18 +20,19 @@ export class Author {
   #hasLostCookie = false;
   readonly #isOnlyUser: boolean;
   readonly #tokenBefore: string | undefined;
-  readonly #reauthenticationsBefore: number;
+  readonly #period: Period;
   /** Calls the token function again. Only this call may use it, because the result depends on the async context. */
   #recheck: (() => Promise<Recheck>) | undefined;
   /** The same for other calls to use. */
   #recheckOnce: (() => Promise<Recheck>) | undefined;
+  #rechecks: AbortController | undefined;
   #comparison: Promise<void> | undefined;
 
   constructor(callers: Callers) {
     this.callers = callers;
     this.#isOnlyUser = callers.haveOneUser;
-    this.#tokenBefore = callers.knownToken;
-    this.#reauthenticationsBefore = callers.reauthentications;
+    this.#period = callers.period;
+    this.#tokenBefore = callers.period.latest;
     const { token } = callers.credentials;
     if (typeof token !== "function") this.#first = callers.named(token);
   }
@@ -67,13 +68,14 @@ export class Author {
       throw failure;
     }
     const first = callers.named(this.#current);
-    // The user may have changed while the call had no token. It then began with the user of the token before.
-    const isLate = this.hasFailed || callers.reauthentications !== this.#reauthenticationsBefore;
-    if (callers.isView || (isLate && this.#isOnlyUser))
-      checkSameUser(callers.named(this.#tokenBefore), first);
+    const earlier = this.#earlierToken();
+    if (earlier !== undefined) checkSameUser(callers.named(earlier), first);
     this.#first = first;
     if (first.hasSubject || !callers.canLearn) return;
-    this.#recheck = async () => [first, callers.named(await fetchToken(token, signal))];
+    this.#recheck = async () => {
+      this.#rechecks ??= new AbortController();
+      return [first, callers.named(await fetchToken(token, this.#rechecks.signal))];
+    };
     this.#recheckOnce = inThisContext(this.#recheck);
   }
 
@@ -89,16 +91,23 @@ export class Author {
     await this.identify(signal);
     if (this.#state === "refused") await this.#renew(token, signal);
     const isRetry = this.#state === "sent";
+    const sent = this.#current;
     this.#state = "sent";
     try {
-      return await request({ ...credentials, token: this.#current });
+      return await request({ ...credentials, token: sent });
     } catch (failure) {
       // On a retry, a 403 counts as a refusal too, because the user may have got more permissions meanwhile.
       const status = failure instanceof JangadaError ? failure.status : undefined;
       if (status !== 401 && !(status === 403 && isRetry)) throw failure;
-      if (!(await this.#renew(token, signal))) throw failure;
+      await this.#renew(token, signal);
+      if (this.#current === sent) throw failure;
       return request({ ...credentials, token: this.#current });
     }
+  }
+
+  /** Stops waiting for the token function, so that no timer outlives the call. */
+  end(): void {
+    this.#rechecks?.abort();
   }
 
   /** Makes the call's further attempts fail if they would be sent with the next user's session cookie. */
@@ -143,16 +152,25 @@ export class Author {
     return this.#comparison;
   }
 
-  /** Replaces a refused token, and returns whether there is another one to try. Throws `JangadaError`. */
-  async #renew(token: TokenFunction, signal: AbortSignal | undefined): Promise<boolean> {
+  /** Replaces a refused token, if the function has another. Throws `JangadaError`. */
+  async #renew(token: TokenFunction, signal: AbortSignal | undefined): Promise<void> {
     this.#state = "refused";
     const next = await fetchToken(() => token({ isRefused: true }), signal);
     checkSameUser(this.#first, this.callers.named(next));
     this.#state = "sent";
     // After a logout the function may return no token, with which the call would be stored as anonymous.
-    if (!next || next === this.#current) return false;
-    this.#current = next;
-    return true;
+    if (next) this.#current = next;
+  }
+
+  /** Returns a token of the user that the call began with, if its own first token may be too late to show that. */
+  #earlierToken(): string | undefined {
+    const { callers } = this;
+    const period = this.#period;
+    if (callers.isView) return period.first;
+    if (!this.#isOnlyUser) return undefined;
+    const known = this.#tokenBefore ?? period.first;
+    if (period !== callers.period) return known ?? period.before;
+    return this.hasFailed ? known : undefined;
   }
 }
 

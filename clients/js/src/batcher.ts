@@ -124,7 +124,9 @@ export class Batcher {
     for (const follower of followers) {
       const message = this.#messages.get(follower);
       if (message === undefined || !follower.isWaiting || ready.length === sizeMax) break;
-      if (message.repeats !== undefined || (write.isAhead && follower.isStrict)) break;
+      // A message that would wait longer than the first one does not overtake together with it.
+      const mayOvertake = !follower.isStrict && (!hasTime || follower.timeoutMs <= write.timeoutMs);
+      if (message.repeats !== undefined || (write.isAhead && !mayOvertake)) break;
       ready.push(message);
     }
     const messages = [first, ...ready.slice(1, this.#lengthOf(first, ready, queue))] as const;
@@ -136,11 +138,10 @@ export class Batcher {
     const [first] = messages;
     if (first.split !== undefined) return first.split.key;
     if (!fitsRecord(first.publish) || !messages.every((it) => areUniform(first, it))) return undefined;
-    const abandonedKey = this.#abandonedKeys.get(nameOf(first));
-    if (abandonedKey !== undefined && hasTime && !first.write.isAhead) return abandonedKey;
-    // A page prefers separate batches, because it can add later messages to those when it is left.
-    const prefersSeparate = page.document !== undefined && this.#canSeparate(first);
-    return messages.length === 1 || prefersSeparate ? undefined : randomKey();
+    // A page avoids atomic batches, because it could add no later message to one when it is left.
+    if (page.document !== undefined && this.#canSeparate(first)) return undefined;
+    const abandonedKey = hasTime && !first.write.isAhead ? this.#abandonedKeys.get(nameOf(first)) : undefined;
+    return abandonedKey ?? (messages.length > 1 ? randomKey() : undefined);
   }
 
   /** Returns the next writes that wait for `first`, up to the size of a batch. */
@@ -214,7 +215,9 @@ export class Batcher {
   async #request(node: URL, signal: AbortSignal, first: Message, attempt: Attempt): Promise<unknown> {
     const { messages, request } = attempt.batch;
     // The tokens differ only if a page is being left. It cannot renew one, so it sends the newest.
-    const { author } = ((isUnloading() ? messages.at(-1) : undefined) ?? first).write;
+    const newest = (one: Message, other: Message): Message =>
+      other.write.readyAtMs >= one.write.readyAtMs ? other : one;
+    const { author } = (isUnloading() ? messages.reduce(newest) : first).write;
     return author.send(async (credentials) => {
       const cancel = (key: string): Promise<unknown> =>
         askAt(node, { ...cancelRequest(topicOf(first), key), credentials, signal });

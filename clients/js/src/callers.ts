@@ -17,6 +17,14 @@ export interface NamedToken {
 /** A call's token, and what the token function returned when it was called again in that call's async context. */
 export type Recheck = readonly [first: NamedToken, again: NamedToken];
 
+/** The tokens that the token function has returned between two calls of `reauthenticate`, for any purpose. */
+export interface Period {
+  first?: string | undefined;
+  latest?: string | undefined;
+  /** The latest token of the periods before. */
+  readonly before?: string | undefined;
+}
+
 let views = 0;
 
 export class Callers {
@@ -27,10 +35,7 @@ export class Callers {
    * with a token function has its own, because its user is not known when a call begins.
    */
   readonly orderName: string;
-  /** The token that the token function returned last, or for a view first. It shows who the user is so far. */
-  knownToken: string | undefined;
-  /** How often the application has called `reauthenticate`. */
-  reauthentications = 0;
+  period: Period = {};
   #lastNamed: NamedToken | undefined;
   /** Why tokens without a subject differ from each other. Until `learn` shows more, they keep one order. */
   #variation: "renewal" | "unclear" | "user" | "call" = "renewal";
@@ -76,6 +81,11 @@ export class Callers {
     return hasSubject || this.#variation === "user";
   }
 
+  /** Called when the user may have changed. A view's user never does. */
+  onReauthenticate(): void {
+    if (!this.isView) this.period = { before: this.period.latest ?? this.period.before };
+  }
+
   named(text: string | undefined): NamedToken {
     if (this.#lastNamed === undefined || this.#lastNamed.text !== text) this.#lastNamed = namedToken(text);
     return this.#lastNamed;
@@ -91,11 +101,12 @@ export class Callers {
   }
 
   #noting(token: Exclude<Token, string>): Token {
-    const note = (text: string): string => {
-      if (!this.isView || !this.knownToken) this.knownToken = text;
-      return text;
-    };
     return (...last) => {
+      const { period } = this;
+      const note = (text: string): string => {
+        if (period === this.period) Object.assign(period, { first: period.first || text, latest: text });
+        return text;
+      };
       const result = token(...last);
       return typeof result === "string" ? note(result) : Promise.resolve(result).then(note);
     };

@@ -245,7 +245,7 @@ export class Jangada {
    * neither misses nor repeats a message, except that `retained: true` delivers the retained messages again.
    */
   reauthenticate(): void {
-    this.#callers.reauthentications += 1;
+    this.#callers.onReauthenticate();
     this.#reauthentication.restartAll();
   }
 

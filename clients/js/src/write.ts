@@ -43,6 +43,8 @@ export class Write {
   readonly place: Place<Write>;
   /** The value of `performance.now()` after which no retry starts. */
   endsAtMs: number;
+  /** When the write had its token and its request. */
+  readyAtMs = 0;
   /** When the write's first request started. */
   startedAtMs: number | undefined;
   /** The attempts of the token function or the request that the write depends on at present. */
@@ -59,7 +61,6 @@ export class Write {
   readonly #waiters: Write[] = [];
   readonly #onEnd: (() => void)[] = [];
   #state: "preparing" | "waiting" | "sending" | "over" = "preparing";
-  #readyAtMs = 0;
   #hasWaited = false;
   /** When the writes ahead of this one were last hurried. */
   #hurriedAtMs = Number.NEGATIVE_INFINITY;
@@ -122,7 +123,7 @@ export class Write {
     if (this.signal.aborted) throw unsentReason(this.signal);
     this.#state = "waiting";
     this.bytes = bytes;
-    this.#readyAtMs = performance.now();
+    this.readyAtMs = performance.now();
   }
 
   /** Resolves when the write may be sent, or has ended. Throws if it times out in the queue. */
@@ -153,7 +154,7 @@ export class Write {
     this.#state = "sending";
     this.retries = retries;
     this.startedAtMs ??= performance.now();
-    this.#releasedFor = undefined;
+    if (!this.isLastChance) this.#releasedFor = undefined;
   }
 
   /** Returns the write to its place in the queue, after a request that has not settled it. */
@@ -187,6 +188,7 @@ export class Write {
     this.#state = "over";
     this.signal.removeEventListener("abort", this.end);
     this.place.remove();
+    this.author.end();
     for (const listener of this.#onEnd) listener();
     this.#alarm.ring();
     this.#notify();
@@ -212,9 +214,9 @@ export class Write {
    */
   #overtakesAtMs(earlier: Write): number {
     if (!this.#mayOvertake(earlier)) return Number.POSITIVE_INFINITY;
-    earlier.#delaysSinceMs = Math.min(earlier.#delaysSinceMs, this.#readyAtMs);
+    earlier.#delaysSinceMs = Math.min(earlier.#delaysSinceMs, this.readyAtMs);
     // If this write's token function has recovered, the earlier write's may recover too, so the wait starts anew.
-    const sinceMs = this.author.hasFailed ? this.#readyAtMs : earlier.#delaysSinceMs;
+    const sinceMs = this.author.hasFailed ? this.readyAtMs : earlier.#delaysSinceMs;
     return sinceMs + Math.min(STUCK_MS_MAX, Math.max(this.timeoutMs, WAIT_MS_MIN) / 2);
   }
 
