@@ -101,6 +101,28 @@ it("when the active upload stalls, the next waiting upload continues", () => {
   expect(outcomes).toEqual([8]);
 });
 
+it("thirty uploads over slow links delay a fast one by less than a second", () => {
+  const { clock, outcomes, upload } = setUp();
+  const slow = Array.from({ length: 30 }, () => upload(10));
+  for (let round = 0; round < 4; round += 1) for (const send of slow) send(1);
+  const fast = upload(4);
+  fast();
+  expect(outcomes).toEqual([]);
+  clock.advance(900);
+  fast();
+  expect(outcomes).toEqual([4]);
+});
+
+it("a slow upload keeps its turn if the memory cannot complete the next one too", () => {
+  const { clock, outcomes, upload } = setUp();
+  upload(200)(100);
+  const next = upload(200);
+  next();
+  clock.advance(200);
+  next();
+  expect(outcomes).toEqual([]);
+});
+
 it("a single upload may exceed the shared memory limit if it is within its route's limit", () => {
   const { outcomes, upload } = setUp();
   upload(400)();

@@ -142,7 +142,10 @@ export class BodyReader {
   constructor(clock: Clock, writes: WriteQueue, bytesMax: number) {
     this.#clock = clock;
     this.#bytesMax = bytesMax;
-    this.#queue = new UploadQueue(clock, writes, () => this.#bytesUnderWay > bytesMax / 4);
+    this.#queue = new UploadQueue(clock, writes, {
+      isCrowded: () => this.#bytesUnderWay > bytesMax / 4,
+      freeBytes: () => bytesMax - this.#bytesUnderWay,
+    });
   }
 
   /** The total size of the request bodies that are still being received or decompressed. */
@@ -273,7 +276,7 @@ export class BodyReader {
       // A single body may exceed the total, because its route has a limit of its own.
       if (this.#bytesUnderWay > Math.max(this.#bytesMax, counted)) this.#slowest(upload).giveUp();
       if ((length ?? pieces.length) > UNPAUSED_BYTES_MAX && this.#uploads.has(upload))
-        this.#queue.received(request);
+        this.#queue.received(request, (length ?? bytesMax) - pieces.length);
     };
     const end = (): void => {
       settle();
