@@ -67,6 +67,11 @@ export interface NodeStatus {
   readonly members: readonly MembershipView[];
 }
 
+/** The status that `GET /cluster` shows. */
+export interface ClusterStatus extends NodeStatus {
+  readonly clusterId?: string;
+}
+
 /** The disk status that a node includes in the response to GET /readyz. */
 export interface DiskNotice {
   readonly state: "ok" | "low" | "full" | "paused";

@@ -1,7 +1,7 @@
 /** The interface for cluster administration. Any node accepts a request and forwards it to the leader. */
 import * as z from "zod";
 import type { RetentionSettings } from "../config/serve-config.js";
-import type { NodeStatus } from "./broker.js";
+import type { ClusterStatus } from "./broker.js";
 
 /** A node that asks to join. */
 export interface NewMember {
@@ -52,7 +52,7 @@ export interface ClusterControl {
    * progress as the leader reports it. With `local`, returns this node's view without waiting; it includes
    * match indexes only if this node is the leader.
    */
-  status(local: boolean): Promise<NodeStatus>;
+  status(local: boolean): Promise<ClusterStatus>;
   /**
    * Returns the highest cluster version that every member supports and its `--max-cluster-version` allows, or
    * `null` if a member does not respond.

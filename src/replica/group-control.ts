@@ -8,7 +8,7 @@ import type { RaftNode } from "../../cluster/node.js";
 import { isConnected } from "../../cluster/transport/transport.js";
 import { ERROR_CODES, type ErrorCode, JangadaError, PAUSED } from "../base/errors.js";
 import { ACKED_NEEDS_SINGLE_NODE } from "../config/durability.js";
-import type { MembershipView, NodeStatus } from "./broker.js";
+import type { ClusterStatus, MembershipView, NodeStatus } from "./broker.js";
 import type { ClusterControl, JoinTicket, NewMember } from "./cluster-control.js";
 
 export class GroupControl implements ClusterControl {
@@ -33,8 +33,12 @@ export class GroupControl implements ClusterControl {
     return translated(this.#raft.barrier());
   }
 
-  async status(local: boolean): Promise<NodeStatus> {
-    if (local) return this.localStatus();
+  async status(local: boolean): Promise<ClusterStatus> {
+    const status = local ? this.localStatus() : await this.#leadersStatus();
+    return { ...status, clusterId: this.#raft.status().roster.clusterId };
+  }
+
+  async #leadersStatus(): Promise<NodeStatus> {
     await this.readBarrier();
     const members = await translated(this.#raft.matches());
     const status = this.localStatus();

@@ -1,7 +1,7 @@
 /** A fake `ClusterControl` that records its calls. A test can make it lag or reject them. */
 
 import { type ErrorCode, JangadaError } from "../../src/base/errors.js";
-import type { NodeBroker, NodeStatus } from "../../src/replica/broker.js";
+import type { ClusterStatus, NodeBroker } from "../../src/replica/broker.js";
 import type { ClusterControl, JoinTicket, NewMember } from "../../src/replica/cluster-control.js";
 
 export class FakeCluster implements ClusterControl {
@@ -23,9 +23,9 @@ export class FakeCluster implements ClusterControl {
     await this.onBarrier();
   }
 
-  async status(local: boolean): Promise<NodeStatus> {
+  async status(local: boolean): Promise<ClusterStatus> {
     this.#called("status", local);
-    return this.#broker.status();
+    return { ...this.#broker.status(), clusterId: "c1" };
   }
 
   async commonVersion(): Promise<number | null> {

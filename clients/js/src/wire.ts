@@ -1,6 +1,6 @@
 /**
  * The named schemas of /openapi.json, by openapi-typescript. `npm run suite snippets -- wire --update` writes this file.
- * Hash of the schemas and these types: 7bf43e6b88bcf93e1662a18012dc8bf41f08c31526a7a998aa80e7f155502e9c
+ * Hash of the schemas and these types: 600e0394d9f242828a91a654fa1420a94c01a54dc0384e7d4b1c1c325a158de3
  */
 export interface components {
     schemas: {
@@ -1711,6 +1711,8 @@ export interface components {
             readonly time?: number;
         };
         readonly Cluster: {
+            /** The same on all members. A cluster that is restored or recovered gets a new id. */
+            readonly clusterId?: string;
             readonly nodeId: string;
             readonly leaderId: string;
             readonly term: number;

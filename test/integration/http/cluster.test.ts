@@ -22,7 +22,7 @@ async function publishBehind(topic: string): Promise<string> {
 
 describe("GET /cluster", () => {
   it("returns the leader's status, or the node's own with ?consistency=local", async () => {
-    const expected = { ...host.broker.status(), edges: [], tolerance: expect.any(Object) };
+    const expected = { clusterId: "c1", ...host.broker.status(), edges: [], tolerance: expect.any(Object) };
     expect(await (await get("/cluster")).json()).toEqual(expected);
     await get("/cluster?consistency=linearizable");
     await get("/cluster?consistency=local");

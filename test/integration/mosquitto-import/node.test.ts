@@ -64,6 +64,48 @@ it("a second mosquitto import adds new users and grants, but restores removed on
   expect(await admin("access export")).toMatch(/\bbob\b.*door/s);
 });
 
+it("an import into a trial cluster keeps nothing from being imported into another", async ({ skip }) => {
+  mosquittoOr(skip);
+  const acl = "user ann\ntopic read a/#\n";
+  const site = new Site({ "mosquitto.conf": "listener 1883\npassword_file @/passwd\nacl_file @/acl\n", acl });
+  site.addUsers({ root: "one", ann: "two" });
+  await nodeOf(site);
+  const { node, admin } = await nodeOf(site, { dataDir: site.path("real") });
+  await admin("user add root");
+  const importIntoBoth = async (): Promise<string> => {
+    await site.import();
+    await site.import(["--data-dir", node.dataDir]);
+    return admin("access export");
+  };
+  expect(await importIntoBoth()).toContain("a/#");
+  await clientOf({ port: node.mqttPort, username: "ann", password: "two" });
+  await admin("revoke ann read a/#");
+  site.write("acl", `${acl}topic read window\n`);
+  const rules = await importIntoBoth();
+  expect(rules).toContain("window");
+  expect(rules).not.toContain("a/#");
+});
+
+it.for([
+  ["release 1.2.0 wrote", (entries: string[]): object => entries],
+  ["has the cluster's id from before a restore", (entries: string[]): object => ({ "0123abcd": entries })],
+] as const)("a removed user stays removed with a record that %s", async ([, recordOf], { skip }) => {
+  mosquittoOr(skip);
+  const site = new Site({ "mosquitto.conf": "listener 1883\npassword_file @/passwd\n" });
+  site.addUsers({ ann: "one", bob: "two" });
+  const { admin } = await nodeOf(site);
+  await site.import();
+  const record: Record<string, string[]> = JSON.parse(
+    readFileSync(site.path("jangada.yaml.imported"), "utf8"),
+  );
+  site.write("jangada.yaml.imported", JSON.stringify(recordOf(Object.values(record).flat())));
+  await admin("user passwd ann");
+  await admin("user rm bob");
+  // The second import reads the record that the first has rewritten.
+  for (let round = 0; round < 2; round++) expect((await site.import()).notes).toContain('"user bob"');
+  expect(await admin("user ls")).not.toContain("bob");
+});
+
 it("importing a certificate-only setup adds an administrator and turns on authentication", async () => {
   const site = new Site({
     "mosquitto.conf": `acl_file @/acl\nlistener 8883 127.0.0.1\ncafile @/certs/ca.pem\ncertfile @/certs/server.pem

@@ -6,10 +6,10 @@ import { addUser, formatGrant, importAccess } from "../../access/api.js";
 import { noteClosed } from "../../access/warnings.js";
 import { counted, noteWarning } from "../../base/output.js";
 import { clientOf } from "../../remote/api.js";
-import { isOpen } from "../../remote/node-facts.js";
+import { clusterOf, isOpen } from "../../remote/node-facts.js";
 import type { AuthPlan } from "../plan/auth.js";
 import { ADMINISTRATOR, filesOf, NO_PERMISSIONS, passwordLines, translated } from "../plan/rules.js";
-import { AccessRecord } from "./access-record.js";
+import { AccessRecord, UNKNOWN_CLUSTER } from "./access-record.js";
 import { abbreviateNames, type ImportRun } from "./run.js";
 
 const userEntry = (name: string): string => `user ${name}`;
@@ -33,16 +33,20 @@ export async function applyAccess(run: ImportRun, auth: AuthPlan, settingsPath: 
   const entries = [...Array.from(lines.keys(), userEntry), ...allGrants.map(grantEntry)];
   const existing = new Set([...Array.from(hashes.keys(), userEntry), ...present.grants.map(grantEntry)]);
   const others = [...lines].filter(([name, line]) => hashes.get(name) !== line.split(":")[1]?.trim());
-  const record = new AccessRecord(settingsPath);
-  // A record may stem from another cluster, so look for traces of an import on this one. Hashes are salted, so
-  // an identical one is such a trace.
+  const record = new AccessRecord(settingsPath, await clusterIdOf(base));
+  // A cluster keeps its id if it is created anew, and gets another if it is restored, so look for traces of an
+  // import. Hashes are salted, so an identical one is such a trace. A name from another cluster's import is
+  // not, because a new cluster's administrator often has the name of a mosquitto user.
+  const grantsHere = new Set(present.grants.map(grantEntry));
   const isRepeat =
     others.length < lines.size ||
     hashes.has(ADMINISTRATOR) ||
-    record.entries?.some((one) => existing.has(one));
+    record.own.some((one) => existing.has(one)) ||
+    record.all?.some((one) => grantsHere.has(one));
   // Without a record, any missing grant may have been revoked, unless it belongs to a user who is new.
   const doubtful = allGrants.filter(({ to }) => hashes.has(to) || !lines.has(to)).map(grantEntry);
-  const earlier = new Set(isRepeat ? (record.entries ?? doubtful) : []);
+  const recorded = record.knowsCluster ? record.own : record.all;
+  const earlier = new Set(isRepeat ? (recorded ?? doubtful) : []);
   const removed = new Set(
     run.replaces ? [] : entries.filter((one) => earlier.has(one) && !existing.has(one)),
   );
@@ -73,12 +77,16 @@ export async function applyAccess(run: ImportRun, auth: AuthPlan, settingsPath: 
       `${isDry ? "would import" : "imported"} ${counted(fresh.length, "user")} and ${counted(grants.length, "grant")}`,
     );
   }
-  if (!isDry) record.add(entries);
+  if (!isDry) record.save([...earlier, ...entries]);
   if (present.users.length + fresh.length === 0) await close(run);
   else if (fresh.length > 0 && !present.users.some(({ groups }) => groups?.includes(ADMINS)))
     await run.say(
       `commands that can read the node's data directory administer it; for the dashboard or another machine: jangada user add NAME --groups ${ADMINS}`,
     );
+}
+
+async function clusterIdOf(base: URL): Promise<string> {
+  return (await clusterOf(base, true)).clusterId || UNKNOWN_CLUSTER;
 }
 
 async function importAll(base: URL, files: MosquittoFiles): Promise<void> {

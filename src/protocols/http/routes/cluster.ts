@@ -89,6 +89,10 @@ export const clusterRoutes: readonly Route[] = [
         "The cluster's status. `nodeId` is the responding node, which gets the rest from the leader.",
       body: z
         .object({
+          clusterId: z
+            .string()
+            .optional()
+            .describe("The same on all members. A cluster that is restored or recovered gets a new id."),
           nodeId: z.string(),
           leaderId: z.string(),
           term: countSchema,
