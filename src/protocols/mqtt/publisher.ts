@@ -165,15 +165,16 @@ export class MqttPublisher implements PublishWindowOwner {
     // The client will resend this message after the one that failed, which it must not overtake.
     if (this.hasFailed && qos > 0) return;
     const packet = readPublish(this.level, first, body, 0, body.length, skipped);
-    const key = handling === "reject" ? null : this.#resendKeyOf(packet, handling === "submit_last");
+    const key = handling === "reject" ? null : this.#resendKeyOf(packet, target, handling === "submit_last");
     this.#handle(packet, target, body, skipped, handling === "reject", key);
   }
 
-  #resendKeyOf(packet: PublishPacket, isLast: boolean): Idempotency {
-    const { session } = this.#client;
+  #resendKeyOf(packet: PublishPacket, target: Target, isLast: boolean): Idempotency {
+    const { session, context } = this.#client;
+    if (typeof target !== "string") return null;
     if (packet.qos !== 1 || !session.isPersistent || !(isLast || packet.isDup)) return null;
-    this.#resends ??= new Resends(session);
-    return this.#resends.keyOf(packet, isLast);
+    this.#resends ??= new Resends(session, context.broker);
+    return this.#resends.keyOf(packet, target, isLast);
   }
 
   #handle(

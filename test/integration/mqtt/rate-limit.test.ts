@@ -402,4 +402,26 @@ describe("40 publishes at QoS 1 of a persistent session whose socket is closed",
     }
     expect(stored()).toEqual([...readings(40), ...again]);
   });
+
+  it("are all stored even if they have the same packet identifier and payload", async () => {
+    const client = await send(40, 0x32);
+    for (const _ of readings(40)) client.send(publishPacket("t", "pulse", 1));
+    client.send(DISCONNECT);
+    await expect.poll(stored).toHaveLength(40 + 40);
+  });
+
+  it("are not stored again if they were first stored at the end of a connection that resent them", async () => {
+    const resend = async (): Promise<void> => {
+      const client = await send(40, 0x32);
+      for (let id = 101; id <= 140; id += 1)
+        client.send(packet(0x3a, text("t"), Buffer.of(0, id), Buffer.from("late")));
+      client.send(DISCONNECT);
+      await until(() => server.broker.state.sessions.byClientId("dev")?.owner === null);
+    };
+    await resend();
+    expect(stored()).toHaveLength(40 + 40);
+    await resend();
+    // Only the first few were stored within the rate, and so without a key that this connection repeats.
+    expect(stored()).toHaveLength(40 + 40 + BURST);
+  });
 });
