@@ -1,0 +1,142 @@
+/**
+ * The nodes' brokers, each with the production submitter and state machine. A shared list of proposals replaces Raft.
+ * Batches have deadlines, unlike those of `FakeBroker`, because only then is the order across connections enforced.
+ */
+import type { Identity } from "../../src/base/access/model.js";
+import { limits } from "../../src/base/limits/limits.js";
+import type { Clock } from "../../src/base/runtime/clock.js";
+import { decodeEnvelope } from "../../src/commands/decode.js";
+import type { SessionListener } from "../../src/replica/broker.js";
+import { SessionEvents } from "../../src/replica/client-events.js";
+import { withActor } from "../../src/replica/local-broker.js";
+import { type Done, Submitter } from "../../src/replica/submitter.js";
+import { NEWEST_CLUSTER_VERSION } from "../../src/state-machine/cluster-version.js";
+import type { Command, Envelope } from "../../src/state-machine/command.js";
+import type { Applied } from "../../src/state-machine/effects.js";
+import { Machine } from "../../src/state-machine/machine.js";
+import { admissionOf } from "../support/admission.js";
+import { ArrayBroker, adoptBehaviour, type SessionEffect } from "../support/array-broker.js";
+import { ArrayMessageStore } from "../support/array-message-store.js";
+import type { Program, Stall } from "./program.js";
+
+export class Cluster {
+  readonly brokers: readonly ModelBroker[];
+  readonly #clock: Clock;
+  readonly #commitMs: number;
+  readonly #onApplied: (envelope: Envelope, applied: Applied) => void;
+  readonly #proposed: Uint8Array[] = [];
+  #stall: Stall | null = null;
+
+  constructor(program: Program, clock: Clock, onApplied: (envelope: Envelope, applied: Applied) => void) {
+    this.#clock = clock;
+    this.#commitMs = program.commitMs;
+    this.#onApplied = onApplied;
+    this.brokers = Array.from(
+      { length: program.nodes },
+      (_, node) => new ModelBroker(`${node + 1}`, clock, this),
+    );
+  }
+
+  get isSaturated(): boolean {
+    return this.#stall?.saturates === true;
+  }
+
+  stall(stall: Stall): void {
+    this.#stall = stall;
+  }
+
+  recover(): void {
+    this.#stall = null;
+    for (const _ of this.#proposed) this.#clock.soon(() => this.#commit());
+    for (const broker of this.brokers) broker.recovered();
+  }
+
+  propose(payload: Uint8Array): boolean {
+    this.#proposed.push(payload);
+    this.#clock.after(this.#commitMs, () => this.#commit());
+    return true;
+  }
+
+  #commit(): void {
+    const payload = this.#stall === null ? this.#proposed.shift() : undefined;
+    if (payload === undefined) return;
+    // The leader stamps an entry with the time at which it reaches the log.
+    const envelope = { ...decodeEnvelope(payload), timeMs: this.#clock.nowMs() };
+    for (const [node, broker] of this.brokers.entries()) {
+      const applied = broker.machine.apply(envelope, broker.machine.appliedIndex + 1);
+      if (node === 0) this.#onApplied(envelope, applied);
+      broker.applied(applied);
+    }
+  }
+}
+
+export class ModelBroker extends ArrayBroker {
+  /** Called with each submitted command. Returns the callback that is passed the result in place of `done`. */
+  observe: (command: Command, done: Done) => Done = (_, done) => done;
+  readonly #nodeId: string;
+  readonly #clock: Clock;
+  readonly #cluster: Cluster;
+  readonly #submitter: Submitter;
+  readonly #sessions: SessionEvents;
+  readonly #waiting: (() => void)[] = [];
+
+  constructor(nodeId: string, clock: Clock, cluster: Cluster) {
+    super({ machine: new Machine(), store: new ArrayMessageStore(), clock });
+    this.#nodeId = nodeId;
+    this.#clock = clock;
+    this.#cluster = cluster;
+    this.#sessions = new SessionEvents(nodeId, () => 1);
+    this.#submitter = new Submitter({
+      origin: nodeId,
+      incarnation: () => 1,
+      propose: (payload) => cluster.propose(payload),
+      isLeader: () => true,
+      hasDeadlines: () => true,
+      recordsPublishers: () => true,
+      ...admissionOf(() => this.machine),
+      clock,
+      publishSeconds: { observe: () => undefined },
+      limits,
+    });
+    adoptBehaviour(this.machine, NEWEST_CLUSTER_VERSION);
+  }
+
+  submit(command: Command, done: Done, identity?: Identity): void {
+    this.#submitter.submit(withActor(this.machine, command, identity), this.observe(command, done));
+  }
+
+  applied(applied: Applied): void {
+    this.carryOut(applied.effects);
+    this.#submitter.applied(applied);
+  }
+
+  /** Ends the backpressure of a stall. */
+  recovered(): void {
+    for (const listener of this.#waiting.splice(0)) listener();
+  }
+
+  override get saturated(): boolean {
+    return this.#cluster.isSaturated || this.#submitter.saturated;
+  }
+
+  override onceDrained(listener: () => void): void {
+    if (this.#cluster.isSaturated) this.#waiting.push(listener);
+    else this.#submitter.onceDrained(listener);
+  }
+
+  override listenToSessions(listener: SessionListener): void {
+    this.#sessions.listen(listener);
+  }
+
+  override status(): ReturnType<ArrayBroker["status"]> {
+    return { ...super.status(), nodeId: this.#nodeId };
+  }
+
+  nowMs(): number {
+    return this.#clock.nowMs();
+  }
+
+  protected tellSession(effect: SessionEffect): void {
+    this.#sessions.happened(effect);
+  }
+}
