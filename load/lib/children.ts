@@ -111,6 +111,11 @@ export class Child {
     this.#process.stdin?.write(`${line}\n`);
   }
 
+  /** Closes the child's standard input. */
+  endInput(): void {
+    this.#process.stdin?.end();
+  }
+
   signal(signal: NodeJS.Signals): void {
     if (!this.#ended) this.#process.kill(signal);
   }

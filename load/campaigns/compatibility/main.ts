@@ -15,6 +15,7 @@ import { DEFAULTS } from "./programs/defaults.js";
 import { EVICTION } from "./programs/eviction.js";
 import { PAGES } from "./programs/pages.js";
 import { PUBLISHING } from "./programs/publishing.js";
+import { RATE_LIMITS } from "./programs/rate-limits.js";
 import { RUNTIMES } from "./programs/runtimes.js";
 import { SCHEDULES } from "./programs/schedules.js";
 import { WEBHOOKS } from "./programs/webhooks.js";
@@ -30,6 +31,7 @@ const GROUPS: Readonly<Record<string, Readonly<Record<string, Program>>>> = {
   pages: PAGES,
   eviction: EVICTION,
   schedules: SCHEDULES,
+  "rate-limits": RATE_LIMITS,
   buffers: BUFFERS,
   webhooks: WEBHOOKS,
   defaults: DEFAULTS,

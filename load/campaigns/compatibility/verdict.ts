@@ -6,8 +6,8 @@ export interface Count {
   readonly better: "more" | "fewer";
   /** The fraction of a release's value by which the candidate may be worse, for a count that varies. */
   readonly tolerance?: number;
-  /** Allows the build under test to be worse than the named release. It must still match all other releases. */
-  readonly deliberate?: { readonly release: string; readonly reason: string };
+  /** Allows the build under test to be worse than the named releases. It must still match all other releases. */
+  readonly deliberate?: { readonly release: string | readonly string[]; readonly reason: string };
   /** The value that the candidate must reach, even if no release does. */
   readonly required?: number;
 }
@@ -43,7 +43,8 @@ export function judge(candidate: Count, releases: ReadonlyMap<string, number>): 
   const isWorse = (old: number): boolean =>
     better === "more" ? value < old * (1 - tolerance) : value > old * (1 + tolerance);
   const betterReleases = [...releases].filter(([, old]) => isWorse(old)).map(([release]) => release);
-  const undeclared = betterReleases.filter((release) => release !== deliberate?.release);
+  const declared = [deliberate?.release].flat();
+  const undeclared = betterReleases.filter((release) => !declared.includes(release));
   if (undeclared.length > 0) return { passes: false, text: `WORSE than ${undeclared.join(", ")}` };
   if (deliberate !== undefined && betterReleases.length > 0)
     return { passes: true, text: "deliberate", reason: deliberate.reason };
