@@ -3,6 +3,7 @@
  * replicated state, the MQTT and HTTP servers, and the other nodes.
  */
 
+import { join } from "node:path";
 import { clientBytesOf, limits, spareHeapBytesOf, WAITING_REQUEST_BYTES } from "../base/limits/limits.js";
 import { type Cancel, systemClock as clock } from "../base/runtime/clock.js";
 import { givenMemory } from "../base/runtime/given-memory.js";
@@ -11,6 +12,7 @@ import type { MemberFacts, Monitoring, NodeServices } from "../protocols/http/co
 import type { TlsService } from "../protocols/listen/tls-service.js";
 import type { ConnectedClient, ProtocolServer } from "../protocols/protocol-server.js";
 import type { SocketBudget } from "../protocols/socket-budget.js";
+import { NAMES } from "../replica/data-directory.js";
 import type { LastBackup } from "../services/backup/last-backup.js";
 import { ClientFinder } from "../services/overview/clients/finder.js";
 import { StoredHistory } from "../services/overview/clients/history.js";
@@ -19,6 +21,7 @@ import { NodeClients } from "../services/overview/clients/node-clients.js";
 import { SharedIds } from "../services/overview/clients/shared-ids.js";
 import { versionLimitProblems } from "../services/overview/cluster-version.js";
 import { registerConsumerMetrics } from "../services/overview/consumer-metrics.js";
+import { directoryProblems, watchDirectory } from "../services/overview/data-directory.js";
 import { cutOffProblem } from "../services/overview/diagnosis.js";
 import type { History } from "../services/overview/history.js";
 import { forScrapes, registerLagGauge } from "../services/overview/lags.js";
@@ -44,6 +47,7 @@ import {
   busyProblems,
   clockProblems,
   descriptorProblems,
+  logProblems,
   watchDescriptors,
 } from "../services/overview/process.js";
 import { fallingBehindProblems, leaderChangeProblems } from "../services/overview/replication.js";
@@ -139,6 +143,11 @@ export function startMonitoring(
   registerLagGauge(metrics, overview.lags, clock, roleOf(links) === "member");
   registerConsumerMetrics(metrics, () => machine().consumers.all(), overview, clock);
   registerProblemMetrics(metrics, overview, links, clock);
+  metrics.total(
+    "log_lines_dropped",
+    "Log lines dropped because the log was not read in time",
+    () => parts.logger.condition?.().droppedLines ?? 0,
+  );
   return {
     meters,
     monitoring: {
@@ -174,6 +183,9 @@ function createOverview(
   const reports = new NodeQuery(links, overviewQuestions.report, () => overview.nodeReport());
   const scrapes = new NodeQuery(links, overviewQuestions.scrape, () => overview.nodeReport("scrape"));
   const descriptors = watchDescriptors(clock);
+  const node = nodeOfProcess(parts.config.nodeId);
+  const identityFile = join(parts.config.dataDir, NAMES.identity);
+  const directory = roleOf(links) === "member" ? watchDirectory(clock, identityFile) : null;
   const overview: Overview = new Overview({
     ...sources,
     clock,
@@ -186,7 +198,8 @@ function createOverview(
     clientCount: () => front.servers.reduce((sum, server) => sum + server.clientCount, 0),
     sections: (mayRead) => sources.services.flatMap((service) => service.overview?.(mayRead) ?? []),
     ownProblems: async (history) => [
-      ...descriptorProblems(nodeOfProcess(parts.config.nodeId), await descriptors()),
+      ...descriptorProblems(node, await descriptors()),
+      ...(directory === null ? [] : directoryProblems(node, await directory())),
       ...ownProblems(parts, serving, sources, front, history),
       ...measuredProblems(parts, serving, sources, history),
     ],
@@ -311,7 +324,7 @@ function* ownProblems(
 
 /** Yields the problems that follow from this process's measurements of its load, its clock and its log. */
 function* measuredProblems(
-  { config, lifecycle, stalls }: FrontParts,
+  { config, lifecycle, stalls, logger }: FrontParts,
   serving: Serving,
   { links, machine, disks, backlogBytes }: MonitoredSources,
   history: History,
@@ -322,6 +335,10 @@ function* measuredProblems(
   if (roleOf(links) === "worker") return;
   // The cluster's time is known only through a leader.
   if (lifecycle.knowsLeader && serving.clock.isSet) yield* clockProblems(node, serving.clock.wallOffsetMs);
+  yield* logProblems(node, {
+    unreadMs: logger.condition?.().unreadMs ?? 0,
+    droppedLines: history.events(MINUTE_MS)["logDropped"] ?? 0,
+  });
   yield* overloadProblems(node, history);
   yield* droppedProblems(node, history);
   if (roleOf(links) === "edge") return;

@@ -3,6 +3,7 @@
  */
 import { type DestinationStream, pino } from "pino";
 import { escaped } from "../../../common/format.js";
+import type { LogCondition } from "./log-output.js";
 
 /**
  * A structured logger. Each method takes the fields and then the message:
@@ -19,19 +20,17 @@ export interface Logger {
    * logged like other events.
    */
   readonly audit?: Logger;
+  /** Returns whether the lines are being read. It is absent if the process does not write them itself. */
+  readonly condition?: () => LogCondition;
 }
 
 export type LogLevel = "debug" | "info" | "warn" | "error" | "fatal" | "silent";
 
 /**
- * Creates a logger that writes JSON lines, by default to standard output. JSON escapes only ASCII control
- * characters, so this also escapes the other characters with which a client could control a terminal or forge
- * a log line.
+ * Creates a logger that writes JSON lines. JSON escapes only ASCII control characters, so this also escapes the
+ * other characters with which a client could control a terminal or forge a log line.
  */
-export function createLogger(
-  level: LogLevel,
-  destination: DestinationStream = pino.destination({ dest: 1, sync: true }),
-): Logger {
+export function createLogger(level: LogLevel, destination: DestinationStream): Logger {
   const logger = pino(
     { level, base: null, timestamp: pino.stdTimeFunctions.isoTime, hooks: { streamWrite: escaped } },
     destination,
@@ -44,9 +43,11 @@ export function createLogger(
  * JSON line, which would turn `\uXXXX` back into the raw character. Doubling the backslash prevents that.
  */
 export function keepingEscapes(destination: DestinationStream): DestinationStream {
-  return {
-    write: (line) => destination.write(line.replace(/\\./g, (pair) => (pair === "\\u" ? "\\\\u" : pair))),
-  };
+  return { write: (line) => destination.write(withEscapesKept(line)) };
+}
+
+export function withEscapesKept(line: string): string {
+  return line.replace(/\\./g, (pair) => (pair === "\\u" ? "\\\\u" : pair));
 }
 
 /** The level names, indexed by pino's numeric level divided by ten. */

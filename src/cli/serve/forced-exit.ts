@@ -3,6 +3,7 @@
  * so on a hung disk it would never return.
  */
 import { setTimeout as sleep } from "node:timers/promises";
+import { flushLogs } from "../../base/runtime/log-output.js";
 
 const CHECKS = 20;
 const CHECK_PERIOD_MS = 50;
@@ -13,6 +14,7 @@ export async function forceExit(code: number): Promise<never> {
     if (!process.getActiveResourcesInfo().some((kind) => kind.startsWith("FSReq"))) process.exit(code);
     await sleep(CHECK_PERIOD_MS);
   }
+  flushLogs();
   process.kill(process.pid, "SIGKILL");
   // The first process of a container ignores that signal from itself.
   return process.exit(code);

@@ -9,7 +9,8 @@ import { asError } from "../../../common/errors.js";
 import { ConfigError, FatalError } from "../../base/errors.js";
 import { limits } from "../../base/limits/limits.js";
 import { systemClock } from "../../base/runtime/clock.js";
-import { createLogger, keepingEscapes, type Logger, type LogLevel } from "../../base/runtime/logger.js";
+import { type LogOutput, logOutputOf } from "../../base/runtime/log-output.js";
+import { createLogger, type Logger, type LogLevel, withEscapesKept } from "../../base/runtime/logger.js";
 import { keepTickShape } from "../../base/runtime/tick-shape.js";
 import type { ServeConfig } from "../../config/config.js";
 import { loadAndStart, logConfigWarnings } from "../../node/launch.js";
@@ -20,13 +21,22 @@ import { forceExit } from "./forced-exit.js";
 import { greeting } from "./greeting.js";
 import { startUnderSystemd } from "./systemd.js";
 
-async function loggerFor(level: LogLevel): Promise<Logger> {
-  if (!process.stdout.isTTY) return createLogger(level);
-  const { default: pretty } = await import("pino-pretty");
-  const terminal = pretty({ translateTime: "SYS:HH:MM:ss.l", singleLine: true, sync: true });
-  // Write only while the terminal is open. A write to a closed terminal throws, which would abort a graceful
-  // shutdown.
-  return createLogger(level, keepingEscapes({ write: (line) => void (isatty(1) && terminal.write(line)) }));
+/** Returns a function that creates loggers for standard output, whose lines are JSON unless it is a terminal. */
+async function loggers(output: LogOutput): Promise<(level: LogLevel) => Logger> {
+  let format = (line: string): string => line;
+  if (process.stdout.isTTY) {
+    const { prettyFactory } = await import("pino-pretty");
+    const pretty = prettyFactory({ translateTime: "SYS:HH:MM:ss.l", singleLine: true });
+    format = (line) => pretty(withEscapesKept(line));
+  }
+  output.noticeOf = (dropped) => {
+    const lines: string[] = [];
+    const logger = createLogger("warn", { write: (line) => void lines.push(format(line)) });
+    logger.warn({ dropped }, "log lines were dropped, because the log was not read in time");
+    return lines.join("");
+  };
+  const destination = { write: (line: string) => output.write(format(line)) };
+  return (level) => Object.assign(createLogger(level, destination), { condition: () => output.condition });
 }
 
 /**
@@ -35,9 +45,11 @@ async function loggerFor(level: LogLevel): Promise<Logger> {
  */
 export async function runNode(config: ServeConfig, warnings: readonly string[] = []): Promise<number> {
   keepTickShape();
+  const output = logOutputOf(1);
+  const loggerFor = await loggers(output);
   // Use a separate logger for the ready message and fatal errors, so that `--log-level` cannot suppress them.
-  const loud = await loggerFor("info");
-  const log = await loggerFor(config.logLevel);
+  const loud = loggerFor("info");
+  const log = loggerFor(config.logLevel);
   const death = dieOnUncaught(loud);
   const { stopping, onCertificate } = handleSignals(loud, log);
   logConfigWarnings(config, log, warnings);
@@ -57,7 +69,7 @@ export async function runNode(config: ServeConfig, warnings: readonly string[] =
     return 0;
   }
   const { nodeId, mqtt, http, tls, peer } = node;
-  if (process.stdout.isTTY) process.stdout.write(greeting(node, config));
+  if (process.stdout.isTTY) output.write(greeting(node, config));
   else loud.info({ nodeId, mqtt, http, mqtts: tls?.mqtts ?? undefined, https: tls?.https, peer }, "ready");
 
   const end = await Promise.race([stopping, node.failed, death.catch(asError)]);

@@ -1,6 +1,8 @@
 /** The main process's handle to one worker process. */
+
 import { type ChildProcess, fork } from "node:child_process";
 import type { Server, Socket } from "node:net";
+import { logOutputOf } from "../../base/runtime/log-output.js";
 import { type Logger, parseLine } from "../../base/runtime/logger.js";
 import type { PortName } from "../../protocols/listen/sharing.js";
 import type { DispatchTarget } from "./dispatcher.js";
@@ -52,8 +54,10 @@ export class Child implements DispatchTarget, Borrower {
     // Pass the name as an argument only so that it appears in process listings.
     const child = fork(options.script, [name], {
       execArgv: [...nodeFlags],
-      stdio: ["ignore", "ignore", "inherit", "ipc"],
+      stdio: ["ignore", "ignore", "pipe", "ipc"],
     });
+    // An inherited descriptor would become blocking, and under systemd it is also the one for the log.
+    child.stderr?.on("data", (chunk: Buffer) => logOutputOf(2).write(chunk));
     this.#process = child;
     child.on("message", (message: FromWorker, handle) =>
       this.#handleMessage(message, handle as Server | undefined),

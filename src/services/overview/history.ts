@@ -28,6 +28,7 @@ const COUNTERS = {
   refused: "refused",
   lost: "session_messages_lost",
   leaderChanges: "raft_leader_changes",
+  logDropped: "log_lines_dropped",
 };
 /** The counters that problems are derived from, each with the label by which it is kept apart. */
 const LABELLED = {
@@ -37,7 +38,7 @@ const LABELLED = {
   logins_unasked: "reason",
 };
 /** Matches the counters whose growth is kept for each step. They stand still on a healthy, quiet node. */
-const EVENT = new RegExp(`^(?:lost$|leaderChanges$|(?:${Object.keys(LABELLED).join("|")}) )`);
+const EVENT = new RegExp(`^(?:lost$|leaderChanges$|logDropped$|(?:${Object.keys(LABELLED).join("|")}) )`);
 const TIMINGS = ["publish", "delivery", "log_append"] as const;
 
 /**

@@ -1,6 +1,7 @@
-/** Reports a process that is short of CPU or file descriptors, or whose clock is wrong. */
+/** Reports a process that is short of CPU or file descriptors, whose clock is wrong, or whose log is not read. */
 import { formatSpan } from "../../../common/format.js";
 import type { Clock } from "../../base/runtime/clock.js";
+import type { LogCondition } from "../../base/runtime/log-output.js";
 import { openDescriptors } from "../../base/runtime/metrics.js";
 import { openFilesMax } from "../../base/runtime/open-files.js";
 import type { Stall } from "../../base/runtime/stall-sensor.js";
@@ -15,6 +16,7 @@ import { cached } from "./throttled.js";
  */
 const BUSY = { stallMs: 250, count: 5, totalMs: 6_000 };
 const CLOCK_OFFSET_MS_MAX = 5_000;
+const LOG_UNREAD_MS_MAX = 10_000;
 /** How long a count of file descriptors is reused. Before Linux 6.2, counting means listing them all. */
 const DESCRIPTORS_KEEP_MS = 20_000;
 
@@ -38,6 +40,23 @@ export function* clockProblems(node: string, offsetMs: number): Iterable<Overvie
     node,
     cause: `The clock of node ${node} is ${formatSpan(Math.abs(offsetMs))} ${offsetMs > 0 ? "ahead of" : "behind"} the cluster's time.`,
     remedy: "Synchronise the clocks of all machines (NTP).",
+  });
+}
+
+/** `droppedLines` are those of the last minute. */
+export function* logProblems(
+  node: string,
+  { unreadMs, droppedLines }: LogCondition,
+): Iterable<OverviewProblem> {
+  if (unreadMs < LOG_UNREAD_MS_MAX && droppedLines === 0) return;
+  const state =
+    unreadMs < LOG_UNREAD_MS_MAX ? "is read too slowly" : `has not been read for ${formatSpan(unreadMs)}`;
+  const loss = droppedLines > 0 ? `, and ${whole(droppedLines)} lines were dropped in the last minute` : "";
+  yield problem("log_unread", false, {
+    node,
+    cause: `The log of node ${node} ${state}${loss}. The node keeps serving.`,
+    remedy:
+      "Check the program that reads its standard output, such as a log collector, or the space for its log file.",
   });
 }
 

@@ -24,6 +24,7 @@ const NODE: Series = {
   up: 1,
   ...ofConsumer({ lag_messages: 5, dead_messages: 0, down: 0, paused: 0, unauthorized: 0, stalled: 0 }),
   jangada_raft_has_leader: 1,
+  process_start_time_seconds: -3_600,
   jangada_disk_paused: 0,
   jangada_backup_last_success_timestamp_seconds: 1,
 };
@@ -58,7 +59,16 @@ const SLOW_RESTARTS = withClusterProblem("critical quorum_at_risk", "_x14 1x9").
   ...node,
   up: `1x${13 + at} 0 1x9`,
   jangada_raft_has_leader: `1x${13 + at} stale 1x9`,
+  process_start_time_seconds: `-3600x${13 + at} stale ${60 * (14 + at)}x9`,
 }));
+/** Returns the metrics of a node that misses every second scrape. */
+const flaky = (node: Series): Series =>
+  Object.fromEntries(
+    Object.entries(node).map(([name, value]) => [
+      name,
+      `${value} ${name === "up" ? 0 : "stale"} `.repeat(MINUTES).trim(),
+    ]),
+  );
 
 /** The alerts that concern a single node, each with the problem that raises it. */
 const OF_A_NODE = {
@@ -80,6 +90,7 @@ const OF_A_NODE = {
   Busy: "warning busy",
   FewDescriptors: "warning descriptors_low",
   Clock: "warning clock_offset",
+  LogUnread: "warning log_unread",
   CertificateExpiry: "warning certificate",
 };
 
@@ -108,6 +119,18 @@ const CASES: readonly Case[] = [
       19,
     ],
   ),
+  [
+    "QuorumAtRisk NodeDown",
+    "one member is dead, and another misses scrapes",
+    withClusterProblem("critical quorum_at_risk").map((node, at) => [flaky, down, () => node][at]!(node)),
+  ],
+  [
+    "SlowDisk",
+    "its node misses scrapes",
+    withNodeProblem("warning disk_slow").map((node, at) => (at === 0 ? flaky(node) : node)),
+  ],
+  ["EndpointDown", "the only node misses scrapes", [flaky({ ...NODE, ...ofConsumer({ down: 1 }) })]],
+  ["", "healthy nodes miss scrapes", HEALTHY.map(flaky)],
   ["", "each member takes a minute to restart, without a pause in between", SLOW_RESTARTS, 16],
   ["QuorumAtRisk", "the quorum stays at risk after a rolling restart", SLOW_RESTARTS],
   ...Object.entries(OF_A_NODE).map(([alert, problem]): Case => [alert, problem, withNodeProblem(problem)]),
@@ -235,6 +258,13 @@ it.each([{ job: "jangada" }, { ...PODS, app: "jangada" }])(
   "alerts fire for a cluster that never responded, if its targets have the labels %j",
   (labels) => {
     expectAlerts({ labels, others: [] }, ["NoLeader NodeDown", "", HEALTHY.map(() => ({ up: 0 }))]);
+  },
+);
+
+it.each(["1x30", "0 0 1x30", "1 1 0x30"])(
+  "another program's job with jangada in its name raises nothing (up: %s)",
+  (up) => {
+    expectAlerts({ labels: { job: "jangada-postgres-exporter" }, others: [] }, ["", "", [{ up }]]);
   },
 );
 
