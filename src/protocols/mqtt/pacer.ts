@@ -204,7 +204,7 @@ export class Pacer {
     const sizes = this.#queue.map(({ publish }) => publish.body.length);
     // Nobody waits for this charge any more. Left in place, such charges would add up without backpressure.
     if (this.#stopDelay()) account.refund(1, sizes[0] ?? 0);
-    this.#discardFrom(account.overdraw(sizes));
+    this.#discardFrom(account.overdraw(this.#client.id, sizes));
   }
 
   #submitFirst(handling: Handling): void {

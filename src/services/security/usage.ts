@@ -8,6 +8,7 @@ import { ANONYMOUS, NO_LIMITS, type UserLimits } from "../../base/access/model.j
 import { limits as ceilings } from "../../base/limits/limits.js";
 import type { Clock } from "../../base/runtime/clock.js";
 import type { Metrics } from "../../base/runtime/metrics.js";
+import { OverdraftShares } from "./overdraft-shares.js";
 
 /** The number of users whose usage counters are kept in memory before those of idle users are evicted. */
 export const ACCOUNTS_CACHED = 10_000;
@@ -114,6 +115,7 @@ export class UserAccount {
    * rate.
    */
   #repaidAtMs = 0;
+  #overdraftShares: OverdraftShares | null = null;
   #publishedAtMs = 0;
   /**
    * How much of its publish rate limit the user has used on this process since the node's other processes
@@ -207,23 +209,31 @@ export class UserAccount {
   }
 
   /**
-   * Charges publishes that cannot wait to the overdraft, given their sizes, and returns how many of the first ones
-   * fit. As much as they cost together must stay free, so that a long queue never leaves a shorter one without space.
+   * Charges a client's publishes that cannot wait to the overdraft, given their sizes, and returns how many of the
+   * first ones fit. As much as the client is ahead must stay free, so that it leaves space for those less far ahead.
    */
-  overdraw(sizes: readonly number[]): number {
+  overdraw(client: string, sizes: readonly number[]): number {
     const nowMs = this.#usage.clock.monotonicMs();
     const limitMs =
       ceilings.userOverdraftMs + this.costMs(ceilings.userOverdraftPublishes, ceilings.userOverdraftBytes);
     const costsMs = sizes.map((bytes) => this.costMs(1, bytes));
-    let freeMs = limitMs - this.#overdraftMs(nowMs) - costsMs.reduce((sum, costMs) => sum + costMs, 0);
+    const overdraftMs = this.#overdraftMs(nowMs);
+    // Once the overdraft is repaid, no client has a share of it any more.
+    const shares = (overdraftMs > 0 ? this.#overdraftShares : null) ?? new OverdraftShares();
+    this.#overdraftShares = shares;
+    const aheadMs = costsMs.reduce(
+      (sum, costMs) => sum + costMs,
+      Math.min(overdraftMs, shares.of(client, nowMs)),
+    );
+    let chargedMs = 0;
     let count = 0;
-    this.#repaidAtMs = Math.max(this.#repaidAtMs, nowMs);
     for (const costMs of costsMs) {
-      freeMs -= costMs;
-      if (freeMs < 0) break;
-      this.#repaidAtMs += costMs;
+      if (overdraftMs + chargedMs + costMs + aheadMs > limitMs) break;
+      chargedMs += costMs;
       count += 1;
     }
+    this.#repaidAtMs = Math.max(this.#repaidAtMs, nowMs) + chargedMs;
+    shares.add(client, chargedMs, nowMs);
     this.refuse(sizes.length - count);
     return count;
   }

@@ -372,6 +372,13 @@ describe("a client that reconnects to evade the limit", () => {
   });
 });
 
+it("a client that reconnects with many short queues leaves space for another device's long one", async () => {
+  for (let round = 0; round < 45; round += 1) await uploadAndLeave(1_000, "evader");
+  const lost = dropped();
+  await uploadAndLeave(7_000, "neighbour");
+  expect([lost > 20_000, dropped()]).toEqual([true, lost]);
+});
+
 describe("40 publishes at QoS 1 of a persistent session whose socket is closed", () => {
   /** Sends the publishes from number `from` on, with or without the DUP flag. */
   async function send(from: number, first: number): Promise<RawClient> {

@@ -79,9 +79,15 @@ function* checkAccount(history: History, account: readonly Queue[]): Iterable<Vi
     if (dropped === undefined) continue;
     const endingMs = endingCostMs(queue, dropped.end);
     const overdraftMs = overdrafts.get(dropped) ?? 0;
+    // The client is also ahead by what its id has added to the overdraft before.
+    const earlierMs = entries
+      .filter((it) => it.fate === "submitted" && it.publish.connection.clientId === connection.clientId)
+      .filter((it) => it.end !== undefined && it.end.step < chargedAt(dropped).step)
+      .reduce((sum, it) => sum + it.publish.costMs, 0);
+    const ownMs = endingMs + Math.min(overdraftMs + headsMs, earlierMs);
     const detail = `${connection.name} from #${dropped.publish.message.number}: queue ${seconds(endingMs)}, overdraft up to ${seconds(overdraftMs)} of ${seconds(limitMs)}`;
     if (chargedAt(dropped).step > shutdown) yield { rule: "5: a shutdown drops publishes", detail };
-    else if (overdraftMs + headsMs + dropped.publish.costMs < limitMs - endingMs - 1)
+    else if (overdraftMs + headsMs + dropped.publish.costMs < limitMs - ownMs - 1)
       yield { rule: "3: a queued publish is dropped within the overdraft", detail };
     if (own.slice(start).some(({ fate, end }) => fate === "submitted" && end === dropped.end))
       yield { rule: "5: a drop is not the queue's tail", detail };
@@ -90,7 +96,7 @@ function* checkAccount(history: History, account: readonly Queue[]): Iterable<Vi
       .filter((evasion) => (evasion.connection.ending?.step ?? 0) < dropped.left.step)
       .reduce((least, evasion) => Math.min(least, evasion.endingMs), Number.POSITIVE_INFINITY);
     // Neighbours whose connections end at about the same time count as one queue, because they share the space.
-    const aheadMs = Math.max(endingMs, ofNeighbours.get(own.at(-1) ?? dropped) ?? 0);
+    const aheadMs = Math.max(ownMs, ofNeighbours.get(own.at(-1) ?? dropped) ?? 0);
     if (aheadMs <= smallestMs / 2)
       yield {
         rule: "5: an evader's neighbour loses publishes",

@@ -267,7 +267,7 @@ function chargeArrival(
   if (!hasRates(account.limits) || broker.messages.retained(topic).length > 0) return;
   const bytes = Buffer.byteLength(info ?? "");
   if (account.waitMs === 0) account.publish(1, bytes);
-  else if (account.overdraw([bytes]) === 0) {
+  else if (account.overdraw(topic, [bytes]) === 0) {
     const detail = "presences of this user keep arriving faster than its rate of publishes allows";
     throw new JangadaError("rate_limited", detail, { retryAfterSeconds: Math.ceil(account.waitMs / 1_000) });
   }
