@@ -1,0 +1,15 @@
+/** Runs a few hundred programs of the client's model test. `npm run client-model` runs more, and replays a seed. */
+import { expect, it } from "vitest";
+import { loadClient } from "../../client-model/load-client.js";
+import { violationsOf } from "../../client-model/model.js";
+
+const PROGRAMS = 500;
+
+it("keeps the rules for writes in generated programs", async () => {
+  const client = await loadClient();
+  const first = Number(process.env["TEST_SEED"] || 1);
+  const found: string[] = [];
+  for (let seed = first; seed < first + PROGRAMS; seed += 1)
+    for (const [rule, text] of await violationsOf(client, seed)) found.push(`seed ${seed}, ${rule}: ${text}`);
+  expect(found).toEqual([]);
+});
