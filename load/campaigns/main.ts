@@ -38,6 +38,11 @@ const CAMPAIGNS: Readonly<Record<string, Campaign>> = {
     summary: "one member half works, and the other two have to make progress; needs root on Linux",
     short: ["--only large-packets,slow-link,unread-log --roles leader --steady 10"],
   },
+  "slow-cluster": {
+    file: "load/campaigns/slow-cluster/main.js",
+    summary: "a cluster that is slow everywhere has to keep its leader, beside 1.2.0; needs root on Linux",
+    short: ["--only slow-disks,snapshot,backlog --seconds 15"],
+  },
   sessions: {
     file: "load/campaigns/sessions/main.js",
     summary: "kept sessions, QoS 2 and wills while nodes, edges and workers die",

@@ -6,10 +6,11 @@ import type { ClusterNode } from "../../lib/cluster-node.js";
 import { delay } from "../../lib/support.js";
 import { Campaign, type Log, messageOf, until } from "../harness/campaign.js";
 import type { Role } from "../harness/edges.js";
+import { tryPublish } from "../harness/publishers.js";
 import { DiagnosisWatch } from "./diagnosis-watch.js";
 import type { Fault } from "./faults.js";
 import { Leadership } from "./leadership.js";
-import { type Progress, progressOf } from "./progress.js";
+import { lateSeconds, type Progress, progressOf } from "./progress.js";
 import { checkStored } from "./stored.js";
 import { type ImpairableTestbed, withCluster } from "./testbed.js";
 import { timelineIn } from "./timeline.js";
@@ -79,6 +80,7 @@ async function observe(
     isDecided = (isLate || isSteady) && (watch.namedAtMs !== null || outcome.lastedMs > NAMED_WITHIN_MS);
   }
   watch.stop();
+  for (const line of lateSeconds(writers.writes, startMs, performance.now())) record(line);
   outcome.machineLoad = loadavg()[0] ?? 0;
   outcome.elections = leadership.elections;
   outcome.victimLeads = leadership.leaderId === String(victim.id);
@@ -93,6 +95,16 @@ async function observe(
     outcome.report("late", `doctor did not name node ${victim.id} at both healthy members within a minute`);
   for (const [mistake, atMs] of watch.mistakes)
     outcome.report("wrong_answer", `after ${seconds(atMs - startMs)}, ${mistake}`);
+}
+
+async function checkServes({ outcome, victim }: Stage): Promise<void> {
+  const { status, body } = await tryPublish(victim, {
+    topic: "probe",
+    key: "probe",
+    body: "1",
+    type: "text/plain",
+  });
+  if (status !== 201) outcome.report("stuck", `node ${victim.id} does not serve: ${status} ${body}`);
 }
 
 async function runFault(stage: Stage, testbed: ImpairableTestbed): Promise<void> {
@@ -112,6 +124,7 @@ async function runFault(stage: Stage, testbed: ImpairableTestbed): Promise<void>
   const repair = await plan.fault.inject(victim, testbed);
   try {
     await observe(stage, startMs);
+    if (plan.fault.mustServe) await checkServes(stage);
   } finally {
     record("the fault ends");
     await repair();

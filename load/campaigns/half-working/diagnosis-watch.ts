@@ -35,7 +35,7 @@ export class DiagnosisWatch {
     for (const node of [...options.healthy, options.victim]) void this.#follow(node);
   }
 
-  /** The time by which `doctor` had named the victim at both healthy members, or null if it has not yet. */
+  /** The time from which a run of `doctor` named the victim at both healthy members, or null if none has yet. */
   get namedAtMs(): number | null {
     const times = [...this.#namedAtMs.values()];
     return times.length === this.#options.healthy.length ? Math.max(...times) : null;
@@ -68,6 +68,7 @@ export class DiagnosisWatch {
       this.#noteMistake(`node ${node.id} blames a healthy member with ${labelOf(problem)}`);
     const naming = problems.filter((one) => namesVictim(one, victim.id, causesLoad));
     if (naming.length === 0 || this.#namedAtMs.has(node)) return;
+    const askedAtMs = performance.now();
     const { output } = await runDoctor(node);
     if (this.#isStopped) return;
     record(`doctor at node ${node.id}:\n${output}`);
@@ -77,7 +78,7 @@ export class DiagnosisWatch {
       new RegExp(`\\b${kind}: .*\\b[Nn]odes? (\\d+ and )?${victim.id}\\b`).test(output),
     );
     for (const problem of printed) this.labels.add(labelOf(problem));
-    if (printed.length > 0) this.#namedAtMs.set(node, performance.now());
+    if (printed.length > 0) this.#namedAtMs.set(node, askedAtMs);
   }
 
   #checkAdvice(node: ClusterNode, advice: string): void {

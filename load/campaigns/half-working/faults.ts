@@ -13,6 +13,8 @@ export interface Fault {
   readonly hasSmallDisks?: boolean;
   /** Whether a problem about the member's load, such as `busy`, is a right diagnosis. */
   readonly causesLoad?: boolean;
+  /** Whether the member itself has to keep acknowledging publishes, because it needs nothing that the fault takes away. */
+  readonly mustServe?: boolean;
 }
 
 const PACKET_BYTES_MAX = 1_400;
@@ -89,6 +91,7 @@ export const FAULTS = {
     },
   },
   "unread-log": {
+    mustServe: true,
     async inject(victim) {
       victim.child.stallOutput(true);
       const stopDevices = connectDevices(victim);

@@ -1,5 +1,6 @@
 /** Computes from the recorded publishes how long a fault interrupted writes. The caller supplies the time. */
 
+import { groupBy } from "../../lib/support.js";
 import { StallMeter } from "../harness/stall-meter.js";
 
 export interface Write {
@@ -28,14 +29,15 @@ export interface Progress {
 const TIMELY_MS = 1_000;
 
 const isAcknowledged = ({ status }: Write): boolean => status >= 200 && status < 300;
+const hasFailed = (write: Write): boolean => write.doneMs !== null && !isAcknowledged(write);
+const waitMsOf = ({ sentMs, doneMs }: Write, nowMs: number): number => (doneMs ?? nowMs) - sentMs;
+const isLate = (write: Write, nowMs: number): boolean =>
+  hasFailed(write) || waitMsOf(write, nowMs) > TIMELY_MS;
 
 /** Judges the publishes that were sent from `startMs` on. `all` must be in the order in which they were sent. */
 export function progressOf(all: readonly Write[], startMs: number, nowMs: number): Progress {
   const writes = all.filter(({ sentMs }) => sentMs >= startMs);
-  const hasFailed = (write: Write): boolean => write.doneMs !== null && !isAcknowledged(write);
-  const lastLate = writes.findLastIndex(
-    (write) => hasFailed(write) || (write.doneMs ?? nowMs) - write.sentMs > TIMELY_MS,
-  );
+  const lastLate = writes.findLastIndex((write) => isLate(write, nowMs));
   const acknowledgementsFrom = (index: number): { node: number; atMs: number }[] =>
     writes
       .slice(index)
@@ -52,4 +54,15 @@ export function progressOf(all: readonly Write[], startMs: number, nowMs: number
     timelyAfterMs: lastLate < 0 ? 0 : recoveredMs,
     failed: writes.filter(hasFailed).length,
   };
+}
+
+/** Describes each second after `startMs` in which a late or failed publish was sent. It tells a short delay from an outage. */
+export function lateSeconds(all: readonly Write[], startMs: number, nowMs: number): string[] {
+  const late = all.filter((write) => write.sentMs >= startMs && isLate(write, nowMs));
+  return [...groupBy(late, ({ sentMs }) => Math.floor((sentMs - startMs) / 1_000))].map(
+    ([second, writes]) => {
+      const slowestMs = Math.round(Math.max(...writes.map((write) => waitMsOf(write, nowMs))));
+      return `second ${second}: ${writes.length} late, ${writes.filter(hasFailed).length} of them failed, the slowest took ${slowestMs} ms`;
+    },
+  );
 }
