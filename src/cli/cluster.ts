@@ -2,11 +2,13 @@
  * `jangada cluster`: shows and changes the cluster's members and leader, through the HTTP API of any node.
  */
 
+import { hasCode } from "../../clients/js/src/errors.js";
 import type * as Wire from "../../clients/js/src/wire.js";
 import { parseCatchUp } from "../../cluster/catch-ups.js";
 import { checkValue, nodeNumber, peerAddress, toggle } from "../config/kinds.js";
 import { catchUpText } from "../replica/catch-up-watch.js";
 import type { CliCommand, Given } from "./base/command.js";
+import { ClientFailure } from "./base/failure.js";
 import { oneLine, print, report } from "./base/output.js";
 import { verbCommand } from "./base/verbs.js";
 import { call } from "./remote/api.js";
@@ -56,12 +58,27 @@ function idOf(args: readonly string[]): string {
 
 async function status(base: URL, _args: readonly string[], given: ClusterOptions): Promise<void> {
   const isLocal = given.local === true;
-  const group = await clusterOf(base, isLocal);
+  try {
+    const group = await clusterOf(base, isLocal);
+    await report(given, group, statusText(group, isLocal));
+  } catch (failure) {
+    if (isLocal || given.json === true || !hasCode(failure, "no_leader")) throw failure;
+    // The command still fails, and prints no JSON, because scripts take success or a response as proof of a leader.
+    const group = await clusterOf(base, true).catch(() => Promise.reject(failure));
+    await print(statusText(group, true));
+    throw new ClientFailure(
+      "no_leader",
+      "no leader confirmed this status, so it is the node's own view and may be stale; jangada doctor names the cause",
+    );
+  }
+}
+
+function statusText(group: Wire.Cluster, isLocal: boolean): string {
   // Only the leader knows the other members' progress.
   const knowsAll = !isLocal || group.nodeId === group.leaderId;
   const tables = `${memberTable(group, knowsAll)}${edgeTable(group)}`;
   const tolerance = group.tolerance === undefined ? "" : `\n${toleranceLine(group, group.tolerance)}\n`;
-  await report(given, group, `${leaderLine(group)}\n${tables}${tolerance}`);
+  return `${leaderLine(group)}\n${tables}${tolerance}`;
 }
 
 /**

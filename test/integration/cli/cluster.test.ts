@@ -69,7 +69,21 @@ describe("cluster status", () => {
     );
   });
 
-  it("without a leader, exits with 1 and no_leader, and suggests --local", async () => {
+  it("without a leader, shows the node's own view, but still fails and prints no JSON", async () => {
+    const { url } = await node((request, response) =>
+      request.url?.includes("consistency=local")
+        ? json(response, 200, { ...GROUP, leaderId: "" })
+        : problem(response, 503, "no_leader", "no leader now; retry, or ask for ?consistency=local"),
+    );
+    const local = await run(["cluster", "status", "--local", "--url", url]);
+    const { code, stdout, stderr } = await run(["cluster", "status", "--url", url]);
+    expect([code, String(stdout)]).toEqual([1, String(local.stdout)]);
+    expect(stderr).toMatch(/^jangada: no_leader: .* may be stale/);
+    const asJson = await run(["cluster", "status", "--json", "--url", url]);
+    expect([asJson.code, String(asJson.stdout)]).toEqual([1, ""]);
+  });
+
+  it("without a leader or a local view, exits with 1 and no_leader", async () => {
     const { url } = await node((_request, response) =>
       problem(response, 503, "no_leader", "no leader now; retry, or ask for ?consistency=local"),
     );
