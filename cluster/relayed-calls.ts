@@ -25,7 +25,7 @@ export class RelayedCalls {
     this.#calls = calls;
     this.#peers = peers;
     calls.handle(METHOD, async (_from, { to, method, params, timeoutMs, isBulk }) => {
-      if (!this.#connected().includes(String(to))) throw unreachable(String(to));
+      if (!this.#connected(isBulk === true).includes(String(to))) throw unreachable(String(to));
       const options = { timeoutMs: Number(timeoutMs), isBulk: isBulk === true };
       return await calls.call(String(to), String(method), objectFields(params), options);
     });
@@ -36,7 +36,7 @@ export class RelayedCalls {
    * and with `call_timeout` if no other member can deliver the call either.
    */
   call(to: NodeId, method: string, params: CallParams, options: CallOptions): Promise<CallResponse> {
-    const connected = this.#connected();
+    const connected = this.#connected(options.isBulk);
     if (connected.includes(to)) return this.#calls.call(to, method, params, options);
     const relayed = { to, method, params, ...options };
     const timeoutMs = options.timeoutMs + RELAY_MS;
@@ -46,9 +46,10 @@ export class RelayedCalls {
     return Promise.any(attempts).catch(() => Promise.reject(unreachable(to)));
   }
 
-  #connected(): readonly NodeId[] {
+  /** Returns the members that a call can reach directly. A small call needs only the control lane. */
+  #connected(isBulk: boolean): readonly NodeId[] {
     return this.#peers()
-      .filter(isConnected)
+      .filter((peer) => isConnected(peer) || (!isBulk && peer.isAlive && peer.link?.isControlUp))
       .map(({ id }) => id);
   }
 }

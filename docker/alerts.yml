@@ -76,6 +76,13 @@ groups:
         annotations:
           summary: 'the disk of {{ or $labels.instance "a member" }} does not complete writes'
 
+      - alert: JangadaCannotCommit
+        expr: max by (job, namespace) (jangada:problems{kind="cannot_commit"} or jangada:node_problems{kind="cannot_commit"})
+        for: 30s
+        labels: { severity: page }
+        annotations:
+          summary: "a node of {{ $labels.job }}{{ with $labels.namespace }} in {{ . }}{{ end }} cannot commit writes: jangada doctor names it"
+
       - alert: JangadaLinkBroken
         expr: max by (job, namespace) (jangada:problems{kind="link_broken"})
         for: 30s
@@ -314,7 +321,7 @@ groups:
             {
               __name__=~"jangada:problems|jangada:node_problems",
               severity="critical",
-              kind!~"quorum_at_risk|member_down|member_starting|disk_hung|link_broken|disk_full|damaged|memory_full|messages_lost|removal_postponed|removed_early|rule_cut_short|rule_refusing|endpoint_down|bridge_down|login_service"
+              kind!~"quorum_at_risk|member_down|member_starting|disk_hung|cannot_commit|link_broken|disk_full|damaged|memory_full|messages_lost|removal_postponed|removed_early|rule_cut_short|rule_refusing|endpoint_down|bridge_down|login_service"
             }
           )
           unless on (job, namespace) ALERTS{alertname="JangadaNoLeader"}

@@ -98,6 +98,8 @@ interface Peer {
    * starts.
    */
   links: ReadonlyMap<Lane, PeerLink>;
+  /** The time of the last tick at which all connections to and from the peer were up. */
+  upAtMs: number;
 }
 
 /**
@@ -199,7 +201,7 @@ export class TcpTransport implements Transport {
       const known = this.#peers.get(id);
       if (known !== undefined) known.addresses = addresses;
       else if (id !== this.#options.id) {
-        const peer: Peer = { addresses, links: new Map() };
+        const peer: Peer = { addresses, links: new Map(), upAtMs: Number.NEGATIVE_INFINITY };
         this.#peers.set(id, peer);
         if (this.#isRunning) this.#dial(id, peer);
       }
@@ -208,19 +210,25 @@ export class TcpTransport implements Transport {
 
   peers(): readonly PeerView[] {
     const aliveSinceMs = this.#nowMs() - this.#timings.silenceMs;
-    return [...this.#peers].map(([id, { addresses, links }]) => ({
+    return [...this.#peers].map(([id, { addresses, links, upAtMs }]) => ({
       id,
       addresses,
       isAlive: (this.#heardMs.get(id) ?? Number.NEGATIVE_INFINITY) > aliveSinceMs,
       link: {
-        isUp: LANES.every((lane) => links.get(lane)?.isUp && this.#listener.isDialedBy(id, lane)),
-        recentLosses: links.get("control")?.recentLosses ?? 0,
+        isUp: this.#isUp(id, links),
+        isControlUp: this.#isUp(id, links, ["control"]),
+        recentLosses: Math.max(...LANES.map((lane) => links.get(lane)?.recentLosses ?? 0)),
+        downMs: this.#nowMs() - upAtMs,
       },
     }));
   }
 
   receivedEntryBytes(from: NodeId): number {
     return this.#listener.receivedBytes(from, "entries");
+  }
+
+  #isUp(id: NodeId, links: Peer["links"], lanes: readonly Lane[] = LANES): boolean {
+    return lanes.every((lane) => links.get(lane)?.isUp && this.#listener.isDialedBy(id, lane));
   }
 
   /** Starts listening and connects to the peers. Rejects with `peer_port_taken` or `peer_listen_failed`. */
@@ -348,6 +356,9 @@ export class TcpTransport implements Transport {
     // have not been read yet.
     if (lateMs > this.#timings.tickMs) this.#stalledMs += lateMs;
     this.#listener.tick();
-    for (const { links } of this.#peers.values()) for (const link of links.values()) link.tick();
+    for (const [id, peer] of this.#peers) {
+      for (const link of peer.links.values()) link.tick();
+      if (this.#isUp(id, peer.links)) peer.upAtMs = this.#nowMs();
+    }
   }
 }

@@ -63,8 +63,12 @@ export interface PeerView {
   readonly link?: {
     /** Whether each side has dialed the other. If a firewall blocks one direction, the peer is still alive. */
     readonly isUp: boolean;
-    /** How often the connection was lost within the last minute. */
+    /** The same for the control lane alone, which may be the only one that survives if large packets are dropped. */
+    readonly isControlUp: boolean;
+    /** How often a connection was lost within the last minute, on the lane that lost it most often. */
     readonly recentLosses: number;
+    /** The time since the link was last up, not counting this node's stalls. It is infinite if it never was. */
+    readonly downMs: number;
   };
 }
 

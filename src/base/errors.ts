@@ -567,6 +567,9 @@ export const NO_MEMORY_FOR_CLIENTS =
 export const PAUSED =
   "this member's disk is full and it is behind the cluster: use another member, and delete topics or shorten their retention there";
 
+/** The reason that GET /readyz gives while the node's writes are stuck. */
+export const CANNOT_COMMIT = "this node cannot commit writes: use another node";
+
 /**
  * The text of the `login_failed` error for credentials that used to be valid, for example before a password
  * change.

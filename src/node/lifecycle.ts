@@ -1,6 +1,6 @@
 /** The node's phase, readiness and fatal error, shared by all its parts. */
 
-import { type ErrorCode, PAUSED } from "../base/errors.js";
+import { CANNOT_COMMIT, type ErrorCode, PAUSED } from "../base/errors.js";
 import { limits } from "../base/limits/limits.js";
 import type { Clock } from "../base/runtime/clock.js";
 import type { Readiness } from "../replica/broker.js";
@@ -57,6 +57,8 @@ export class Lifecycle {
    * How long this node can be without a known Raft leader before it rejects new commands with `no_leader`.
    */
   leaderlessMsMax: number;
+  /** Whether writes are stuck, as detected by `StuckWriteWatch`. The node still accepts them, but is not ready. */
+  cannotCommit = false;
   #isPaused = false;
   #isCutOff = false;
   /** The time at which startup began, in ISO 8601 format. */
@@ -147,7 +149,8 @@ export class Lifecycle {
     if (this.phase === "leaving" || this.phase === "stopping") return not("the node is stopping");
     if (this.#isPaused) return not(PAUSED);
     if (this.#isLeaderless()) return not(this.leaderless() ?? "the cluster has no leader", true);
-    return this.#isCutOff ? not(CUT_OFF, true) : { ready: true };
+    if (this.#isCutOff) return not(CUT_OFF, true);
+    return this.cannotCommit ? not(CANNOT_COMMIT, true) : { ready: true };
   }
 
   /**

@@ -186,7 +186,7 @@ export function createMaintenance(ports: MemberPorts, group: MaintenanceParts): 
 }
 
 function createHealth(
-  { config: { nodeId }, limits, clock, logger, lifecycle }: MemberPorts,
+  { config: { nodeId }, limits, clock, logger, lifecycle, stalls }: MemberPorts,
   { raft, edges }: MaintenanceParts,
 ): { readonly memberViews: MemberViews; readonly slowLeader: SlowLeader } {
   const memberViews: MemberViews = new MemberViews({
@@ -196,12 +196,15 @@ function createHealth(
     facts: () => {
       // The phase changes before the node's servers and workers have started, and `edges.isStarting` after.
       const isStarting = lifecycle.phase === "starting" || edges.isStarting;
+      const stalledMs = stalls.overloadMs();
       return {
         runningMs: lifecycle.runningMs,
         starting: isStarting ? lifecycle.waiting() : null,
         isCutOff: !isStarting && lifecycle.refusal() === "no_leader",
         isStopping: lifecycle.phase === "leaving" || lifecycle.phase === "stopping",
         handedOverMs: slowLeader.handedOverMs,
+        cannotCommit: lifecycle.cannotCommit,
+        overload: stalledMs === null ? null : { stalledMs, shedsClients: lifecycle.isCutOff },
       };
     },
   });

@@ -22,10 +22,11 @@ import { SharedIds } from "../services/overview/clients/shared-ids.js";
 import { versionLimitProblems } from "../services/overview/cluster-version.js";
 import { registerConsumerMetrics } from "../services/overview/consumer-metrics.js";
 import { directoryProblems, watchDirectory } from "../services/overview/data-directory.js";
-import { cutOffProblem } from "../services/overview/diagnosis.js";
+import { cannotCommitProblem, cutOffProblem } from "../services/overview/diagnosis.js";
 import type { History } from "../services/overview/history.js";
 import { forScrapes, registerLagGauge } from "../services/overview/lags.js";
 import { nodeLimitUsage, stateLimitUsage } from "../services/overview/limit-usage.js";
+import { linkProber } from "../services/overview/members/link-probes.js";
 import { Meters, STEP_MS } from "../services/overview/meters.js";
 import { NodeMetrics } from "../services/overview/node-metrics.js";
 import { MY_MEMBER, type NodeLinks, NodeQuery, roleOf } from "../services/overview/node-query.js";
@@ -148,6 +149,7 @@ export function startMonitoring(
     "Log lines dropped because the log was not read in time",
     () => parts.logger.condition?.().droppedLines ?? 0,
   );
+  const probeLinks = roleOf(links) === "member" ? linkProber(links) : undefined;
   return {
     meters,
     monitoring: {
@@ -161,7 +163,7 @@ export function startMonitoring(
       memberFacts: memberFactsOf(sources),
     },
     spareHeapBytes: () => spareHeapBytesOf(givenMemory(), serving.memory.uses()[0].usedBytes),
-    stop: clock.every(STEP_MS, () => void Promise.all([overview.step(), nodeMetrics.step()])),
+    stop: clock.every(STEP_MS, () => void Promise.all([overview.step(), nodeMetrics.step(), probeLinks?.()])),
   };
 }
 
@@ -292,6 +294,8 @@ function* ownProblems(
   const [mqtt, http] = front.servers;
   // The diagnosis reports this for members. Without a leader, `no_leader` says the same.
   if (isEdge(nodeId) && lifecycle.isCutOff && lifecycle.knowsLeader) yield cutOffProblem(nodeId);
+  if (isEdge(config.nodeId) && lifecycle.cannotCommit && lifecycle.knowsLeader)
+    yield cannotCommitProblem(nodeId);
   for (const service of services) yield* service.problems?.(history) ?? [];
   if (serving.fullSignal.usersAtQuota > 0) yield diskQuotaProblem(nodeId);
   if (config.additionalClusterSecretFile !== null) yield secretRotationProblem(nodeId);

@@ -186,6 +186,7 @@ function wireMember(
     disk: diskNotice(storage, member.raft.diskPressure, retention.maintenance.report()),
     damagedFiles: repair.damagedFiles,
     isDiskHung: member.raft.diskHealth.condition().hungMs !== null,
+    cannotCommit: core.ports.lifecycle.cannotCommit,
   });
   const { gate, passwords } = front.wire({
     serving,

@@ -18,6 +18,7 @@ import { EventIds } from "../replica/event-id.js";
 import { expiryView, watchExpiries } from "../replica/expiry-view.js";
 import { LocalBroker, type LocalBrokerOptions } from "../replica/local-broker.js";
 import type { ReplicaOptions } from "../replica/replica.js";
+import { StuckWriteWatch } from "../replica/stuck-write-watch.js";
 import { Submitter, type SubmitterOptions } from "../replica/submitter.js";
 import { topicsBefore, topicsOf } from "../replica/topic-directory.js";
 import { bridgesBy } from "../services/consumers/bridge/bridge.js";
@@ -142,12 +143,14 @@ export function createServing(ports: ServingPorts, given: Upstream): Serving {
   const consumers = createConsumers(ports, upstream, { ...parts, sessions }, broker);
   const presences = new PresenceService({ broker, clock, logger, autoCreate: config.autoCreate });
   const requests = new Requests(broker, clock);
+  const stuckWrites = createStuckWriteWatch(ports, upstream, submitter);
   const contact = new ContactWatch({
     ...ports,
     ...upstream,
     submitter,
     logMs: () => clock.nowMs(),
     beatMs: limits.feed.beatMs,
+    onPeriod: () => stuckWrites.check(),
   });
   return {
     ...parts,
@@ -192,6 +195,16 @@ function createLogClock(
       );
     },
   });
+}
+
+function createStuckWriteWatch(
+  { lifecycle, stalls, logger }: ServingPorts,
+  { status, isAlone }: Upstream,
+  submitter: Submitter,
+): StuckWriteWatch {
+  // Overload usually hits all nodes at once, and a load balancer must not lose them all to it.
+  const isExempt = (): boolean => isAlone() || lifecycle.isPaused || stalls.overloadMs() !== null;
+  return new StuckWriteWatch({ status, submitter, isExempt, lifecycle, logger });
 }
 
 function createAdmission(

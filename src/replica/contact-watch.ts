@@ -24,6 +24,8 @@ export interface ContactWatchOptions {
    * This process checks that it can reach the cluster once every `BEATS_PER_PERIOD` such intervals.
    */
   readonly beatMs: number;
+  /** Called at every check, so that related checks need no timer of their own. */
+  readonly onPeriod?: () => void;
   readonly clock: Clock;
   readonly logMs: () => number;
   readonly logger: Logger;
@@ -101,7 +103,8 @@ export class ContactWatch {
   }
 
   #check(): void {
-    const { barrier, isAlone, lifecycle, logger } = this.#options;
+    const { barrier, isAlone, lifecycle, logger, onPeriod } = this.#options;
+    onPeriod?.();
     // Skip checking whether this node can reach the cluster if the result would change nothing. A cut-off
     // node disconnects its clients so that they move to another node. That is pointless if there is no other
     // node, or if a full disk has already made this node disconnect them.

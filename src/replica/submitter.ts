@@ -216,6 +216,8 @@ export class Submitter {
    */
   #unsent: Batch[] = [];
   #drained: (() => void)[] = [];
+  #appliedBatches = 0;
+  #isOvertaken = false;
 
   constructor(options: SubmitterOptions) {
     this.#options = options;
@@ -296,9 +298,21 @@ export class Submitter {
     return this.#options.ledger.commands;
   }
 
+  /** The number of this submitter's batches that have been applied. */
+  get appliedBatches(): number {
+    return this.#appliedBatches;
+  }
+
+  /** Whether a later batch or a probe has reached the log before the oldest pending batch, which was thus lost. */
+  get isOvertaken(): boolean {
+    return this.#isOvertaken;
+  }
+
   /** Handles an applied batch. If it came from this submitter, passes the results to its callers in order. */
   applied(applied: Applied): void {
     if (applied.origin !== this.#options.origin || applied.incarnation !== this.#incarnation) return;
+    if (applied.sequence > (this.#inFlight[0]?.sequence ?? Number.POSITIVE_INFINITY))
+      this.#isOvertaken = true;
     if (applied.sequence > PROBE_SEQUENCE) {
       if (this.#probedMs > this.#movedMs && applied.sequence >= this.#firstProbe) this.proposeAgain();
     } else if (applied.outcome === "out-of-order") this.#proposeMissing();
@@ -391,6 +405,7 @@ export class Submitter {
     const open: Callers = { waiting: this.#waiting, reservations: this.#reservations };
     const batches = [...this.#inFlight, ...this.#closed, open];
     this.#inFlight = [];
+    this.#isOvertaken = false;
     this.#unsent = [];
     this.#closed = [];
     this.#clearOpen();
@@ -520,6 +535,8 @@ export class Submitter {
       );
     if (this.#unsent[0] === batch) this.#unsent.shift();
     this.#dequeue(batch);
+    this.#appliedBatches += 1;
+    this.#isOvertaken = false;
     this.#movedMs = this.#options.clock.monotonicMs();
     return batch;
   }

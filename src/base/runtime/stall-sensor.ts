@@ -49,6 +49,11 @@ type Cause = keyof typeof CAUSES;
 
 /** How long `recentStalls` remembers a stall of the event loop. */
 const RECENT_MS = 60_000;
+/**
+ * A process is overloaded if its recent stalls number at least `count` and last `totalMs` together. The count
+ * excludes one long pause, such as a laptop's sleep.
+ */
+const OVERLOAD = { count: 5, totalMs: 10_000 };
 
 export interface Stall {
   readonly cause: Cause;
@@ -148,6 +153,13 @@ export class StallSensor {
   recentStalls(): readonly Stall[] {
     const sinceMs = this.#clock.monotonicMs() - RECENT_MS;
     return this.#recent.filter(({ endMs }) => endMs > sinceMs);
+  }
+
+  /** Returns the total length of the last minute's stalls if the process is overloaded, and otherwise `null`. */
+  overloadMs(): number | null {
+    const stalls = this.recentStalls();
+    const totalMs = stalls.reduce((sum, { ms }) => sum + ms, 0);
+    return stalls.length >= OVERLOAD.count && totalMs >= OVERLOAD.totalMs ? totalMs : null;
   }
 
   /** Records the duration of a durable append to the Raft log, and reports a disk stall if it was slow. */

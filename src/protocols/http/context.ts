@@ -63,6 +63,8 @@ export interface MemberFacts extends Pick<NodeFacts, "durability"> {
   readonly damagedFiles?: number;
   /** Whether a write to the member's log is overdue. Older releases omit this field. */
   readonly isDiskHung?: boolean;
+  /** Whether the member's writes are stuck. Older releases omit this field. */
+  readonly cannotCommit?: boolean;
 }
 
 /**

@@ -1,15 +1,25 @@
-/** Turns the members' views into the overview's problems about members, disks, links and the quorum. */
+/**
+ * Turns the members' views into the overview's problems about members, disks, links and the quorum. These rules keep
+ * a fault from being blamed on a healthy member:
+ *
+ * 1. A member is down, or a link broken, only after some seconds (`settled`). The tolerance allows no such delay,
+ *    because operators restart members by it.
+ * 2. A node calls another one down only if half of the voters respond, and late only if a second member agrees. It
+ *    advises a removal only if a majority of the voters are in good order themselves.
+ * 3. If all bad links have one member in common, the fault is that member's.
+ * 4. A cause replaces its symptoms. An overloaded member loses links and leaders, a member with a hung disk cannot
+ *    commit, and nobody can commit through a faulty leader.
+ */
 import { formatBytes, formatSpan } from "../../../common/format.js";
 import type { MembershipView, NodeStatus } from "../../replica/broker.js";
-import { areLinked, isStuckStarting, type MemberView, type ViewsByMember } from "./members/member-views.js";
+import { badLinksOf, commonEndOf, linkProblem, REDIAL_MS, UNSTABLE_LOSSES } from "./members/links.js";
+import { isStuckStarting, type MemberView, settled, type ViewsByMember } from "./members/member-views.js";
 import { type Tolerance, toleranceOf } from "./members/tolerance.js";
-import { problem } from "./problems.js";
+import { MINUTE_MS, problem } from "./problems.js";
 import type { OverviewProblem } from "./report.js";
 
-/** A connection that was lost this often within a minute is unstable. A restart loses it only once. */
-const UNSTABLE_LOSSES = 3;
-/** The time that the others may need to redial a new process, which can be ready sooner. */
-const REDIAL_MS = 5_000;
+const CHECK_NETWORK =
+  "Check its network for a wrong MTU (`ping -M do -s 1472 PEER`), packet loss and low bandwidth, and check its disk. Remove no member, and restart no other.";
 
 export interface Diagnosis {
   readonly tolerance: Tolerance;
@@ -17,34 +27,42 @@ export interface Diagnosis {
   readonly problems: readonly OverviewProblem[];
 }
 
-/** Without `views`, the diagnosis rests only on which members this node hears. */
-export function diagnose(status: NodeStatus, views: ViewsByMember = heardIn(status)): Diagnosis {
+/** What the views say about the cluster as a whole. */
+interface Evidence {
+  readonly status: NodeStatus;
+  readonly voters: readonly string[];
+  /** The views as they were received. */
+  readonly given: ViewsByMember;
+  /** The views without brief interruptions. */
+  readonly views: ViewsByMember;
+  /** The member that is on every bad link, if there is one. */
+  readonly suspect: string | null;
+  readonly hasLeader: boolean;
+  /** Whether the failure of one more voter would stop writes. */
+  readonly isAtRisk: boolean;
+}
+
+/** Without `given`, the diagnosis rests only on which members this node hears. */
+export function diagnose(status: NodeStatus, given: ViewsByMember = heardIn(status)): Diagnosis {
   const { members } = status;
   const voters = members.filter(isVoter).map(({ id }) => id);
-  const tolerance = toleranceOf(voters, views);
-  const isAtRisk = tolerance.failures <= 0;
-  const responding = voters.filter((voter) => views.has(voter)).length;
+  const views = settled(given);
+  const links = badLinksOf(members, views);
+  const suspect = commonEndOf(links);
+  // A missing response is no brief interruption if all bad links are that member's.
+  const counted = [...views].filter(([id]) => id !== suspect || given.has(id));
+  const lasting = toleranceOf(voters, new Map(counted));
   const hasLeader = [status, ...views.values()].some((view) => view !== null && view.leaderId !== "");
-  const problems: OverviewProblem[] = [];
-  if (!hasLeader) problems.push(noLeaderProblem(status.nodeId, responding, voters.length));
-  for (const [at, member] of members.entries()) {
-    const view = views.get(member.id);
-    const isVital = isAtRisk && isVoter(member);
-    if (view === undefined) problems.push(downProblem(member.id, isVital, hasLeader));
-    else if (view !== null) problems.push(...ownProblems(member.id, view, isVital));
-    for (const other of members.slice(at + 1))
-      problems.push(...linkProblems(views, member, other, isVital && isVoter(other)));
-  }
-  // Without a leader every member is cut off and the quorum is gone, which `no_leader` already says.
-  if (!hasLeader) return { tolerance, problems };
-  for (const { id } of members) {
-    const view = views.get(id);
-    // A hung disk cuts a member off too, and the advice to check the network would mislead.
-    if (view?.isCutOff && view.disk.hungMs === null) problems.push(cutOffProblem(id));
-  }
-  // One or two voters never tolerate a failure, so that is not a fault.
-  if (tolerance.failures < (voters.length >= 3 ? 1 : 0)) problems.push(quorumProblem(tolerance));
-  return { tolerance, problems };
+  const isAtRisk = lasting.failures <= 0;
+  const evidence: Evidence = { status, voters, given, views, suspect, hasLeader, isAtRisk };
+  const problems = [
+    ...(hasLeader || isLeaderlessByOverload(evidence, lasting) ? [] : [noLeaderProblem(evidence)]),
+    ...members.flatMap((member) => [...memberProblems(evidence, member)]),
+    ...links.map((link) => linkProblem(link, suspect, isAtRisk && link.ends.every(isVoter))),
+    // Without a leader every member is cut off and the quorum is gone, which `no_leader` already says.
+    ...(hasLeader ? [...writeProblems(evidence), ...quorumProblems(evidence, lasting)] : []),
+  ];
+  return { tolerance: toleranceOf(voters, given), problems };
 }
 
 function heardIn({ members }: NodeStatus): ViewsByMember {
@@ -55,24 +73,83 @@ function isVoter({ role }: MembershipView): boolean {
   return role !== "learner";
 }
 
-function noLeaderProblem(node: string, responding: number, voters: number): OverviewProblem {
+function isLeaderlessByOverload({ views }: Evidence, lasting: Tolerance): boolean {
+  return lasting.failures >= 0 && [...views.values()].some((view) => view?.overload);
+}
+
+/** Returns whether fewer than half of the voters responded, so that this node's own network may be at fault. */
+function isInMinority({ voters, given }: Evidence): boolean {
+  return 2 * voters.filter((voter) => given.has(voter)).length < voters.length;
+}
+
+/** Returns whether a member responded, and shows no fault that could make healthy members look absent to it. */
+function isInGoodOrder({ views, suspect }: Evidence, id: string): boolean {
+  const view = views.get(id);
+  return Boolean(view) && id !== suspect && !view?.isCutOff && !view?.cannotCommit && !view?.overload;
+}
+
+function noLeaderProblem(evidence: Evidence): OverviewProblem {
+  const { status, voters, given } = evidence;
+  const missing = voters.filter((voter) => !given.has(voter));
+  const reached = voters.length - missing.length;
+  const either =
+    missing.length > 0 && isInMinority(evidence)
+      ? ` Either the network of node ${status.nodeId} has failed, or the other voters (${missing.join(", ")}) are down.`
+      : "";
   return problem("no_leader", true, {
-    cause: `Node ${node} knows no leader and refuses writes. It reaches ${responding} of ${voters} voters.`,
+    cause: `Node ${status.nodeId} knows no leader and refuses writes. It reaches ${reached} of ${voters.length} voters.${either}`,
     remedy:
-      2 * responding > voters
+      2 * reached > voters.length
         ? "Resolve the other problems of the members. An election takes a few seconds. Restart no member that is still running."
-        : "Start the missing nodes and check the network, but restart no member that is still running. If most are lost for good, see `jangada recover --help`.",
+        : "Run `jangada doctor` at another member. Start the missing nodes and check the network, but restart no member that is still running. If most are lost for good, see `jangada recover --help`.",
   });
 }
 
-function downProblem(node: string, isVital: boolean, hasLeader: boolean): OverviewProblem {
+function* memberProblems(evidence: Evidence, member: MembershipView): Iterable<OverviewProblem> {
+  const { given, views, isAtRisk } = evidence;
+  const { id } = member;
+  const view = views.get(id);
+  const isVital = isAtRisk && isVoter(member);
+  if (view) yield* ownProblems(id, view, isVital);
+  if (given.has(id) || isInMinority(evidence)) return;
+  if (view === undefined) yield downProblem(id, isVital, mayAdviseRemoval(evidence, id));
+  else if (isLateByOwnFault(evidence, id)) yield lateProblem(id);
+}
+
+/** Returns whether a late response is probably the fault of the member `id`, and not of this node or its link. */
+function isLateByOwnFault(evidence: Evidence, id: string): boolean {
+  const { status, given, suspect } = evidence;
+  if (suspect !== null) return suspect === id;
+  // Overloaded members make each other late, which `overloaded` already says.
+  if ([...given.values()].every((view) => view?.overload)) return false;
+  const others = [...given].flatMap(([member, view]) => (member === status.nodeId ? [] : (view ?? [])));
+  if (others.length === 0) return isInGoodOrder(evidence, status.nodeId);
+  return others.some(({ connected }) => !connected.includes(id));
+}
+
+/** A member whose connection keeps being lost is probably running behind a bad link, so it is not lost for good. */
+function mayAdviseRemoval(evidence: Evidence, id: string): boolean {
+  const { voters, views, hasLeader } = evidence;
+  const isWitness = (voter: string): boolean =>
+    isInGoodOrder(evidence, voter) && (views.get(voter)?.losses[id] ?? 0) < UNSTABLE_LOSSES;
+  return hasLeader && 2 * voters.filter(isWitness).length > voters.length;
+}
+
+function downProblem(node: string, isVital: boolean, advisesRemoval: boolean): OverviewProblem {
   return problem("member_down", isVital, {
     node,
     cause: `Node ${node} does not respond.`,
-    // Removing a member needs a leader, and a node without one may itself be the one that is cut off.
-    remedy: hasLeader
-      ? `Read its log and start it again. If it is lost for good, run \`jangada cluster remove ${node}\` and add a new node.`
-      : "If it is down, read its log and start it again. If it is running, check the network between the two.",
+    remedy: advisesRemoval
+      ? `Read its log and start it again. If it is running, check its network and its CPU. If it is lost for good, run \`jangada cluster remove ${node}\` and add a new node.`
+      : "If it is down, read its log and start it again. If it is running, check its network and its CPU.",
+  });
+}
+
+function lateProblem(node: string): OverviewProblem {
+  return problem("member_down", false, {
+    node,
+    cause: `Node ${node} did not respond in time, but was connected a moment ago.`,
+    remedy: "If this lasts, check its network and its CPU.",
   });
 }
 
@@ -91,6 +168,20 @@ function* ownProblems(node: string, view: MemberView, isVital: boolean): Iterabl
       cause: `The disk of node ${node} is slow: some of its writes take about ${formatSpan(Math.round(slowMs))}.`,
       remedy: "Look for other programs that write to it, for I/O throttling, and for a failing disk.",
     });
+  if (view.overload)
+    yield problem("overloaded", view.overload.shedsClients, {
+      node,
+      cause: `Node ${node} is overloaded: its event loop stalled for ${formatSpan(view.overload.stalledMs)} in the last minute. That delays its clients, and can break its links and cause elections.`,
+      remedy:
+        "Give it more CPU, or less work. Search its log for `stall:`, which says whether it waits for a processor. Restart and remove no member.",
+    });
+  const steppedDownAgoMs = view.steppedDownAgoMs ?? Number.POSITIVE_INFINITY;
+  if (steppedDownAgoMs < MINUTE_MS && hungMs === null && !view.overload)
+    yield problem("leader_stalled", false, {
+      node,
+      cause: `Node ${node} gave up leadership ${formatSpan(steppedDownAgoMs)} ago, because its writes did not commit.`,
+      remedy: CHECK_NETWORK,
+    });
   // A member that waits without replicating may be what keeps the cluster leaderless, so it is named sooner.
   const isBlocked = view.starting !== null && !view.mayReplicate && view.runningMs >= REDIAL_MS;
   if (isBlocked || isStuckStarting(view))
@@ -101,41 +192,47 @@ function* ownProblems(node: string, view: MemberView, isVital: boolean): Iterabl
     });
 }
 
-/** Returns whether a member is in an ordinary shutdown or startup, during which its links come and go. */
-function isRestarting(view: MemberView): boolean {
-  return view.isStopping || view.runningMs < REDIAL_MS || (view.starting !== null && !isStuckStarting(view));
+/** Yields the problems of the members that refuse writes, or whose writes are stuck. */
+function* writeProblems({ status, voters, views, suspect }: Evidence): Iterable<OverviewProblem> {
+  const stuck = new Set<string>();
+  const cutOff = new Set<string>();
+  for (const [id, view] of views) {
+    if (view === null || hasOwnCause(view)) continue;
+    const { leaderId, cannotCommit, isCutOff } = view;
+    const leader = views.get(leaderId);
+    if (hasOwnCause(leader)) continue;
+    const isLeaderAtFault = leaderId === suspect || (leader?.cannotCommit === true && id !== suspect);
+    const culprit = cannotCommit && isLeaderAtFault ? leaderId : id;
+    if (cannotCommit && leaderId !== "") stuck.add(culprit);
+    if (isCutOff && culprit === id) cutOff.add(id);
+  }
+  // A node that has lost most voters may know a leader for a few more seconds.
+  const reachesFew = 2 * voters.filter((voter) => views.has(voter)).length < voters.length;
+  if (reachesFew && !hasOwnCause(views.get(status.nodeId))) cutOff.add(status.nodeId);
+  yield* [...stuck].map(cannotCommitProblem);
+  yield* [...cutOff].map(cutOffProblem);
 }
 
-function* linkProblems(
-  views: ViewsByMember,
-  one: MembershipView,
-  other: MembershipView,
-  isVital: boolean,
-): Iterable<OverviewProblem> {
-  const [first, second] = [views.get(one.id), views.get(other.id)];
-  if (first === undefined || second === undefined) return;
-  if ([first, second].some((view) => view !== null && isRestarting(view))) return;
-  const ends = { node: one.id, subject: other.id };
-  const losses = Math.max(first?.losses[other.id] ?? 0, second?.losses[one.id] ?? 0);
-  if (!areLinked(views, one.id, other.id))
-    yield problem("link_broken", isVital, {
-      ...ends,
-      cause: `The link between nodes ${one.id} and ${other.id} is broken, although both are running.`,
-      remedy: `Check the network and the firewall in both directions between ${one.peer} and ${other.peer}. Remove neither member, and restart no other until the link works.`,
-    });
-  else if (losses >= UNSTABLE_LOSSES)
-    yield problem("link_unstable", false, {
-      ...ends,
-      cause: `The connection between nodes ${one.id} and ${other.id} was lost ${losses} times in the last minute.`,
-      remedy:
-        "Check the network for packet loss, and whether one of the two is overloaded or keeps restarting.",
-    });
+/** Returns whether a member has a problem that stops its writes, so that advice about the network would mislead. */
+function hasOwnCause(view: MemberView | null | undefined): boolean {
+  return Boolean(view?.overload) || (view?.disk.hungMs ?? null) !== null;
 }
 
-function quorumProblem({ summary }: Tolerance): OverviewProblem {
-  return problem("quorum_at_risk", true, {
+function* quorumProblems(evidence: Evidence, { failures, summary }: Tolerance): Iterable<OverviewProblem> {
+  // One or two voters never tolerate a failure, so that is not a fault.
+  if (failures >= (evidence.voters.length >= 3 ? 1 : 0) || isInMinority(evidence)) return;
+  yield problem("quorum_at_risk", true, {
     cause: summary,
     remedy: "Resolve the other problems of the members before you restart or upgrade any of them.",
+  });
+}
+
+/** Returns the problem that a node's writes are stuck (see src/replica/stuck-write-watch.ts). */
+export function cannotCommitProblem(node: string): OverviewProblem {
+  return problem("cannot_commit", true, {
+    node,
+    cause: `Writes through node ${node} do not commit, although the cluster has a leader.`,
+    remedy: CHECK_NETWORK,
   });
 }
 

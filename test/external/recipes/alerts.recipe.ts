@@ -135,6 +135,8 @@ const CASES: readonly Case[] = [
   ["QuorumAtRisk", "the quorum stays at risk after a rolling restart", SLOW_RESTARTS],
   ...Object.entries(OF_A_NODE).map(([alert, problem]): Case => [alert, problem, withNodeProblem(problem)]),
   ["DiskHung", "only the other members report it", withClusterProblem("critical disk_hung")],
+  ["CannotCommit", "the members report it", withClusterProblem("critical cannot_commit")],
+  ["CannotCommit", "only an edge reports it", withFirst(counted("node_problems", "critical cannot_commit"))],
   ["LinkBroken", "as a warning", withNodeProblem("warning link_broken")],
   ["LinkBroken", "as a critical problem", withNodeProblem("critical link_broken")],
   ["LinkUnstable", "the problem is listed", withNodeProblem("warning link_unstable")],

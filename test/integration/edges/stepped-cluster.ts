@@ -6,6 +6,7 @@
 import { setImmediate as nextTurn, setTimeout as wait } from "node:timers/promises";
 import { onTestFinished, vi } from "vitest";
 import { TcpTransport } from "../../../cluster/transport/tcp-transport.js";
+import type { PeerFrame } from "../../../cluster/transport/transport.js";
 import type { TcpProxy } from "../../../load/lib/tcp-proxy.js";
 import { systemClock } from "../../../src/base/runtime/clock.js";
 import { proxyTo } from "../../support/endpoints.js";
@@ -15,13 +16,22 @@ import { edgeOf, type Logged, type Settings, threeMembers } from "./stage.js";
 // Freeze the system uptime. Otherwise a node would conclude from a slow test step that its machine had been suspended.
 vi.mock("node:os", async (original) => ({ ...(await original<object>()), uptime: () => 0 }));
 
+const PACKET_BYTES = 1_400;
 const STEP_MS = 25;
 const PATIENCE_MS = 600_000;
 /** A round trip over the loopback takes two turns of the event loop. */
 const TURNS_PER_STEP = 4;
 
-/** A "mute" member receives from its peers but cannot send to them. A "lagging" one receives everything but log entries. */
-export type Cut = "isolated" | "mute" | "lagging";
+/**
+ * A "mute" member receives from its peers but cannot send to them. A "lagging" one receives everything but log entries.
+ * A "narrow" one loses the large proposals and log entries that it sends or should receive.
+ */
+export type Cut = "isolated" | "mute" | "lagging" | "narrow";
+
+function isLarge(frame: PeerFrame): boolean {
+  if (frame.kind === "proposal") return frame.payload.byteLength > PACKET_BYTES;
+  return frame.kind === "raft" && frame.message.entries.some(({ data }) => data.byteLength > PACKET_BYTES);
+}
 
 export class SteppedCluster {
   members: readonly Logged[] = [];
@@ -137,14 +147,19 @@ export class SteppedCluster {
     const idOf = ({ address }: TcpTransport): string =>
       this.members.find(({ node }) => node.peer === address)?.node.nodeId ?? "";
     const isOpen = (from: string, to: string): boolean =>
-      (this.#cuts.get(from) ?? "lagging") === "lagging" && this.#cuts.get(to) !== "isolated";
+      !["isolated", "mute"].includes(this.#cuts.get(from) ?? "") && this.#cuts.get(to) !== "isolated";
     const cuts = this.#cuts;
     prototype.send = function (to, frame) {
       if (cuts.get(to) === "lagging" && frame.kind === "raft" && frame.message.entries.length > 0) return;
+      if ([cuts.get(to), cuts.get(idOf(this))].includes("narrow") && isLarge(frame)) return;
       if (isOpen(idOf(this), to)) send.call(this, to, frame);
     };
     prototype.peers = function () {
-      return peers.call(this).map((it) => ({ ...it, isAlive: it.isAlive && isOpen(it.id, idOf(this)) }));
+      return peers
+        .call(this)
+        .map((it) =>
+          isOpen(it.id, idOf(this)) ? it : { id: it.id, addresses: it.addresses, isAlive: false },
+        );
     };
     onTestFinished(() => void Object.assign(prototype, { send, peers }));
   }

@@ -83,11 +83,14 @@ it("without a leader, the metrics and the overview report the same problems, and
   await Promise.all(others.map((node) => node.stop()));
   await soon(async () => {
     const listed = await listedAt(first!);
-    expect(listed).toEqual(expect.arrayContaining(["critical no_leader", "critical member_down"]));
+    expect(listed).toEqual(expect.arrayContaining(["critical no_leader"]));
     expect(await countedAt(first!)).toEqual(listed);
   });
   const { code, stdout } = await run(["doctor", "--url", first!.url]);
-  expect([code, String(stdout)]).toEqual([1, expect.stringMatching(/^bad no_leader: /m)]);
+  expect([code, String(stdout)]).toEqual([
+    1,
+    expect.stringMatching(/^bad no_leader: .* other voters \(2, 3\) are down/m),
+  ]);
 });
 
 it("--max-cluster-version is reported as holding back the cluster version, until the member restarts without it", async () => {

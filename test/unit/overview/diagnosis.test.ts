@@ -7,6 +7,9 @@ import { disk, type Faults, idsOf, statusOf, viewsOf } from "./member-views.js";
 
 const HUNG = disk({ hungMs: 12_000 });
 const LEADERLESS = { leaderId: "", isCutOff: true };
+const STUCK = { cannotCommit: true };
+const OVERLOADED = { overload: { stalledMs: 40_000, shedsClients: false } };
+const STARVED = { ...OVERLOADED, ...LEADERLESS, connected: [], losses: { 1: 9, 2: 9, 3: 9 } };
 const starting = (runningMs: number) => ({ runningMs, starting: "waiting for the leader" });
 
 function listed(count: number, faults: Faults, learners: string[] = []): string {
@@ -115,6 +118,99 @@ test.each<[string, number, Faults, string]>([
     { views: { 1: { farBehind: ["3"] } } },
     "tolerates 0, critical quorum_at_risk",
   ],
+  [
+    "a follower that cannot commit is named, and does not count",
+    3,
+    { views: { 2: STUCK } },
+    "tolerates 0, critical cannot_commit 2, critical quorum_at_risk",
+  ],
+  [
+    "followers are not blamed for a leader that cannot commit",
+    3,
+    { views: { 1: STUCK, 2: STUCK, 3: { ...STUCK, isCutOff: true } } },
+    "tolerates -1, critical cannot_commit 1, critical quorum_at_risk",
+  ],
+  [
+    "a follower is not blamed for a leader whose links are all bad",
+    3,
+    { views: { 1: { losses: { 2: 5, 3: 5 } }, 2: STUCK } },
+    "tolerates 0, warning link_unstable 1 2, warning link_unstable 1 3, critical cannot_commit 1, critical quorum_at_risk",
+  ],
+  [
+    "a hung disk replaces its symptoms",
+    3,
+    { views: { 3: { ...HUNG, ...STUCK, steppedDownAgoMs: 9_000 } } },
+    "tolerates 0, critical disk_hung 3, critical quorum_at_risk",
+  ],
+  [
+    "a leader that was replaced is named for a minute",
+    3,
+    { views: { 2: { steppedDownAgoMs: 59_000 }, 3: { steppedDownAgoMs: 60_000 } } },
+    "tolerates 1, warning leader_stalled 2",
+  ],
+  [
+    "the member on every bad link comes first",
+    3,
+    { views: { 3: { losses: { 1: 3, 2: 3 } } } },
+    "tolerates 1, warning link_unstable 3 1, warning link_unstable 3 2",
+  ],
+  [
+    "a member that was connected a moment ago is only a warning, but does not count",
+    3,
+    { down: ["3"], views: { 2: { reached: ["1", "3"] } } },
+    "tolerates 0, warning member_down 3",
+  ],
+  [
+    "a member whose response is late is not blamed while another is connected to it",
+    3,
+    { down: ["3"], views: { 2: { connected: ["1", "3"] } } },
+    "tolerates 0",
+  ],
+  [
+    "a link that was up a moment ago is not broken",
+    3,
+    { views: { 3: { connected: ["1"], reached: ["1", "2"] } } },
+    "tolerates 0",
+  ],
+  [
+    "a node with bad links does not blame a member whose response is late",
+    3,
+    { down: ["3"], views: { 1: { losses: { 2: 4, 3: 4 } }, 2: { connected: ["1", "3"] } } },
+    "tolerates 0, warning link_unstable 1 2, warning link_unstable 1 3",
+  ],
+  [
+    "a node that reaches nobody calls nobody down",
+    3,
+    { down: ["2", "3"], views: { 1: LEADERLESS } },
+    "tolerates -1, critical no_leader",
+  ],
+  [
+    "a node that reaches nobody but still knows a leader is cut off",
+    3,
+    { down: ["2", "3"] },
+    "tolerates -1, critical cut_off 1",
+  ],
+  [
+    "members that are all short of CPU are overloaded, and nothing else",
+    3,
+    {
+      down: ["3"],
+      views: { 1: { ...STARVED, reached: ["2", "3"] }, 2: { ...STARVED, reached: ["1", "3"] } },
+    },
+    "tolerates -1, warning overloaded 1, warning overloaded 2",
+  ],
+  [
+    "overload is critical at a member that sends its clients away",
+    3,
+    { views: { 2: { isCutOff: true, overload: { stalledMs: 50_000, shedsClients: true } } } },
+    "tolerates 1, critical overloaded 2",
+  ],
+  [
+    "overload does not hide a dead member",
+    3,
+    { down: ["3"], views: { 1: OVERLOADED, 2: OVERLOADED } },
+    "tolerates 0, warning overloaded 1, warning overloaded 2, critical member_down 3, critical quorum_at_risk",
+  ],
 ])("%s", (_title, count, faults, expected) => {
   expect(listed(count, faults)).toBe(expected);
 });
@@ -134,6 +230,17 @@ it("without a leader, removing a member is not advised, and recovery only if mos
   expect(remedies({ down: ["2"], views })).not.toMatch(/cluster remove|recover/);
   expect(remedies({ down: ["2", "3"], views })).toContain("jangada recover");
   expect(remedies({ down: ["2", "3"], views })).not.toContain("cluster remove");
+});
+
+test.each<[string, Faults]>([
+  ["reaches nobody", { down: ["2", "3"] }],
+  ["is cut off", { down: ["3"], views: { 1: { isCutOff: true } } }],
+  ["cannot commit", { down: ["3"], views: { 1: STUCK } }],
+  ["is overloaded", { down: ["3"], views: { 1: OVERLOADED } }],
+  ["keeps losing its connection to the member", { down: ["3"], views: { 1: { losses: { 3: 3 } } } }],
+  ["has no second opinion", { down: ["3"], views: { 2: null } }],
+])("a node that knows a leader but %s does not advise a removal", (_, faults) => {
+  expect(JSON.stringify(diagnose(statusOf(3), viewsOf(3, faults)))).not.toContain("cluster remove");
 });
 
 it("a member that a hung disk has cut off is not also told to check its network", () => {

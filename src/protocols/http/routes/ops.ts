@@ -1,6 +1,6 @@
 /** Routes for operators and probes: the overview, health, readiness, node facts, metrics and OpenAPI. */
 import * as z from "zod";
-import { JangadaError } from "../../../base/errors.js";
+import { CANNOT_COMMIT, JangadaError } from "../../../base/errors.js";
 import type { DiskNotice } from "../../../replica/broker.js";
 import { shapes } from "../../../services/overview/report.js";
 import { mayName } from "../access/readable-topics.js";
@@ -109,6 +109,8 @@ export const operatorRoutes: readonly Route[] = [
       const ofNode = context.member?.isWorker === false ? null : await context.monitoring.memberFacts();
       if (ofNode?.isDiskHung) throw new JangadaError("not_ready", DISK_HUNG);
       const readiness = context.broker.readiness();
+      // A worker writes through its member, so it is not ready if the member cannot commit.
+      if (readiness.ready && ofNode?.cannotCommit) throw new JangadaError("not_ready", CANNOT_COMMIT);
       const disk = ofNode?.disk ?? null;
       const damagedFiles = ofNode?.damagedFiles ?? 0;
       if (readiness.ready)

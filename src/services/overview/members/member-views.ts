@@ -5,11 +5,16 @@
 import * as z from "zod";
 import { ClusterError } from "../../../../cluster/base/errors.js";
 import type { RaftNode } from "../../../../cluster/node.js";
-import { isConnected } from "../../../../cluster/transport/transport.js";
+import { isConnected, type PeerView } from "../../../../cluster/transport/transport.js";
 
 const METHOD = "member-view";
 /** A member that lacks this much of the log could not acknowledge a write in time if the quorum needed it. */
 const FAR_BEHIND_BYTES = 64 * 1024 * 1024;
+/**
+ * For how long a member still counts as reached after its link went down. A stall or an election breaks a link for
+ * a moment. An overloaded member needs much longer to connect again.
+ */
+const REACHED_MS = { usual: 5_000, overloaded: 30_000 };
 
 const memberView = z.object({
   /** The leader that the member knows, or "". */
@@ -36,6 +41,15 @@ const memberView = z.object({
   farBehind: z.array(z.string()),
   /** How long ago it gave up leadership because of its slow disk, or `null` if it has not since it started. */
   handedOverMs: z.number().nullable(),
+  // Releases up to 1.2 omit the remaining fields.
+  /** The members to which it is connected, or was within `REACHED_MS`. */
+  reached: z.array(z.string()).optional(),
+  /** Whether its writes are stuck (see src/replica/stuck-write-watch.ts). */
+  cannotCommit: z.boolean().optional(),
+  /** How long ago it gave up leadership because it committed nothing, or `null` if it has not since it started. */
+  steppedDownAgoMs: z.number().nullable().optional(),
+  /** Set while it is overloaded: how long it stalled in the last minute, and whether it sends its clients away. */
+  overload: z.object({ stalledMs: z.number(), shedsClients: z.boolean() }).nullable().optional(),
 });
 
 export type MemberView = z.infer<typeof memberView>;
@@ -50,7 +64,7 @@ export interface MemberViewsOptions {
   /** Returns the parts of this member's view that Raft does not know. */
   readonly facts: () => Pick<
     MemberView,
-    "runningMs" | "starting" | "isStopping" | "isCutOff" | "handedOverMs"
+    "runningMs" | "starting" | "isStopping" | "isCutOff" | "handedOverMs" | "cannotCommit" | "overload"
   >;
 }
 
@@ -86,16 +100,35 @@ export class MemberViews {
       const catchUp = raft.catchUps.of(member);
       return catchUp !== undefined && (catchUp.by === "snapshot" || catchUp.bytesLeft >= FAR_BEHIND_BYTES);
     };
+    const given = facts();
+    const reachedMs = given.overload ? REACHED_MS.overloaded : REACHED_MS.usual;
+    const isReached = (peer: PeerView): boolean =>
+      isConnected(peer) || (peer.link !== undefined && peer.link.downMs < reachedMs);
     return {
-      ...facts(),
+      ...given,
+      reached: peers.filter(isReached).map(({ id }) => id),
       leaderId: raft.status().leaderId,
       connected: peers.filter(isConnected).map(({ id }) => id),
       losses: Object.fromEntries(peers.map(({ id, link }) => [id, link?.recentLosses ?? 0])),
       disk: raft.diskHealth.condition(),
       mayReplicate: !raft.isAbstaining && !raft.diskPressure.isPaused,
       farBehind: peers.map(({ id }) => id).filter(isFarBehind),
+      steppedDownAgoMs: raft.stalledLeader.steppedDownAgoMs,
     };
   }
+}
+
+/**
+ * Returns the views without brief interruptions. A link counts as connected if it was so a moment ago. A member that
+ * did not respond, but that another one reaches, counts as running and connected, with an unknown view.
+ */
+export function settled(views: ViewsByMember): ViewsByMember {
+  const reachedBy = (view: MemberView | null): readonly string[] => view?.reached ?? view?.connected ?? [];
+  const late = [...views.values()].flatMap(reachedBy).filter((id) => !views.has(id));
+  const result = new Map<string, MemberView | null>(late.map((id) => [id, null]));
+  for (const [id, view] of views)
+    result.set(id, view && { ...view, connected: [...reachedBy(view), ...late] });
+  return result;
 }
 
 /** Returns whether two members both responded, and neither reports that it lacks a connection to the other. */
@@ -110,6 +143,7 @@ export function canAcknowledge(views: ViewsByMember, member: string): boolean {
   const view = views.get(member);
   if (view === undefined || [...views.values()].some((it) => it?.farBehind.includes(member))) return false;
   if (view === null) return true;
+  if (view.cannotCommit) return false;
   return view.mayReplicate && !view.isStopping && view.disk.hungMs === null && !isStuckStarting(view);
 }
 
