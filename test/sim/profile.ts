@@ -41,6 +41,8 @@ export interface Profile {
   readonly hasOldBuilds?: boolean;
   /** Whether every fault is a series of leader failures. */
   readonly fellsLeadersOnly: boolean;
+  /** Whether a member's links sometimes pass only small frames. In short runs this is off, unless the mode or a test turns it on. */
+  readonly hasBlackHoles: boolean;
   /** The number of job workers that pull from consumers. If it is above 0, the run also has consumers that push to a webhook. */
   readonly workers: number;
   /** Whether there is a bridge to another broker, in both directions. */
@@ -388,6 +390,7 @@ export function profileOf(
     ...lullsOf(chance.stream("lulls"), length),
     wrongClocks: chance.stream("clocks").of(0.3) ? "any" : "minority",
     fellsLeadersOnly: false,
+    hasBlackHoles: length === "long" && chance.stream("black holes").of(0.3),
     hasSchedules: length === "long" && chance.stream("schedules").of(0.6),
     hasBridge: length === "long" && chance.stream("bridge").of(0.3),
     hasUsers: chance.stream("users").of(length === "short" ? 0.05 : 0.25),

@@ -5,6 +5,7 @@ import { isEdge } from "../../src/state-machine/effects.js";
 import { SimAdministrator } from "./access/sim-administrator.js";
 import { ROLES, SimUser } from "./access/sim-user.js";
 import { Fleet } from "./alarms/fleet.js";
+import { commitsBesideBlackHole } from "./black-holes/healthy-majority.js";
 import { BridgeOperator } from "./bridge/bridge-operator.js";
 import { OtherBroker } from "./bridge/other-broker.js";
 import { History } from "./checkers/history.js";
@@ -55,8 +56,10 @@ import { type Counts, World } from "./world/world.js";
  * - `liveness` injects faults briefly, and then only into a minority. The majority must keep serving, and all must
  *   recover.
  * - `both` injects faults for the usual time, and sometimes goes on with a minority. The cluster must then recover.
+ * - `black-holes` injects faults briefly. In every run, a member's links then pass only small frames, and the other
+ *   members must keep committing large writes. In `both` and `liveness`, only some seeds check that.
  */
-export type Mode = "both" | "safety" | "liveness";
+export type Mode = "both" | "safety" | "liveness" | "black-holes";
 
 export interface RunOptions {
   readonly seed: number;
@@ -102,9 +105,14 @@ const ASKED_MS = 2_500;
 /** The number of ticks for which commands must succeed despite a one-way partition. */
 const BESIDE_A_CUT_TICKS = 60;
 /** The minimum number of ticks for which a fault-free majority must keep serving. The maximum is twice that. */
-const ALONE_TICKS: Readonly<Record<Mode, number>> = { both: 80, safety: 0, liveness: 250 };
-const ALONE_CHANCE: Readonly<Record<Mode, number>> = { both: 0.3, safety: 0, liveness: 1 };
-const HOSTILE_FACTOR: Readonly<Record<Mode, number>> = { both: 1, safety: 2, liveness: 0.3 };
+const ALONE_TICKS: Readonly<Record<Mode, number>> = { both: 80, safety: 0, liveness: 250, "black-holes": 0 };
+const ALONE_CHANCE: Readonly<Record<Mode, number>> = { both: 0.3, safety: 0, liveness: 1, "black-holes": 0 };
+const HOSTILE_FACTOR: Readonly<Record<Mode, number>> = {
+  both: 1,
+  safety: 2,
+  liveness: 0.3,
+  "black-holes": 0.3,
+};
 /** The possible filters of the shared subscription. */
 const SHARED_FILTERS = ["#", "keep/+", "keep/a"];
 /** The largest number of concurrent readers. */
@@ -148,6 +156,7 @@ class Simulation {
     const profile = {
       ...drawn,
       hasOldBuilds: true,
+      hasBlackHoles: drawn.hasBlackHoles || mode === "black-holes",
       hostileMs: drawn.hostileMs * HOSTILE_FACTOR[mode],
       ...given,
     };
@@ -234,6 +243,7 @@ class Simulation {
     await this.#goesOnWithAMajority();
     this.#nemesis.end();
     await this.#goesOnBesideACut();
+    await this.#goesOnBesideABlackHole();
     await this.#comesRight();
     await this.#lulls.play();
     await this.#edgeChangesMember();
@@ -301,6 +311,14 @@ class Simulation {
     this.#nemesis.mendAll();
   }
 
+  /** Checks liveness while one voter's links pass only small frames. The other clients are either still busy or quiet. */
+  async #goesOnBesideABlackHole(): Promise<void> {
+    if (!this.#profile.hasBlackHoles) return;
+    const chance = this.#world.chance.stream("healthy majority");
+    await (chance.of(0.5) ? this.#membersServe() : this.#comesRight());
+    await commitsBesideBlackHole(this.#setting, this.#group, chance);
+  }
+
   /**
    * Checks that a command commits through one of the nodes. After a failure or a timeout it tries the next node,
    * because the first may be cut off from the leader.
@@ -326,10 +344,9 @@ class Simulation {
     });
   }
 
-  /** Checks the recovery after the last fault: every node serves, responds, catches up and agrees with the history. */
-  async #comesRight(): Promise<void> {
-    const { history } = this.#setting;
-    const { voters, learners } = history;
+  /** Checks that all membership changes complete, and that exactly the members serve. */
+  async #membersServe(): Promise<void> {
+    const { voters, learners } = this.#setting.history;
     const group = this.#group;
     const isQuorum = (): boolean =>
       group.nodes.filter(({ id, isServing }) => isServing && voters.has(id)).length > voters.size / 2;
@@ -339,6 +356,13 @@ class Simulation {
       group.members.every(({ isServing }) => isServing) &&
       group.serving().length === voters.size + learners.size;
     await this.#until("every member serves, and nobody else", isUp);
+  }
+
+  /** Checks the recovery after the last fault: every node serves, responds, catches up and agrees with the history. */
+  async #comesRight(): Promise<void> {
+    const { history } = this.#setting;
+    const group = this.#group;
+    await this.#membersServe();
     await this.#edgesSettle();
     for (const publisher of this.#publishers) publisher.isQuiet = true;
     for (const subscriber of this.#subscribers) subscriber.isCalm = true;

@@ -1,5 +1,6 @@
 /** The main fault injector. It crashes, stops and pauses nodes, deletes their data, sets their clocks wrong, and disturbs the network. */
 
+import { BlackHoleNemesis } from "../black-holes/black-hole-nemesis.js";
 import type { History } from "../checkers/history.js";
 import type { Group } from "../nodes/group.js";
 import type { Setting } from "../nodes/setting.js";
@@ -54,6 +55,7 @@ export class Nemesis {
     this.membership = new MembershipNemesis(setting, group);
     this.#disks = new DiskNemesis(setting, group, this.membership);
     this.#leaders = new LeaderNemesis(setting, () => this.#nodes);
+    if (profile.hasBlackHoles) new BlackHoleNemesis(setting, group, () => this.#nodes).start();
     group.onRetired = () => {
       if (profile.cutsAtFarewell && !this.isOver) this.#powerCut();
     };
@@ -81,6 +83,7 @@ export class Nemesis {
     while (staying.length > size) staying.splice(this.#chance.whole(0, staying.length - 1), 1);
     this.#spared = staying;
     this.#network.heal();
+    this.#network.closeBlackHole();
     for (const node of staying) {
       node.armed = null;
       if (node.life !== null) this.#world.wake(node.life.scope);
@@ -121,6 +124,7 @@ export class Nemesis {
     this.#world.isCalm = true;
     this.#world.tell("world", "calm");
     this.#network.heal();
+    this.#network.closeBlackHole();
     this.#disks.end();
     for (const node of this.#nodes) {
       node.armed = null;

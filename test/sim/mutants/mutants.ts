@@ -26,6 +26,7 @@ import { PROMISES } from "./promise-mutants.js";
 import { REPLACEMENTS } from "./replacement-mutants.js";
 import { REQUESTS } from "./request-mutants.js";
 import { RETENTION } from "./retention-mutants.js";
+import { STALLED_LEADERS } from "./stalled-leader-mutants.js";
 import { TRACES } from "./trace-mutants.js";
 import { TRANSACTIONS } from "./transaction-mutants.js";
 import { WORK } from "./work-mutants.js";
@@ -586,6 +587,7 @@ export const MUTANTS: readonly Mutant[] = [
   ...PRESENCE,
   ...REPLACEMENTS,
   ...COPIES,
+  ...STALLED_LEADERS,
   ...REQUESTS,
   ...RETENTION,
   ...LOSSES,

@@ -188,6 +188,8 @@ function loggerOf({ id, scope, setting: { world, profile }, explains }: Process)
     if (!scope.alive) return;
     const detail = facts.index === undefined ? (facts.reason ?? "") : `entry ${facts.index}`;
     world.tell(`n${id}`, detail === "" ? text : `${text} (${detail})`);
+    if (text.startsWith("the other members replace this leader"))
+      world.counts["stalled leaders replaced"] += 1;
     const error = facts.error ?? facts.err;
     // A full disk delays dead letters, and the leader logs that.
     const isFull = profile.hasFullDisks && error instanceof JangadaError && error.code === "disk_full";

@@ -6,7 +6,7 @@ import type { Length, Size } from "../profile.js";
 import type { RunOptions } from "../simulation.js";
 
 export const SIZES: readonly Size[] = [1, 3, 5];
-const MODES = ["both", "safety", "liveness", "power-cuts"] as const;
+const MODES = ["both", "safety", "liveness", "black-holes", "power-cuts"] as const;
 
 export interface Request {
   readonly first: number;

@@ -1,12 +1,14 @@
 /**
  * The simulated network between the nodes. It delays, loses and duplicates frames, and blocks links in one or both
- * directions. Frames arrive in order, as over TCP, except that Raft frames are sometimes reordered, which Raft must
- * tolerate. The network also reads the term in the leaders' messages, and fails the run if one term has two leaders.
+ * directions, or only for large frames. Frames arrive in order, as over TCP, except that Raft frames are sometimes
+ * reordered, which Raft must tolerate. The network also reads the term in the leaders' messages, and fails the run if
+ * one term has two leaders.
  */
 
 import type { NodeId } from "../../../cluster/base/types.js";
 import { decodeRaftMessage, encodeRaftMessage } from "../../../cluster/transport/message-codec.js";
 import type { PeerFrame } from "../../../cluster/transport/transport.js";
+import { type BlackHole, drops } from "./black-hole.js";
 import type { Chance } from "./chance.js";
 import type { Scope } from "./event-queue.js";
 import { type Door, SimTransport } from "./sim-transport.js";
@@ -48,6 +50,8 @@ export class SimNetwork {
   /** The probability that a Raft frame is delayed, so that later ones overtake it. */
   overtakenChance = 0;
   delayMs = 1;
+  /** The black hole, if any. `heal` leaves it, because it has to outlast the short partitions to stall a leader. */
+  blackHole: BlackHole | null = null;
 
   /** Creates the network. `tickMs` is the length of a Raft tick, the unit of the links' timeouts. */
   constructor(world: World, encode: boolean, tickMs: number) {
@@ -86,6 +90,11 @@ export class SimNetwork {
     this.delayMs = 1;
   }
 
+  closeBlackHole(): void {
+    if (this.blackHole !== null) this.world.tell("net", "passes large frames again");
+    this.blackHole = null;
+  }
+
   /** Records that `id` acts as the leader of a term, and checks that no other node has. */
   leads(term: number, id: NodeId): void {
     const known = this.#leaderOf.get(term);
@@ -116,6 +125,12 @@ export class SimNetwork {
       if (commit > this.#commit) this.onCommit(from.id);
       this.#commit = Math.max(this.#commit, commit);
       this.leads(term, from.id);
+    }
+    const hole = this.blackHole;
+    if (hole !== null && drops(hole, machineOf(from.id), machineOf(to.id), frame)) {
+      this.world.fault("large frame dropped");
+      if (hole.stalls) from.stall(to.id, frame);
+      return;
     }
     const times = this.chance.of(this.twiceChance) ? 2 : 1;
     if (times > 1) this.world.fault("frame twice");

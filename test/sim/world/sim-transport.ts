@@ -11,7 +11,13 @@ import {
   isProbe,
   type PeerIdentity,
 } from "../../../cluster/transport/handshake.js";
-import type { PeerFrame, PeerView, Transport } from "../../../cluster/transport/transport.js";
+import {
+  type Lane,
+  laneOf,
+  type PeerFrame,
+  type PeerView,
+  type Transport,
+} from "../../../cluster/transport/transport.js";
 import type { PeerGate } from "../../../src/node/peers.js";
 import type { Scope } from "./event-queue.js";
 import type { SimNetwork } from "./sim-network.js";
@@ -41,6 +47,8 @@ interface SimulatedLink {
   /** When the dial began, or when the peer last responded. */
   sinceMs: number;
   nextMs: number;
+  /** The lanes whose connection is stalled. The production transport has one connection for each lane. */
+  stalled: Set<Lane>;
 }
 
 export class SimTransport implements Transport {
@@ -67,11 +75,29 @@ export class SimTransport implements Transport {
 
   send(to: NodeId, frame: PeerFrame): void {
     if (!this.#started || !this.scope.alive) return;
-    const acceptor = this.#links.get(to)?.acceptor;
-    if (acceptor === null || acceptor === undefined) {
+    const link = this.#links.get(to);
+    if (link === undefined || link.acceptor === null) {
       const { world, chance } = this.#network;
       if (chance.of(0.5)) world.after(0, () => this.#unreachable(to), this.scope);
-    } else this.#network.carry(this, acceptor, frame);
+    } else if (!link.stalled.has(laneOf(frame))) this.#network.carry(this, link.acceptor, frame);
+  }
+
+  /**
+   * Stalls the connection that carries this frame, so that its later frames are lost. Its pings get no response either,
+   * so it is redialled after the usual silence. The connections of the other lanes keep working.
+   */
+  stall(peer: NodeId, frame: PeerFrame): void {
+    const { world } = this.#network;
+    const lane = laneOf(frame);
+    const stalled = this.#links.get(peer)?.stalled;
+    stalled?.add(lane);
+    world.fault("connection stalled");
+    const redial = (): void => {
+      // A link that was lost meanwhile has a new set, and new connections.
+      const isCurrent = this.#started && this.#links.get(peer)?.stalled === stalled;
+      if (isCurrent && stalled?.delete(lane)) this.#unreachable(peer, false);
+    };
+    world.after(this.#ticks(SILENCE_TICKS), redial, this.scope);
   }
 
   onFrame(receiver: (from: NodeId, frame: PeerFrame) => void): void {
@@ -92,7 +118,14 @@ export class SimTransport implements Transport {
     this.#peers = new Map([...peers].filter(([id]) => id !== this.id));
     for (const id of this.#peers.keys()) {
       if (this.#links.has(id)) continue;
-      this.#links.set(id, { state: "down", acceptor: null, attempt: 0, sinceMs: 0, nextMs: 0 });
+      this.#links.set(id, {
+        state: "down",
+        acceptor: null,
+        attempt: 0,
+        sinceMs: 0,
+        nextMs: 0,
+        stalled: new Set(),
+      });
     }
     if (this.#started) this.#dialDue();
   }
@@ -173,6 +206,7 @@ export class SimTransport implements Transport {
 
   #down(link: SimulatedLink, pauseMs: number): void {
     const { nowMs } = this.#network.world;
+    link.stalled = new Set();
     Object.assign(link, { state: "down", acceptor: null, sinceMs: nowMs, nextMs: nowMs + pauseMs });
   }
 

@@ -155,6 +155,10 @@ export interface Counts {
   "unsynced messages lost": number;
   "durations timed": number;
   "corrections of the dates": number;
+  "large writes": number;
+  "writes beside a black hole": number;
+  "writes beside a black hole over 5 s": number;
+  "stalled leaders replaced": number;
   "quiet seconds": number;
   "waiting clients served": number;
   "traced as pending": number;
@@ -277,6 +281,10 @@ export const NO_COUNTS: Readonly<Counts> = {
   "unsynced messages lost": 0,
   "durations timed": 0,
   "corrections of the dates": 0,
+  "large writes": 0,
+  "writes beside a black hole": 0,
+  "writes beside a black hole over 5 s": 0,
+  "stalled leaders replaced": 0,
   "quiet seconds": 0,
   "waiting clients served": 0,
   "traced as pending": 0,

@@ -1,0 +1,39 @@
+/** Simulation runs in which one member's links pass only small frames. */
+
+import { expect, test } from "vitest";
+import { sample } from "../../support/effort.js";
+import { BLACK_HOLES } from "../mutants/stalled-leader-mutants.js";
+import type { Size } from "../profile.js";
+import { SLICE_TIMEOUT_MS, total, totalFaults, violations } from "../runner/slice.js";
+import { type RunOptions, type RunResult, run } from "../simulation.js";
+
+async function runSeeds(nodes: Size, seeds: number, options: Partial<RunOptions>): Promise<RunResult[]> {
+  const results: RunResult[] = [];
+  for (let seed = 1; seed <= seeds; seed += 1)
+    results.push(await run({ length: "short", seed, nodes, ...options }));
+  return results;
+}
+
+test.each([3, 5] as const)(
+  "with one of %i voters behind a black hole, the others keep committing large writes",
+  async (nodes) => {
+    const results = await runSeeds(nodes, sample(nodes === 3 ? 6 : 3, 40), BLACK_HOLES);
+    expect(violations(results)).toEqual([]);
+    expect(total(results, "writes beside a black hole")).toBeGreaterThan(results.length);
+    expect(total(results, "stalled leaders replaced")).toBeGreaterThan(0);
+    expect(totalFaults(results, "connection stalled")).toBeGreaterThan(0);
+  },
+  SLICE_TIMEOUT_MS,
+);
+
+test(
+  "every invariant holds when black holes coincide with the other faults",
+  async () => {
+    const profile = { hasBlackHoles: true, hostileMs: 4_000, strokeMs: 500, thinkMs: 100, readMs: 100 };
+    const results = await runSeeds(3, sample(4, 40), { mode: "safety", profile });
+    expect(violations(results)).toEqual([]);
+    expect(total(results, "stalled leaders replaced")).toBeGreaterThan(0);
+    expect(total(results, "crashes")).toBeGreaterThan(0);
+  },
+  SLICE_TIMEOUT_MS,
+);
