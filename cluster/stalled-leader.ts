@@ -161,19 +161,21 @@ export class StalledLeader {
 
   /** Returns whether this member follows the suspect, and may take part in replacing it. */
   #mayReplace({ leader, term }: Suspect): boolean {
-    const { id, core, voters, canHelp } = this.#options;
+    const { id, core, canHelp } = this.#options;
     const pauseTimeouts = this.#replacements === 0 ? 0 : IGNORED_TIMEOUTS * 2 ** (this.#replacements - 1);
     const isFollower = leader !== "" && leader !== id && core.leaderId === leader && core.term === term;
     const isRested = this.#timeoutsSince(this.#replaced?.atTick ?? 0) >= pauseTimeouts;
-    return isFollower && isRested && voters().includes(id) && canHelp();
+    return isFollower && isRested && canHelp();
   }
 
   /** Finds out whether a majority blames the leader, and replaces it if so. Never rejects. */
   async #check(suspect: Suspect): Promise<void> {
-    const { core, voters, isAlive, electionTicks } = this.#options;
+    const { id, core, voters, isAlive, electionTicks } = this.#options;
     this.#lateAtTick = this.#ticks;
     if (this.#isChecking || !this.#mayReplace(suspect)) return;
-    const isMajority = (others: readonly NodeId[]): boolean => 2 * (others.length + 1) > voters().length;
+    // A learner may start the check, because its writes may be the only late ones, but only voters count.
+    const isMajority = (others: readonly NodeId[]): boolean =>
+      2 * [id, ...others].filter((member) => voters().includes(member)).length > voters().length;
     const others = this.#othersThan(suspect.leader).filter(isAlive);
     if (!isMajority(others)) return;
     this.#isChecking = true;

@@ -113,6 +113,8 @@ const HOSTILE_FACTOR: Readonly<Record<Mode, number>> = {
   liveness: 0.3,
   "black-holes": 0.3,
 };
+/** The probability that a learner joins before the check beside a black hole. */
+const LEARNER_CHANCE = 0.25;
 /** The possible filters of the shared subscription. */
 const SHARED_FILTERS = ["#", "keep/+", "keep/a"];
 /** The largest number of concurrent readers. */
@@ -315,6 +317,9 @@ class Simulation {
   async #goesOnBesideABlackHole(): Promise<void> {
     if (!this.#profile.hasBlackHoles) return;
     const chance = this.#world.chance.stream("healthy majority");
+    // Few fault phases leave a learner behind, and its writes differ from a voter's in that it has no say in elections.
+    if (chance.stream("learner").of(LEARNER_CHANCE) && this.#profile.voters.length > 1 && this.#group.mayGrow)
+      void this.#group.add("joins as learner").start();
     await (chance.of(0.5) ? this.#membersServe() : this.#comesRight());
     await commitsBesideBlackHole(this.#setting, this.#group, chance);
   }

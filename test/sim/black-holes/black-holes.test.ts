@@ -27,6 +27,19 @@ test.each([3, 5] as const)(
 );
 
 test(
+  "a leader is replaced when it loses the large writes of a learner, and nobody else has any",
+  async () => {
+    // This seed adds a learner as the only writer, and drops the large frames on their way to the leader.
+    const lines: string[] = [];
+    const print = (line: string): number => lines.push(line);
+    const result = await run({ length: "short", seed: 113, nodes: 3, ...BLACK_HOLES, print });
+    expect(result.violation).toBeNull();
+    expect(lines).toContainEqual(expect.stringMatching(/ n4 +the leader sends heartbeats but cannot commit/));
+  },
+  SLICE_TIMEOUT_MS,
+);
+
+test(
   "every invariant holds when black holes coincide with the other faults",
   async () => {
     const profile = { hasBlackHoles: true, hostileMs: 4_000, strokeMs: 500, thinkMs: 100, readMs: 100 };

@@ -27,8 +27,10 @@ export async function commitsBesideBlackHole(setting: Setting, group: Group, cha
   const affected = openBlackHole(setting, voters, chance);
   world.fault("black hole for good");
   const healthy = group.members.filter((node) => node !== affected);
-  // A stalled leader is harder to notice if only one follower has writes.
-  const writers = chance.of(0.5) ? healthy : [chance.pick(healthy)];
+  // A stalled leader is harder to notice if only one member has writes, and most of all if that is a learner.
+  const learners = healthy.filter(({ id }) => history.learners.has(id));
+  const candidates = learners.length > 0 ? learners : healthy;
+  const writers = chance.of(learners.length > 0 ? 0.2 : 0.5) ? healthy : [chance.pick(candidates)];
   const pauseMs = chance.pick(PAUSE_TICKS) * profile.tickMs;
   const endMs = world.nowMs + WRITING_TICKS * profile.tickMs;
   let writing = writers.length;

@@ -42,4 +42,16 @@ export const STALLED_LEADERS: readonly Mutant[] = [
     edits: edit(STALLED_LEADER, "PROBE_BYTES = 16 * 1024", "PROBE_BYTES = 16"),
     shows: NO_COMMIT,
   },
+  {
+    name: "stalled leader: a learner's late writes are ignored",
+    rule: RULE,
+    nodes: 3,
+    conditions: BLACK_HOLES,
+    edits: edit(
+      STALLED_LEADER,
+      "isRested && canHelp()",
+      "isRested && this.#options.voters().includes(id) && canHelp()",
+    ),
+    shows: NO_COMMIT,
+  },
 ];
