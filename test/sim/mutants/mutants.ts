@@ -345,8 +345,8 @@ const SESSIONS: readonly Mutant[] = [
     nodes: 3,
     edits: edit(
       `${MQTT}/publisher.js`,
-      "this.#submit(packet, target);",
-      "{ if (packet.qos === 2) this.#window.ack(PacketType.Pubrec, packet.packetId); this.#submit(packet, target); }",
+      "this.#submit(packet, target, key);",
+      "{ if (packet.qos === 2) this.#window.ack(PacketType.Pubrec, packet.packetId); this.#submit(packet, target, key); }",
     ),
     shows: /pubrec for/,
   },
