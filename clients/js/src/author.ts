@@ -99,6 +99,7 @@ export class Author {
       // On a retry, a 403 counts as a refusal too, because the user may have got more permissions meanwhile.
       const status = failure instanceof JangadaError ? failure.status : undefined;
       if (status !== 401 && !(status === 403 && isRetry)) throw failure;
+      signal?.throwIfAborted();
       await this.#renew(token, signal);
       if (this.#current === sent) throw failure;
       return request({ ...credentials, token: this.#current });

@@ -39,7 +39,7 @@ export function areUniform(one: Waiting, other: Waiting): boolean {
 }
 
 /** Returns whether two messages can share a request. A page that is being left needs only the same user for that. */
-export function canShare(one: Waiting, other: Waiting, canSeparate: boolean): boolean {
+function canShare(one: Waiting, other: Waiting, canSeparate: boolean): boolean {
   const { author } = one.write;
   const hasSameAuthor =
     author.hasSameToken(other.write.author) || (isUnloading() && author.hasSameName(other.write.author));

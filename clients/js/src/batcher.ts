@@ -14,7 +14,7 @@ import { afterMicrotasks, isUnloading, keepaliveBudget } from "./page-unload.js"
 import { fitsRecord, type RateLimit, UNLIMITED } from "./publish-records.js";
 import { type Publish, type Published, randomKey } from "./publishing.js";
 import { mayBePublished } from "./requesting.js";
-import { Retries } from "./retries.js";
+import { type AttemptSignals, Retries } from "./retries.js";
 import { unsentReason, type Write } from "./write.js";
 import type { WriteQueue } from "./write-queue.js";
 
@@ -212,8 +212,9 @@ export class Batcher {
     }
   }
 
-  async #request(node: URL, signal: AbortSignal, first: Message, attempt: Attempt): Promise<unknown> {
+  async #request(node: URL, signals: AttemptSignals, first: Message, attempt: Attempt): Promise<unknown> {
     const { messages, request } = attempt.batch;
+    const signal = signals.connection;
     // The tokens differ only if a page is being left. It cannot renew one, so it sends the newest.
     const newest = (one: Message, other: Message): Message =>
       other.write.readyAtMs >= one.write.readyAtMs ? other : one;
@@ -225,7 +226,7 @@ export class Batcher {
       if (this.#support.isUnknownFor(publishes)) await this.#support.checkEvents(cancel);
       attempt.isInFlight = true;
       return askAt(node, { ...request, credentials, signal });
-    }, signal);
+    }, signals.attempt);
   }
 
   async #backOff(first: Message, attempt: Attempt, retries: Retries, failure: JangadaError): Promise<void> {

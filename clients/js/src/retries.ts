@@ -5,11 +5,19 @@
 import { FIRST_WAIT_MS_MAX, namedDelayMs } from "./ask.js";
 import { isRetryable, JangadaError } from "./errors.js";
 import type { Nodes } from "./nodes.js";
+import { page } from "./page.js";
 import { isUnloading } from "./page-unload.js";
 import { Alarm, fullJitterMs, retrying } from "./retry.js";
 
 /** The shortest backoff that later calls can bring about. */
 export const HURRIED_MS = 250;
+
+export interface AttemptSignals {
+  /** Aborted when nobody waits for the attempt any more, so that it must send nothing further. */
+  readonly attempt: AbortSignal;
+  /** Aborts the attempt's request. */
+  readonly connection: AbortSignal;
+}
 
 export class Retries {
   readonly #nodes: Nodes;
@@ -44,12 +52,17 @@ export class Retries {
 
   /** Makes one attempt at the client's current node. */
   attempt<Result>(
-    request: (node: URL, signal: AbortSignal) => Promise<Result>,
+    request: (node: URL, signals: AttemptSignals) => Promise<Result>,
     signal: AbortSignal,
   ): Promise<Result> {
     const node = this.#nodes.current;
-    const connection = new AbortController();
-    const abort = (): void => connection.abort();
+    const attempt = new AbortController();
+    // A page that is being left keeps the request, because the browser may refuse the next one.
+    const connection = page.document === undefined ? attempt : new AbortController();
+    const abort = (): void => {
+      attempt.abort();
+      if (!isUnloading()) connection.abort();
+    };
     signal.addEventListener("abort", abort);
     this.#node = node;
     this.#isResending = false;
@@ -57,10 +70,9 @@ export class Retries {
     return new Promise<Result>((resolve, reject) => {
       this.#interrupt = () => {
         reject(new JangadaError("no_answer", "the request got no response in time", { mayBeDone: true }));
-        // A page that is being left keeps the request, because the browser may refuse the next one.
-        if (!isUnloading()) abort();
+        abort();
       };
-      request(node, connection.signal).then(resolve, reject);
+      request(node, { attempt: attempt.signal, connection: connection.signal }).then(resolve, reject);
     }).finally(() => {
       this.#interrupt = undefined;
       signal.removeEventListener("abort", abort);

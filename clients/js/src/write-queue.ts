@@ -139,8 +139,11 @@ export class WriteQueue {
  * and take the publishes behind them along, which keeps their order. What is still waiting is then sent out of turn.
  */
 async function flush(writes: readonly Write[], warning: string): Promise<void> {
+  // A token function that is in backoff may respond at once now, in time for its write to be taken along.
+  for (const { retries, isPreparing } of writes) if (isPreparing) retries?.resend();
   await afterMicrotasks();
-  for (const { retries } of writes) if (!retries?.outlivesPage) retries?.resend();
+  for (const { retries, isPreparing } of writes)
+    if (!isPreparing && !retries?.outlivesPage) retries?.resend();
   await afterMicrotasks();
   for (const write of writes) write.release(warning);
 }

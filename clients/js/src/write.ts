@@ -234,7 +234,7 @@ export class Write {
   }
 
   /**
-   * Shortens the backoff of the writes that this one waits for, also through a transaction's other topics. The walk
+   * Shortens the backoff of the writes that this one waits for, directly or through others. The walk
    * stops where another has just been, so that a long queue is not walked for every call.
    */
   #hurryEarlier(): void {
@@ -250,7 +250,8 @@ export class Write {
           return false;
         }
         earlier.#onHurried(nowMs);
-        if (earlier.topics.length > 1) waiting.add(earlier);
+        // The earlier write may wait for writes that this one passes by, or that go to other topics.
+        if (earlier.topics.length > 1 || write.place.isConcurrent) waiting.add(earlier);
         return true;
       });
     this.#onHurried(hurriedAtMs);

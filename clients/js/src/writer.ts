@@ -8,7 +8,7 @@ import type { Backlog } from "./lifetime.js";
 import type { Nodes } from "./nodes.js";
 import { isUnloading, keepaliveBudget } from "./page-unload.js";
 import type { RequestLocal } from "./request-local.js";
-import { Retries } from "./retries.js";
+import { type AttemptSignals, Retries } from "./retries.js";
 import { type Placement, unsentReason, Write } from "./write.js";
 import type { WriteQueue } from "./write-queue.js";
 
@@ -137,8 +137,11 @@ export class Writer {
     const { author, signal } = write;
     return (request, timeoutMs = TIMEOUT_MS) => {
       const retries = new Retries(this.nodes);
-      const sendTo = (node: URL, own: AbortSignal): Promise<unknown> =>
-        author.send((credentials) => askAt(node, { ...request, credentials, signal: own }), own);
+      const sendTo = (node: URL, signals: AttemptSignals): Promise<unknown> =>
+        author.send(
+          (credentials) => askAt(node, { ...request, credentials, signal: signals.connection }),
+          signals.attempt,
+        );
       const attempt = (): Promise<unknown> => {
         if (isUnloading()) keepaliveBudget.spend(byteLength(request.body), [write]);
         return noting(write, retries.attempt(sendTo, signal));

@@ -59,10 +59,16 @@ function mayWaitUntilMs(call: Call, earlier: Call, history: History): number {
     tokenCalls.slice(tokenCalls.findIndex((it) => it.token === token)).some((it) => it.token !== token);
   if (program.tokenFormat === "opaque" && [call, earlier].some(getsOtherToken)) return earlier.settledAtMs;
   const patienceEndsAtMs = call.step.ordered === true ? NEVER : call.tokenAtMs + patienceMs(call);
-  // To tell opaque tokens apart, the client calls the token function again, which may be slow as well.
-  const lastEndMs = Math.max(earlier.tokenAtMs, ...earlier.tokenCalls.map((it) => it.endedAtMs));
-  const knownAtMs = program.tokenFormat === "opaque" ? lastEndMs : earlier.tokenAtMs;
-  return Math.min(knownAtMs, earlier.settledAtMs, patienceEndsAtMs);
+  if (program.tokenFormat !== "opaque" || earlier.tokenAtMs >= patienceEndsAtMs)
+    return Math.min(earlier.tokenAtMs, earlier.settledAtMs, patienceEndsAtMs);
+  // Opaque tokens may be one user's until the token function has been called again for both. That may be slow, and
+  // it is done only once, by a call in between that may end first.
+  const between = history.calls.slice(earlier.id + 1, call.id).filter((it) => sharesTopic(it, earlier));
+  if (between.some((it) => it.failure !== undefined)) return earlier.settledAtMs;
+  const recheckEndsMs = [earlier, ...between].flatMap((it) =>
+    it.tokenCalls.map(({ endedAtMs }) => endedAtMs),
+  );
+  return Math.min(Math.max(...recheckEndsMs), earlier.settledAtMs);
 }
 
 /** Checks that a call that begins after all trouble has ended takes little more than its round trips. */

@@ -58,7 +58,9 @@ function mayGiveWay(earlier: Call, later: Call, attempt: Attempt, history: Histo
   const patienceEndsAtMs = Math.min(...behind.map((it) => it.tokenAtMs)) + patienceMs(later) - 1;
   if (!program.isPage && later.view === undefined && attempt.atMs >= patienceEndsAtMs) {
     if (earlier.tokenAtMs >= patienceEndsAtMs) return true;
-    const hasOwnTrouble = earlier.attempts.some(({ fault }) => fault === "429" || fault === "thrown");
+    const hasOwnTrouble =
+      earlier.attempts.some(({ fault }) => fault === "429" || fault === "thrown") ||
+      earlier.tokenCalls.some(({ fault, endedAtMs }) => fault !== undefined && endedAtMs > earlier.tokenAtMs);
     if (hasUnknownUser(earlier, history) && hasOwnTrouble) return true;
   }
   if (hadLongBacklog(later, sentAtMs, history)) return true;
