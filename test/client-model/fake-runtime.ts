@@ -110,6 +110,10 @@ export class FakeRuntime {
           return bytes;
         },
       },
+      // A real channel of a page that is gone would stay open, and keep the process alive.
+      BroadcastChannel: class {
+        close(): void {}
+      },
       console: {
         warn: (text: string) => {
           this.#history.warnings.push(text);

@@ -7,7 +7,8 @@ import { build, stop } from "esbuild";
 import type { Jangada } from "../../clients/js/src/index.js";
 import { repositoryRoot } from "../../load/lib/paths.js";
 
-const GLOBALS = "globalThis, fetch, setTimeout, clearTimeout, performance, Math, crypto, console";
+const GLOBALS =
+  "globalThis, fetch, setTimeout, clearTimeout, performance, Math, crypto, console, BroadcastChannel";
 
 export type ClientFactory = (globals: Record<string, unknown>) => typeof Jangada;
 
