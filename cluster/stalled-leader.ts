@@ -36,10 +36,10 @@ const METHODS = {
   replace: "leader-replace",
 } as const;
 
-/** The size of a probe in each direction: a dozen packets, and more than a link of 50 kbit/s carries in time. */
-const PROBE_BYTES = 16 * 1024;
-/** The leader has this many election timeouts for a probe, or `LEADER_FACTOR` times as long as a partner took. */
-const LEADER_TIMEOUTS = 2;
+/** The size of a probe in each direction: enough packets that a link with heavy loss cannot pass it by luck. */
+const PROBE_BYTES = 48 * 1024;
+/** A probe may take this many election timeouts. The leader gets `LEADER_FACTOR` times a partner's time if that is more. */
+const PROBE_TIMEOUTS = 2;
 const LEADER_FACTOR = 8;
 /** More bytes than the pings and empty appends of a few seconds, which show that entries are on their way. */
 const RECEIVING_BYTES = 8 * 1024;
@@ -163,7 +163,9 @@ export class StalledLeader {
   #mayReplace({ leader, term }: Suspect): boolean {
     const { id, core, canHelp } = this.#options;
     const pauseTimeouts = this.#replacements === 0 ? 0 : IGNORED_TIMEOUTS * 2 ** (this.#replacements - 1);
-    const isFollower = leader !== "" && leader !== id && core.leaderId === leader && core.term === term;
+    // Over a bad link, a member loses and finds the same leader again and again.
+    const isFollower =
+      leader !== "" && leader !== id && [leader, ""].includes(core.leaderId) && core.term === term;
     const isRested = this.#timeoutsSince(this.#replaced?.atTick ?? 0) >= pauseTimeouts;
     return isFollower && isRested && canHelp();
   }
@@ -192,10 +194,11 @@ export class StalledLeader {
   async #gatherBlame(suspect: Suspect, others: readonly NodeId[]): Promise<readonly NodeId[]> {
     const { calls, ticker, electionMs } = this.#options;
     const begunMs = ticker.monotonicMs();
-    const partners = await filterAsync(others, (other) => this.#probe(other, electionMs));
+    const probeMs = PROBE_TIMEOUTS * electionMs;
+    const partners = await filterAsync(others, (other) => this.#probe(other, probeMs));
     if (partners.length === 0) return [];
-    const partnersMs = Math.min(electionMs, ticker.monotonicMs() - begunMs);
-    const timeoutMs = Math.max(LEADER_TIMEOUTS * electionMs, LEADER_FACTOR * partnersMs);
+    const partnersMs = Math.min(probeMs, ticker.monotonicMs() - begunMs);
+    const timeoutMs = Math.max(probeMs, LEADER_FACTOR * partnersMs);
     const blames = (partner: NodeId): Promise<boolean> =>
       calls
         .call(partner, METHODS.judge, { ...suspect, timeoutMs }, { timeoutMs: timeoutMs + electionMs })

@@ -30,11 +30,19 @@ interface Sent {
   probeBytes: number;
 }
 
+/**
+ * The window for probes, which the engine repeats after every heartbeat. On a slow link, the copies of a large one
+ * would delay the entries that follow by minutes.
+ */
+const PROBE_BYTES_MAX = 16 * 1024;
+
 // The engine calls this only to make room in a full window after a heartbeat response.
 engineInflights.Inflights.prototype.freeFirstOne = () => undefined;
 
 export function patchSendWindow({ raft }: Engine, limits: EngineLimits): void {
   const { inflightMessagesMax, messageBytesMax } = limits;
+  const windowBytes = inflightMessagesMax * messageBytesMax;
+  const probeBytesMax = Math.min(windowBytes, PROBE_BYTES_MAX);
   const engineAppend = raft.maybeSendAppend.bind(raft);
   const engineStep = raft.Step.bind(raft);
   const followers = new Map<NodeId, Sent>();
@@ -67,7 +75,7 @@ export function patchSendWindow({ raft }: Engine, limits: EngineLimits): void {
     const progress = raft.prs.progress.get(to);
     if (progress === undefined || progress.IsPaused()) return engineAppend(to, sendIfEmpty);
     const sent = sentTo(to);
-    if (unacknowledgedBytes(sent, progress) >= inflightMessagesMax * messageBytesMax)
+    if (unacknowledgedBytes(sent, progress) >= (progress.state === StateProbe ? probeBytesMax : windowBytes))
       return sendIfEmpty && sendEmpty(to, progress);
     if (!engineAppend(to, sendIfEmpty)) return false;
     const entries = raft.msgs.at(-1)?.entries ?? [];
