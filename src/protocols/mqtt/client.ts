@@ -331,6 +331,7 @@ export class Client
   }
 
   afterRead(): void {
+    this.#pacer?.overflow.report();
     this.#keepAlive?.recordActivity();
     this.subscriptions.applyChanges();
     this.#pump();
@@ -438,6 +439,7 @@ export class Client
   }
 
   ended(departure: DisconnectReason): void {
+    this.#pacer?.overflow.report();
     this.#pacer?.flush();
     this.context.connectionLog.left(this, departure);
     if (departure.code === "taken_over") watchTakeover(this.context.clientEvents, this.id, this.connection);

@@ -11,7 +11,8 @@
 import { limits } from "../../base/limits/limits.js";
 import type { Cancel, Clock } from "../../base/runtime/clock.js";
 import { Pause } from "./connection.js";
-import { LEVEL_5 } from "./packets/protocol.js";
+import { Overflow } from "./overflow.js";
+import { LEVEL_5, qosBits } from "./packets/protocol.js";
 import type { DeferredPublish, Handling, MqttPublisher, PublishingClient } from "./publisher.js";
 import { reportDiscarded } from "./refusal-notices.js";
 
@@ -32,6 +33,7 @@ export interface PacedClient extends PublishingClient {
 export class Pacer {
   /** Whether the queue has ever been full, so that more publishes may be waiting unread in the socket. */
   hasOverflowed = false;
+  readonly overflow: Overflow;
   readonly #client: PacedClient;
   readonly #clock: Clock;
   /** The longest wait in a full queue for which the socket is paused. */
@@ -55,6 +57,7 @@ export class Pacer {
         ? Number.POSITIVE_INFINITY
         : Math.max(limits.pacedPauseMs, 1_000 * keepAliveSeconds);
     this.#client = client;
+    this.overflow = new Overflow(client);
     this.#clock = client.context.gate.usage.clock;
   }
 
@@ -72,12 +75,13 @@ export class Pacer {
    */
   take(first: number, body: Buffer, skipped: number): void {
     const { connection, publisher } = this.#client;
-    const publish = publisher.defer(first, Buffer.from(body), skipped);
-    if (publish.qos === 0 && this.#isTooLong) {
-      this.#client.access.account.refuse();
-      publisher.publishDeferred(publish, "reject");
+    if (qosBits(first) === 0 && this.#isTooLong) {
+      // The packet is still validated, and may define a topic alias.
+      publisher.defer(first, body, skipped);
+      this.overflow.drop();
       return;
     }
+    const publish = publisher.defer(first, Buffer.from(body), skipped);
     const queued = { publish, isReleased: false };
     this.#queue.push(queued);
     if (publish.qos === 2) this.#qos2 = (this.#qos2 ?? new Map()).set(publish.packetId, queued);

@@ -137,13 +137,13 @@ export function logRefused(
   );
 }
 
-/** Counts and logs publishes that were still waiting for the rate limit when their connection was closed. */
+/** Counts and logs publishes that were dropped instead of waiting for the rate limit. */
 export function reportDiscarded(
   client: RefusedClient & { readonly context: { readonly metrics: ProtocolMetrics } },
   messages: number,
+  cause = "the connection was closed",
 ): void {
-  const detail =
-    "the connection was closed while publishes were waiting for the user's rate limit; publish less, or raise the rate with `jangada user limit`";
+  const detail = `${cause} while publishes were waiting for the user's rate limit; publish less, or raise the rate with \`jangada user limit\``;
   client.context.metrics.dropped("rate_limited", messages);
   logRefused(client, "rate_limited", { detail, messages }, "publish_refused");
 }

@@ -311,7 +311,7 @@ describe("20,000 readings at QoS 0 from a client with a keep-alive", () => {
     expect(stored().length).toBeGreaterThan(7_000);
     expect(stored()).toEqual([...readings(20_000 - dropped()), "alarm"]);
     await server.mqttServer.stop();
-    expect(warnings).toContainEqual(expect.objectContaining({ clientId: "dev", more: dropped() - 1 }));
+    expect(warnings).toContainEqual(expect.objectContaining({ clientId: "dev", code: "rate_limited" }));
   });
 
   it("at a thousand per second are slowed by backpressure, and none is dropped", async () => {

@@ -74,3 +74,14 @@ test.each([1, 4])(
     expect(await afterHeartbeats(leader, 2)).toMatchObject([{ snapshot }]);
   },
 );
+
+test("a large probe is sent only once, although the send window has space for many", async () => {
+  const entries = entriesOf(2, 100, new Uint8Array(64 * KIB));
+  const leader = await Member.start(entries, { messageBytesMax: 64 * KIB });
+  await leader.lead();
+  leader.core.reportUnreachable("2");
+  expect((await afterHeartbeats(leader, 50)).flatMap(({ entries }) => entries).length).toBe(1);
+  const follower = await Member.start(entries.slice(0, 1), { id: "2" });
+  await connect(leader, follower);
+  expect(follower.core.applied).toBe(102);
+});
