@@ -82,6 +82,7 @@ export class Pacer {
       return;
     }
     const publish = publisher.defer(first, Buffer.from(body), skipped);
+    if (!this.isEmpty && this.#client.access.account.isOverdraftUsedUp) this.overflow.noteFlood();
     const queued = { publish, isReleased: false };
     this.#queue.push(queued);
     if (publish.qos === 2) this.#qos2 = (this.#qos2 ?? new Map()).set(publish.packetId, queued);

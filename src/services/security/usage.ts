@@ -116,6 +116,8 @@ export class UserAccount {
    */
   #repaidAtMs = 0;
   #overdraftShares: OverdraftShares | null = null;
+  /** Whether the latest connection that ended with a queue has lost publishes. */
+  #hasLostPublishes = false;
   #publishedAtMs = 0;
   /**
    * How much of its publish rate limit the user has used on this process since the node's other processes
@@ -208,6 +210,12 @@ export class UserAccount {
     return Math.max(0, this.#repaidAtMs - this.#usage.clock.monotonicMs() - ceilings.userBurstMs);
   }
 
+  get isOverdraftUsedUp(): boolean {
+    return (
+      this.#hasLostPublishes && this.#overdraftMs(this.#usage.clock.monotonicMs()) > ceilings.userOverdraftMs
+    );
+  }
+
   /**
    * Charges a client's publishes that cannot wait to the overdraft, given their sizes, and returns how many of the
    * first ones fit. As much as the client is ahead must stay free, so that it leaves space for those less far ahead.
@@ -234,6 +242,7 @@ export class UserAccount {
     }
     this.#repaidAtMs = Math.max(this.#repaidAtMs, nowMs) + chargedMs;
     shares.add(client, chargedMs, nowMs);
+    this.#hasLostPublishes = count < sizes.length;
     this.refuse(sizes.length - count);
     return count;
   }
