@@ -2,6 +2,7 @@
  * `npm run bench publishing -- [--old BUILT_CHECKOUT] [--messages 10000] [--rounds 3]` measures the publish
  * rate of the JavaScript client, beside that of an older one. Both use one node of this checkout.
  */
+import { AsyncLocalStorage } from "node:async_hooks";
 import { resolve } from "node:path";
 import { pathToFileURL } from "node:url";
 import { Options } from "../lib/options.js";
@@ -20,6 +21,8 @@ interface Workload {
   readonly topics: number;
   readonly isAwaited?: boolean;
   readonly hasKeys?: boolean;
+  /** The number of users that share the client, and each await their own calls. */
+  readonly users?: number;
 }
 
 interface Result {
@@ -43,6 +46,20 @@ async function measure(client: Client, { messages, topics, isAwaited, hasKeys }:
   };
 }
 
+const session = new AsyncLocalStorage<string>();
+
+/** Lets each user publish to one topic with a JWT of its own. An open node does not verify it. */
+async function measureUsers(client: Client, { messages, users = 1 }: Workload): Promise<Result> {
+  const startMs = performance.now();
+  const own: Workload = { name: "", messages: Math.ceil(messages / users), topics: 1, isAwaited: true };
+  const tokenOf = (user: number): string =>
+    `e30.${Buffer.from(`{"sub":"${user}"}`).toString("base64url")}.c2ln`;
+  await Promise.all(
+    Array.from({ length: users }, (_, user) => session.run(tokenOf(user), () => measure(client, own))),
+  );
+  return { perSecond: (messages * 1_000) / (performance.now() - startMs), reordered: 0 };
+}
+
 function summaryOf(results: readonly Result[]): string {
   const rates = results.map(({ perSecond }) => perSecond);
   const reordered = results.reduce((sum, result) => sum + result.reordered, 0);
@@ -60,15 +77,19 @@ runMain(async () => {
     { name: "with idempotency keys", messages: few, topics: 1, hasKeys: true },
     { name: "to one topic", messages, topics: 1 },
     { name: "to 200 topics", messages, topics: 200 },
+    { name: "awaited by 20 users", messages: few, topics: 1, users: 20 },
   ];
   const checkouts = old === "" ? ["."] : [".", old];
   const dataDir = temporaryDirectory("publishing");
   const server = await startServer({ dataDir, program: resolve("dist/jangada.js") });
   try {
     const clients: Client[] = [];
+    const sharedClients: Client[] = [];
     for (const checkout of checkouts) {
       const { Jangada } = await import(pathToFileURL(resolve(checkout, "dist/client/index.js")).href);
-      const client: Client = new Jangada(`http://${server.http.host}:${server.http.port}`);
+      const url = `http://${server.http.host}:${server.http.port}`;
+      const client: Client = new Jangada(url);
+      sharedClients.push(new Jangada(url, { token: () => session.getStore() }));
       await measure(client, { name: "warm-up", messages: few, topics: 1, isAwaited: true });
       clients.push(client);
     }
@@ -76,10 +97,11 @@ runMain(async () => {
     for (const workload of workloads) {
       const results = clients.map((): Result[] => []);
       for (let round = 0; round < rounds; round += 1)
-        for (const [nth, client] of clients.entries()) results[nth]?.push(await measure(client, workload));
+        for (const [nth, client] of (workload.users ? sharedClients : clients).entries())
+          results[nth]?.push(await (workload.users ? measureUsers : measure)(client, workload));
       rows.push([`${workload.messages} ${workload.name}`, ...results.map(summaryOf)]);
     }
-    const notes = [`The median of ${rounds} rounds. Only the first row awaits each call.`];
+    const notes = [`The median of ${rounds} rounds. Only the first and the last row await each call.`];
     console.log(renderText({ title: "Publishes per second", columns: ["calls", ...checkouts], rows, notes }));
     return 0;
   } finally {
