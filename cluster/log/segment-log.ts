@@ -50,6 +50,8 @@ export interface SegmentLogOptions {
   readonly disk?: Disk;
   /** Returns whether the disk is low on free space. */
   readonly isTight?: () => boolean;
+  /** Called when the log has begun a new segment file. */
+  readonly onSegment?: () => void;
   /** The maximum size of the in-memory cache of the newest entries. */
   readonly cacheBytesMax?: number;
   readonly cacheEntriesMax?: number | undefined;
@@ -464,6 +466,7 @@ export class SegmentLog implements LogStore {
     const path = join(dir, segmentName(number));
     const segment = await createSegment(this.#disk, spare, path, header, durability);
     this.#segments.push(segment);
+    this.#options.onSegment?.();
     return segment;
   }
 

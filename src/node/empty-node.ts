@@ -193,7 +193,8 @@ export class EmptyNode {
       const others = empty.map(({ id }) => ` Node ${id} has no data either.`).join("");
       return (
         `the leader to replace node ${config.nodeId}, which has lost its data.${others} ` +
-        "A majority of the voters must be running with their data, and the leader must be newer than 1.0.0 and reach this node at its old peer address. " +
+        "If you still have this node's original directory, start it on that one, and never on an older copy. " +
+        "Otherwise a majority of the voters must be running with their data, and the leader must be newer than 1.0.0 and reach this node at its old peer address. " +
         "If the majority is lost for good, see jangada recover in docs/storage/backup.md" +
         (this.#isWiped ? `. To start a new cluster instead, stop all nodes and delete ${marker.path}` : "")
       );

@@ -62,6 +62,7 @@ export function awaitedByCopy(awaitedVoters: readonly NodeId[] | null, peers: re
   });
   return (
     `${names.join(", ") || "the other members"}: ${reason}. ` +
-    `It does not vote until it has heard from all other voters, or from a leader that has a majority without it. Start the missing members; ${remedy}`
+    "If you have just moved this node and still have its original directory, start it on that one, and move it when all members are running. " +
+    `Otherwise start the missing members, because a copy does not vote until it has heard from all other voters, or from a leader that has a majority without it; ${remedy}`
   );
 }

@@ -5,7 +5,7 @@
  */
 import { randomBytes } from "node:crypto";
 import { existsSync } from "node:fs";
-import { type FileHandle, open, readdir, readFile, rename, stat } from "node:fs/promises";
+import { open, readdir, readFile, rename, rm, stat } from "node:fs/promises";
 import { dirname, join, resolve } from "node:path";
 import { isReplacementId } from "../../cluster/base/replacement-ids.js";
 import { assertNotWindows, lockDirectory } from "../../cluster/log/directory-lock.js";
@@ -15,6 +15,8 @@ import { nodeDisk } from "../../common/node-disk.js";
 import { FatalError } from "../base/errors.js";
 import { fileSystemWarnings } from "../store/file-system.js";
 import type { JoinTicket } from "./cluster-control.js";
+import { type FileSystemTraits, fileIdOf, isOtherFile, traitsOf } from "./file-id.js";
+import { LogFileIds } from "./log-file-ids.js";
 import {
   encodeIdentity,
   IDENTITY_VERSION,
@@ -46,6 +48,8 @@ export const NAMES = {
    * be replaced (empty-node.ts).
    */
   disputed: "disputed",
+  /** A marker file with which an operator says that the directory is a copy. Startup removes it. */
+  copied: "copied",
   /** The folder into which outdated data is moved. It gets its final name when the move is complete. */
   settingAside: "outdated.tmp",
   log: "log",
@@ -60,6 +64,10 @@ export const NAMES = {
 } as const;
 
 const TAG_BYTES = 8;
+
+const MISSES_COPIES =
+  "the file system has neither birth times nor stable inode numbers, so the node may not notice that its data directory was put back from a copy, " +
+  `and a cluster could then lose acknowledged messages; create the file "${NAMES.copied}" in a copy before you start a node on it`;
 
 export interface DataDirectory {
   readonly root: string;
@@ -108,6 +116,8 @@ export interface DataDirectory {
   keepHasRun(): Promise<void>;
   /** Stores the `isCopy` flag for the next startup, and resolves once it is on disk. */
   keepIsCopy(isCopy: boolean): Promise<void>;
+  /** Records which files hold the Raft log (log-file-ids.ts). Call this whenever the log has a new file. */
+  keepLogFileIds?(): Promise<void>;
   unlock(): Promise<void>;
 }
 
@@ -136,6 +146,8 @@ export async function openDataDirectory(
   let hasLog: boolean;
   let identity: NodeIdentity;
   let warnings: readonly string[];
+  let traits: FileSystemTraits;
+  let fileIds: LogFileIds;
   try {
     if (existsSync(join(root, NAMES.settingAside))) {
       await moveAside(root, nowMs);
@@ -146,20 +158,27 @@ export async function openDataDirectory(
     warnings = await fileSystemWarnings(root).catch((error: NodeJS.ErrnoException) => {
       throw error instanceof FatalError ? error : unwritable(root, error);
     });
-    identity = await claim(path, nodeId, nowMs, autoReplace);
+    traits = await traitsOf(root);
+    if (!traits.hasBirthTimes && !traits.keepsInodes) warnings = [...warnings, MISSES_COPIES];
+    fileIds = new LogFileIds(groupDir, NAMES.log, traits);
+    identity = await claim(root, await readIdentity(path, nodeId, autoReplace), nowMs, traits, fileIds);
     if (identity.hasRun && !hasLog) throw lostLog(root);
   } catch (error) {
     await lock.release();
     throw error;
   }
-  // Writes run one at a time, because they use the same temporary file.
+  // Writes run one at a time, because they use the same files.
   let lastWrite = Promise.resolve();
-  const amend = (news: Partial<NodeIdentity>): Promise<void> => {
-    identity = { ...identity, ...news };
-    const write = lastWrite.then(() => saveIdentity(path, identity));
+  const inTurn = (task: () => Promise<void>): Promise<void> => {
+    const write = lastWrite.then(task);
     lastWrite = write.catch(() => undefined);
     return write;
   };
+  const amend = (news: Partial<NodeIdentity>): Promise<void> => {
+    identity = { ...identity, ...news };
+    return inTurn(() => saveIdentity(path, identity, traits));
+  };
+  const keepLogFileIds = (): Promise<void> => inTurn(() => fileIds.record());
   return {
     root,
     logDir: join(groupDir, NAMES.log),
@@ -181,9 +200,12 @@ export async function openDataDirectory(
     keepTicket: (ticket, id = identity.nodeId) => amend({ ticket, nodeId: id }),
     keepHasRun: async () => {
       if (!identity.hasRun) await amend({ hasRun: true });
+      await keepLogFileIds();
     },
     keepIsCopy: (isCopy) => amend({ isCopy }),
-    unlock: () => lastWrite.then(() => lock.release()),
+    keepLogFileIds,
+    // The last record differs from the one in any copy that was made while the node was running.
+    unlock: () => keepLogFileIds().then(() => lock.release()),
   };
 }
 
@@ -246,16 +268,10 @@ function assertFinished(root: string): void {
 }
 
 /**
- * Reads or creates node.json, verifies that it belongs to `nodeId`, and stores a new number that identifies
- * this run of the node. A directory is bound to one id, because using the same history under two ids would
- * let one node vote twice.
+ * Reads node.json or returns its initial contents, and verifies that it belongs to `nodeId`. A directory is
+ * bound to one id, because using the same history under two ids would let one node vote twice.
  */
-async function claim(
-  path: string,
-  nodeId: string,
-  nowMs: number,
-  autoReplace: boolean,
-): Promise<NodeIdentity> {
+async function readIdentity(path: string, nodeId: string, autoReplace: boolean): Promise<NodeIdentity> {
   const text = await readFile(path, "utf8").catch((error: NodeJS.ErrnoException) => {
     if (error.code === "ENOENT") return null;
     throw new FatalError("directory_unusable", `cannot read ${path}: ${asError(error).message}`, {
@@ -271,12 +287,36 @@ async function claim(
       `the data directory belongs to node ${known.nodeId}; start with --node-id ${known.nodeId} or another --data-dir${hint}`,
     );
   }
+  return known;
+}
+
+/** Stores a new number that identifies this run of the node, and whether the directory is a copy. */
+async function claim(
+  root: string,
+  known: NodeIdentity,
+  nowMs: number,
+  traits: FileSystemTraits,
+  fileIds: LogFileIds,
+): Promise<NodeIdentity> {
+  const path = join(root, NAMES.identity);
+  const marker = join(root, NAMES.copied);
   // Raft proposals carry `incarnation`, to tell this run of the node from earlier ones. It must therefore
   // increase at every startup, even if the clock was set back, and be on disk before the first proposal.
   const incarnation = Math.max(nowMs, known.incarnation + 1);
-  const isCopy = known.isCopy || (known.place !== "" && known.place !== (await fileIdOf(path)));
-  const identity = { ...known, version: IDENTITY_VERSION, tag: known.tag || newTag(), incarnation, isCopy };
-  await saveIdentity(path, identity);
+  const isReplaced =
+    known.place !== "" &&
+    isOtherFile(known.place, fileIdOf(await stat(path, { bigint: true }), traits), traits);
+  const isMarked = known.hasRun && existsSync(marker);
+  // An older release does not update the record, and may have moved the directory since it was written.
+  if (!known.hasFileIds) await fileIds.discard();
+  const isCopy = known.isCopy || isReplaced || isMarked || (await fileIds.showsCopy());
+  const tag = known.tag || newTag();
+  const identity = { ...known, version: IDENTITY_VERSION, tag, incarnation, isCopy, hasFileIds: true };
+  await saveIdentity(path, identity, traits);
+  // The evidence may go only now that the finding is on disk.
+  await rm(marker, { force: true });
+  await fileIds.discard();
+  await fileIds.record();
   return identity;
 }
 
@@ -291,50 +331,28 @@ function newTag(): string {
   return randomBytes(TAG_BYTES).toString("hex");
 }
 
-async function saveIdentity(path: string, identity: NodeIdentity): Promise<void> {
+/** Replaces node.json atomically, and syncs it. The new file records its own id. */
+async function saveIdentity(path: string, identity: NodeIdentity, traits: FileSystemTraits): Promise<void> {
+  const aside = `${path}.tmp`;
   try {
-    const place = await writeDurably(path, (there) => encodeIdentity({ ...identity, place: there }));
-    // The file stores its own inode number and birth time (`place`), so that a mismatch at startup reveals a
-    // copied data directory. But on some file systems, the rename that completes the write already changes
-    // them. Store "" there to turn the check off, or the directory would always look copied.
-    if (place !== (await fileIdOf(path)))
-      await writeDurably(path, () => encodeIdentity({ ...identity, place: "" }));
+    const file = await open(aside, "w", 0o600);
+    try {
+      // Releases up to 1.2 take any difference in the id for a copy, so they get only one that cannot change.
+      const isStable = traits.hasBirthTimes && traits.keepsInodes;
+      const place = isStable ? fileIdOf(await file.stat({ bigint: true }), traits) : "";
+      await file.writeFile(encodeIdentity({ ...identity, place }));
+      await file.sync();
+    } finally {
+      await file.close();
+    }
+    await rename(aside, path);
+    await nodeDisk.syncDirectory(dirname(path));
   } catch (error) {
     throw unwritable(path, error as NodeJS.ErrnoException);
   }
 }
 
-/**
- * Returns a file's inode number and birth time, which distinguish it from any copy. Returns "" if the file
- * system has no birth times.
- */
-async function fileIdOf(file: string | FileHandle): Promise<string> {
-  const options = { bigint: true } as const;
-  const { ino, birthtimeNs } = await (typeof file === "string" ? stat(file, options) : file.stat(options));
-  return birthtimeNs === 0n ? "" : `${ino}-${birthtimeNs}`;
-}
-
 function unwritable(path: string, error: NodeJS.ErrnoException): FatalError {
   const code = isDiskFull(error) ? "disk_full" : "directory_unusable";
   return new FatalError(code, `cannot write ${path}: ${asError(error).message}`, { cause: error });
-}
-
-/**
- * Replaces a file atomically and syncs it. Returns the new file's id, made of its inode number and birth
- * time. `textAt` receives that id and returns the contents, so that a file can record its own id.
- */
-async function writeDurably(path: string, textAt: (place: string) => string): Promise<string> {
-  const aside = `${path}.tmp`;
-  const file = await open(aside, "w", 0o600);
-  let place: string;
-  try {
-    place = await fileIdOf(file);
-    await file.writeFile(textAt(place));
-    await file.sync();
-  } finally {
-    await file.close();
-  }
-  await rename(aside, path);
-  await nodeDisk.syncDirectory(dirname(path));
-  return place;
 }

@@ -39,6 +39,11 @@ export interface NodeIdentity {
    * has dealt with that (copied-directory.ts).
    */
   readonly isCopy: boolean;
+  /**
+   * Whether the last release that ran here maintains file-ids.json (log-file-ids.ts). Releases up to 1.2 drop
+   * this field when they start.
+   */
+  readonly hasFileIds: boolean;
 }
 
 /** Returns the initial contents of node.json for a new data directory. */
@@ -52,6 +57,7 @@ export function newIdentity(nodeId: string): NodeIdentity {
     hasRun: false,
     place: "",
     isCopy: false,
+    hasFileIds: false,
   };
 }
 
@@ -70,7 +76,7 @@ export function parseIdentity(path: string, text: string): NodeIdentity {
   // directory. Earlier releases wrote no checksum.
   if (check !== undefined && check !== crc32(JSON.stringify(fields))) throw damaged(path);
   const { version, nodeId, tag, incarnation, ticket = null, hasRun = false } = fields;
-  const { place = "", isCopy = false } = fields;
+  const { place = "", isCopy = false, hasFileIds } = fields;
   if (!isCount(version) || version === 0 || typeof nodeId !== "string") throw damaged(path);
   if (version > IDENTITY_VERSION) {
     throw new FatalError(
@@ -92,6 +98,7 @@ export function parseIdentity(path: string, text: string): NodeIdentity {
     hasRun,
     place,
     isCopy,
+    hasFileIds: hasFileIds === true,
   };
 }
 

@@ -119,6 +119,7 @@ export async function createStorage(
     cacheEntriesMax: isStandalone ? STANDALONE_CACHE_ENTRIES : undefined,
     disk,
     isTight: () => watch.leftBytes !== null,
+    onSegment: () => void directory.keepLogFileIds?.(),
   });
   const store = new SegmentStore({
     dir: directory.storeDir,

@@ -63,7 +63,7 @@ async function blockBytes(path: string, { bsize, frsize }: StatsFs & { frsize?: 
 }
 
 /** The `statfs` type numbers of the Linux file systems that are known to support everything a node uses. */
-const COMPLETE = {
+export const LOCAL_FILE_SYSTEMS = {
   ext: 0xef53,
   xfs: 0x5846_5342,
   btrfs: 0x9123_683e,
@@ -79,7 +79,7 @@ const COMPLETE = {
  */
 export async function fileSystemWarnings(directory: string): Promise<readonly string[]> {
   const type = (await statfs(directory).catch(() => null))?.type ?? 0;
-  if (process.platform === "linux" && Object.values(COMPLETE).includes(type)) return [];
+  if (process.platform === "linux" && Object.values(LOCAL_FILE_SYSTEMS).includes(type)) return [];
   const lacks = (feature: string): FatalError =>
     new FatalError("directory_unusable", `the file system of ${directory} ${feature}: ${LOCAL_DISK_REMEDY}`);
   const scratch = await mkdtemp(join(directory, ".probe-"));

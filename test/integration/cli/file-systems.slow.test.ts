@@ -1,6 +1,16 @@
 /** Tests the built program on file systems that lack a feature. A preloaded module simulates them by making the calls fail. */
 
-import { existsSync, mkdtempSync, readdirSync, rmSync, statfsSync, writeFileSync } from "node:fs";
+import {
+  chmodSync,
+  copyFileSync,
+  existsSync,
+  mkdtempSync,
+  readdirSync,
+  renameSync,
+  rmSync,
+  statfsSync,
+  writeFileSync,
+} from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { afterEach, beforeEach, describe, expect, it } from "vitest";
@@ -14,7 +24,15 @@ const PRELOAD = `
   import { syncBuiltinESMExports } from "node:module";
   const lacks = (feature) => process.env.LACKS.split(" ").includes(feature);
   const failure = (code) => Object.assign(new Error(code), { code });
-  const { open, statfs } = fs.promises;
+  const { open, stat, statfs } = fs.promises;
+  const adapted = (stats) => {
+    if (typeof stats.ino !== "bigint") return stats;
+    if (lacks("birth-times")) stats.birthtimeNs = 0n;
+    if (lacks("statx")) stats.birthtimeNs = stats.ctimeNs;
+    if (lacks("stable-inodes")) stats.ino += BigInt(process.pid);
+    return stats;
+  };
+  fs.promises.stat = (...args) => stat(...args).then(adapted);
   const { listen } = net.Server.prototype;
   if (lacks("mmap") && process.execArgv.includes("-e")) process.kill(process.pid, "SIGKILL");
   if (lacks("links")) fs.promises.link = () => Promise.reject(failure("EPERM"));
@@ -24,6 +42,8 @@ const PRELOAD = `
     const handle = await open(...args);
     if (lacks((await handle.stat()).isDirectory() ? "directory-sync" : "sync"))
       handle.sync = () => Promise.reject(failure(process.env.SYNC_CODE ?? "EINVAL"));
+    const statHandle = handle.stat.bind(handle);
+    handle.stat = (options) => statHandle(options).then(adapted);
     return handle;
   };
   net.Server.prototype.listen = function (...args) {
@@ -84,6 +104,25 @@ it("on a shared folder, messages survive kill -9 and a second node is locked out
   const second = await serve(SHARED_FOLDER);
   expect(await (await fetch(second.url)).json()).toMatchObject({ messages: [{ payload: "kept" }] });
 });
+
+it.each(["stable-inodes", "stable-inodes birth-times", "stable-inodes statx"])(
+  "without %s, a crash and chmod do not look like a copy, but a replaced log does",
+  async (features) => {
+    const endMark = join(directory, "groups/0/log/end.mark");
+    const first = await serve(features);
+    expect(first.log.includes("neither birth times nor stable inode numbers")).toBe(
+      features !== "stable-inodes",
+    );
+    await first.kill();
+    for (const file of [endMark, join(directory, "node.json")]) chmodSync(file, 0o660);
+    const second = await serve(features);
+    expect(second.log).not.toContain("was copied");
+    await second.kill();
+    copyFileSync(endMark, join(directory, "incoming"));
+    renameSync(join(directory, "incoming"), endMark);
+    expect((await serve(features)).log).toContain("was copied");
+  },
+);
 
 it("a lock socket that another machine left in a shared folder stops the node from starting, and is not deleted", async () => {
   const socket = join(directory, "lock-0123456789abcdef.sock");

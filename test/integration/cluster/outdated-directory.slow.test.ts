@@ -22,7 +22,8 @@ async function cluster({ size = 3, autoReplace = false } = {}) {
 
 /**
  * Stops a member and copies its data directory. The returned function stops the member again and restores the copy.
- * With "snapshot", node.json keeps its inode and birth time, as it would in a file system snapshot.
+ * With "snapshot", nothing shows the copy, as in a file system snapshot: node.json keeps its inode and birth time,
+ * and there is no record of the other files.
  */
 async function save(member: Machine, how: "copy" | "snapshot" = "copy") {
   await member.stop();
@@ -32,6 +33,7 @@ async function save(member: Machine, how: "copy" | "snapshot" = "copy") {
   return async () => {
     await member.stop();
     if (how === "snapshot") renameSync(join(dataDir, "node.json"), join(saved, "node.json"));
+    if (how === "snapshot") rmSync(join(saved, "groups/0/file-ids.json"));
     rmSync(dataDir, { recursive: true });
     renameSync(saved, dataDir);
   };
@@ -53,7 +55,9 @@ async function expectMessages(members: readonly Machine[], count: number) {
 }
 
 async function expectWaiting(copy: Machine, missing: Machine) {
-  const text = new RegExp(`for node \\d at ${missing.peer}: .* is a copy.*Start the missing members`);
+  const text = new RegExp(
+    `for node \\d at ${missing.peer}: .* is a copy.*its original directory.*start the missing members`,
+  );
   // Match only the warning that the node repeats after it has waited five seconds, which is several election timeouts.
   const warnings = () =>
     copy.lines
@@ -101,6 +105,23 @@ test("a member started on an old copy of its data directory forms no quorum with
   await Promise.all([a.stop(), b.stop()]);
   await b.start();
   await expectMessages([b, c], 30);
+});
+
+test("a member whose log was put back, while node.json stayed as rsync leaves it, forms no quorum with a lagging member", async () => {
+  const [a, b, c] = await cluster();
+  const [groups, saved] = [join(b.dataDir, "groups"), `${b.dataDir}.saved`];
+  await b.stop();
+  cpSync(groups, saved, { recursive: true });
+  await b.start();
+  await c.stop();
+  await publish(a, 30);
+  await Promise.all([a.stop(), b.stop()]);
+  rmSync(groups, { recursive: true });
+  renameSync(saved, groups);
+  const starting = [b.start(), c.start()];
+  await expectWaiting(b, a);
+  await Promise.all([a.start(), ...starting]);
+  await expectMessages([a, b, c], 30);
 });
 
 test("when the cluster has lost committed messages to a reverted disk, the member that still has them stops to preserve them", async () => {

@@ -26,6 +26,7 @@ describe("a data directory", () => {
       hasRun: false,
       place: expect.stringMatching(/^\d+-\d+$|^$/),
       isCopy: false,
+      hasFileIds: true,
       check: expect.any(Number),
     });
     await expect(openDataDirectory(root, "2", 0, NOW_MS)).rejects.toMatchObject({ code: "wrong_node_id" });

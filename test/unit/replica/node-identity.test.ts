@@ -11,6 +11,7 @@ const IDENTITY: NodeIdentity = {
   hasRun: true,
   place: "42-1700000000000000000",
   isCopy: true,
+  hasFileIds: true,
 };
 
 function reading(text: string): unknown {
