@@ -276,7 +276,7 @@ export class RaftNode {
   /**
    * Stops this node with an error. The transport calls this when a peer has rejected the node permanently.
    */
-  expelled(code: "member_removed" | "member_wiped", text: string): void {
+  expelled(code: "member_removed" | "member_wiped" | "member_duplicate", text: string): void {
     this.#fail(new ClusterError(code, text));
   }
 

@@ -29,6 +29,7 @@ export type ClusterErrorCode =
   | "member_removed"
   | "member_wiped"
   | "member_outdated"
+  | "member_duplicate"
   | "shutdown";
 
 /**

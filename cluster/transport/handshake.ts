@@ -41,7 +41,7 @@ export type HandshakeRefusalCode =
   | "wrong_cluster"
   | "wrong_node_id"
   | "member_unknown"
-  // Sent only to empty nodes, because release 1.0.0 does not know this code.
+  // Sent only to empty nodes and to duplicates. Release 1.0.0 does not know this code, and just redials.
   | "member_exists"
   | "member_removed"
   | "member_wiped";
@@ -60,6 +60,22 @@ export interface PeerIdentity {
    * it had data before.
    */
   readonly empty?: "new" | "wiped";
+  /**
+   * Tells this process from others with a copy of its data directory. Ids sort by the time of startup.
+   * Releases up to 1.2 send none.
+   */
+  readonly processId?: string;
+}
+
+/** One of the processes that claim to be a member. */
+export type PeerProcess = Pick<PeerIdentity, "address" | "processId">;
+
+/** The rejection in a VERDICT. */
+export interface Refusal {
+  readonly code: HandshakeRefusalCode;
+  readonly text: string;
+  /** Set if the dialer is a duplicate of this process (duplicates.ts). */
+  readonly other?: PeerProcess;
 }
 
 /** An authenticated node that has dialed this one, with the node id and directory tag that it expected. */
@@ -183,6 +199,16 @@ export function refusalText(code: HandshakeRefusalCode): string {
   return REFUSAL_TEXTS[code];
 }
 
+/** Returns a `processId` for a process that starts at the wall-clock time `nowMs`. */
+export function newProcessId(nowMs: number): string {
+  return `${String(Math.floor(nowMs)).padStart(15, "0")}-${randomBytes(8).toString("hex")}`;
+}
+
+/** Compares two processes of one member. Those of older releases differ only in their addresses. */
+export function isSameProcess(one: PeerProcess, other: PeerProcess): boolean {
+  return one.processId === other.processId && (one.processId !== undefined || one.address === other.address);
+}
+
 /** Returns a cryptographically random nonce, so that a recorded handshake cannot be replayed. */
 export function drawNonce(): Uint8Array {
   return randomBytes(NONCE_BYTES);
@@ -235,14 +261,21 @@ export class DialerHandshake {
    * Throws `peer_frame` if the message's MAC is invalid. A `peer_unauthorized` rejection is exempt: it means
    * that the two nodes have different secrets, so its MAC cannot be verified.
    */
-  verdict(content: Buffer): { readonly code: HandshakeRefusalCode; readonly text: string } | null {
+  verdict(content: Buffer): Refusal | null {
     const [verdict, mac] = splitMac(content);
-    const { code, text } = parseFrameJson(verdict.toString("utf8"));
+    const {
+      code,
+      text,
+      otherAddress: address,
+      otherProcessId: processId,
+    } = parseFrameJson(verdict.toString("utf8"));
     const isSigned = this.#accepts(mac, `verdict ${code}`);
     if (!isSigned && code !== "peer_unauthorized") throw malformedFrame("verdict");
     if (code === "") return null;
     if (!isRefusalCode(code)) throw malformedFrame("verdict");
-    return { code, text: isText(text) ? text : REFUSAL_TEXTS[code] };
+    const refusal = { code, text: isText(text) ? text : REFUSAL_TEXTS[code] };
+    if (code !== "member_exists" || !isText(address)) return refusal;
+    return { ...refusal, other: { address, ...(isText(processId) && { processId }) } };
   }
 
   #mac(role: string): Buffer {
@@ -314,6 +347,13 @@ export class AcceptorHandshake {
     };
   }
 
+  /** Returns a VERDICT that rejects a duplicate, to be sent in place of the one that `verify` returned. */
+  refuseDuplicate({ text, other }: Omit<Refusal, "code">): Uint8Array {
+    const code: HandshakeRefusalCode = "member_exists";
+    const facts = { code, text, otherAddress: other?.address, otherProcessId: other?.processId };
+    return Buffer.concat([toJson(facts), this.#mac(`verdict ${code}`)]);
+  }
+
   #checkDialer(dialer: Hello, admit: Admit): HandshakeRefusalCode | null {
     const { oldest, newest } = dialer;
     if (oldest > PROTOCOL_VERSION || newest < PROTOCOL_VERSION_OLDEST) return "peer_version";
@@ -349,8 +389,8 @@ export function isProbe(self: PeerIdentity, peer: PeerIdentity): boolean {
   return self.empty !== undefined || peer.empty !== undefined;
 }
 
-function namesOf({ id, clusterId, tag, address, empty }: PeerIdentity): PeerIdentity {
-  return { id, clusterId, tag, address, ...(empty && { empty }) };
+function namesOf({ id, clusterId, tag, address, empty, processId }: PeerIdentity): PeerIdentity {
+  return { id, clusterId, tag, address, ...(empty && { empty }), ...(processId && { processId }) };
 }
 
 function isOtherCluster(self: PeerIdentity, peer: PeerIdentity): boolean {
@@ -415,13 +455,14 @@ function readChallenge(content: Buffer): { readonly peer: PeerIdentity; readonly
   return { peer: readIdentity(facts), hasTls: facts["tls"] === true };
 }
 
-function readIdentity({ id, clusterId, tag, address, nonce, empty }: CallParams): PeerIdentity {
+function readIdentity({ id, clusterId, tag, address, nonce, empty, processId }: CallParams): PeerIdentity {
   if (!isNodeId(id) || !isText(clusterId) || !isText(tag) || !isText(address))
     throw malformedFrame("identity");
   if (typeof nonce !== "string" || !/^[0-9a-f]{32,128}$/.test(nonce)) throw malformedFrame("nonce");
-  if (empty === undefined) return { id, clusterId, tag, address };
+  const identity = { id, clusterId, tag, address, ...(isText(processId) && { processId }) };
+  if (empty === undefined) return identity;
   if (empty !== "new" && empty !== "wiped") throw malformedFrame("identity");
-  return { id, clusterId, tag, address, empty };
+  return { ...identity, empty };
 }
 
 function readVersions({ oldest, newest }: CallParams): { oldest: number; newest: number } {

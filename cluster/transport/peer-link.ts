@@ -23,6 +23,7 @@ import {
   isProbe,
   type PeerIdentity,
   type ProbeResult,
+  type Refusal,
   refusalText,
 } from "./handshake.js";
 import { PeerConnection } from "./peer-connection.js";
@@ -75,7 +76,7 @@ export interface PeerLinkOptions {
   readonly onUnreachable: (hasHungUp: boolean) => void;
   readonly onHeard: () => void;
   readonly onMet: (peer: PeerIdentity) => void;
-  readonly onRefused: (code: HandshakeRefusalCode, text: string) => void;
+  readonly onRefused: (refusal: Refusal) => void;
   readonly onProbed: (result: ProbeResult) => void;
   readonly onWarning: (facts: Readonly<Record<string, unknown>>, text: string) => void;
 }
@@ -249,7 +250,7 @@ export class PeerLink {
     if (kind === WireKind.Challenge && this.#acceptor === null) {
       const response = handshake.respond(content);
       if (response === null) {
-        this.#refused("peer_unauthorized", refusalText("peer_unauthorized"));
+        this.#refused({ code: "peer_unauthorized", text: refusalText("peer_unauthorized") });
         return;
       }
       if (response.hasTls && this.#triesPlain) {
@@ -264,7 +265,7 @@ export class PeerLink {
       const refusal = handshake.verdict(content);
       if (isProbe(this.#options.self(), this.#acceptor)) this.#probed(this.#acceptor, refusal?.code ?? null);
       else if (refusal === null) this.#welcomed(this.#acceptor);
-      else this.#refused(refusal.code, refusal.text);
+      else this.#refused(refusal);
     } else throw malformedFrame(`kind ${kind} in a handshake`);
   }
 
@@ -278,10 +279,10 @@ export class PeerLink {
     this.#options.onProbed({ to: this.#options.peer, address: this.#address, peer, refusal });
   }
 
-  #refused(code: HandshakeRefusalCode, text: string): void {
+  #refused(refusal: Refusal): void {
     this.#isRefused = true;
-    this.#connection?.fail(new Error(text));
-    this.#options.onRefused(code, text);
+    this.#connection?.fail(new Error(refusal.text));
+    this.#options.onRefused(refusal);
   }
 
   /**

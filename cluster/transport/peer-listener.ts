@@ -8,6 +8,7 @@
  */
 
 import type { NodeId } from "../base/types.js";
+import type { Duplicates } from "./duplicates.js";
 import {
   BODY_BYTES_MAX,
   decodeFrame,
@@ -22,6 +23,7 @@ import {
   type Decision,
   type HandshakeSelf,
   type InboundDial,
+  isSameProcess,
   type PeerIdentity,
 } from "./handshake.js";
 import { isMalformedFrame, PeerConnection } from "./peer-connection.js";
@@ -39,6 +41,7 @@ export interface PeerListenerOptions {
   /** Returns this node's current identity and secret for a handshake. */
   readonly self: () => HandshakeSelf;
   readonly admit: Admit;
+  readonly duplicates: Pick<Duplicates, "dialedBy" | "refusalOf">;
   /** Returns the monotonic time, excluding periods in which this node's event loop was stalled. */
   readonly nowMs: () => number;
   readonly timings: TransportTimings;
@@ -110,6 +113,13 @@ export class PeerListener {
     return this.#peers.get(keyOf(peer, lane))?.receivedBytes ?? 0;
   }
 
+  /** Returns the other process that is connected as the member `peer`, or `null` if none was heard recently. */
+  rivalOf(peer: PeerIdentity): PeerIdentity | null {
+    const connection = this.#peers.get(keyOf(peer.id, "control"));
+    const rival = connection?.isHeard ? connection.identity : null;
+    return rival === null || isSameProcess(rival, peer) ? null : rival;
+  }
+
   get hasConnections(): boolean {
     return this.#unauthenticated.size + this.#peers.size > 0;
   }
@@ -135,14 +145,21 @@ export class PeerListener {
       if (oldest !== undefined) this.#unauthenticated.delete(oldest);
     }
     const accepted: AcceptedConnection = new AcceptedConnection(socket, this.#options, {
-      onProven: (peer, lane) => this.#proven(accepted, keyOf(peer, lane)),
+      onProven: (peer, lane) => this.#proven(accepted, peer, lane),
+      rivalOf: (peer) => this.rivalOf(peer),
       onClose: () => this.#gone(accepted),
     });
     this.#unauthenticated.add(accepted);
     this.#options.onAccepted();
   }
 
-  #proven(accepted: AcceptedConnection, key: string): void {
+  #proven(accepted: AcceptedConnection, peer: PeerIdentity, lane: Lane): void {
+    const key = keyOf(peer.id, lane);
+    // An earlier process of the member may only be paused, and must not resume on its other lanes.
+    for (const other of this.#peers.values()) {
+      if (other.identity?.id === peer.id && !isSameProcess(other.identity, peer))
+        other.close("another process has taken the peer's place");
+    }
     this.#unauthenticated.delete(accepted);
     this.#peers.get(key)?.close("the peer has dialled anew");
     this.#peers.set(key, accepted);
@@ -159,7 +176,8 @@ function keyOf(peer: NodeId, lane: Lane): string {
 }
 
 interface AcceptedEvents {
-  onProven(peer: NodeId, lane: Lane): void;
+  onProven(peer: PeerIdentity, lane: Lane): void;
+  rivalOf(peer: PeerIdentity): PeerIdentity | null;
   onClose(): void;
 }
 
@@ -173,6 +191,8 @@ class AcceptedConnection {
   #handshake: AcceptorHandshake | null = null;
   readonly #remote: string;
   #peer: NodeId | null = null;
+  /** The identity of the peer, or `null` until it is accepted. */
+  identity: PeerIdentity | null = null;
   #heardMs: number;
   readonly #acceptedMs: number;
   /** Whether data has arrived since the last pong, so that another pong is due. */
@@ -208,6 +228,12 @@ class AcceptedConnection {
 
   get receivedBytes(): number {
     return this.#connection?.receivedBytes ?? 0;
+  }
+
+  /** Whether the connection is open, and data has arrived on it recently. */
+  get isHeard(): boolean {
+    const { nowMs, timings } = this.#options;
+    return this.#connection?.isOver === false && nowMs() - this.#heardMs < timings.silenceMs;
   }
 
   close(why: string): void {
@@ -252,8 +278,18 @@ class AcceptedConnection {
       this.#connection?.write(encodeLinkFrame(WireKind.Challenge, this.#handshake.challenge(content)));
     } else if (this.#handshake !== null && kind === WireKind.Proof) {
       const { verdict, decision } = this.#handshake.verify(content, this.#options.admit);
-      this.#conclude(encodeLinkFrame(WireKind.Verdict, verdict), decision);
+      const isAcceptable = decision.refusal === null && decision.probe === undefined;
+      const rival = isAcceptable ? this.#events.rivalOf(decision.peer) : null;
+      if (rival === null) this.#conclude(encodeLinkFrame(WireKind.Verdict, verdict), decision);
+      else this.#turnAway(this.#handshake, rival, decision.peer);
     } else throw malformedFrame(`kind ${kind} in a handshake`);
+  }
+
+  /** Ends the handshake with `peer`, because the process `rival` is connected as the same member. */
+  #turnAway(handshake: AcceptorHandshake, rival: PeerIdentity, peer: PeerIdentity): void {
+    const refusal = this.#options.duplicates.refusalOf(rival, peer);
+    if (refusal === null) this.close("another process may still be this peer");
+    else this.#connection?.end(encodeLinkFrame(WireKind.Verdict, handshake.refuseDuplicate(refusal)));
   }
 
   #conclude(verdict: Uint8Array, { peer, lane, refusal, expectsOtherDirectory, probe }: Decision): void {
@@ -263,6 +299,7 @@ class AcceptedConnection {
       return;
     }
     if (expectsOtherDirectory) this.#options.onOtherDirectoryExpected?.(peer);
+    if (refusal === "wrong_node_id") this.#options.duplicates.dialedBy(peer);
     if (refusal !== null) {
       const facts = { code: refusal, peer: peer.id, remote: this.#remote };
       this.#options.onWarning(facts, "a node was refused at the peer port");
@@ -272,10 +309,11 @@ class AcceptedConnection {
       return;
     }
     this.#peer = peer.id;
+    this.identity = peer;
     this.#isPongPending = false;
     this.#connection?.allow(BODY_BYTES_MAX);
     this.#connection?.write(verdict);
-    this.#events.onProven(peer.id, lane);
+    this.#events.onProven(peer, lane);
     this.#options.onHeard(peer.id);
     this.#options.onMet(peer);
   }

@@ -12,6 +12,7 @@ import { assertInvariant } from "../../common/errors.js";
 import { IdleAwareTimer } from "../../common/idle-aware-timer.js";
 import { RateLimitedLog } from "../../common/rate-limited-log.js";
 import type { NodeId, Timers } from "../base/types.js";
+import { Duplicates } from "./duplicates.js";
 import { encodeFrame } from "./frame-codec.js";
 import type {
   Admit,
@@ -20,6 +21,7 @@ import type {
   InboundDial,
   PeerIdentity,
   ProbeResult,
+  Refusal,
 } from "./handshake.js";
 import { PeerLink } from "./peer-link.js";
 import { PeerListener } from "./peer-listener.js";
@@ -27,7 +29,14 @@ import { PeerNames } from "./peer-names.js";
 import type { PeerNameResolver } from "./peer-sockets.js";
 import { resolveName } from "./peer-sockets.js";
 import { DEFAULT_TIMINGS, type TransportTimings } from "./timings.js";
-import { type Lane, laneOf, type PeerFrame, type PeerView, type Transport } from "./transport.js";
+import {
+  type Duplicate,
+  type Lane,
+  laneOf,
+  type PeerFrame,
+  type PeerView,
+  type Transport,
+} from "./transport.js";
 
 export interface TcpTransportOptions {
   /** The id of this node. */
@@ -42,6 +51,8 @@ export interface TcpTransportOptions {
    * handshake with a peer, because joining or bootstrapping a cluster changes the cluster id.
    */
   readonly identity: () => Pick<PeerIdentity, "clusterId" | "tag" | "empty">;
+  /** The id of this process (`newProcessId`). Tests omit it to simulate an older release. */
+  readonly processId?: string;
   /** The secret with which the cluster's nodes authenticate each other. It is empty if none is configured. */
   readonly secret: Uint8Array;
   /** The secrets that this node accepts from peers, two during a rotation. Defaults to `secret` alone. */
@@ -73,6 +84,8 @@ export interface TcpTransportOptions {
    * fails. It is called repeatedly while the rejection persists.
    */
   readonly onRefused: (peer: NodeId, code: HandshakeRefusalCode, text: string) => void;
+  /** Called when another process runs as this member, and this one must stop (duplicates.ts). */
+  readonly onDuplicate?: (text: string) => void;
   /** Called on the dialing side, instead of `onMet` or `onRefused`, if either node is empty. */
   readonly onProbed?: (result: ProbeResult) => void;
   /** Called on the accepting side, instead of `onMet`, if either node is empty. */
@@ -114,6 +127,11 @@ export class TcpTransport implements Transport {
   readonly #listener: PeerListener;
   readonly #warnings: RateLimitedLog;
   readonly #names: PeerNames;
+  readonly #duplicates: Duplicates;
+  /** The addresses that this node has on record for itself. They include any from which it has moved. */
+  #ownAddresses: readonly string[] = [];
+  /** The state of the check for another process at those addresses. No peer is dialed until it has passed. */
+  #ownCheck: "due" | "begun" | "passed" = "due";
   readonly #peers = new Map<NodeId, Peer>();
   /** The time at which data last arrived from each peer, including peers that are not members. */
   readonly #heardMs = new Map<NodeId, number>();
@@ -140,6 +158,15 @@ export class TcpTransport implements Transport {
     this.#timings = { ...DEFAULT_TIMINGS, ...options.timings };
     this.#warnings = new RateLimitedLog({ warn: options.onWarning }, options.ticker, WARNING_PERIOD_MS);
     this.#names = new PeerNames(options.resolve ?? resolveName);
+    this.#duplicates = new Duplicates({
+      self: () => this.#self(),
+      resolve: this.#names.addressesOf,
+      ticker: options.ticker,
+      timings: this.#timings,
+      nowMs: () => this.#nowMs(),
+      onWarning: (facts, text) => this.#warnings.warn(text, facts, text),
+      onDuplicate: (text) => options.onDuplicate?.(text),
+    });
     this.#listener = new PeerListener({
       id: options.id,
       host: options.host,
@@ -147,6 +174,7 @@ export class TcpTransport implements Transport {
       timings: this.#timings,
       self: () => this.#self(),
       admit: options.admit,
+      duplicates: this.#duplicates,
       nowMs: () => this.#nowMs(),
       onFrame: (from, frame) => {
         if (this.#isRunning) this.#receiver(from, frame);
@@ -192,6 +220,7 @@ export class TcpTransport implements Transport {
   }
 
   setPeers(peers: ReadonlyMap<NodeId, readonly string[]>): void {
+    this.#ownAddresses = peers.get(this.#options.id) ?? [];
     for (const id of this.#peers.keys()) {
       if (peers.has(id)) continue;
       this.#hangUp(id);
@@ -200,12 +229,14 @@ export class TcpTransport implements Transport {
     for (const [id, addresses] of peers) {
       const known = this.#peers.get(id);
       if (known !== undefined) known.addresses = addresses;
-      else if (id !== this.#options.id) {
-        const peer: Peer = { addresses, links: new Map(), upAtMs: Number.NEGATIVE_INFINITY };
-        this.#peers.set(id, peer);
-        if (this.#isRunning) this.#dial(id, peer);
-      }
+      else if (id !== this.#options.id)
+        this.#peers.set(id, { addresses, links: new Map(), upAtMs: Number.NEGATIVE_INFINITY });
     }
+    this.#dialNewPeers();
+  }
+
+  duplicates(): readonly Duplicate[] {
+    return this.#duplicates.recent();
   }
 
   peers(): readonly PeerView[] {
@@ -245,21 +276,23 @@ export class TcpTransport implements Transport {
       task: () => this.#tick(),
       restMs: () => (this.#peers.size > 0 || this.#listener.hasConnections ? 0 : Number.POSITIVE_INFINITY),
     });
-    for (const [id, peer] of this.#peers) this.#dial(id, peer);
+    this.#dialNewPeers();
   }
 
   async stop(): Promise<void> {
     this.#isStopped = true;
     this.#isRunning = false;
     this.#timer?.stop();
+    this.#duplicates.stop();
     for (const id of this.#peers.keys()) this.#hangUp(id);
     await Promise.all([this.#listener.close(), ...this.#closing]);
   }
 
   #self(): HandshakeSelf {
-    const { id, secret, acceptedSecrets, advertise, identity } = this.#options;
+    const { id, secret, acceptedSecrets, advertise, identity, processId } = this.#options;
     return {
       ...identity(),
+      ...(processId && { processId }),
       id,
       address: advertise ?? this.#address ?? "",
       secret,
@@ -268,13 +301,32 @@ export class TcpTransport implements Transport {
     };
   }
 
+  #dialNewPeers(): void {
+    if (!this.#isRunning || this.#peers.size === 0) return;
+    if (this.#ownCheck === "due") this.#checkFormerAddresses();
+    if (this.#ownCheck !== "passed") return;
+    for (const [id, peer] of this.#peers) if (peer.links.size === 0) this.#dial(id, peer);
+  }
+
+  #checkFormerAddresses(): void {
+    const { address } = this.#self();
+    const former = this.#ownAddresses.filter((it) => it !== address);
+    this.#ownCheck = former.length === 0 ? "passed" : "begun";
+    if (former.length === 0) return;
+    void this.#duplicates.checkFormerAddresses(former).then((hasPassed) => {
+      if (hasPassed) this.#ownCheck = "passed";
+      this.#dialNewPeers();
+    });
+  }
+
   #dial(id: NodeId, peer: Peer): void {
     this.#wake();
     const { admit, onMet, ticker, random } = this.#options;
     const shared = {
       peer: id,
       addresses: () => peer.addresses,
-      admit,
+      admit: (met: PeerIdentity) =>
+        admit(met) ?? (this.#listener.rivalOf(met) === null ? null : "member_exists"),
       ticker,
       random,
       resolve: this.#names.addressesOf,
@@ -293,8 +345,7 @@ export class TcpTransport implements Transport {
       onWarning: (facts: object, text: string) => this.#warnings.warn(`${id}: ${text}`, facts, text),
     };
     const linkOf = (lane: Lane): PeerLink => {
-      const onRefused = (code: HandshakeRefusalCode, text: string): void =>
-        this.#refused(id, lane, code, text);
+      const onRefused = (refusal: Refusal): void => this.#refused(id, lane, refusal);
       return new PeerLink({ ...shared, lane, onRefused });
     };
     peer.links = new Map(LANES.map((lane) => [lane, linkOf(lane)]));
@@ -322,10 +373,13 @@ export class TcpTransport implements Transport {
    * repeated code is reported only for the "control" connection, because all three connections to a peer get
    * the same rejection.
    */
-  #refused(peer: NodeId, lane: Lane, code: HandshakeRefusalCode, text: string): void {
+  #refused(peer: NodeId, lane: Lane, { code, text, other }: Refusal): void {
     const isNews = this.#refusals.get(peer) !== code;
     this.#refusals.set(peer, code);
     if (isNews || lane === "control") this.#options.onRefused(peer, code, text);
+    if (other === undefined) return;
+    const isAccepted = [...this.#peers.values()].some(({ links }) => links.get("control")?.isUp);
+    this.#duplicates.refused(other, isAccepted);
   }
 
   /**

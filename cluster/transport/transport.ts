@@ -77,6 +77,15 @@ export function isConnected({ isAlive, link }: PeerView): boolean {
   return isAlive && link?.isUp !== false;
 }
 
+/** Two processes that have run as one member at the same time. */
+export interface Duplicate {
+  readonly id: NodeId;
+  /** The `host:port` of the process that stays the member. */
+  readonly address: string;
+  /** The `host:port` of the process that was refused. */
+  readonly newcomer: string;
+}
+
 export interface Transport {
   /**
    * Queues a frame for a peer. Never blocks or throws. If the peer is unknown, a connection to it cannot be
@@ -105,6 +114,8 @@ export interface Transport {
    * transport that delivers frames whole omits it.
    */
   receivedEntryBytes?(from: NodeId): number;
+  /** Returns the duplicates that this node has seen recently. A transport without connections omits it. */
+  duplicates?(): readonly Duplicate[];
   start(): Promise<void>;
   /** Stops the transport. No frames are delivered afterwards. */
   stop(): Promise<void>;

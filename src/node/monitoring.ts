@@ -26,6 +26,7 @@ import { cannotCommitProblem, cutOffProblem } from "../services/overview/diagnos
 import type { History } from "../services/overview/history.js";
 import { forScrapes, registerLagGauge } from "../services/overview/lags.js";
 import { nodeLimitUsage, stateLimitUsage } from "../services/overview/limit-usage.js";
+import { duplicateProblems } from "../services/overview/members/duplicates.js";
 import { linkProber } from "../services/overview/members/link-probes.js";
 import { Meters, STEP_MS } from "../services/overview/meters.js";
 import { NodeMetrics } from "../services/overview/node-metrics.js";
@@ -102,6 +103,8 @@ export interface MonitoredSources
   readonly memberFacts?: () => MemberFacts;
   /** Returns the bytes that a member keeps only for the backlogs of sessions and consumers. */
   readonly backlogBytes?: () => number;
+  /** Returns the problems that a member has seen in its handshakes with peers. */
+  readonly peerProblems?: () => Iterable<OverviewProblem>;
 }
 
 export function startMonitoring(
@@ -203,6 +206,7 @@ function createOverview(
       ...descriptorProblems(node, await descriptors()),
       ...(directory === null ? [] : directoryProblems(node, await directory())),
       ...ownProblems(parts, serving, sources, front, history),
+      ...(sources.peerProblems?.() ?? []),
       ...measuredProblems(parts, serving, sources, history),
     ],
     sharedIdProblems: () => sharedIds.problems(),
@@ -267,6 +271,7 @@ export function memberSources(core: Core, lastBackup: LastBackup): MonitoredSour
     links,
     services: [...member.maintenance.services, lastBackup],
     backlogBytes: () => ports.storage.store.held.sessions,
+    peerProblems: () => duplicateProblems(member.peers.transport.duplicates?.() ?? []),
     confirmBackup: () => lastBackup.confirm(),
   };
 }

@@ -6,7 +6,11 @@
 import { createHash } from "node:crypto";
 import { EMPTY_CONF_STATE, type NodeId, type RosterMember } from "../../cluster/base/types.js";
 import type { NodeView, Origin, RaftNode } from "../../cluster/node.js";
-import type { HandshakeRefusalCode, PeerIdentity } from "../../cluster/transport/handshake.js";
+import {
+  type HandshakeRefusalCode,
+  newProcessId,
+  type PeerIdentity,
+} from "../../cluster/transport/handshake.js";
 import { TcpTransport, type TcpTransportOptions } from "../../cluster/transport/tcp-transport.js";
 import { timingsFor } from "../../cluster/transport/timings.js";
 import type { PeerView, Transport } from "../../cluster/transport/transport.js";
@@ -31,7 +35,7 @@ const OUTDATED_DIRECTORY =
 export interface PeerGate
   extends Pick<
     TcpTransportOptions,
-    "identity" | "admit" | "tagOf" | "onOtherDirectoryExpected" | "onProbed" | "onDialed"
+    "identity" | "admit" | "tagOf" | "onOtherDirectoryExpected" | "onProbed" | "onDialed" | "onDuplicate"
   > {
   readonly onMet: (peer: PeerIdentity) => void;
   /** Called when a peer rejects this node's connection, with the reason. */
@@ -104,6 +108,7 @@ export function createPeerSide(ports: PeerPorts, raft: () => RaftNode): PeerSide
     onProbed: (result) => raft().changes.replacements.probed(result),
     tagOf: (member) => raft().status().roster.members[member]?.tag ?? "",
     onMet: (peer) => raft().meet(peer),
+    onDuplicate: (text) => raft().expelled("member_duplicate", text),
     onRefused: (peer, code, text) => {
       // Stop this node if a peer rejects it for good, because it was removed from the cluster or has lost its
       // data. Only log any other rejection.
@@ -142,6 +147,7 @@ export function systemNetwork(config: ServeConfig, gate: PeerGate, logger: Logge
   const transport = new TcpTransport({
     ...gate,
     id: config.nodeId,
+    processId: newProcessId(systemClock.nowMs()),
     host: settings.host,
     port: settings.port,
     advertise,
