@@ -192,10 +192,24 @@ export class RemovalRules {
     const unsent = this.#topics().flatMap((topic) =>
       this.#storedBefore(topic).filter((it) => isAhead(cursors, topic, it)),
     );
-    const bytes = this.#diskBytesMax(unsent.filter(({ qos }) => qos > 0 || backlogsCountQos0));
+    const counted = unsent.filter(({ qos }) => qos > 0 || backlogsCountQos0);
+    const bytes = this.#diskBytesMax([...counted, ...this.#topics().flatMap((it) => this.#inFirstBlock(it))]);
     const limit = settings.sessionBacklogBytes;
     if (bytes > limit) return { reason: "the backlog limit" };
     return { objection: `a session waits for it, and the backlogs have at most ${bytes} of ${limit} bytes` };
+  }
+
+  /**
+   * Returns the messages, already sent, that may share a block with the first message of a topic's backlog. File stores
+   * remove whole blocks, so these stay on disk for the backlog and count towards its limit.
+   */
+  #inFirstBlock(topic: Topic): Message[] {
+    const { cursors, hasFiles, blockBytesMax } = this.#round;
+    const stored = this.#storedBefore(topic);
+    const first = stored.findIndex((it) => isAhead(cursors, topic, it));
+    if (!hasFiles || first === -1) return [];
+    const sent = stored.slice(0, first);
+    return sent.filter((_, at) => payloadOf(sent.slice(at + 1)) < blockBytesMax);
   }
 
   #topics(): Topic[] {
