@@ -280,7 +280,7 @@ const cluster = {
     name: "max-cluster-version",
     kind: optional(count(8, 255)),
     defaultValue: null,
-    help: "the highest cluster version (called behaviour in the API) that the cluster may adopt; set it so that you can roll back an upgrade; release 1.0.0 has version 8, and 1.1.0 has version 9",
+    help: "the highest cluster version (called behaviour in the API) that the cluster may adopt; set it so that you can roll back an upgrade; release 1.0.0 has version 8, 1.1.0 has 9, and 1.2.0 has 10",
   },
   clusterSecretFile: {
     name: "cluster-secret-file",

@@ -34,6 +34,7 @@
  * 10. Wildcard schedules keep running after the clocks are set back. Messages record their publisher, which
  *    a new permission reveals. A token can carry its own grants. A session records the messages that it
  *    dropped. An alarm message gives the time of an old reading.
+ * 11. A late reading that is less than a minute old can raise an alarm.
  */
 import { FatalError } from "../base/errors.js";
 
@@ -42,7 +43,7 @@ import { FatalError } from "../base/errors.js";
  * does not know yet which releases its members run.
  */
 export const FIRST_CLUSTER_VERSION = 1;
-export const NEWEST_CLUSTER_VERSION = 10;
+export const NEWEST_CLUSTER_VERSION = 11;
 export const ENDING_TOPICS_SINCE = 2;
 export const HIGHER_LIMITS_SINCE = 2;
 export const INFLIGHT_TABLE_SINCE = 3;
@@ -96,6 +97,7 @@ export const DROPS_SINCE = 10;
 export const PUBLISHER_PERMISSION_SINCE = 10;
 export const TOKEN_GRANTS_SINCE = 10;
 export const DISCONNECT_REASONS_SINCE = 10;
+export const RECENT_READINGS_SINCE = 11;
 
 export function unknownClusterVersion(
   code: "command_version" | "store_version",

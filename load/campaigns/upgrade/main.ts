@@ -16,7 +16,7 @@ import { hasEdges, ORDERS, type RoundReport, runRound } from "./round.js";
 
 const { log } = console;
 
-const LAST_RELEASE = "1.1.0";
+const LAST_RELEASE = "1.2.0";
 const ROUND_SECONDS_MAX = 900;
 const BUILD_SECONDS_MAX = 600;
 

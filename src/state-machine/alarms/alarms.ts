@@ -5,7 +5,12 @@
 
 import { delayedTimeOf, type ReadingTimes } from "../../../common/reading-order.js";
 import { filterMatches } from "../../base/topic-names/topic-name.js";
-import { LATE_READINGS_SINCE, MISSING_FIELDS_SINCE, READING_TIMES_SINCE } from "../cluster-version.js";
+import {
+  LATE_READINGS_SINCE,
+  MISSING_FIELDS_SINCE,
+  READING_TIMES_SINCE,
+  RECENT_READINGS_SINCE,
+} from "../cluster-version.js";
 import type { StoredMessage } from "../message.js";
 import { readingTimesOf } from "../reading-times.js";
 import type { RecordBatch } from "../records/record-batch.js";
@@ -18,7 +23,7 @@ import { AlarmStorage, putItem, putUptime } from "./alarm-storage.js";
 import type { AlarmReading, AlarmSettings, LastReading } from "./commands.js";
 import { alarmRuleCost, WATCH_BYTES } from "./costs.js";
 import { Criteria, isSameKind, NO_READING, truncatedCopy } from "./criteria.js";
-import { orderReading, UNCONFIRMED_MS } from "./late-readings.js";
+import { isRecent, orderReading, UNCONFIRMED_MS } from "./late-readings.js";
 import { resetFields, trackField } from "./missing-fields.js";
 import { Outbox, type OutboxHost } from "./outbox.js";
 import { type AlarmedTopic, RuleMatcher } from "./rule-matcher.js";
@@ -380,7 +385,8 @@ export class Alarms {
   /**
    * Returns whether to evaluate a reading now, which is false if it is late. A late reading that meets the
    * condition starts a timer that is longer by `UNCONFIRMED_MS`, and that the next reading stops. If that
-   * timer raises the alarm, any newer reading can clear it, even a late one.
+   * timer raises the alarm, any newer reading can clear it, even a late one. From cluster version 11, a recent
+   * reading gets no longer timer, so it raises the alarm as soon as a current one would.
    */
   #accept(watch: Watch, reading: AlarmReading, times: ReadingTimes): boolean {
     const timeliness = orderReading(watch, reading, times, this.#storage);
@@ -391,6 +397,18 @@ export class Alarms {
     }
     if (timeliness === "current" || timeliness === "set-back") watch.lateReadingMs = null;
     if (timeliness !== "late") return true;
+    if (
+      reading.verdict === "holds" &&
+      this.#host.clusterVersion >= RECENT_READINGS_SINCE &&
+      isRecent(times)
+    ) {
+      if (this.#flapping.has(watch)) return true;
+      if (watch.phase === "normal") {
+        this.#take(watch, reading);
+        watch.lateReadingMs = times.deviceMs;
+        return false;
+      }
+    }
     if (watch.lateReadingMs !== null && times.deviceMs !== null && times.deviceMs > watch.lateReadingMs) {
       if (reading.verdict === "holds") watch.lateReadingMs = times.deviceMs;
       return reading.verdict === "ends";

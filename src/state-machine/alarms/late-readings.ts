@@ -19,6 +19,17 @@ const RECORD_INTERVAL_MS = 600_000;
 export const UNCONFIRMED_MS = 360_000;
 
 /**
+ * The age below which a late reading can still raise an alarm. Sensors that share a topic have clocks that
+ * differ by seconds, so all readings of the slower one may be late. Added in cluster version 11.
+ */
+const RECENT_MS = 60_000;
+
+/** Returns whether a reading was taken so shortly before it was stored that it can raise an alarm. */
+export function isRecent({ deviceMs, storedMs }: ReadingTimes): boolean {
+  return deviceMs === null || storedMs - deviceMs < RECENT_MS;
+}
+
+/**
  * How a reading relates to the earlier ones. "set-back" is a current reading which shows that the device's
  * clock was set back. "unordered" is a reading whose time does not matter.
  */

@@ -1,6 +1,6 @@
 /** Tests that alarms ignore readings that arrive out of order, and keep working when a device's clock is wrong. */
 import { describe, expect, it } from "vitest";
-import { LATE_READINGS_SINCE } from "../../../src/state-machine/cluster-version.js";
+import { LATE_READINGS_SINCE, RECENT_READINGS_SINCE } from "../../../src/state-machine/cluster-version.js";
 import type { Command } from "../../../src/state-machine/command.js";
 import {
   Cluster,
@@ -17,7 +17,8 @@ import {
 import { START_MS } from "./driver.js";
 import { close, open, willOf } from "./session-script.js";
 
-const UPGRADE: Command = { kind: "adopt-behaviour", clusterVersion: LATE_READINGS_SINCE };
+const adopt = (clusterVersion: number): Command => ({ kind: "adopt-behaviour", clusterVersion });
+const UPGRADE = adopt(LATE_READINGS_SINCE);
 const RAISED = ["raised d/1"];
 const CLEARED = ["cleared d/1"];
 const YEAR = 365 * 24 * HOUR;
@@ -31,9 +32,15 @@ function lastReading(cluster: Cluster, position: number, verdict: "holds" | "end
   return { kind: "watch-topics", name: "hot", revision, troubleMs: 0, readings, isLast: true };
 }
 
-describe.each([false, true])(
-  "alarms and out-of-order readings (restart before each reading: %s)",
-  (restarts) => {
+describe.each(
+  [LATE_READINGS_SINCE, RECENT_READINGS_SINCE].flatMap((version) =>
+    [false, true].map((restarts) => ({ version, restarts })),
+  ),
+)(
+  "alarms and out-of-order readings (cluster version $version, restart before each reading: $restarts)",
+  ({ version, restarts }) => {
+    const UPGRADE = adopt(version);
+
     function send(cluster: Cluster, command: Command): string[] {
       cluster.checkpoint();
       if (restarts) cluster.restart();
@@ -164,6 +171,72 @@ describe.each([false, true])(
       const cluster = new Cluster(UPGRADE, HOT, taken(1, "2000-01-01T00:00:09Z"));
       send(cluster.pass(HOUR), taken(9, "2000-01-01T00:00:05Z"));
       expect(send(cluster.pass(HOUR), taken(9, "2000-01-01T00:00:03Z"))).toEqual(RAISED);
+    });
+  },
+);
+
+describe.each([false, true])(
+  "a late reading that is recent (restart before each reading: %s)",
+  (restarts) => {
+    /** Returns a cluster whose topic has just had a current reading with this value. */
+    function withReading(value: number, version = RECENT_READINGS_SINCE, rule = HOT): Cluster {
+      const cluster = new Cluster(adopt(version), rule, taken(value, START_MS));
+      cluster.news();
+      return cluster;
+    }
+
+    function send(cluster: Cluster, value: number, ageMs: number): string[] {
+      cluster.checkpoint();
+      if (restarts) cluster.restart();
+      return cluster.news(taken(value, cluster.timeMs - ageMs));
+    }
+
+    it.each([
+      [RECENT_READINGS_SINCE - 1, []],
+      [RECENT_READINGS_SINCE, [...RAISED, ...CLEARED]],
+    ])(
+      "from a second sensor whose clock is 3 s behind gives, in cluster version %i, %j",
+      (version, expected) => {
+        const cluster = withReading(1, version);
+        const news = [1, 1, 9, 1, 1].flatMap((value) => [
+          ...send(cluster.pass(1_000), 1, 0),
+          ...send(cluster, value, 3_000),
+        ]);
+        expect([...news, ...cluster.pass(HOUR).news()]).toEqual(expected);
+      },
+    );
+
+    it("raises an alarm only if it is less than a minute old", () => {
+      expect([send(withReading(1), 9, MINUTE - 1), send(withReading(1), 9, MINUTE)]).toEqual([RAISED, []]);
+    });
+
+    it("does not clear an alarm that a current reading raised", () => {
+      const cluster = withReading(9);
+      expect([send(cluster, 9, 4_000), send(cluster, 1, 3_000)]).toEqual([[], []]);
+    });
+
+    it("raises an alarm that its own sensor can clear and raise again, but not with an older reading", () => {
+      const cluster = withReading(1);
+      expect(send(cluster, 9, 30_000)).toEqual(RAISED);
+      expect(send(cluster, 1, 31_000)).toEqual([]);
+      expect(send(cluster, 1, 29_000)).toEqual(CLEARED);
+      expect(send(cluster, 9, 28_000)).toEqual(RAISED);
+    });
+
+    it("starts the usual timer of a rule with a duration", () => {
+      const cluster = withReading(1, RECENT_READINGS_SINCE, set("hot", { when: "t > 7", forMs: MINUTE }));
+      expect([send(cluster, 9, 3_000), cluster.pass(MINUTE - 1_000).news()]).toEqual([[], []]);
+      expect(cluster.pass(1_000).news()).toEqual(RAISED);
+    });
+
+    it.each([
+      [1, []],
+      [9, ["$alarms/hot/d/1"]],
+    ])("decides the final state of an alarm that flaps in one batch, with the value %i", (last, retained) => {
+      const cluster = withReading(1);
+      const values = [...Array.from({ length: 21 }, (_, nth) => (nth % 2 === 0 ? 9 : 1)), last];
+      cluster.apply(...values.map((value, nth) => taken(value, START_MS - 30_000 + nth)));
+      expect(cluster.retained).toEqual(retained);
     });
   },
 );
