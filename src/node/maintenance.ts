@@ -118,6 +118,7 @@ export function createMaintenance(ports: MemberPorts, group: MaintenanceParts): 
       machine: () => replica.machine,
       store: storage.store,
       hasReliableCounts: () => repair.hasIntactMessages && !replica.needsSnapshot,
+      topicsMax: config.topicsMax,
     }),
     emptyMs: limits.topicEmptyMs,
     periodMs: limits.topicLookPeriodMs,

@@ -75,7 +75,12 @@ export interface MemberPorts extends PeerPorts {
     Partial<Pick<ServeConfig, "clusterVersionMax" | "configuredNodeId" | "recordPublishers">> &
     Pick<
       ServeConfig,
-      "autoCreate" | "retentionAgeMs" | "retentionBytes" | "sessionBacklogBytes" | "explicitRetention"
+      | "autoCreate"
+      | "topicsMax"
+      | "retentionAgeMs"
+      | "retentionBytes"
+      | "sessionBacklogBytes"
+      | "explicitRetention"
     >;
   readonly limits: MemberLimits;
   readonly directory: PeerPorts["directory"] &

@@ -20,8 +20,8 @@ export interface EmptyTopicRemoverOptions {
   readonly machine: () => Pick<Machine, "topics" | "mayEnd">;
   readonly store: Pick<ReadableStore, "stats">;
   /**
-   * Resolves with the given topics that are empty on every member, or with `null` if a member does not
-   * respond.
+   * Resolves with the given topics that are empty on every member, or with `null` if all topics must
+   * wait for a member that does not respond. Near the topic limit, they do not wait (empty-topics.ts).
    */
   readonly emptyEverywhere: (topics: readonly EmptyTopic[]) => Promise<readonly EmptyTopic[] | null>;
   /** How long a topic must have been empty before it is removed. */
