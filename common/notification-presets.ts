@@ -55,7 +55,10 @@ export const PRESETS: Readonly<Record<PresetName, Preset>> = {
     errors: [
       [/^400.*parameter/s, "a parameter is invalid; correct what follows the ? in the address"],
       [/^401/, "the password or token is wrong or has expired; set the address again with a valid one"],
-      [/^403/, "the topic is protected; put USER:PASSWORD@ or :TOKEN@ before the host in the address"],
+      [
+        /^403.*40301/s,
+        "the topic is protected; put USER:PASSWORD@ or :TOKEN@ before the host in the address",
+      ],
       [/^429.*42909/s, "too many logins have failed; check the password or token, and wait a few minutes"],
       [/^429.*42908/s, "the daily message quota is used up"],
     ],
@@ -73,7 +76,7 @@ export const PRESETS: Readonly<Record<PresetName, Preset>> = {
       [/channel_is_archived/, "the channel is archived; restore it, and resume the webhook"],
       [/channel_not_found/, "the channel no longer exists; create a webhook for another one"],
       [/action_prohibited|channel_denied/, "an administrator has restricted posting to the channel"],
-      [/^(302|40[134])/, "the webhook was removed, or its URL is incomplete; copy it again"],
+      [/^(302|40[14]|403 invalid_token)/, "the webhook was removed, or its URL is incomplete; copy it again"],
     ],
   },
   discord: {
@@ -107,7 +110,7 @@ export const PRESETS: Readonly<Record<PresetName, Preset>> = {
       [/migrate_to_chat_id/, "the group has become a supergroup; enter its new chat id"],
       [/send messages to bots/, "the chat id is that of a bot; enter the id of your own chat"],
       [
-        /^403|^400.*rights/s,
+        /^403.*error_code|^400.*rights/s,
         "the bot may not write to the chat; start or unblock it, or add it to the group",
       ],
       [/^40[14]/, "the bot token is wrong or revoked; copy it again from @BotFather"],

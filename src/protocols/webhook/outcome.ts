@@ -119,7 +119,8 @@ function failureOf(
   if (status === 401 && preset === undefined && isFromService(url, body))
     return { kind: "down", reason: `${reason}; check the credentials`, ...asked };
   const remedy = REFUSALS.get(status);
-  const denied = preset !== undefined && status < 500 && { isDenied: true };
+  // A 403 that the preset does not explain may come from a firewall, which denies only some texts.
+  const denied = preset !== undefined && (status === 401 || status === 404) && { isDenied: true };
   if (remedy !== undefined) return { kind: "refused", reason: reason + remedy, ...denied, ...asked };
   if (status < 300 || status >= 400 || headers.location === undefined)
     return { kind: "failed", reason, ...asked };

@@ -1,6 +1,7 @@
 /** Tests that a notification is true when it is read: its age, flapping, and rejected credentials. */
 import { describe, expect, it } from "vitest";
-import { PRESET_NAMES } from "../../../common/notification-presets.js";
+import { PRESET_NAMES, PRESETS } from "../../../common/notification-presets.js";
+import { outcomeOfResponse } from "../../../src/protocols/webhook/outcome.js";
 import { StalledConsumers } from "../../../src/services/overview/stalled-consumers.js";
 import type { Command } from "../../../src/state-machine/command.js";
 import { TIME_PROPERTY, withUserProperty } from "../../../src/state-machine/message-properties.js";
@@ -170,6 +171,21 @@ describe("rejected credentials", () => {
       await pass(40);
       expect(texts).toEqual(Array(12).fill(expect.stringMatching(/ This was 6[01] minutes ago\.$/)));
       expect(node.consumer.counts).toMatchObject({ done: 12, dead: 0 });
+    },
+  );
+
+  it.each(PRESET_NAMES)(
+    "are not assumed if a firewall before %s denies two rules, so a third is sent at once",
+    async (name) => {
+      const { run, pass, texts, faults } = await house(name);
+      const details = { body: "<html><title>403 Forbidden</title></html>", preset: PRESETS[name] };
+      const denial = outcomeOfResponse(403, {}, new URL("http://127.0.0.1"), 0, details);
+      faults.of = ({ text }) => (text?.includes("leak") ? null : denial);
+      await run(rule("window"), publishOf("door/a", "1"), publishOf("window/a", "1"));
+      await pass(900, 5);
+      await run(publishOf("leak/a", "1"));
+      await pass(4);
+      expect(texts).toEqual(["leak: leak/a is 1."]);
     },
   );
 
