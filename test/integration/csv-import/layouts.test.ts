@@ -58,7 +58,7 @@ it.each<[string, string, string, unknown]>([
     { TT: -1.5 },
   ],
   ["an Arduino logger's unpadded date and time", "date,time,lux\n2025/1/20,12:0:0,7", BERLIN, { lux: 7 }],
-  ["the row numbers of R's write.csv", `"","time","W"\n"4",${NOON},7\n"2",${LATER},NA`, "", { W: 7 }],
+  ["the row numbers of R's write.csv", `"","time","W"\n"2",${NOON},7\n"1",${LATER},NA`, "", { W: 7 }],
   [
     "the row names of R's write.table",
     `"time (UTC)"\t"W"\n"a"\t2025-01-20 11:00\t7\n"time (UTC)"\t"W"\n"b"\t${LATER}\tNA`,
@@ -117,6 +117,21 @@ it.each<[string, string, string, unknown]>([
 ])("reads %s", async (_, content, flags, value) => {
   const readings = await preview(content, flags);
   expect(readings.map((reading) => [reading.time, reading.value])).toEqual([[NOON, value]]);
+});
+
+it.each<[string, [number, number], string, object, RegExp | null]>([
+  ["a meter", [10500, 10512], "", { column1: 10500, W: 7 }, /is stored as column1; .* --ignore column1/],
+  ["a meter that starts at 0", [0, 12], "", { column1: 0, W: 7 }, /is stored as column1/],
+  ["row numbers", [0, 1], "", { W: 7 }, /is left out as row numbers; .* --rename column1=NAME/],
+  ["row numbers, of which --where selects one", [2, 1], "--where W=7", { W: 7 }, /is left out/],
+  ["row numbers that a flag ignores", [40, 52], "--ignore column1", { W: 7 }, null],
+  ["a meter that a flag names", [0, 1], "--rename column1=Wh", { Wh: 0, W: 7 }, null],
+])("says how it reads an unnamed first column with %s", async (_, [first, second], flags, value, warning) => {
+  const content = `,time,W\n${first},${NOON},7\n${second},${LATER},8`;
+  const { stdout, stderr } = await importFile(content, `${flags} --dry-run --json`);
+  expect(JSON.parse(stdout.toString()).first[0].value).toEqual(value);
+  if (warning === null) expect(stderr).not.toContain("first column");
+  else expect(stderr).toMatch(warning);
 });
 
 it.each([

@@ -35,6 +35,8 @@ export interface Columns {
   readonly labels: readonly Column[];
   /** The column `_field` of an InfluxDB 2 export, which names the value of each row. */
   readonly fieldNameAt: number | undefined;
+  /** A warning about a choice that may be wrong. */
+  readonly warning: string | undefined;
 }
 
 interface SurveyedColumn extends Column {
@@ -60,7 +62,9 @@ export function chooseColumns(table: Table, survey: Survey, given: CsvOptions): 
   const isAsked = [...text, ...(field ?? []), ...(given.rename ?? []), ...(given.scale ?? [])].some(
     (flag) => flag === first || flag.startsWith(`${first}=`),
   );
-  if (table.layout.hasRowNames && !isAsked && all.slice(1).some(isNumeric)) unused.push(first);
+  const isFirstUndecided =
+    !isAsked && !unused.includes(first) && !placeholders.includes(first) && all.slice(1).some(isNumeric);
+  if (isFirstUndecided && survey.hasRowNames) unused.push(first);
   const candidates = all.filter(
     ({ name, at }) =>
       survey.columns[at] !== undefined && !unused.includes(name) && !placeholders.includes(name),
@@ -88,7 +92,23 @@ export function chooseColumns(table: Table, survey: Survey, given: CsvOptions): 
     }));
   if (values.length === 0 && candidates.length > 0)
     throw new ConfigError("no column has numbers; check --separator, or import text with --text COLUMN");
-  return { values, labels, fieldNameAt: isInflux ? names.indexOf("_field") : undefined };
+  const warning =
+    isFirstUndecided && field === undefined ? firstColumnWarning(table, survey, values) : undefined;
+  return { values, labels, fieldNameAt: isInflux ? names.indexOf("_field") : undefined, warning };
+}
+
+/** Says how a first column of numbers without a name is read, and how to change that, because it is a guess. */
+function firstColumnWarning(
+  { layout, names: [first = ""] }: Table,
+  survey: Survey,
+  values: readonly Column[],
+): string | undefined {
+  const name = /^\w+$/.test(first) ? first : `'${first}'`;
+  if (survey.hasRowNames && (survey.columns[0]?.values ?? 0) > 0)
+    return `the first column is left out as row numbers; if it has readings, pass --rename ${name}=NAME`;
+  if (layout.mayHaveRowNumbers && values[0]?.at === 0)
+    return `the first column is stored as ${name}; if it has only row numbers, pass --ignore ${name}`;
+  return undefined;
 }
 
 function isNumeric({ name, evidence: { values, texts, point, comma } }: SurveyedColumn): boolean {

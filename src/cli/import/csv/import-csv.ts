@@ -55,9 +55,10 @@ async function readCsv(file: SourceFile, sink: RowSink, given: CsvOptions): Prom
 function warnOfLikelyMistakes(
   { layout, names }: Table,
   survey: Survey,
-  { values, earlierMs }: Dialect,
+  { values, earlierMs, warning }: Dialect,
   sink: RowSink,
 ): void {
+  if (warning !== undefined) sink.warn(warning);
   const end = layout.timeColumns.map((at) => names[at] ?? "").find(isEndName);
   if (end !== undefined && survey.hasClock && earlierMs === 0)
     sink.warn(

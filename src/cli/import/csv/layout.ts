@@ -29,8 +29,8 @@ export interface Layout {
   readonly names: readonly string[];
   /** Whether the header has no cell for the first column, as R's `write.table` writes it for row names. */
   readonly omitsFirstName: boolean;
-  /** Whether the first column has only the names or numbers of the rows, as R and pandas write them. */
-  readonly hasRowNames: boolean;
+  /** Whether the first column has no name, and begins with distinct whole numbers, as R and pandas number rows. */
+  readonly mayHaveRowNumbers: boolean;
   /** The number of cells in the first row of data. */
   readonly width: number;
   readonly timeColumns: readonly number[];
@@ -84,7 +84,7 @@ function layoutOf(records: readonly CsvRecord[], separator: string, given: CsvOp
   const omitsFirstName = header !== undefined && isShifted(header.cells, rows);
   const aligned = (cells: readonly string[]): readonly string[] => (omitsFirstName ? ["", ...cells] : cells);
   const names = namesOf(aligned(header?.cells ?? first.cells.map(() => "")));
-  const hasRowNames = omitsFirstName || (ROW_NAMES.test(header?.cells[0] ?? "-") && areRowNumbers(rows));
+  const mayHaveRowNumbers = !omitsFirstName && ROW_NAMES.test(header?.cells[0] ?? "-") && areRowNumbers(rows);
   const timeColumns =
     given.time?.map((name) => columnNamed(names, name, "time")) ??
     detectTimeColumns(names, rows, given["time-format"] === "excel");
@@ -98,7 +98,7 @@ function layoutOf(records: readonly CsvRecord[], separator: string, given: CsvOp
     preamble,
     names,
     omitsFirstName,
-    hasRowNames,
+    mayHaveRowNumbers,
     width: first.cells.length,
     timeColumns,
     timeHeading,

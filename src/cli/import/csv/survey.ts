@@ -65,13 +65,27 @@ export class Survey {
   readonly #counterexamples = new Map<TimeFormat, DataRow>();
   /** For each pair of formats, such as "dmy mdy", the first row that they read differently. */
   readonly #differences = new Map<string, DataRow>();
+  /** The highest number in the first column, including the rows that `--where` excludes. */
+  #highestFirstCell = 0;
+  #lastLine = 0;
 
   constructor(table: Table) {
     this.#table = table;
   }
 
+  /**
+   * Whether the first column has only the names or numbers of the rows. A number above the count of the rows may
+   * be a meter's reading, although a filtered data frame has such row numbers too.
+   */
+  get hasRowNames(): boolean {
+    const { omitsFirstName, mayHaveRowNumbers, headerLine } = this.#table.layout;
+    return omitsFirstName || (mayHaveRowNumbers && this.#highestFirstCell <= this.#lastLine - headerLine);
+  }
+
   row(row: DataRow): void {
     this.#addTime(row);
+    this.#highestFirstCell = Math.max(this.#highestFirstCell, Number(row.cells[0]) || 0);
+    this.#lastLine = row.line;
     if (!row.isSelected) return;
     for (const [at, cell] of row.cells.entries()) {
       if (this.#table.layout.timeColumns.includes(at) || this.#table.isMissing(cell, row.types?.[at]))
