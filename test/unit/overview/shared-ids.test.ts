@@ -38,7 +38,7 @@ function takeOver(id: string, { count, everyMs, wasAlive, hostOf = () => "10.0.0
   }
 }
 
-const FIGHT: Pattern = { count: 10, everyMs: 1, wasAlive: true };
+const FIGHT: Pattern = { count: 10, everyMs: 1_000, wasAlive: true };
 const subjects = async () => (await sharedIds.problems()).map(({ subject }) => subject);
 
 it.each<[string, Pattern, boolean]>([
@@ -47,6 +47,23 @@ it.each<[string, Pattern, boolean]>([
     "two devices at two addresses that reset their connections",
     { count: 12, everyMs: 5_000, wasAlive: false, hostOf: (round) => `10.0.0.${round % 2}` },
     true,
+  ],
+  ["two devices that reconnect at once", { count: 1_000, everyMs: 20, wasAlive: true }, true],
+  [
+    "two devices at two addresses that reset and reconnect at once",
+    { count: 1_000, everyMs: 20, wasAlive: false, hostOf: (round) => `10.0.0.${round % 2}` },
+    true,
+  ],
+  [
+    "a fleet with one id",
+    { count: 3_000, everyMs: 5, wasAlive: true, hostOf: (round) => `10.0.0.${round % 200}` },
+    true,
+  ],
+  ["one device that reconnects 15 times in 3 s", { count: 15, everyMs: 200, wasAlive: true }, false],
+  [
+    "one device that switches between two networks for 3 s",
+    { count: 15, everyMs: 200, wasAlive: false, hostOf: (round) => `10.0.0.${round % 2}` },
+    false,
   ],
   ["nine takeovers", { count: 9, everyMs: 1_000, wasAlive: true }, false],
   ["a device that wakes every second", { count: 200, everyMs: 1_000, wasAlive: false }, false],
@@ -79,7 +96,8 @@ it("a shared id is found among hundreds of devices that wake often", async () =>
 });
 
 it("with many shared ids, ten are listed and the rest are counted", async () => {
-  for (let at = 0; at < 25; at += 1) takeOver(`clone-${at}`, FIGHT);
+  for (let round = 0; round < FIGHT.count; round += 1)
+    for (let at = 0; at < 25; at += 1) takeOver(`clone-${at}`, { ...FIGHT, count: 1, everyMs: 40 });
   const problems = await sharedIds.problems();
   expect([problems.length, problems.at(-1)?.cause]).toEqual([11, expect.stringContaining("25 client ids")]);
 });

@@ -9,6 +9,7 @@ import { problem } from "../problems.js";
 import type { OverviewProblem } from "../report.js";
 import type { ClientAdvice } from "./shapes.js";
 import {
+  countSeconds,
   SHARED_ID,
   suspiciousOf,
   type Takeover,
@@ -50,7 +51,7 @@ export class SharedIds {
     const found = new Map<string, readonly Takeover[]>();
     for (const [clientId, takeovers] of byId) {
       const suspicious = suspiciousOf(takeovers.sort((one, other) => one.at - other.at));
-      if (suspicious.length >= SHARED_ID.takeovers) found.set(clientId, suspicious);
+      if (countSeconds(suspicious) >= SHARED_ID.takeovers) found.set(clientId, suspicious);
     }
     return found;
   }

@@ -3,10 +3,17 @@ import { LRUCache } from "lru-cache";
 import type { Clock } from "../../../base/runtime/clock.js";
 import { highest } from "../top-n.js";
 
-/** A client id counts as shared after `takeovers` suspicious takeovers within `withinMs`. */
+/**
+ * A client id counts as shared after `takeovers` suspicious takeovers within `withinMs`. Those of the same
+ * second count once, because two devices keep disconnecting each other, while one device's burst soon ends.
+ */
 export const SHARED_ID = { takeovers: 10, withinMs: 3 * 60_000 };
 /** How many client ids are remembered. One that is taken over every few seconds is never the oldest. */
 const IDS_MAX = 1_000;
+/** How many takeovers of one second are remembered. Three can show that an id went back and forth. */
+const PER_SECOND_MAX = 3;
+/** How many takeovers of one client id are remembered. It exceeds what the rule needs, because not all count. */
+const PER_ID_MAX = (PER_SECOND_MAX + 1) * SHARED_ID.takeovers;
 
 /** The end of a connection because another one came with the same client id. */
 export interface Takeover {
@@ -32,13 +39,10 @@ export class Takeovers {
 
   add(id: string, host: string): Takeover {
     const takeover = { at: this.#clock.nowMs(), host, wasAlive: false };
-    // Keep more than the rule needs, because not every takeover counts.
-    this.#byId.set(
-      id,
-      this.#recentOf(id)
-        .concat(takeover)
-        .slice(-2 * SHARED_ID.takeovers),
-    );
+    const recent = this.#recentOf(id);
+    const earlier = recent.at(-PER_SECOND_MAX);
+    if (earlier === undefined || secondOf(earlier) !== secondOf(takeover))
+      this.#byId.set(id, recent.concat(takeover).slice(-PER_ID_MAX));
     return takeover;
   }
 
@@ -63,7 +67,16 @@ export class Takeovers {
  * weigh far more, so that a shared id ranks above devices that merely reconnect often.
  */
 function suspicion(takeovers: readonly Takeover[]): number {
-  return takeovers.length + 100 * suspiciousOf(takeovers).length;
+  return takeovers.length + 100 * countSeconds(suspiciousOf(takeovers));
+}
+
+function secondOf({ at }: Takeover): number {
+  return Math.floor(at / 1_000);
+}
+
+/** Returns the number of different seconds in which the takeovers happened. */
+export function countSeconds(takeovers: readonly Takeover[]): number {
+  return new Set(takeovers.map(secondOf)).size;
 }
 
 /**
