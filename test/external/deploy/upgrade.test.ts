@@ -21,7 +21,7 @@ describe("the upgrade campaign", () => {
     expect(said.split("\n").at(-1)).toBe("violations 0");
   });
 
-  it("rolls back and upgrades again with edges, and records publishers only after the upgrade", async () => {
+  it("rolls back and upgrades again with edges, and keeps recording publishers", async () => {
     await run("npm", ["run", "build"], {}, COMMAND_MS_MAX);
     const said = await run(
       "node",
@@ -30,7 +30,7 @@ describe("the upgrade campaign", () => {
       COMMAND_MS_MAX,
     );
     expect(said).toContain("all nodes ran the new build, and are back on the old one");
-    expect(said).toMatch(/have no publisher, and \d+ later ones have the right one/);
+    expect(said).toMatch(/before the upgrade and \d+ later ones have the right publisher/);
     expect(said.split("\n").at(-1)).toBe("violations 0");
   });
 
