@@ -170,7 +170,7 @@ export class Author {
     if (callers.isView) return period.first;
     if (!this.#isOnlyUser) return undefined;
     const known = this.#tokenBefore ?? period.first;
-    if (period !== callers.period) return known ?? period.before;
+    if (period !== callers.period) return known ?? period.before ?? period.late;
     return this.hasFailed ? known : undefined;
   }
 }

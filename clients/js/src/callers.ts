@@ -21,6 +21,8 @@ export type Recheck = readonly [first: NamedToken, again: NamedToken];
 export interface Period {
   first?: string | undefined;
   latest?: string | undefined;
+  /** The first token that was asked for in the period and returned after it, so that it may be the next user's. */
+  late?: string | undefined;
   /** The latest token of the periods before. */
   readonly before?: string | undefined;
 }
@@ -105,6 +107,7 @@ export class Callers {
       const { period } = this;
       const note = (text: string): string => {
         if (period === this.period) Object.assign(period, { first: period.first || text, latest: text });
+        else period.late ||= text;
         return text;
       };
       const result = token(...last);

@@ -11,6 +11,11 @@ import type { Write } from "./write.js";
 /** The maximum number of one user's unfinished writes to a topic. */
 export const WAITING_MAX = 100_000;
 const WAITING_BYTES_MAX = 256 * 1_024 * 1_024;
+/**
+ * How long the messages of a closing client's last batch keep their order if it is refused, and they are sent in
+ * parts. The rest of the client's last second is needed to send those that remain all at once.
+ */
+const REFUSED_IN_ORDER_MS = 400;
 const CLOSE_WARNING =
   "close sends the remaining writes concurrently, so they may be reordered: give it a longer timeoutMs";
 const UNLOAD_WARNING =
@@ -97,7 +102,11 @@ export class WriteQueue {
         const unsent = own().filter((write) => write.isWaiting || (write.retries && !write.isPreparing));
         for (const write of unsent) write.isLastChance = true;
         void flush(unsent, CLOSE_WARNING);
+        const timer = setTimeout(() => {
+          for (const write of unsent) write.release(CLOSE_WARNING, true);
+        }, REFUSED_IN_ORDER_MS);
         await Promise.all(unsent.map((write) => new Promise<void>((resolve) => write.onEnd(resolve))));
+        clearTimeout(timer);
       },
     };
   }

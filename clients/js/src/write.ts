@@ -164,9 +164,12 @@ export class Write {
     this.#alarm.ring();
   }
 
-  /** Lets a write that is not strict be sent ahead of its turn, with a warning. `undefined` withdraws that. */
-  release(warning: string | undefined): void {
-    if (this.isStrict || this.#state === "sending") return;
+  /**
+   * Lets a write that is not strict be sent ahead of its turn, with a warning. `undefined` withdraws that. A write
+   * that is in flight keeps its turn for the next attempt, unless `isFinal` is set.
+   */
+  release(warning: string | undefined, isFinal = false): void {
+    if (this.isStrict || (this.#state === "sending" && !isFinal)) return;
     this.#releasedFor = warning;
     this.#alarm.ring();
   }

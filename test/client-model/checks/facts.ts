@@ -41,10 +41,12 @@ export function hasUnknownUser({ view }: Call, { program }: History): boolean {
 
 /** Returns whether a call lived through a change of its user that the client could not prove. */
 export function hasUnprovableChange(call: Call, { program, userChangedAtMs, tokenCalls }: History): boolean {
-  if (call.step.caller !== 0 || !isPendingAt(call, userChangedAtMs)) return false;
+  // An aborted call lives on in its batch, which is repeated for the sake of the others.
+  const isAlive = isPendingAt(call, userChangedAtMs) || (isAbandoned(call) && call.atMs <= userChangedAtMs);
+  if (call.step.caller !== 0 || !isAlive) return false;
   if (program.credentials === "fetch" || program.tokenFormat === "opaque") return true;
   // A page that has never had a token cannot tell a change of user from joining a room.
-  const knewUser = tokenCalls.some((it) => it.token !== undefined && it.endedAtMs <= userChangedAtMs);
+  const knewUser = tokenCalls.some((it) => it.token?.user === call.user && it.endedAtMs <= userChangedAtMs);
   return !(program.isPage && knewUser) && call.tokenAtMs >= userChangedAtMs;
 }
 

@@ -57,7 +57,10 @@ function mayWaitUntilMs(call: Call, earlier: Call, history: History): number {
   const getsOtherToken = ({ token, tokenCalls }: Call): boolean =>
     token !== undefined &&
     tokenCalls.slice(tokenCalls.findIndex((it) => it.token === token)).some((it) => it.token !== token);
-  if (program.tokenFormat === "opaque" && [call, earlier].some(getsOtherToken)) return earlier.settledAtMs;
+  // Two callers that both get another one look like a token for each call, which the client remembers.
+  const looksFresh = history.calls.slice(0, call.id).filter(getsOtherToken).length >= 2;
+  if (program.tokenFormat === "opaque" && (looksFresh || [call, earlier].some(getsOtherToken)))
+    return earlier.settledAtMs;
   const patienceEndsAtMs = call.step.ordered === true ? NEVER : call.tokenAtMs + patienceMs(call);
   if (program.tokenFormat !== "opaque" || earlier.tokenAtMs >= patienceEndsAtMs)
     return Math.min(earlier.tokenAtMs, earlier.settledAtMs, patienceEndsAtMs);
