@@ -44,6 +44,11 @@ const EXEMPT: readonly Exemption[] = [
   { path: "src/replica/reserve.ts", reason: "holds room on the real disk, behind the Disk port" },
   { path: "src/replica/data-directory.ts", reason: "makes and locks the directory, before anything runs" },
   {
+    path: "src/replica/file-id.ts",
+    reason: "tells a copied directory from its original, before anything runs",
+  },
+  { path: "src/replica/log-file-ids.ts", reason: "records the log's real files for the same check" },
+  {
     path: "src/replica/shadow-directory.ts",
     reason: "the real disk behind the Disk port, for serve --check",
   },

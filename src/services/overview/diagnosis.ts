@@ -12,7 +12,7 @@
  */
 import { formatBytes, formatSpan } from "../../../common/format.js";
 import type { MembershipView, NodeStatus } from "../../replica/broker.js";
-import { badLinksOf, commonEndOf, linkProblem, REDIAL_MS, UNSTABLE_LOSSES } from "./members/links.js";
+import { badLinksOf, commonEndOf, linkProblem, REDIAL_MS, UNSTABLE_LOSSES } from "./links.js";
 import { isStuckStarting, type MemberView, settled, type ViewsByMember } from "./members/member-views.js";
 import { type Tolerance, toleranceOf } from "./members/tolerance.js";
 import { MINUTE_MS, problem } from "./problems.js";

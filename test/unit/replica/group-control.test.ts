@@ -54,6 +54,7 @@ function control({ barrier, matches, view, change }: Played = {}): GroupControl 
 
 test("a local status needs no read barrier, and lists the members in order of id", async () => {
   expect(await control({ barrier: () => Promise.reject(new Error("not asked")) }).status(true)).toEqual({
+    clusterId: "c",
     nodeId: "1",
     leaderId: "1",
     term: 3,
