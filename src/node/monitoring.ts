@@ -148,7 +148,7 @@ export function startMonitoring(
   registerConsumerMetrics(metrics, () => machine().consumers.all(), overview, clock);
   registerProblemMetrics(metrics, overview, links, clock);
   metrics.total(
-    "log_lines_dropped",
+    "dropped_log_lines",
     "Log lines dropped because the log was not read in time",
     () => parts.logger.condition?.().droppedLines ?? 0,
   );

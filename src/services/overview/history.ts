@@ -28,7 +28,7 @@ const COUNTERS = {
   refused: "refused",
   lost: "session_messages_lost",
   leaderChanges: "raft_leader_changes",
-  logDropped: "log_lines_dropped",
+  logDropped: "dropped_log_lines",
 };
 /** The counters that problems are derived from, each with the label by which it is kept apart. */
 const LABELLED = {
