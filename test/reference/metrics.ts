@@ -21,7 +21,7 @@ const SECTIONS = Object.entries({
   "Cluster and edges": /^jangada_(raft|log|snapshots|edge|wall|build|behaviour)/,
   "Disk and memory": /^jangada_(disk|store|memory|buffers|damaged|files|backup)/,
   Retention: /^jangada_retention/,
-  "The process": /^(jangada_stall|nodejs|process)/,
+  "The process": /^(jangada_(stall|dropped_log)|nodejs|process)/,
 });
 /** Linux-only metrics. The page lists them by hand, so that it is the same on every system. */
 const OF_LINUX = /^process_(\w+_fds|virtual_memory_bytes|heap_bytes)$/;

@@ -64,8 +64,10 @@ function judge({ trueKinds }: Scenario, outcome: Outcome, baseline: Outcome): vo
   if (trueKinds === "all") return;
   // A cluster really has no leader during an election, and the elections are judged above.
   const allowed = outcome.elections === 0 ? trueKinds : [...trueKinds, "no_leader"];
+  // Critical `overloaded` says that a member has fallen so far behind that it disconnects its clients.
+  const shedding = [...outcome.unreadyMembers].map((id) => `overloaded(${id})`);
   for (const label of outcome.critical.keys())
-    if (!allowed.includes(label.replace(/\(.*/, "")))
+    if (!allowed.includes(label.replace(/\(.*/, "")) && !shedding.includes(label))
       outcome.report("wrong_answer", `a false critical problem: ${label}`);
 }
 

@@ -22,6 +22,8 @@ export class Outcome extends Campaign {
   overviews = 0;
   /** The number of times that `/readyz` responded with 503. */
   unready = 0;
+  /** The members that gave such a response. */
+  readonly unreadyMembers = new Set<string>();
   progress: Progress | null = null;
   note = "-";
 }
@@ -61,7 +63,10 @@ export class Observation {
     const outcome = this.#outcome;
     const [diagnosis, readiness] = await Promise.all([diagnosisAt(http), get(http, "/readyz")]);
     this.#record(`node ${id} says: ${summaryOf(diagnosis)}; /readyz ${readiness.status}`);
-    if (readiness.status === 503) outcome.unready += 1;
+    if (readiness.status === 503) {
+      outcome.unready += 1;
+      outcome.unreadyMembers.add(String(id));
+    }
     if ("problems" in diagnosis) outcome.overviews += 1;
     for (const problem of problemsOf(diagnosis)) {
       const label = labelOf(problem);

@@ -128,8 +128,10 @@ it("publishes above the rate limit wait until DISCONNECT or a higher limit, whil
   older.send("e0 00");
   await older.leave();
   await until(() => server.broker.head === 3);
-  one.send(publishPacket("x", "m", { id: 1 }));
-  await one.expect("40 03 00 01 97");
+  // Only a publish that waits for another connection is refused.
+  const two = await connected(server.port, "two", CLEAN);
+  two.send(publishPacket("x", "m", { id: 1 }));
+  await two.expect("40 03 00 01 97");
   one.send(publishPacket("x", "m"));
   await one.expectNothing();
   expect(server.broker.head).toBe(3);
