@@ -1,11 +1,12 @@
 /**
  * Records in the history what the nodes do: the packets that they read, the commands that they submit, the messages that
- * they store, and what they report. It does not look into the rate limiter, so it works with any implementation.
+ * they store, and what they report. From inside the rate limiter, it takes only which publishes overflow a queue.
  */
 import type { Clock } from "../../src/base/runtime/clock.js";
 import { type Logger, silentLogger } from "../../src/base/runtime/logger.js";
 import type { ProtocolMetrics } from "../../src/base/runtime/metrics.js";
 import { Client } from "../../src/protocols/mqtt/client.js";
+import { Overflow } from "../../src/protocols/mqtt/overflow.js";
 import { PacketType, packetType } from "../../src/protocols/mqtt/packets/protocol.js";
 import type { MqttServer } from "../../src/protocols/mqtt/server.js";
 import type { Done } from "../../src/replica/submitter.js";
@@ -24,6 +25,25 @@ interface Accepted {
   readonly record: ConnectionRecord;
   /** The publishes that the server has read, by their message's number. */
   readonly read: Map<number, Publish>;
+}
+
+/**
+ * Runs `task`, and returns whether a full queue dropped a publish in it. The server reports such drops once for each
+ * read from the socket, which does not show which of its publishes they were.
+ */
+function overflowsIn(task: () => void): boolean {
+  const { drop } = Overflow.prototype;
+  let hasDropped = false;
+  Overflow.prototype.drop = function (this: Overflow) {
+    hasDropped = true;
+    drop.call(this);
+  };
+  try {
+    task();
+  } finally {
+    Overflow.prototype.drop = drop;
+  }
+  return hasDropped;
 }
 
 export class Observer {
@@ -133,14 +153,12 @@ export class Observer {
       if (type === PacketType.Disconnect && record.ending === undefined)
         record.disconnectRead = history.note(record.name, "has read DISCONNECT");
       const publish = type === PacketType.Publish && !record.ending ? record.publishes[read.size] : undefined;
-      const dropped = history.dropped.get("rate_limited");
       if (publish !== undefined) {
         publish.read = history.note(record.name, "has read", publish.message.number);
         read.set(publish.message.number, publish);
       }
-      frame(first, ...rest);
-      if (publish !== undefined && !record.ending && history.dropped.get("rate_limited") !== dropped)
-        publish.isDroppedOnArrival = true;
+      const isDropped = overflowsIn(() => frame(first, ...rest));
+      if (publish !== undefined && isDropped) publish.isDroppedOnArrival = true;
     };
     const beforeTakeover = client.beforeTakeover.bind(client);
     client.beforeTakeover = () => {
