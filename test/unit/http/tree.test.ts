@@ -1,6 +1,6 @@
 /** Compares the topic tree, which is built from a sorted list, with a naive implementation. Also tests the caching of large selections. */
 import fc from "fast-check";
-import { expect, it } from "vitest";
+import { expect, it, onTestFinished, vi } from "vitest";
 import { ALL_PERMISSIONS, Permissions } from "../../../src/base/access/permissions.js";
 import { outlineOf } from "../../../src/protocols/http/tree/outline.js";
 import { TreeSelection } from "../../../src/protocols/http/tree/selection.js";
@@ -91,6 +91,10 @@ const fleet = (count: number): ListedTopic[] => listed(Array.from({ length: coun
 
 it("a search over many topics yields to the event loop", async () => {
   const all = fleet(30_000);
+  // The scheduler yields by elapsed time, so each reading of its clock takes 10 µs, however fast the machine is.
+  let nowMs = performance.now();
+  const clock = vi.spyOn(performance, "now").mockImplementation(() => (nowMs += 0.01));
+  onTestFinished(() => clock.mockRestore());
   let turns = 0;
   let ticker = setImmediate(function tick() {
     turns += 1;
