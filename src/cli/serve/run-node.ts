@@ -25,7 +25,8 @@ import { startUnderSystemd } from "./systemd.js";
 async function loggers(output: LogOutput): Promise<(level: LogLevel) => Logger> {
   let format = (line: string): string => line;
   if (process.stdout.isTTY) {
-    const { prettyFactory } = await import("pino-pretty");
+    // The bundle gives a CommonJS module only a default export.
+    const { prettyFactory } = (await import("pino-pretty")).default;
     const pretty = prettyFactory({ translateTime: "SYS:HH:MM:ss.l", singleLine: true });
     format = (line) => pretty(withEscapesKept(line));
   }
