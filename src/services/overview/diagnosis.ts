@@ -79,7 +79,11 @@ function isLeaderlessByOverload({ views }: Evidence, lasting: Tolerance): boolea
 
 /** Returns whether fewer than half of the voters responded, so that this node's own network may be at fault. */
 function isInMinority({ voters, given }: Evidence): boolean {
-  return 2 * voters.filter((voter) => given.has(voter)).length < voters.length;
+  return hasFewerThanHalf(given, voters);
+}
+
+function hasFewerThanHalf(views: ViewsByMember, voters: readonly string[]): boolean {
+  return 2 * voters.filter((voter) => views.has(voter)).length < voters.length;
 }
 
 /** Returns whether a member responded, and shows no fault that could make healthy members look absent to it. */
@@ -207,8 +211,7 @@ function* writeProblems({ status, voters, views, suspect }: Evidence): Iterable<
     if (isCutOff && culprit === id) cutOff.add(id);
   }
   // A node that has lost most voters may know a leader for a few more seconds.
-  const reachesFew = 2 * voters.filter((voter) => views.has(voter)).length < voters.length;
-  if (reachesFew && !hasOwnCause(views.get(status.nodeId))) cutOff.add(status.nodeId);
+  if (hasFewerThanHalf(views, voters) && !hasOwnCause(views.get(status.nodeId))) cutOff.add(status.nodeId);
   yield* [...stuck].map(cannotCommitProblem);
   yield* [...cutOff].map(cutOffProblem);
 }
