@@ -229,7 +229,7 @@ export class StalledLeader {
     return isIdle && core.commit === commit && commit < suspect.index && this.#mayReplace(suspect);
   }
 
-  /** Resolves with whether a peer takes a large request and sends a large response in time. */
+  /** Sends a peer a large request. Resolves with true if its equally large response arrives within `timeoutMs`. */
   #probe(peer: NodeId, timeoutMs: number): Promise<boolean> {
     const padding = " ".repeat(PROBE_BYTES);
     return this.#options.calls.call(peer, METHODS.probe, { padding }, { timeoutMs, isBulk: true }).then(

@@ -128,7 +128,7 @@ export class TcpTransport implements Transport {
   readonly #warnings: RateLimitedLog;
   readonly #names: PeerNames;
   readonly #duplicates: Duplicates;
-  /** The addresses that this node has on record for itself. They include any from which it has moved. */
+  /** The addresses that the cluster's membership lists for this node. After a move, they include its old one. */
   #ownAddresses: readonly string[] = [];
   /** The state of the check for another process at those addresses. No peer is dialed until it has passed. */
   #ownCheck: "due" | "begun" | "passed" = "due";

@@ -103,7 +103,7 @@ export interface MonitoredSources
   readonly memberFacts?: () => MemberFacts;
   /** Returns the bytes that a member keeps only for the backlogs of sessions and consumers. */
   readonly backlogBytes?: () => number;
-  /** Returns the problems that a member has seen in its handshakes with peers. */
+  /** Returns a problem for each second process that has recently connected with a member's identity. */
   readonly peerProblems?: () => Iterable<OverviewProblem>;
 }
 

@@ -21,7 +21,10 @@ import type { WriteQueue } from "./write-queue.js";
 /** The rate limit that is assumed until a node reports the real one. It keeps the first batch small. */
 const ASSUMED_LIMIT: RateLimit = { publishesPerSecond: 16, bytesPerSecond: 0 };
 const REMEMBERED_MAX = 10_000;
-/** How long separate batches are avoided after a refusal. The nodes may have been upgraded by then. */
+/**
+ * How long the client sends no separate batches (see batch.ts) after a node has rejected one as unsupported. It then
+ * tries again, because the node may have been upgraded.
+ */
 const UNSUPPORTED_MS = 60_000;
 const BACKLOG_WARNING =
   "many publishes to one topic cannot be batched, so they are sent concurrently and may be reordered. The cause is a custom fetch, changing tokens, other writes in between, or a 1.0.0 node. Pass ordered: true to keep their order, or ordered: false";

@@ -67,7 +67,7 @@ export class Callers {
     return !this.hasTokenFunction && !this.mayFetchAddCredentials;
   }
 
-  /** Whether calls that share an order may nevertheless be different users'. */
+  /** Whether the client cannot tell its users apart, so that calls in one queue may come from different users. */
   get areUnknown(): boolean {
     if (this.haveOneUser) return false;
     return this.mayFetchAddCredentials || this.#variation === "unclear" || this.#variation === "call";

@@ -28,7 +28,7 @@ export function isAbandoned({ failure }: Call): boolean {
 }
 
 /** Returns how long a call waits for an earlier one that may be another user's. */
-export function patienceMs({ timeoutMs }: Call): number {
+export function waitMsMax({ timeoutMs }: Call): number {
   return Math.min(2_000, Math.max(500, timeoutMs / 2));
 }
 

@@ -1,6 +1,6 @@
 /** Independence: a call waits only for earlier calls to its topic that may be its user's, and not for their backoff. */
 import { type Call, type History, NEVER } from "../history.js";
-import { hasUnknownUser, isPendingAt, patienceMs, type Report, sharesTopic } from "./facts.js";
+import { hasUnknownUser, isPendingAt, type Report, sharesTopic, waitMsMax } from "./facts.js";
 
 /** Covers a few calls of a healthy token function, and timers that are rounded up. */
 const SLACK_MS = 50;
@@ -61,9 +61,9 @@ function mayWaitUntilMs(call: Call, earlier: Call, history: History): number {
   const looksFresh = history.calls.slice(0, call.id).filter(getsOtherToken).length >= 2;
   if (program.tokenFormat === "opaque" && (looksFresh || [call, earlier].some(getsOtherToken)))
     return earlier.settledAtMs;
-  const patienceEndsAtMs = call.step.ordered === true ? NEVER : call.tokenAtMs + patienceMs(call);
-  if (program.tokenFormat !== "opaque" || earlier.tokenAtMs >= patienceEndsAtMs)
-    return Math.min(earlier.tokenAtMs, earlier.settledAtMs, patienceEndsAtMs);
+  const waitEndsAtMs = call.step.ordered === true ? NEVER : call.tokenAtMs + waitMsMax(call);
+  if (program.tokenFormat !== "opaque" || earlier.tokenAtMs >= waitEndsAtMs)
+    return Math.min(earlier.tokenAtMs, earlier.settledAtMs, waitEndsAtMs);
   // Opaque tokens may be one user's until the token function has been called again for both. That may be slow, and
   // it is done only once, by a call in between that may end first.
   const between = history.calls.slice(earlier.id + 1, call.id).filter((it) => sharesTopic(it, earlier));

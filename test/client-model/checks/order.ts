@@ -5,9 +5,9 @@ import {
   hasUnknownUser,
   hasUnprovableChange,
   isPendingAt,
-  patienceMs,
   type Report,
   sharesTopic,
+  waitMsMax,
 } from "./facts.js";
 
 const SERIAL_REQUESTS_MAX = 32;
@@ -55,9 +55,9 @@ function mayGiveWay(earlier: Call, later: Call, attempt: Attempt, history: Histo
   const { program, calls } = history;
   const sentAtMs = later.attempts[0]!.atMs;
   const behind = calls.filter((it) => it.id > earlier.id && sharesTopic(it, earlier));
-  const patienceEndsAtMs = Math.min(...behind.map((it) => it.tokenAtMs)) + patienceMs(later) - 1;
-  if (!program.isPage && later.view === undefined && attempt.atMs >= patienceEndsAtMs) {
-    if (earlier.tokenAtMs >= patienceEndsAtMs) return true;
+  const waitEndsAtMs = Math.min(...behind.map((it) => it.tokenAtMs)) + waitMsMax(later) - 1;
+  if (!program.isPage && later.view === undefined && attempt.atMs >= waitEndsAtMs) {
+    if (earlier.tokenAtMs >= waitEndsAtMs) return true;
     const hasOwnTrouble =
       earlier.attempts.some(({ fault }) => fault === "429" || fault === "thrown") ||
       earlier.tokenCalls.some(({ fault, endedAtMs }) => fault !== undefined && endedAtMs > earlier.tokenAtMs);
