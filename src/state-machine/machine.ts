@@ -36,6 +36,8 @@ export type { Topic } from "./topics/topics.js";
  * Records are hashed in portions of about this many bytes, so that a large state is never encoded at once.
  */
 const HASH_CHUNK_BYTES = 1024 * 1024;
+/** The leader appends an entry to an idle log every minute, so a gap of twice that length was an outage. */
+const OUTAGE_GAP_MS = 120_000;
 const NOTHING: readonly never[] = Object.freeze([]);
 
 export interface Machine extends Queries {}
@@ -48,6 +50,8 @@ export class Machine {
   #appliedIndex = 0;
   /** The applied log index at the time of the last `takeChanges` call. */
   #takenIndex = 0;
+  /** The time of the last batch, or 0 if an outage has begun since. See `State.resumedMs`. */
+  #lastWorkingMs = 0;
 
   constructor(options: MachineOptions = {}) {
     this.#state = new State(options, HOOKS);
@@ -198,6 +202,8 @@ export class Machine {
     state.nodes.markUp(origin, incarnation);
     const effects = new EffectList();
     effects.lacksCapacity = envelope.lacksCapacity === true;
+    if (state.timeMs - this.#lastWorkingMs > OUTAGE_GAP_MS) state.resumedMs = state.timeMs;
+    this.#lastWorkingMs = effects.lacksCapacity ? 0 : state.timeMs;
     effects.recordsPublishers =
       envelope.recordsPublishers === true && state.clusterVersion >= PUBLISHERS_SINCE;
     const isTimerDue = this.#active.begin(envelope.commands);
@@ -222,6 +228,7 @@ export class Machine {
   /** Advances past a log entry without commands: a new leader's first entry, or a membership change. */
   skip(index: number): void {
     this.#advance(index);
+    this.#lastWorkingMs = 0;
     for (const { leaderChanged } of FEATURES) leaderChanged?.(this.#state);
     this.#active.activateAll();
   }

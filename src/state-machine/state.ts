@@ -103,6 +103,11 @@ export class State {
    */
   timeMs = 0;
   /**
+   * The time of the first batch that this process applied after the last outage: a startup, a leader change, a
+   * full disk or a long gap between log entries. It is not replicated.
+   */
+  resumedMs = 0;
+  /**
    * How far the cluster's replicated clock may be behind real time. After an outage, it advances only by the
    * downtime on which a majority of the nodes agree. If the outage may have lasted 60 seconds but they agree
    * on only 50, this is 10 seconds. See `Envelope.lagMs`.

@@ -31,6 +31,7 @@ import { GRACE_MS, Uptime } from "./uptime.js";
 
 interface Host extends MemoryHost, OutboxHost {
   readonly slew: number;
+  readonly resumedMs: number;
   readonly clusterVersion: number;
 }
 
@@ -51,15 +52,8 @@ export class Alarms {
    * needed. It is a time on the cluster's replicated clock, and is updated after each batch of commands.
    */
   nextDueMs = 0;
-  /**
-   * When this process last saw an event that may have disconnected clients, on the cluster's replicated
-   * clock. Such events are a startup, a leader change, a lost node and a long gap between log entries.
-   *
-   * The field is not replicated. It is kept even while no alarm rule exists, so that a new rule can give
-   * those clients time to reconnect.
-   */
-  troubleMs = 0;
-  #seenMs = 0;
+  /** When this process last saw clients lose their node. It is not replicated. */
+  #disconnectedMs = 0;
   readonly #host: Host;
   /** The alarm rules by name, oldest first. */
   readonly #rules = new Map<string, AlarmRule>();
@@ -94,6 +88,14 @@ export class Alarms {
    */
   get isInUse(): boolean {
     return this.size > 0 || this.outbox.size > 0 || this.nextDueMs !== 0;
+  }
+
+  /**
+   * When this process last saw an outage or a lost node, on the cluster's replicated clock. It is known even while
+   * no alarm rule exists, so that a new rule can give the clients time to reconnect.
+   */
+  get troubleMs(): number {
+    return Math.max(this.#host.resumedMs, this.#disconnectedMs);
   }
 
   get changedCount(): number {
@@ -250,10 +252,7 @@ export class Alarms {
    * cluster was down. It is called at the start of each batch of commands.
    */
   advance(): void {
-    const { timeMs } = this.#host;
-    if (timeMs - this.#seenMs > 2 * BEATS.msMax) this.troubleMs = timeMs;
-    this.#seenMs = timeMs;
-    if (this.size > 0) this.#touchUptime().advance(timeMs, this.nextDueMs, this.#host.slew);
+    if (this.size > 0) this.#touchUptime().advance(this.#host.timeMs, this.nextDueMs, this.#host.slew);
   }
 
   /**
@@ -261,7 +260,6 @@ export class Alarms {
    * accept publishes, so that a topic does not raise an alarm for messages that could not arrive.
    */
   noteOutage(): void {
-    this.#seenMs = 0;
     if (this.size > 0) this.#touchUptime().isOutage = true;
   }
 
@@ -270,7 +268,7 @@ export class Alarms {
    * clients cannot publish until they have reconnected, so their topics could otherwise raise false alarms.
    */
   beginGrace(atMs = this.#host.timeMs): void {
-    this.troubleMs = Math.max(this.troubleMs, atMs);
+    this.#disconnectedMs = Math.max(this.#disconnectedMs, atMs);
     if (this.size > 0) this.#touchUptime().beginGrace(GRACE_MS, atMs);
   }
 

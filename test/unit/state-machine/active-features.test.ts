@@ -4,6 +4,7 @@ import { ActiveFeatures } from "../../../src/state-machine/active-features.js";
 import type { Command } from "../../../src/state-machine/command.js";
 import { Consumers } from "../../../src/state-machine/consumers/consumers.js";
 import { FEATURES } from "../../../src/state-machine/features.js";
+import { TOPICS } from "../../../src/state-machine/topics/rules/feature.js";
 import { Chance } from "../../sim/world/chance.js";
 import { sample } from "../../support/effort.js";
 import { publishOf } from "../commands/arbitrary-command.js";
@@ -87,6 +88,24 @@ it("a publish calls no hook of an unused feature", () => {
   for (const spy of spies) expect(spy).not.toHaveBeenCalled();
   outcomeOf(driver, [{ kind: "tick" }]);
   expect(spies.some(({ mock }) => mock.calls.length > 0)).toBe(true);
+});
+
+it("only topics are always active", () => {
+  expect(FEATURES.filter(({ isAlwaysActive }) => isAlwaysActive)).toEqual([TOPICS]);
+});
+
+it("an outage is remembered for a later alarm rule, although alarms are not in use", () => {
+  const driver = started();
+  const troubleMsAfter = (afterMs: number): number => {
+    outcomeOf(driver, [publishOf("a", "x")], afterMs);
+    return driver.machine.alarms.troubleMs;
+  };
+  const startMs = troubleMsAfter(0);
+  expect(troubleMsAfter(120_000)).toBe(startMs);
+  expect(troubleMsAfter(120_001)).toBe(driver.timeMs);
+  driver.skip();
+  expect(troubleMsAfter(1_000)).toBe(driver.timeMs);
+  expect(troubleMsAfter(1_000)).toBe(driver.timeMs - 1_000);
 });
 
 it("every feature that runs timers also reports its next due time", () => {

@@ -87,8 +87,6 @@ export const ALARMS = {
     take: (record) => alarms.take(record, (bytes) => loading.waits(bytes)),
     finish: () => alarms.loaded(),
   }),
-  // Outages are recorded even without rules, so that a rule created just after one gets a grace period.
-  isAlwaysActive: true,
   memoryBytes: ({ alarms }) => alarms.memory.bytes,
   nextDueMs: ({ alarms }) => alarms.nextDueMs,
   dueNeedsCapacity: true,
