@@ -7,6 +7,7 @@ import { asError } from "../../../common/errors.js";
 import { asJob } from "../../../common/job-notes.js";
 import { assertInvariant } from "../../base/errors.js";
 import type { Machine, StateChange } from "../../state-machine/machine.js";
+import type { StoreMark } from "../../store/message-store.js";
 import type { PendingErasure } from "./pending-erasure.js";
 import type { ReplicaOptions } from "./replica-options.js";
 import { EMPTY_MARK, encodeMark, type StoredMark } from "./stored-mark.js";
@@ -22,27 +23,19 @@ export interface LiveState {
 
 type Options = Pick<ReplicaOptions, "stateStore" | "messageStore" | "slices" | "syncLog" | "onBroken">;
 
-/** The replica updates the public fields as it loads a state and applies entries. */
 export class Checkpointer {
-  /** The index of the last log entry that a completed checkpoint covers. */
-  durableIndex = 0;
-  /** Where the message files end at that checkpoint. */
-  mark = EMPTY_MARK;
+  #durableIndex = 0;
+  #mark: StoreMark = EMPTY_MARK;
   /** Whether the state has changed since the last checkpoint began. */
-  isDirty = false;
-  /** See `Replica.replayBytes`. */
-  replayBytes = 0;
+  #isDirty = false;
+  #replayBytes = 0;
+  /** The `replayBytes` that the running checkpoint covers, or 0 if none is running. */
+  #committingBytes = 0;
   /**
    * The error from a failed checkpoint or a partially applied log entry, or `null`. Once it is set, no more
    * checkpoints are written. They could miss state changes, or refer to messages that were never stored.
    */
-  broken: Error | null = null;
-  /**
-   * An estimate of how much the running checkpoint has to write, or 0 if none is running. It is used to keep
-   * enough disk space free. The estimate is the size of the log entries being checkpointed, plus the data
-   * that applying them generated.
-   */
-  committingBytes = 0;
+  #broken: Error | null = null;
   readonly #options: Options;
   readonly #live: LiveState;
   /** The tail of the promise chain that runs checkpoints and snapshot operations one at a time. */
@@ -51,6 +44,46 @@ export class Checkpointer {
   constructor(options: Options, live: LiveState) {
     this.#options = options;
     this.#live = live;
+  }
+
+  /** The index of the last log entry that a completed checkpoint covers. */
+  get durableIndex(): number {
+    return this.#durableIndex;
+  }
+
+  /** Where the message files end at the last checkpoint. */
+  get mark(): StoreMark {
+    return this.#mark;
+  }
+
+  /** See `Replica.replayBytes`. */
+  get replayBytes(): number {
+    return this.#replayBytes;
+  }
+
+  /** See `Replica.unstoredBytes`. */
+  get unstoredBytes(): number {
+    return Math.min(this.#replayBytes + this.#committingBytes, unsharedBytesOf(this.#live.machine));
+  }
+
+  /** Records that the state was just loaded from a checkpoint, at which the message files end at `mark`. */
+  loaded(mark: StoreMark): void {
+    this.#mark = mark;
+    this.#durableIndex = this.#live.machine.appliedIndex;
+    this.#isDirty = false;
+  }
+
+  /** Records that the state has changed, and that a restart would have to replay `replayBytes` more. */
+  changed(replayBytes = 0): void {
+    this.#isDirty = true;
+    this.#replayBytes += replayBytes;
+  }
+
+  /** Prevents all further checkpoints. Returns false if an earlier error already has. */
+  fail(error: Error): boolean {
+    const isFirst = this.#broken === null;
+    this.#broken ??= error;
+    return isFirst;
   }
 
   /** Runs `task` once the earlier checkpoints and snapshot operations have finished. */
@@ -66,14 +99,14 @@ export class Checkpointer {
    * first, so that the saved state never refers to messages lost in a crash. Call it only within `inTurn`.
    */
   async write(): Promise<void> {
-    if (this.broken !== null) throw this.broken;
-    if (!this.isDirty) return;
+    if (this.#broken !== null) throw this.#broken;
+    if (!this.#isDirty) return;
     try {
       await asJob("checkpoint", this.#writeCheckpoint());
     } catch (error) {
-      this.broken = asError(error);
-      this.#options.onBroken(this.broken);
-      throw this.broken;
+      this.#broken = asError(error);
+      this.#options.onBroken(this.#broken);
+      throw this.#broken;
     }
   }
 
@@ -88,11 +121,11 @@ export class Checkpointer {
       parts.push(part.changes);
       if (part.isLast) break;
       await slices?.pause();
-      if (this.broken !== null) throw this.broken;
+      if (this.#broken !== null) throw this.#broken;
     }
-    this.isDirty = false;
-    this.committingBytes = this.replayBytes;
-    this.replayBytes = 0;
+    this.#isDirty = false;
+    this.#committingBytes = this.#replayBytes;
+    this.#replayBytes = 0;
     const index = this.#live.machine.appliedIndex;
     const unerased = this.#live.pendingErasure.stored;
     const mark = await messageStore.sync();
@@ -101,9 +134,9 @@ export class Checkpointer {
     parts.push([encodeMark(stored)]);
     await this.#options.syncLog?.();
     await stateStore.commit(drained(parts));
-    this.committingBytes = 0;
-    this.mark = mark;
-    this.durableIndex = index;
+    this.#committingBytes = 0;
+    this.#mark = mark;
+    this.#durableIndex = index;
   }
 }
 

@@ -19,7 +19,7 @@ import type { StoreMark } from "../../store/message-store.js";
 import type { StateView } from "../../store/state/state-store.js";
 import { AccessEvents, capturePreSnapshotState, type PreSnapshotState } from "../client-events.js";
 import { addedBytes } from "./added-bytes.js";
-import { Checkpointer, unsharedBytesOf } from "./checkpointer.js";
+import { Checkpointer } from "./checkpointer.js";
 import { type ErasureBatch, PendingErasure } from "./pending-erasure.js";
 import type { ReplicaOptions } from "./replica-options.js";
 import { Snapshotter } from "./snapshotter.js";
@@ -121,8 +121,7 @@ export class Replica implements StateMachine {
    * free, because a checkpoint that runs out of space cannot wait or retry.
    */
   get unstoredBytes(): number {
-    const { replayBytes, committingBytes } = this.#checkpoints;
-    return Math.min(replayBytes + committingBytes, unsharedBytesOf(this.#machine));
+    return this.#checkpoints.unstoredBytes;
   }
 
   /**
@@ -146,7 +145,7 @@ export class Replica implements StateMachine {
         // instance means that a snapshot has been installed meanwhile, so keep them.
         if (this.#machine !== machine) return;
         this.#needsSnapshot = true;
-        this.#checkpoints.isDirty = true;
+        this.#checkpoints.changed();
         await this.#checkpoints.write();
         // Tell the store that no topic's messages are needed any more. Their files are deleted later, when
         // retention next runs.
@@ -165,7 +164,7 @@ export class Replica implements StateMachine {
       this.#apply(entries);
       notePiece("applying the log", startMs);
     } catch (error) {
-      this.#checkpoints.broken ??= asError(error);
+      this.#checkpoints.fail(asError(error));
       throw error;
     }
   }
@@ -181,10 +180,9 @@ export class Replica implements StateMachine {
     this.#stepBytes = 0;
     return rest.then(
       () => undefined,
-      (error: unknown) => {
-        if (this.#checkpoints.broken !== null) return;
-        this.#checkpoints.broken = asError(error);
-        onBroken(this.#checkpoints.broken);
+      (thrown: unknown) => {
+        const error = asError(thrown);
+        if (this.#checkpoints.fail(error)) onBroken(error);
       },
     );
   }
@@ -214,7 +212,7 @@ export class Replica implements StateMachine {
    */
   atCheckpoint<Result>(work: (mark: StoreMark) => Promise<Result>): Promise<Result> {
     return this.#checkpoints.inTurn(async () => {
-      this.#checkpoints.isDirty = true;
+      this.#checkpoints.changed();
       await this.#checkpoints.write();
       return work(this.#checkpoints.mark);
     });
@@ -231,7 +229,7 @@ export class Replica implements StateMachine {
   /** Records that the data of the given deletions has been erased from disk. */
   erased(batch: ErasureBatch): void {
     this.#pendingErasure.settle(batch);
-    this.#checkpoints.isDirty = true;
+    this.#checkpoints.changed();
   }
 
   /** Writes a checkpoint and returns a consistent view of its records. The caller must release the view. */
@@ -278,7 +276,6 @@ export class Replica implements StateMachine {
         );
       }
       await this.#openMessages();
-      this.#checkpoints.isDirty = false;
       this.#options.onRestored?.(before);
     });
   }
@@ -305,22 +302,21 @@ export class Replica implements StateMachine {
     const machine = this.#machine;
     this.#options.onEntries?.(entries);
     for (const { index, data } of entries) {
-      this.#checkpoints.replayBytes += ENTRY_BYTES + data.byteLength;
       if (data.byteLength === 0) {
         machine.skip(index);
+        this.#checkpoints.changed(ENTRY_BYTES);
         continue;
       }
       const before = machine.delays.reservedBytes;
       const applied = machine.apply(decodeEnvelope(data), index);
       const added =
         addedBytes(applied, data) + CHECKPOINT_COPIES * Math.max(0, machine.delays.reservedBytes - before);
-      this.#checkpoints.replayBytes += added;
+      this.#checkpoints.changed(ENTRY_BYTES + data.byteLength + added);
       this.#stepBytes += added;
       this.accessEvents.notice(machine.access);
       for (const effect of applied.effects) this.#perform(effect);
       this.#options.onApplied(applied);
     }
-    this.#checkpoints.isDirty = true;
     const { memory } = this.#options;
     if (memory !== undefined && !canHold(memory, machine.size)) throw tooLittleMemory(memory, machine.size);
   }
@@ -351,9 +347,8 @@ export class Replica implements StateMachine {
     const { isHollow: needsSnapshot = false, unerased, ...mark } = stored;
     this.#pendingErasure = new PendingErasure(this.#machine, unerased);
     messageStore.hideLetters(this.#pendingErasure.names);
-    this.#checkpoints.mark = mark;
     this.#needsSnapshot = needsSnapshot;
-    this.#checkpoints.durableIndex = this.#machine.appliedIndex;
+    this.#checkpoints.loaded(mark);
     this.accessEvents.notice(this.#machine.access);
   }
 

@@ -35,17 +35,16 @@ const OUT_OF_ORDER_MS = 20;
 
 type Options = Pick<SubmitterOptions, "clock" | "origin" | "propose">;
 
-/** The submitter sets the public fields as its batches are proposed and applied. */
 export class LossDetector {
   /**
    * The monotonic time at which one of this node's batches of commands was last applied or resent. The resend
    * timeout counts from here.
    */
-  movedMs = 0;
+  #movedMs = 0;
   /** How long the last batch took from its proposal until it was applied, or 0 after a change of leader. */
-  latencyMs = 0;
-  /** How often the resend timeout has expired since `latencyMs` was set. */
-  timeouts = 0;
+  #latencyMs = 0;
+  /** How often the resend timeout has expired since `#latencyMs` was set. */
+  #timeouts = 0;
   readonly #options: Options;
   readonly #resend: () => void;
   #resentMs = Number.NEGATIVE_INFINITY;
@@ -66,18 +65,29 @@ export class LossDetector {
     this.#resend = resend;
   }
 
+  /** Restarts the resend timeout, because a first batch was proposed or a batch was applied. */
+  moved(nowMs: number): void {
+    this.#movedMs = nowMs;
+  }
+
+  /** Bases the resend timeout on the latency of the last batch, which is 0 after a change of leader. */
+  measured(latencyMs: number): void {
+    this.#latencyMs = latencyMs;
+    this.#timeouts = 0;
+  }
+
   /** Resends if the timeout has expired, and otherwise sends a probe if one is due. */
   check(nowMs: number, incarnation: number): void {
-    const firstMs = Math.max(RESEND_MS, RESEND_FACTOR * this.latencyMs);
-    if (nowMs - this.movedMs >= Math.min(firstMs * 2 ** this.timeouts, RESEND_MS_MAX)) {
-      this.timeouts += 1;
+    const firstMs = Math.max(RESEND_MS, RESEND_FACTOR * this.#latencyMs);
+    if (nowMs - this.#movedMs >= Math.min(firstMs * 2 ** this.#timeouts, RESEND_MS_MAX)) {
+      this.#timeouts += 1;
       this.#resend();
-    } else if (nowMs - Math.max(this.movedMs, this.#probedMs) >= PROBE_MS) this.#probe(incarnation);
+    } else if (nowMs - Math.max(this.#movedMs, this.#probedMs) >= PROBE_MS) this.#probe(incarnation);
   }
 
   /** Resends if the probe with this number has overtaken the batches in flight. */
   probeArrived(sequence: number): void {
-    if (this.#probedMs > this.movedMs && sequence >= this.#firstProbe) this.#resend();
+    if (this.#probedMs > this.#movedMs && sequence >= this.#firstProbe) this.#resend();
   }
 
   /**
@@ -91,8 +101,8 @@ export class LossDetector {
 
   /** Records that the batches in flight are being proposed again. */
   resent(): void {
-    this.movedMs = this.#options.clock.monotonicMs();
-    this.#resentMs = this.movedMs;
+    this.#movedMs = this.#options.clock.monotonicMs();
+    this.#resentMs = this.#movedMs;
   }
 
   #probe(incarnation: number): void {
@@ -100,7 +110,7 @@ export class LossDetector {
     const encoder = new EnvelopeEncoder(0);
     encoder.begin(origin, incarnation);
     this.#lastProbe += 1;
-    if (this.#probedMs <= this.movedMs) this.#firstProbe = this.#lastProbe;
+    if (this.#probedMs <= this.#movedMs) this.#firstProbe = this.#lastProbe;
     this.#probedMs = clock.monotonicMs();
     propose(encoder.finish(this.#lastProbe, clock.nowMs()));
   }

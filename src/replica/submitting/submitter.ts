@@ -165,8 +165,7 @@ export class Submitter {
     this.#respond(batch, (index) => applied.results[index]);
     for (const follower of followers) this.#respond(follower, () => LATE);
     const latencyMs = nowMs - batch.proposedMs;
-    this.#losses.latencyMs = latencyMs;
-    this.#losses.timeouts = 0;
+    this.#losses.measured(latencyMs);
     this.#spacingMs =
       isAlone?.() === false ? Math.max(SPACING_MS_MIN, latencyMs / limits.proposalsInFlightMax) : null;
     this.#resume();
@@ -211,8 +210,7 @@ export class Submitter {
    * without a leader says nothing about the connection to the new one.
    */
   leaderFound(): void {
-    this.#losses.latencyMs = 0;
-    this.#losses.timeouts = 0;
+    this.#losses.measured(0);
     if (this.#waiting.length > 0) this.#close();
     for (const batch of [...this.#inFlight, ...this.#closed])
       batch.payload = markOutlivedLeader(batch.payload);
@@ -297,7 +295,7 @@ export class Submitter {
       }
       this.#closed.shift();
       batch.proposedMs = this.#options.clock.monotonicMs();
-      if (this.#inFlight.length === 0) this.#losses.movedMs = batch.proposedMs;
+      if (this.#inFlight.length === 0) this.#losses.moved(batch.proposedMs);
       this.#inFlight.push(batch);
     }
   }
@@ -360,7 +358,7 @@ export class Submitter {
     this.#dequeue(batch);
     this.#appliedBatches += 1;
     this.#isOvertaken = false;
-    this.#losses.movedMs = this.#options.clock.monotonicMs();
+    this.#losses.moved(this.#options.clock.monotonicMs());
     return batch;
   }
 
