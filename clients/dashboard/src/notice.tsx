@@ -12,7 +12,7 @@ interface StatusMessage {
   readonly isFailure: boolean;
 }
 
-/** How long a message stays: a minimum for its kind, plus the time to read it. */
+/** A status message is shown for a fixed time, which is longer for a failure, plus a time for each character. */
 const SHOWN_MS = { success: 5_000, failure: 30_000, perCharacter: 60 } as const;
 
 /**

@@ -40,7 +40,7 @@ export function overlaps(one: string, other: string): boolean {
 }
 
 /** Returns whether the filter `outer` matches every topic that `inner` matches. */
-function covers(outer: string, inner: string): boolean {
+export function covers(outer: string, inner: string): boolean {
   const levels = inner.split("/");
   const isWideEnough = (level: string, at: number): boolean =>
     level === "#" || (levels[at] !== "#" && (level === "+" || level === levels[at]));

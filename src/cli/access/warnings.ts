@@ -90,7 +90,7 @@ type Mistakes = readonly (readonly [isMade: boolean, warning: string])[];
 const warningsFor = (mistakes: Mistakes): string[] =>
   mistakes.flatMap(([isMade, text]) => (isMade ? [text] : []));
 
-/** Returns warnings about the filter of a grant or a deny rule that will not match what its author meant. */
+/** Returns a warning for each common mistake in the filter of a grant or deny rule, such as `*` as a wildcard. */
 export function syntaxWarnings(filter: string): readonly string[] {
   return warningsFor([
     [looksShellExpanded(filter), QUOTING_HINT],

@@ -40,7 +40,7 @@ export class LogFileIds {
   readonly #logName: string;
   readonly #traits: FileSystemTraits;
 
-  /** `logName` is the name of the log's folder in `groupDir`. */
+  /** The Raft log's files are in the folder `groupDir/logName`. */
   constructor(groupDir: string, logName: string, traits: FileSystemTraits) {
     this.#groupDir = groupDir;
     this.#logName = logName;

@@ -161,7 +161,7 @@ export function grantRule(sink: Sink, to: string, { line, rights: permissions, f
   if (states !== null) sink.grant({ to, right: "write", filter: states });
 }
 
-/** Reports a `topic` line for anonymous clients, if mosquitto did not let them in. */
+/** Reports that a `topic` line was not imported, because it applies to anonymous clients and those are not allowed. */
 export function reportAnonymousLine(sink: Sink, { line }: AclRule): void {
   sink.differs(
     line,

@@ -26,6 +26,7 @@ import {
   NO_WINDOW,
   type UnassignedMessage,
 } from "./shared-records.js";
+import type { SharedTally } from "./shared-tally.js";
 
 /**
  * Each shared subscription may always have this many unacknowledged messages, even when the limit for all of
@@ -33,60 +34,6 @@ import {
  * It applies from cluster version 7.
  */
 const HELD_ALWAYS = 16;
-
-/** The limits and counters that apply across all shared subscriptions. */
-export interface SharedTally {
-  /**
-   * The maximum number of unacknowledged messages per subscriber. `heldMax` is the limit for all subscribers
-   * together.
-   */
-  readonly outstandingMax: number;
-  readonly heldMax: number;
-  /**
-   * The maximum number of unassigned messages per shared subscription. `waitingMax` is the limit for all of
-   * them together.
-   */
-  readonly backlogMax: number;
-  readonly waitingMax: number;
-  /**
-   * Returns whether the overall message limits for shared subscriptions are enforced fairly, as they are from
-   * cluster version 7. When such a limit is reached, the subscriptions with the most messages are then
-   * restricted first, so that they cannot starve the others.
-   */
-  readonly isFair: () => boolean;
-  /**
-   * Drops queued messages from the shared subscriptions with the longest queues, until all queues together
-   * are below the limit `waitingMax`.
-   */
-  readonly shedLargest: () => void;
-  /** Returns whether dropped messages are recorded, as they are from cluster version 10. */
-  readonly isRecording: () => boolean;
-  /** Returns whether each shared subscription counts its dropped messages, as it does from cluster version 11. */
-  readonly isCounting: () => boolean;
-  /** Returns the current log time. */
-  readonly nowMs: () => number;
-  held: number;
-  waiting: number;
-  /** The number of waiting and unacknowledged messages in all ordered subscriptions, and of their keys. */
-  ordered: number;
-  lanes: number;
-  /**
-   * The number of QoS 1 and 2 messages dropped because a backlog was full. This counter and the next two are
-   * local to the process.
-   */
-  lost: number;
-  /**
-   * The number of QoS 1 and 2 messages that shared subscriptions dropped because a subscriber left. Either
-   * the session that a message was assigned to ended (MQTT-4.8.2-5), or the last subscriber left while the
-   * message was queued.
-   */
-  ended: number;
-  /**
-   * The number of messages that shared subscriptions dropped, instead of queuing them, when no subscriber was
-   * available. That happens if the message has QoS 0, or if every subscriber subscribed with QoS 0.
-   */
-  unheard: number;
-}
 
 /** A new message, which unlike a waiting one may have QoS 0. */
 type OfferedMessage = Omit<UnassignedMessage, "qos"> & { readonly qos: 0 | 1 | 2 };

@@ -24,8 +24,9 @@ import type { SessionState } from "../sessions/session-state.js";
 import type { Session, SessionSubscription } from "../sessions/session-view.js";
 import type { ShareSettings } from "./commands.js";
 import { ShareSettingsTable } from "./share-settings.js";
-import { SharedGroup, type SharedTally } from "./shared-group.js";
+import { SharedGroup } from "./shared-group.js";
 import type { SharedMember } from "./shared-member.js";
+import type { SharedTally } from "./shared-tally.js";
 
 const ORDER_BYTES_MAX = COSTS.orderedMessage + COSTS.orderedKey;
 

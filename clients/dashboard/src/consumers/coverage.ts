@@ -1,6 +1,6 @@
 /** Pure functions that find out whether an alarm rule's alarms reach anyone. */
 import type { AlarmRule, Consumer } from "../../../js/src/wire.js";
-import { overlaps } from "../permissions.js";
+import { covers, overlaps } from "../permissions.js";
 
 export const ALL_ALARMS = "$alarms/#";
 
@@ -15,17 +15,6 @@ export const isNotification = ({ to, link, preset, filters }: Consumer): boolean
 /** Returns whether a webhook has had an error, and has messages that are not delivered. */
 export const isFailing = ({ lastError, open, dead }: Consumer): boolean =>
   lastError !== null && open + dead > 0;
-
-/** Returns whether the filter `outer` matches every topic of `inner`, given that the two overlap. */
-function covers(outer: string, inner: string): boolean {
-  const levels = inner.split("/");
-  const outerLevels = outer.split("/");
-  for (const [at, level] of outerLevels.entries()) {
-    if (level === "#") return true;
-    if (levels[at] === "#" || (level !== "+" && level !== levels[at])) return false;
-  }
-  return levels.length === outerLevels.length;
-}
 
 export interface Coverage {
   /** Whether a working notification gets all alarms of the rule. */

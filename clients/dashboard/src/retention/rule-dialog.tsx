@@ -139,7 +139,7 @@ function Limits({ rule, newFilter }: Pick<RuleFormProps, "rule" | "newFilter">):
       <Field
         label="Budget"
         name="bytes"
-        hint="Disk space of its own, such as 1GiB. Without it, busier topics can crowd out a long history."
+        hint="Disk space of its own, such as 1GiB. Without it, busier topics can fill the disk and cause old readings to be removed."
         defaultValue={sizeText(rule?.bytes ?? null)}
       />
       <Field
