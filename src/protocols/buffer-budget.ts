@@ -5,7 +5,7 @@
  * Above the limit, some connections are closed. Waiting for memory instead would not work: a few stalled
  * clients could keep all of it, and block everyone else.
  */
-import { SharedBudget } from "../base/limits/limits.js";
+import { MEMORY_PRESSURE_MAX, SharedBudget } from "../base/limits/limits.js";
 import type { Clock } from "../base/runtime/clock.js";
 
 /**
@@ -88,11 +88,12 @@ export class BufferBudget {
    * only once, however many connections share it.
    */
   readonly #holders = new Map<ArrayBufferLike, number>();
-  readonly #bytesMin: number;
+  /** The lowest value of `#currentLimit`. */
+  readonly #lowestLimit: number;
   readonly #currentLimit: () => number;
   #bytes = 0;
 
-  /** The limit falls from `bytesMax` to as little as `bytesMin` while other buffers fill the `shared` budget. */
+  /** The limit falls from `bytesMax` to `bytesMin` while other buffers fill the `shared` budget. */
   constructor(
     clock: Pick<Clock, "monotonicMs">,
     bytesMax: number,
@@ -101,7 +102,7 @@ export class BufferBudget {
   ) {
     this.#clock = clock;
     this.bytesMax = bytesMax;
-    this.#bytesMin = bytesMin;
+    this.#lowestLimit = bytesMin / MEMORY_PRESSURE_MAX;
     this.#currentLimit = shared.join({ bytesMax, bytesMin, usedBytes: () => this.#bytes });
   }
 
@@ -171,7 +172,7 @@ export class BufferBudget {
    * buffers have grown.
    */
   enforce(): void {
-    if (this.#bytes <= this.#bytesMin) return;
+    if (this.#bytes <= this.#lowestLimit) return;
     const limitBytes = this.#currentLimit();
     if (this.#bytes <= limitBytes) return;
     const targetBytes = TARGET_RATIO * limitBytes;

@@ -142,9 +142,15 @@ async function run(cluster: Cluster, testbed: LimitedTestbed, role: Role, given:
     );
     campaign.log(`  node ${target.id} has ${fleet.acknowledged.size} retained messages`);
   });
+  const alone = async (name: string, load: Load): Promise<string> => {
+    const outcome = await repeat(`${name} alone`, load, () => true);
+    // A follower may apply a write long after its acknowledgement, and fills its buffer only then.
+    assert.equal(await cluster.waitUntilEqual(PATIENCE_MS), null);
+    await delay(RETRY_MS);
+    return outcome;
+  };
   if (!given.has("no-alone"))
-    for (const [name, load] of loads)
-      await watched(() => [repeat(`${name} alone`, load, () => true)], load.fills);
+    for (const [name, load] of loads) await watched(() => [alone(name, load)], load.fills);
 
   await campaign.step(async () => {
     await cluster.testbed.cut(lagging.id, "both");

@@ -2,31 +2,44 @@
  * One memory budget for the buffers that clients can fill: those of connections, request bodies, responses
  * and uncommitted commands. Their own limits add up to more than a small node has. So each may reach its own
  * limit only while the others leave it enough, and it keeps a minimum however full they are.
+ *
+ * The buffers' sizes do not include the copies and the garbage that a load causes. So the budget also tightens
+ * when the process is measured to be close to the limit at which the kernel kills it.
  */
+
+/** The factor by which the budget is tightened when the process is about to be killed. */
+export const MEMORY_PRESSURE_MAX = 4;
 
 export interface BudgetMember {
   /** The buffer's own limit. */
   readonly bytesMax: number;
-  /** What the buffer may always use, so that the other buffers cannot stop its ordinary work. */
+  /** What the buffer may use without memory pressure, so that the other buffers cannot stop its ordinary work. */
   readonly bytesMin: number;
   usedBytes(): number;
 }
 
 export class SharedBudget {
   readonly #bytesMax: number;
+  readonly #pressure: () => number;
   readonly #members: BudgetMember[] = [];
 
-  constructor(bytesMax = Number.POSITIVE_INFINITY) {
+  /** `pressure` returns a factor from 1, while there is enough free memory, to `MEMORY_PRESSURE_MAX`. */
+  constructor(bytesMax = Number.POSITIVE_INFINITY, pressure = (): number => 1) {
     this.#bytesMax = bytesMax;
+    this.#pressure = pressure;
   }
 
-  /** Adds a buffer, and returns a function that gives its current limit. */
+  /**
+   * Adds a buffer, and returns a function that gives its current limit. The pressure multiplies what the other
+   * buffers use, so that a buffer which is filled alone keeps its limit.
+   */
   join(member: BudgetMember): () => number {
     this.#members.push(member);
     return () => {
+      const pressure = this.#pressure();
       let leftBytes = this.#bytesMax;
-      for (const other of this.#members) if (other !== member) leftBytes -= other.usedBytes();
-      return Math.min(member.bytesMax, Math.max(member.bytesMin, leftBytes));
+      for (const other of this.#members) if (other !== member) leftBytes -= pressure * other.usedBytes();
+      return Math.min(member.bytesMax, Math.max(member.bytesMin / pressure, leftBytes));
     };
   }
 }

@@ -73,16 +73,18 @@ export function chooseMemory(bytes: number | null): void {
   setEnvironmentData(CHOSEN_BYTES, bytes ?? Number.POSITIVE_INFINITY);
 }
 
-/** Caches `containerBytes`, which reads several files. */
-let knownContainerBytes: number | undefined;
+/** Caches `enforcedBytes`, which reads several files. */
+let knownEnforcedBytes: number | undefined;
 
-/**
- * Returns the lowest of `--memory`, the machine's memory, and the limits of the container and its ancestor
- * cgroups.
- */
+/** Returns the lowest of the machine's memory, and the limits of the container and its ancestor cgroups. */
+export function enforcedBytes(): number {
+  knownEnforcedBytes ??= Math.min(totalmem(), memoryLimit(), limitKnownToNode());
+  return knownEnforcedBytes;
+}
+
+/** Returns the lower of `--memory` and `enforcedBytes`. */
 export function containerBytes(): number {
-  knownContainerBytes ??= Math.min(totalmem(), memoryLimit(), limitKnownToNode());
-  return Math.min(knownContainerBytes, Number(getEnvironmentData(CHOSEN_BYTES) ?? Number.POSITIVE_INFINITY));
+  return Math.min(enforcedBytes(), Number(getEnvironmentData(CHOSEN_BYTES) ?? Number.POSITIVE_INFINITY));
 }
 
 /**

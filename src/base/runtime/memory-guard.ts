@@ -1,11 +1,13 @@
 /**
  * Forces garbage collection before the kernel would kill the process for exceeding its memory limit. V8 is
  * unaware of the container's limit: it lets 64 MiB of unreachable buffers accumulate in each thread, and
- * keeps freed heap pages. Also collects the garbage that a burst has left in an idle node.
+ * keeps freed heap pages. Also reports how close the process is to that limit, and collects the garbage that a
+ * burst has left in an idle node.
  */
 import { readFileSync } from "node:fs";
 import { performance } from "node:perf_hooks";
 import { getHeapStatistics } from "node:v8";
+import { MEMORY_PRESSURE_MAX } from "../limits/limits.js";
 import type { Cancel, Clock } from "./clock.js";
 
 const MIB = 1024 * 1024;
@@ -40,8 +42,12 @@ export interface MemoryPorts {
   collect(): Promise<unknown>;
 }
 
+function marginOf(limitBytes: number): number {
+  return Math.min(MARGIN_BYTES, MARGIN_RATIO_MAX * limitBytes);
+}
+
 export function guardMemory(clock: Clock, limitBytes: number, ports: MemoryPorts = SYSTEM): Cancel {
-  const markBytes = limitBytes - Math.min(MARGIN_BYTES, MARGIN_RATIO_MAX * limitBytes);
+  const markBytes = limitBytes - marginOf(limitBytes);
   let leastBytes = Number.POSITIVE_INFINITY;
   let isStopped = false;
   const check = async (): Promise<void> => {
@@ -59,6 +65,37 @@ export function guardMemory(clock: Clock, limitBytes: number, ports: MemoryPorts
   return () => {
     isStopped = true;
     cancel();
+  };
+}
+
+/**
+ * Memory pressure begins at two thirds of the margin, because garbage alone may fill the first third. It is
+ * highest where a quarter of the margin is left.
+ */
+const PRESSURE = { beginsAtRatio: 2 / 3, highestAtRatio: 1 / 4, measuredEveryMs: 5 } as const;
+
+/**
+ * Returns a function that gives the memory pressure for a `SharedBudget`. The function measures the memory itself,
+ * because a burst can fill the margin within one turn of the event loop, before any timer runs.
+ */
+export function memoryPressure(
+  clock: Pick<Clock, "monotonicMs">,
+  limitBytes: number,
+  ports: Pick<MemoryPorts, "usedBytes"> = SYSTEM,
+): () => number {
+  const { beginsAtRatio, highestAtRatio, measuredEveryMs } = PRESSURE;
+  let pressure = 1;
+  let measureAtMs = 0;
+  return () => {
+    const nowMs = clock.monotonicMs();
+    if (nowMs < measureAtMs) return pressure;
+    const freeBytes = limitBytes - ports.usedBytes();
+    const beginsAtBytes = beginsAtRatio * marginOf(limitBytes);
+    const rangeBytes = (beginsAtRatio - highestAtRatio) * marginOf(limitBytes);
+    const progress = Math.min(1, Math.max(0, (beginsAtBytes - freeBytes) / rangeBytes));
+    pressure = 1 + (MEMORY_PRESSURE_MAX - 1) * progress;
+    measureAtMs = nowMs + Math.max(measuredEveryMs, (freeBytes - marginOf(limitBytes)) / GROWTH_BYTES_PER_MS);
+    return pressure;
   };
 }
 

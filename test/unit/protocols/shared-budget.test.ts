@@ -8,6 +8,7 @@ import {
   SharedBudget,
   sharedBufferBytesMax,
 } from "../../../src/base/limits/limits.js";
+import { memoryPressure } from "../../../src/base/runtime/memory-guard.js";
 import { BufferAccount, BufferBudget } from "../../../src/protocols/buffer-budget.js";
 import { BodyReader } from "../../../src/protocols/http/request/body.js";
 import { ResponseBudget } from "../../../src/protocols/http/response-budget.js";
@@ -63,8 +64,8 @@ describe.each([
   { name: "uploads", create: uploads, leastMib: 16 },
   { name: "responses", create: responses, leastMib: 4 },
 ])("in a shared budget of 40 MiB, the buffer for $name", ({ create, leastMib }) => {
-  function acceptedMib(othersMib: number): number {
-    const shared = new SharedBudget(40 * MIB);
+  function acceptedMib(othersMib: number, pressure = 1): number {
+    const shared = new SharedBudget(40 * MIB, () => pressure);
     shared.join({ bytesMax: othersMib * MIB, bytesMin: 0, usedBytes: () => othersMib * MIB });
     const add = create(shared);
     let mib = 0;
@@ -75,6 +76,38 @@ describe.each([
   it("reaches its own limit while the others leave enough", () => expect(acceptedMib(8)).toBe(32));
   it("takes only what the others leave", () => expect(acceptedMib(20)).toBe(20));
   it("keeps its minimum if the others leave nothing", () => expect(acceptedMib(50)).toBe(leastMib));
+  it("yields sooner under memory pressure", () => expect(acceptedMib(8, 3)).toBe(16));
+  it("keeps less of its minimum under memory pressure", () => expect(acceptedMib(50, 4)).toBe(leastMib / 4));
+  it("reaches its own limit under memory pressure, if it is alone", () => expect(acceptedMib(0, 4)).toBe(32));
+});
+
+describe("the memory pressure of a process with 256 MiB", () => {
+  it.each([
+    [100, 1],
+    [208, 1],
+    [223, 2.5],
+    [238, 4],
+    [300, 4],
+  ])("at %i MiB is %d", (usedMib, pressure) => {
+    expect(memoryPressure(new ManualClock(), 256 * MIB, { usedBytes: () => usedMib * MIB })()).toBeCloseTo(
+      pressure,
+    );
+  });
+
+  it("is measured again before the memory could have run out, and not for each call", () => {
+    let [nowMs, usedMib, measurements] = [0, 84, 0];
+    const usedBytes = (): number => {
+      measurements += 1;
+      return usedMib * MIB;
+    };
+    const pressure = memoryPressure({ monotonicMs: () => nowMs }, 256 * MIB, { usedBytes });
+    for (; nowMs < 400; nowMs += 1) expect(pressure()).toBe(1);
+    expect(measurements).toBe(1);
+    usedMib = 240;
+    expect(pressure()).toBe(4);
+    [nowMs, usedMib] = [nowMs + 5, 200];
+    expect(pressure()).toBe(1);
+  });
 });
 
 it.each([128, 256, 512, 1_024, 2_048, 65_536])(
