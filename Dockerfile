@@ -18,14 +18,9 @@ COPY cluster ./cluster
 COPY common ./common
 COPY src ./src
 COPY clients ./clients
-# The image gets the bundled program, the licences and lmdb's binary.
-RUN node build/main.js \
- && mkdir -p image/dist image/node_modules image/bin \
- && cp package.json LICENSE image \
- && cp -R dist/jangada.js dist/program dist/THIRD-PARTY-LICENSES.txt image/dist \
- && cp -R node_modules/@lmdb image/node_modules \
- && ln -s ../dist/jangada.js image/bin/jangada
+RUN node build/image-stage.js
 
+# This stage runs no command, so that a release can build it for another architecture (build/release/image.js).
 FROM ${BASE_IMAGE}
 # A numeric user needs no entry in /etc/passwd, and lets Kubernetes see that it is not root.
 ARG UID=1000
@@ -35,7 +30,7 @@ ENV NODE_ENV=production \
     JANGADA_HOST=0.0.0.0
 WORKDIR /app
 COPY --from=build /app/image ./
-RUN mkdir -m 0700 /data && chown "${UID}:${UID}" /data
+COPY --from=build --chown=${UID}:${UID} /app/volume /
 USER ${UID}:${UID}
 VOLUME /data
 # MQTT, HTTP, peers.

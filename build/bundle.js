@@ -1,7 +1,8 @@
 /** Bundles the program with its libraries: it starts in half the time that a thousand modules take, and users install none of them. */
 import { cpSync, readFileSync } from "node:fs";
-import { join, resolve } from "node:path";
+import { join } from "node:path";
 import { build } from "esbuild";
+import { bundledFiles } from "./bundled.js";
 import { manifestOf, ROOT, writeText } from "./files.js";
 
 /**
@@ -52,7 +53,7 @@ async function bundleLmdb(directory) {
   writeText(join(directory, "index.js"), 'exports.open = require("./lmdb.js").open;\n');
   const { name, version } = manifestOf(join(ROOT, "node_modules", "lmdb"));
   writeText(join(directory, "package.json"), JSON.stringify({ name, version, main: "index.js" }));
-  return Object.keys(metafile.inputs).map((file) => resolve(ROOT, file));
+  return bundledFiles(ROOT, metafile);
 }
 
 /**
@@ -76,7 +77,7 @@ async function bundleThreads(stage, program) {
     mainFields: ["module", "main"],
   });
   for (const file of Object.keys(metafile.outputs)) cpSync(join(stage, file), join(program, "dist", file));
-  return Object.keys(metafile.inputs).map((file) => resolve(stage, file));
+  return bundledFiles(stage, metafile);
 }
 
 /**
@@ -157,5 +158,5 @@ export async function bundle(stage, program) {
   cpSync(join(stage, "pages"), join(program, "dist", "pages"), { recursive: true });
   const ofLmdb = await bundleLmdb(join(program, "node_modules", "lmdb"));
   const ofThreads = await bundleThreads(stage, program);
-  return [...ofLmdb, ...ofThreads, ...Object.keys(metafile.inputs).map((file) => resolve(stage, file))];
+  return [...ofLmdb, ...ofThreads, ...bundledFiles(stage, metafile)];
 }

@@ -1,10 +1,15 @@
-/** The `prepack` of @jangada/client: copies the built client and the licence to where its package.json expects them. */
+/** The `prepack` of @jangada/client: copies the built client to where its package.json expects it, with its licence and SBOM. */
 import "./prepare.js";
 import { cpSync, rmSync } from "node:fs";
 import { join } from "node:path";
-import { DIST, ROOT } from "./files.js";
+import { DIST, MODULES, manifestOf, ROOT, writeText } from "./files.js";
+import { npmComponent, SBOM_FILE, sbomText } from "./sbom.js";
 
-const target = join(ROOT, "clients", "js", "dist");
+const client = join(ROOT, "clients", "js");
+const target = join(client, "dist");
 rmSync(target, { recursive: true, force: true });
 cpSync(join(DIST, "client"), target, { recursive: true });
 cpSync(join(ROOT, "LICENSE"), join(target, "LICENSE"));
+// `bundleFollowStream` bundles this library into one of the client's files.
+const parser = npmComponent(manifestOf(join(MODULES, "eventsource-parser")));
+writeText(join(target, SBOM_FILE), sbomText(npmComponent(manifestOf(client)), [parser]));

@@ -6,6 +6,7 @@ import { dirname, join } from "node:path";
 
 export const ROOT = dirname(import.meta.dirname);
 export const DIST = join(ROOT, "dist");
+export const MODULES = join(ROOT, "node_modules");
 
 /**
  * The files below `base/directory`, as sorted paths from `base`. Hidden files, such as an editor's, are left out.
@@ -41,7 +42,20 @@ export function writeText(file, text) {
   writeFileSync(file, text);
 }
 
-/** @type {(directory: string) => { name: string, version: string, license?: string, author?: string | { name: string }, optionalDependencies?: object }} */
+/**
+ * Writes those files of the checkout whose text differs, and prints their paths.
+ * @type {(texts: readonly (readonly [file: string, text: string])[]) => void}
+ */
+export function writeChanged(texts) {
+  for (const [file, text] of texts) {
+    const path = join(ROOT, file);
+    if (existsSync(path) && readFileSync(path, "utf8") === text) continue;
+    writeText(path, text);
+    process.stdout.write(`${file}\n`);
+  }
+}
+
+/** @type {(directory: string) => { name: string, version: string, description?: string, license?: string, author?: string | { name: string }, optionalDependencies?: object }} */
 export function manifestOf(directory) {
   return JSON.parse(readFileSync(join(directory, "package.json"), "utf8"));
 }
@@ -59,4 +73,13 @@ export function outputOf(program, ...args) {
   if (error !== undefined) throw new Error(`cannot run ${program}: ${error.message}`);
   if (status !== 0) throw new Error(`${[program, ...args].join(" ")} failed\n${stdout}`.trim());
   return stdout.trim();
+}
+
+/**
+ * Runs a program in the checkout that may fail, and returns what it printed.
+ * @type {(program: string, ...args: string[]) => { isDone: boolean, output: string, errors: string }}
+ */
+export function attempt(program, ...args) {
+  const { error, status, stdout, stderr } = spawnSync(program, args, { cwd: ROOT, encoding: "utf8" });
+  return { isDone: status === 0, output: stdout?.trim() ?? "", errors: error?.message ?? stderr.trim() };
 }

@@ -1,12 +1,8 @@
 /** Collects the licences of the packages whose code is shipped inside the program and its pages. */
 import { readdirSync, readFileSync } from "node:fs";
 import { join } from "node:path";
-import { manifestOf, ROOT } from "./files.js";
+import { MODULES, manifestOf } from "./files.js";
 
-const MODULES = join(ROOT, "node_modules");
-/** The packages that clients/assemble.ts copies files from. */
-const IN_PAGES = ["preact", "uplot", "eventsource-parser", "@fastify/swagger-ui"];
-const PACKAGE_DIRECTORY = /^.*node_modules[\\/](@[^\\/]+[\\/])?[^\\/]+/;
 /** Its files come from @fastify/swagger-ui, which carries only its own licence. */
 const SWAGGER_UI =
   "Swagger UI (Apache-2.0)\n\nCopyright SmartBear Software Inc. The text of the licence is in the file LICENSE.";
@@ -28,17 +24,13 @@ function noticeOf(directory) {
   return `${name} ${version} (${license ?? "see below"})\n\n${text || `By ${holder}. The package has no licence file.`}`;
 }
 
-/** @type {(bundledFiles: readonly string[]) => string} */
-export function licencesOf(bundledFiles) {
-  const directories = new Set([
-    ...bundledFiles.flatMap((file) => PACKAGE_DIRECTORY.exec(file)?.[0] ?? []),
-    ...IN_PAGES.map((name) => join(MODULES, name)),
-  ]);
+/** @type {(directories: readonly string[]) => string} */
+export function licencesOf(directories) {
   // The container image ships lmdb's binary, which is made of these libraries.
   const native = ["lmdb/libraries/liblmdb", "lz4/lib"].map(
     (library) =>
       `${library}, in the binary of lmdb\n\n${textsIn(join(MODULES, "lmdb", "dependencies", library))}`,
   );
-  const notices = [...new Set([...directories].map(noticeOf))].sort();
+  const notices = [...new Set(directories.map(noticeOf))].sort();
   return `${["Jangada contains the following software.", ...notices, ...native, SWAGGER_UI].join(`\n\n${"=".repeat(80)}\n`)}\n`;
 }

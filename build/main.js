@@ -4,11 +4,13 @@ import { once } from "node:events";
 import { existsSync, mkdtempSync, rmSync } from "node:fs";
 import { constants } from "node:os";
 import { join } from "node:path";
+import { bundledPackages } from "./bundled.js";
 import { filesIn, hashOf, ROOT, writeText } from "./files.js";
 import { flatten } from "./flatten.js";
 import { licencesOf } from "./licences.js";
 import { lockUntilExit } from "./lock.js";
 import { isBuilt, publish, removeExpired } from "./publish.js";
+import { programSbom, SBOM_FILE } from "./sbom.js";
 
 const SOURCES = ["build", "clients", "cluster", "common", "load", "src", "stubs", "test"];
 const SETTINGS = [
@@ -60,7 +62,9 @@ async function build(sources) {
   await bundleFollowStream(stage);
   await bundleHost(stage);
   const program = join(stage, "bundle");
-  writeText(join(stage, "THIRD-PARTY-LICENSES.txt"), licencesOf(await bundle(stage, program)));
+  const libraries = bundledPackages(await bundle(stage, program));
+  writeText(join(stage, "THIRD-PARTY-LICENSES.txt"), licencesOf(libraries));
+  writeText(join(stage, SBOM_FILE), programSbom(ROOT, libraries));
   // A source that was saved meanwhile may be in the result only in part.
   const now = hashOfSources();
   if (now === sources) publish(stage, program, sources);

@@ -22,13 +22,13 @@ jobs:
       image: node:24-bookworm
       options: --init --shm-size 2g --privileged --cgroupns host
     steps:
-      - uses: actions/checkout@v5
+      - uses: actions/checkout@3d3c42e5aac5ba805825da76410c181273ba90b1 # v7.0.1
         with:
           # The upgrade campaign builds the last release from the history.
           fetch-depth: 0
           persist-credentials: false
       - run: git config --system --add safe.directory "$GITHUB_WORKSPACE"
-      - uses: mamba-org/setup-micromamba@v2
+      - uses: mamba-org/setup-micromamba@d7c9bd84e824b79d2af72a2d4196c7f4300d3476 # v3.0.0
         with:
           init-shell: none
       - name: Run .ci/full
@@ -39,7 +39,7 @@ jobs:
         run: |
           read -ra parts <<< "$PARTS"
           .ci/full "${parts[@]}"
-      - uses: actions/upload-artifact@v5
+      - uses: actions/upload-artifact@bbbca2ddaa5d8feaa63e36b76fdaad77386f024f # v7.0.0
         if: failure()
         with:
           name: test-output
@@ -47,11 +47,23 @@ jobs:
 
   audit:
     runs-on: ubuntu-24.04
-    timeout-minutes: 10
-    container: node:24-bookworm
+    timeout-minutes: 15
     steps:
-      - uses: actions/checkout@v5
+      - uses: actions/checkout@3d3c42e5aac5ba805825da76410c181273ba90b1 # v7.0.1
         with:
           persist-credentials: false
-      # The libraries that are bundled into the program are devDependencies, so the audit must not omit those.
-      - run: npm audit
+      - uses: actions/setup-node@820762786026740c76f36085b0efc47a31fe5020 # v7.0.0
+        with:
+          node-version: 24
+      - name: Audit the libraries that main bundles
+        run: npm ci && npm run audit
+      - name: Audit the latest release, with its Node.js
+        if: ${{ !cancelled() && vars.PUBLISH_RELEASES == 'true' }}
+        run: |
+          gh release download --pattern '*.cdx.json' --dir release
+          npm run audit -- release/*.cdx.json
+        env:
+          GH_TOKEN: ${{ github.token }}
+      - name: Audit the tools that build and test
+        if: ${{ !cancelled() }}
+        run: npm audit

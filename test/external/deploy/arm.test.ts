@@ -3,7 +3,7 @@
  * qemu-user-static and access to the package registries. It installs nothing on this machine.
  */
 import { execFile } from "node:child_process";
-import { cpSync, mkdirSync, readdirSync, writeFileSync } from "node:fs";
+import { cpSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { promisify } from "node:util";
 import { expect, it, onTestFinished } from "vitest";
@@ -11,32 +11,12 @@ import { builtFile } from "../../../load/lib/paths.js";
 import { type Server, type ServerOptions, startServer } from "../../../load/lib/server.js";
 import { inParallel, removeDirectory, temporaryDirectory } from "../../../load/lib/support.js";
 import { readText } from "../../tidy/source.js";
+import { unpackNode } from "./debian-node.js";
 
-const SOURCE =
-  "deb [signed-by=/usr/share/keyrings/debian-archive-keyring.gpg] http://deb.debian.org/debian trixie main";
 const TOPICS = 300;
 
 const run = (program: string, ...args: string[]) =>
   promisify(execFile)(program, args, { maxBuffer: 2 ** 24 });
-
-/** Unpacks Node and its libraries into `root`. */
-async function unpackNode(root: string, architecture: string): Promise<void> {
-  const apt = join(root, "apt");
-  for (const folder of ["lists", "archives"]) mkdirSync(join(apt, folder, "partial"), { recursive: true });
-  writeFileSync(join(apt, "status"), "");
-  writeFileSync(join(apt, "sources.list"), SOURCE);
-  const options = [
-    `APT::Architecture=${architecture}`,
-    `APT::Architectures=${architecture}`,
-    ...[`Dir::State=${apt}`, `Dir::State::status=${apt}/status`, `Dir::Cache=${apt}`],
-    ...[`Dir::Etc::SourceList=${apt}/sources.list`, "Dir::Etc::SourceParts=-"],
-  ].flatMap((option) => ["-o", option]);
-  await run("apt-get", ...options, "update");
-  await run("apt-get", ...options, "install", "-y", "--download-only", "--no-install-recommends", "nodejs");
-  for (const file of readdirSync(join(apt, "archives")).filter((name) => name.endsWith(".deb")))
-    await run("dpkg", "-x", join(apt, "archives", file), root);
-  await run("ln", "-s", "usr/lib", join(root, "lib"));
-}
 
 /** Copies the program to `folder`, with LMDB's binary for `cpu`. */
 async function installProgram(folder: string, cpu: string): Promise<void> {

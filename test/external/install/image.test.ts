@@ -1,5 +1,5 @@
 /** Runs the Dockerfile's build steps and health check without Docker. test/external/deploy runs the real image. */
-import { cpSync, renameSync, symlinkSync } from "node:fs";
+import { cpSync, readFileSync, renameSync, symlinkSync } from "node:fs";
 import { join } from "node:path";
 import { expect, it } from "vitest";
 import { repositoryRoot } from "../../../load/lib/paths.js";
@@ -20,6 +20,9 @@ it("a node, a node with workers and an edge all run from the image's files, and 
   symlinkSync(join(repositoryRoot(), "node_modules"), join(stage, "node_modules"));
   await sh(stage, argumentsOf(/^RUN (node .+)$/gm).join(" && "));
   renameSync(join(stage, ...argumentsOf(/^COPY --from=build \/app\/(\S+)/gm)), app);
+  expect(readFileSync(join(app, "dist/sbom.cdx.json"), "utf8")).toContain(
+    `pkg:generic/node@${process.versions.node}`,
+  );
 
   const url = await serve(app, "bin/jangada serve");
   await expectWorking(url);

@@ -98,12 +98,20 @@ describe("the server", () => {
 });
 
 describe("the release script", () => {
-  it("builds the npm package and the chart, with their checksums", async () => {
+  it("builds the npm packages and the chart, with their SBOMs and checksums", async () => {
     const out = emptyFolder();
     const { version } = JSON.parse(readText("package.json"));
     await sh(checkout, `npm run release -- --out '${out}' --only npm,chart`);
     expect(await sh(out, "sha256sum --check SHA256SUMS")).toBe(
-      `jangada-${version}.tgz: OK\njangada-chart-${version}.tgz: OK`,
+      [
+        `${version}.cdx.json`,
+        `${version}.tgz`,
+        `chart-${version}.tgz`,
+        `client-${version}.cdx.json`,
+        `client-${version}.tgz`,
+      ]
+        .map((name) => `jangada-${name}: OK`)
+        .join("\n"),
     );
     expect(await sh(out, "tar -xzOf jangada-chart-*.tgz jangada/Chart.yaml")).toContain("name: jangada");
   });
@@ -112,6 +120,7 @@ describe("the release script", () => {
     ["", "--out is missing"],
     ["--uot there", "--out DIR"],
     ["--out there --only rpm", 'no part "rpm"'],
+    ["--out there --only npm --publish", "--publish builds nothing"],
   ])("fails with an explanation when given the invalid options '%s'", async (options, complaint) => {
     await expect(sh(checkout, `node build/release.js ${options}`)).rejects.toThrow(complaint);
   });
@@ -119,7 +128,7 @@ describe("the release script", () => {
 
 it("the client's package has the files of the flat dist/client", async () => {
   const packed = await sh(checkout, `tar -tzf '${client}' package/dist`);
-  const built = [...readdirSync(join(checkout, "dist", "client")), "LICENSE"];
+  const built = [...readdirSync(join(checkout, "dist", "client")), "LICENSE", "sbom.cdx.json"];
   expect(packed.split("\n").sort()).toEqual(built.map((name) => `package/dist/${name}`).sort());
 });
 

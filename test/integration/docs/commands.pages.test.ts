@@ -34,8 +34,8 @@ const ELSEWHERE: readonly (readonly [command: RegExp, shownBy: string])[] = [
   [/^npm run docs$/, "test/external/install/site.test.ts"],
   [/^npm run (?!build|cluster)/, "test/external/deploy/campaigns.test.ts (npm run suite deploy)"],
   [/^docker compose /, "test/external/deploy/compose*.test.ts (npm run suite deploy)"],
-  [/^docker run /, "test/external/deploy/docker-run.test.ts (npm run suite deploy)"],
-  [/^npm (pack|install) /, "test/external/install/packages.test.ts (npm run suite install)"],
+  [/^docker (build|run) /, "test/external/deploy/docker-run.test.ts (npm run suite deploy)"],
+  [/^(npm (pack|install)|npx --yes) /, "test/external/install/packages.test.ts (npm run suite install)"],
   [/^(pip install|python3) /, "test/external/deploy/clients.test.ts (npm run suite deploy)"],
   [/^npx jangada chat /, "test/external/browser/chat.test.ts, test/integration/cli/chat.slow.test.ts"],
   [

@@ -1,7 +1,7 @@
 /** The Node that the .deb carries: its files, their licences, and what it needs of the system. */
 import { existsSync, readFileSync, realpathSync } from "node:fs";
 import { basename, dirname, join, relative } from "node:path";
-import { filesIn, outputOf } from "./files.js";
+import { filesIn, outputOf } from "../files.js";
 
 /** Debian's names of the architectures for which LMDB has a binary. */
 const ARCHITECTURES = new Map([

@@ -13,7 +13,9 @@ import {
 import { dirname, join } from "node:path";
 import { pathToFileURL } from "node:url";
 import { gzipSync } from "node:zlib";
-import { DIST, filesIn, manifestOf, outputOf, ROOT } from "./files.js";
+import { DIST, filesIn, outputOf, ROOT } from "../files.js";
+import { SBOM_FILE, sbomWithRuntime } from "../sbom.js";
+import { debFile, debVersion, sbomFile } from "./release-files.js";
 
 const LIB = "usr/lib/jangada";
 const DOC = "usr/share/doc/jangada";
@@ -44,7 +46,7 @@ export function maintainer() {
  * @type {() => Promise<string>}
  */
 async function settingsFile() {
-  /** @type {typeof import("../src/config/help.js")} */
+  /** @type {typeof import("../../src/config/help.js")} */
   const { settingSections } = await import(pathToFileURL(join(DIST, "src/config/help.js")).href);
   const blocks = settingSections().flatMap(({ title, rows }) => [
     `### ${title}\n`,
@@ -70,10 +72,10 @@ function glibcOf(binaries) {
 }
 
 /**
- * Returns the name of the file that it has made in `work`.
- * @type {(work: string, npmPackage: string, given: { node: import("./carried-node.js").CarriedNode, maintainer: string }) => Promise<string>}
+ * Writes the .deb and a copy of its SBOM into `work`, and returns their names. `packed` is the unpacked npm package.
+ * @type {(work: string, packed: string, given: { node: import("./carried-node.js").CarriedNode, maintainer: string }) => Promise<string[]>}
  */
-export async function buildDeb(work, npmPackage, { node, maintainer }) {
+export async function buildDeb(work, packed, { node, maintainer }) {
   const tree = join(work, "deb");
   /** @type {(path: string, content: string | Buffer) => void} */
   const write = (path, content) => {
@@ -82,11 +84,8 @@ export async function buildDeb(work, npmPackage, { node, maintainer }) {
   };
   /** @type {(from: string, path: string) => void} */
   const copy = (from, path) => cpSync(from, join(tree, path), { recursive: true });
-  // For dpkg, 1.1.0~rc.1 comes before 1.1.0.
-  const version = manifestOf(ROOT).version.replaceAll("-", "~");
+  const version = debVersion();
 
-  outputOf("tar", "-xzf", npmPackage, "-C", work);
-  const packed = join(work, "package");
   for (const path of ["package.json", "dist/jangada.js", "dist/program"])
     copy(join(packed, path), `${LIB}/${path}`);
   // Their first line would ask for a Node on the PATH.
@@ -99,6 +98,8 @@ export async function buildDeb(work, npmPackage, { node, maintainer }) {
   for (const path of [binary, `${lmdb}/package.json`, `${lmdb}/index.js`])
     copy(join(ROOT, path), `${LIB}/${path}`);
   for (const [path, from] of node.files) copy(from, `${LIB}/node/${path}`);
+  const sbom = sbomWithRuntime(join(packed, "dist", SBOM_FILE), node.version, [join(ROOT, lmdb)]);
+  write(`${LIB}/dist/${SBOM_FILE}`, sbom);
   write("usr/bin/jangada", source("jangada"));
 
   for (const name of ["jangada.service", "jangada-backup.service", "jangada-backup.timer"]) {
@@ -171,8 +172,9 @@ export async function buildDeb(work, npmPackage, { node, maintainer }) {
     const isEntered = programs.includes(path) || statSync(join(tree, path)).isDirectory();
     chmodSync(join(tree, path), isEntered ? 0o755 : 0o644);
   }
-  const name = `jangada_${version}_${node.architecture}.deb`;
+  const name = debFile(node.architecture);
   // Ubuntu's default, zstd, is unknown to some tools of Debian. Higher levels take minutes.
   outputOf("dpkg-deb", "--root-owner-group", "-Zxz", "-z1", "--build", tree, join(work, name));
-  return name;
+  writeFileSync(join(work, sbomFile(name)), sbom);
+  return [name, sbomFile(name)];
 }

@@ -1,0 +1,127 @@
+name: Release
+
+# docs/contributing/releasing.md describes this workflow. npm trusts it by its file name, so do not rename it.
+on:
+  push:
+    tags: ["v[0-9]+.[0-9]+.[0-9]+"]
+
+permissions: {}
+
+concurrency:
+  group: release
+
+jobs:
+  # All other jobs need this one. A fork does not inherit the variable, so nothing runs there.
+  check:
+    if: vars.PUBLISH_RELEASES == 'true'
+    permissions:
+      contents: read
+    uses: ./.github/workflows/ci.yml
+
+  # The build runs the dependencies' code, so it gets no credentials. A .deb has to be built on its own architecture.
+  build:
+    needs: check
+    strategy:
+      matrix:
+        include:
+          - { runner: ubuntu-24.04, parts: "npm,deb,chart,site,image" }
+          - { runner: ubuntu-24.04-arm, parts: deb }
+    runs-on: ${{ matrix.runner }}
+    timeout-minutes: 30
+    permissions:
+      contents: read
+    steps:
+      - uses: actions/checkout@3d3c42e5aac5ba805825da76410c181273ba90b1 # v7.0.1
+        with:
+          persist-credentials: false
+      - uses: actions/setup-node@820762786026740c76f36085b0efc47a31fe5020 # v7.0.0
+        with:
+          node-version: 24
+          # The .deb bundles this Node, which therefore has to have all security fixes.
+          check-latest: true
+          package-manager-cache: false
+      - if: contains(matrix.parts, 'image')
+        run: sudo apt-get update && sudo apt-get install --yes buildah skopeo
+      - run: npm ci
+      - run: npm run release -- --out release --only "$PARTS"
+        env:
+          PARTS: ${{ matrix.parts }}
+          DEBFULLNAME: ${{ vars.DEBFULLNAME }}
+          DEBEMAIL: ${{ vars.DEBEMAIL }}
+      - uses: actions/upload-artifact@bbbca2ddaa5d8feaa63e36b76fdaad77386f024f # v7.0.0
+        with:
+          name: release-${{ matrix.runner }}
+          path: release/jangada*
+          if-no-files-found: error
+          overwrite: true
+
+  # This job installs no dependency, because it has the credentials.
+  publish:
+    needs: build
+    runs-on: ubuntu-24.04
+    timeout-minutes: 30
+    environment: release
+    permissions:
+      contents: write # the GitHub release
+      packages: write # the image and the chart, if they are at ghcr.io
+      id-token: write # npm's trusted publishing and provenance
+    outputs:
+      newest: ${{ steps.publish.outputs.newest }}
+    steps:
+      - uses: actions/checkout@3d3c42e5aac5ba805825da76410c181273ba90b1 # v7.0.1
+        with:
+          # The other tags show whether this is the newest version.
+          fetch-depth: 0
+          persist-credentials: false
+      - uses: actions/setup-node@820762786026740c76f36085b0efc47a31fe5020 # v7.0.0
+        with:
+          node-version: 24
+          check-latest: true
+          package-manager-cache: false
+      - uses: actions/download-artifact@3e5f45b2cfb9172054b4087a40e8e0b5a5461e7c # v8.0.1
+        with:
+          pattern: release-*
+          merge-multiple: true
+          path: release
+      - name: Log in to the OCI registry
+        run: |
+          host=$(jq --raw-output '.image | split("/")[0]' packaging/names.json)
+          # GitHub's token must not go to another registry.
+          if [ "$host" = ghcr.io ]; then REGISTRY_USER=$GITHUB_ACTOR REGISTRY_PASSWORD=$GH_TOKEN; fi
+          : "${REGISTRY_PASSWORD:?set the secrets REGISTRY_USER and REGISTRY_PASSWORD for $host}"
+          skopeo login --username "$REGISTRY_USER" --password-stdin "$host" <<< "$REGISTRY_PASSWORD"
+          helm registry login --username "$REGISTRY_USER" --password-stdin "$host" <<< "$REGISTRY_PASSWORD"
+        env:
+          GH_TOKEN: ${{ github.token }}
+          REGISTRY_USER: ${{ secrets.REGISTRY_USER }}
+          REGISTRY_PASSWORD: ${{ secrets.REGISTRY_PASSWORD }}
+      - id: publish
+        run: npm run release -- --out release --publish
+        env:
+          GH_TOKEN: ${{ github.token }}
+
+  site:
+    needs: publish
+    if: needs.publish.outputs.newest == 'true'
+    runs-on: ubuntu-24.04
+    timeout-minutes: 15
+    environment:
+      name: github-pages
+      url: ${{ steps.deploy.outputs.page_url }}
+    permissions:
+      pages: write
+      id-token: write # GitHub Pages checks which workflow deploys
+    steps:
+      - uses: actions/download-artifact@3e5f45b2cfb9172054b4087a40e8e0b5a5461e7c # v8.0.1
+        with:
+          name: release-ubuntu-24.04
+      - run: mkdir site && tar -xzf jangada-site-*.tar.gz --strip-components=1 -C site
+      # Each attempt has its own artifact, because the deployment refuses two with one name.
+      - uses: actions/upload-pages-artifact@fc324d3547104276b827a68afc52ff2a11cc49c9 # v5.0.0
+        with:
+          name: site-${{ github.run_attempt }}
+          path: site
+      - id: deploy
+        uses: actions/deploy-pages@cd2ce8fcbc39b97be8ca5fce6e763baed58fa128 # v5.0.0
+        with:
+          artifact_name: site-${{ github.run_attempt }}

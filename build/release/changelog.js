@@ -1,0 +1,36 @@
+/** Reads and dates the sections of CHANGELOG.md. */
+
+const UNRELEASED = /^## Unreleased$/m;
+
+/**
+ * Returns the text of a version's section, or `undefined` if it has none.
+ * @type {(changelog: string, version: string) => string | undefined}
+ */
+function sectionOf(changelog, version) {
+  const section = changelog.split(/^## /m).find((text) => text.startsWith(`${version} (`));
+  return section?.slice(section.indexOf("\n")).trim();
+}
+
+/**
+ * Turns the section "Unreleased" into that of `version`, unless the version has a section already.
+ * @type {(changelog: string, version: string, date: string) => string}
+ */
+export function withRelease(changelog, version, date) {
+  if (sectionOf(changelog, version) !== undefined) return changelog;
+  if (!UNRELEASED.test(changelog))
+    throw new Error('describe the changes in CHANGELOG.md, under "## Unreleased"');
+  return changelog.replace(UNRELEASED, `## ${version} (${date})`);
+}
+
+/**
+ * Returns a version's section for a GitHub release. Its links become absolute, by `baseUrl`. Its paragraphs are
+ * unwrapped, because GitHub shows each line break of a release's text.
+ * @type {(changelog: string, version: string, baseUrl: string) => string}
+ */
+export function releaseNotes(changelog, version, baseUrl) {
+  const section = sectionOf(changelog, version);
+  if (section === undefined) throw new Error(`CHANGELOG.md has no section for ${version}`);
+  return section
+    .replace(/(?<=\]\()[^)\s]+(?=\))/g, (link) => new URL(link, `${baseUrl}CHANGELOG.md`).href)
+    .replace(/(?<=\S)\n {0,2}(?![\s|#]|- |\d+\. )/g, " ");
+}
