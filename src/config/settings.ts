@@ -281,7 +281,7 @@ const cluster = {
     name: "max-cluster-version",
     kind: optional(count(8, 255)),
     defaultValue: null,
-    help: "the highest cluster version (called behaviour in the API) that the cluster may adopt; set it so that you can roll back an upgrade; release 1.0.0 has version 8, 1.1.0 has 9, and 1.2.0 has 10",
+    help: "the highest cluster version (called behaviour in the API) that the cluster may adopt; set it so that you can roll back an upgrade; release 1.0.0 has version 8, 1.1.0 has 9, 1.2.0 has 10, and 1.3.0 has 11",
   },
   clusterSecretFile: {
     name: "cluster-secret-file",

@@ -123,7 +123,7 @@ export interface BrokerSettings {
   readonly electionTimeout?: number | string | undefined;
   /**
    * The highest cluster version (called behaviour in the API) that the cluster may adopt; set it so that you can
-   * roll back an upgrade; release 1.0.0 has version 8, 1.1.0 has 9, and 1.2.0 has 10.
+   * roll back an upgrade; release 1.0.0 has version 8, 1.1.0 has 9, 1.2.0 has 10, and 1.3.0 has 11.
    */
   readonly maxClusterVersion?: number | undefined;
   /**

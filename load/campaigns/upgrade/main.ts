@@ -16,6 +16,7 @@ import { hasEdges, ORDERS, type RoundReport, runRound } from "./round.js";
 
 const { log } = console;
 
+/** The last release with an older cluster version than this build. */
 const LAST_RELEASE = "1.2.0";
 const ROUND_SECONDS_MAX = 900;
 const BUILD_SECONDS_MAX = 600;

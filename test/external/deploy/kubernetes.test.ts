@@ -1,6 +1,6 @@
 /**
  * Runs the commands of the Kubernetes recipe in a new namespace of `kubectl`'s current cluster. That cluster needs three machines
- * with two free CPUs each, a default storage class, and the image `jangada:1.2.0`.
+ * with two free CPUs each, a default storage class, and the image that docs/recipes/kubernetes.yaml names.
  */
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
