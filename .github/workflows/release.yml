@@ -46,6 +46,8 @@ jobs:
       - run: npm run release -- --out release --only "$PARTS"
         env:
           PARTS: ${{ matrix.parts }}
+          # With overlay, buildah can copy attributes into a layer that rootless Docker cannot unpack.
+          STORAGE_DRIVER: vfs
           DEBFULLNAME: ${{ vars.DEBFULLNAME }}
           DEBEMAIL: ${{ vars.DEBEMAIL }}
       - uses: actions/upload-artifact@bbbca2ddaa5d8feaa63e36b76fdaad77386f024f # v7.0.0
@@ -86,6 +88,7 @@ jobs:
       - name: Log in to the OCI registry
         run: |
           host=$(jq --raw-output '.image | split("/")[0]' packaging/names.json)
+          echo "REGISTRY_AUTH_FILE=$REGISTRY_AUTH_FILE" >> "$GITHUB_ENV"
           # GitHub's token must not go to another registry.
           if [ "$host" = ghcr.io ]; then REGISTRY_USER=$GITHUB_ACTOR REGISTRY_PASSWORD=$GH_TOKEN; fi
           : "${REGISTRY_PASSWORD:?set the secrets REGISTRY_USER and REGISTRY_PASSWORD for $host}"
@@ -93,6 +96,7 @@ jobs:
           helm registry login --username "$REGISTRY_USER" --password-stdin "$host" <<< "$REGISTRY_PASSWORD"
         env:
           GH_TOKEN: ${{ github.token }}
+          REGISTRY_AUTH_FILE: ${{ runner.temp }}/registry-auth.json
           REGISTRY_USER: ${{ secrets.REGISTRY_USER }}
           REGISTRY_PASSWORD: ${{ secrets.REGISTRY_PASSWORD }}
       - id: publish

@@ -28,6 +28,10 @@ export function withRelease(changelog, version, date) {
  * @type {(changelog: string, version: string, baseUrl: string) => string}
  */
 export function releaseNotes(changelog, version, baseUrl) {
+  if (UNRELEASED.test(changelog))
+    throw new Error(
+      `CHANGELOG.md has changes since ${version}: give them a version with "npm run set-version"`,
+    );
   const section = sectionOf(changelog, version);
   if (section === undefined) throw new Error(`CHANGELOG.md has no section for ${version}`);
   return section

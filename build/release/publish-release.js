@@ -55,6 +55,19 @@ function taggedCommit() {
   return outputOf("git", "rev-parse", "HEAD");
 }
 
+/**
+ * Returns whether a higher version has a tag. A mistyped tag does not count, because it cannot have been published.
+ * @type {() => boolean}
+ */
+function hasHigherRelease() {
+  const tags = outputOf("git", "tag", "--list", "v*").split("\n");
+  return tags.some((tag) => {
+    const version = tag.slice(1);
+    if (!isVersion(version) || compareVersions(version, VERSION) <= 0) return false;
+    return JSON.parse(outputOf("git", "show", `${tag}:package.json`)).version === version;
+  });
+}
+
 /** @type {(release: import("./registries.js").Release) => void} */
 function checkFiles({ folder, names, commit }) {
   const missing = [...downloads(), FILES.image].filter((file) => !existsSync(join(folder, file)));
@@ -72,21 +85,19 @@ function checkFiles({ folder, names, commit }) {
 export function publishRelease(folder) {
   const names = ownNames();
   const commit = taggedCommit();
-  const versions = outputOf("git", "tag", "--list", "v*")
-    .split("\n")
-    .map((tag) => tag.slice(1));
-  const isNewest = versions.every((other) => !isVersion(other) || compareVersions(other, VERSION) <= 0);
+  const isNewest = !hasHigherRelease();
   const release = { folder, names, commit, isNewest };
   const changelog = readFileSync(join(ROOT, "CHANGELOG.md"), "utf8");
   const notes = releaseNotes(changelog, VERSION, `${repositoryUrl(names)}/blob/${TAG}/`);
   checkFiles(release);
   writeChecksums(folder, downloads());
 
-  // The chart follows the image that it runs, and the release that announces everything comes last.
+  // npm comes first, because its settings are the most likely to be wrong. The chart follows the image that it runs,
+  // and the release that announces everything comes last.
   const steps = [
+    ...NPM_PACKAGES.map((kind) => planNpmPackage(release, kind)),
     ...planImage(release),
     planChart(release),
-    ...NPM_PACKAGES.map((kind) => planNpmPackage(release, kind)),
     planGitHubRelease(release, downloads(), notes),
   ];
   for (const { what, isPublished, publish } of steps) {

@@ -52,13 +52,12 @@ export function planNpmPackage({ folder, names, isNewest }, kind) {
     lookUp(/E404/, "npm", "view", "--prefer-online", "--loglevel=error", what, "dist.integrity") || null;
   if (integrity !== null && integrity !== `sha512-${hashOfFile("sha512", file).digest("base64")}`)
     throw conflict(what);
-  // Only a GitHub runner can attest where a package was built.
-  const provenance = process.env["GITHUB_ACTIONS"] === "true" ? ["--provenance"] : [];
+  // Only a GitHub runner can attest where a package was built. npm logs why it was not trusted only when verbose.
+  const onGitHub = process.env["GITHUB_ACTIONS"] === "true";
   const options = [
     "--access=public",
     `--tag=${isNewest ? "latest" : "previous"}`,
-    "--loglevel=warn",
-    ...provenance,
+    ...(onGitHub ? ["--provenance", "--loglevel=verbose"] : ["--loglevel=warn"]),
   ];
   return {
     what,

@@ -120,7 +120,7 @@ describe("set-names", () => {
   });
 });
 
-it("nothing is published without names, from a fork, without the tag, with uncommitted changes, or without the files", async () => {
+it("nothing is published without names, from a fork, without the tag, with uncommitted or unreleased changes, or without the files", async () => {
   const checkout = withChanges(smallCheckout());
   const refusal = async (repository = NAMES.repository): Promise<string> => {
     const { code, text } = await script(checkout, ["release", "--out", checkout, "--publish"], {
@@ -137,6 +137,10 @@ it("nothing is published without names, from a fork, without the tag, with uncom
   expect(await refusal()).toContain("uncommitted changes");
   git(checkout, "commit", "-qam", "names");
   git(checkout, "update-ref", `refs/tags/v${version}`, "HEAD");
+  expect(await refusal()).toContain(`has changes since ${version}`);
+  await script(checkout, ["set-version", "99.0.0"]);
+  git(checkout, "commit", "-qam", "version");
+  git(checkout, "update-ref", "refs/tags/v99.0.0", "HEAD");
   expect(await refusal()).toContain("build these files");
 });
 

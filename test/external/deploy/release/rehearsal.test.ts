@@ -101,6 +101,8 @@ describe("publishing", () => {
   it("is refused without the tag, in a fork, and while a file is missing", async () => {
     expect(await refusalOf(PUBLISH)).toContain(`does not have the tag v${VERSION}`);
     await sh(checkout, `${GIT} tag v${VERSION}`);
+    // A mistyped higher tag must not keep the release from becoming `latest`.
+    await sh(checkout, `${GIT} tag v990.0.0`);
     expect(await refusalOf(PUBLISH.replace("Owner/", "fork/"))).toContain(`only ${REPOSITORY} publishes`);
     expect(await refusalOf(PUBLISH)).toContain(
       `first: jangada_${VERSION}_arm64.cdx.json, jangada_${VERSION}_arm64.deb`,
@@ -117,10 +119,11 @@ describe("publishing", () => {
 
   it("can be repeated after npm and then GitHub have failed, and replaces nothing", async () => {
     expect(await refusalOf(PUBLISH)).toContain("ENEEDAUTH");
-    const digest = await publishedImage();
+    await expect(publishedImage()).rejects.toThrow(/unknown/);
     writeFileSync(npmrc, read(npmrc) + npmToken);
     writeFileSync(join(github, "outage"), "");
     expect(await refusalOf(PUBLISH)).toContain("HTTP 502");
+    const digest = await publishedImage();
     expect(read(github, "state")).toContain('"isDraft":true');
     rmSync(join(github, "outage"));
     expect((await sh(checkout, PUBLISH)).match(/^publishing.*/gm)).toEqual([
