@@ -4,6 +4,7 @@
  */
 import { execFileSync } from "node:child_process";
 import { join } from "node:path";
+import { stripVTControlCharacters } from "node:util";
 import type { Page } from "playwright-core";
 import { afterAll, beforeAll, expect, it } from "vitest";
 import { Child } from "../../../load/lib/children.js";
@@ -62,7 +63,8 @@ afterAll(async () => {
 async function allHear(line: string): Promise<void> {
   const deaf = async (): Promise<string[]> => {
     const onPage = (await page.getByRole("log").textContent()) ?? "";
-    const heard = { ...shown, page: onPage };
+    // The terminal's own line is its prompt, a cursor movement and the typed text.
+    const heard = { ...shown, terminal: stripVTControlCharacters(shown.terminal), page: onPage };
     return Object.entries(heard).flatMap(([who, text]) => (text.includes(line) ? [] : [who]));
   };
   await waitUntil(async () => (await deaf()).length === 0, 30_000);

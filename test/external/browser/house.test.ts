@@ -55,7 +55,7 @@ const LOADED: Readonly<Record<string, string>> = {
   refused: ".client-events li",
   consumer: ".letters li",
   bridge: ".settings",
-  cluster: ":has([data-name=History]) [data-name=Role]",
+  cluster: "[data-name=Role]",
   limits: "td",
 };
 
