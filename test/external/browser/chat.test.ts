@@ -64,7 +64,8 @@ async function allHear(line: string): Promise<void> {
   const deaf = async (): Promise<string[]> => {
     const onPage = (await page.getByRole("log").textContent()) ?? "";
     // The terminal's own line is its prompt, a cursor movement and the typed text.
-    const heard = { ...shown, terminal: stripVTControlCharacters(shown.terminal), page: onPage };
+    const terminalText = stripVTControlCharacters(shown.terminal).replaceAll("ana> ", "ana: ");
+    const heard = { ...shown, terminal: terminalText, page: onPage };
     return Object.entries(heard).flatMap(([who, text]) => (text.includes(line) ? [] : [who]));
   };
   await waitUntil(async () => (await deaf()).length === 0, 30_000);

@@ -24,32 +24,30 @@ afterAll(async () => {
   removeDirectory(directory);
 });
 
-// Once the README names the published package, release/rehearsal.test.ts runs its command.
+/** Once the README names the published package, release/rehearsal.test.ts runs its command, and these are run here. */
+const FROM_A_CLONE = ["npm pack ./clients/js", "npm install ../jangada/jangada-client-*.tgz"];
 const isPublished = existsSync(join(repositoryRoot(), "packaging/names.json"));
 
-it.skipIf(isPublished)(
-  "the JavaScript client installs as its README says, and the example receives its own message",
-  async () => {
-    const page = readText("clients/js/README.md");
-    const [pack = "", install = "", ...others] = commandsOf(page, "Install");
-    expect(others).toEqual([]);
-    const project = join(directory, "project");
-    mkdirSync(project);
-    // The README has the clone next to the project. Pack into the temporary folder instead, so that the clone stays unchanged.
-    await run("sh", ["-c", `${pack} --pack-destination ${directory}`], {}, COMMAND_MS_MAX);
-    const command = install.replace("../jangada/", "../");
-    await run("sh", ["-c", `cd ${project} && npm init --yes && ${command}`], {}, COMMAND_MS_MAX);
-    const [, sample = ""] = /```js\n([\s\S]*?)```/.exec(page) ?? [];
-    writeFileSync(
-      join(project, "sample.mjs"),
-      sample.replace(/\[("http[^\]]*)\]/, `"http://127.0.0.1:${node.http.port}"`),
-    );
-    const reader = await Child.start(process.execPath, ["sample.mjs"], { cwd: project });
-    const line = await reader.waitForLine((said) => said, PATIENCE_MS, "the sample prints what it published");
-    await reader.stop("SIGKILL");
-    expect(line).toBe("readings/1 { celsius: 21 }");
-  },
-);
+it("the JavaScript client installs as its README says, and the example receives its own message", async () => {
+  const page = readText("clients/js/README.md");
+  const [pack = "", install = "", ...others] = isPublished ? FROM_A_CLONE : commandsOf(page, "Install");
+  expect(others).toEqual([]);
+  const project = join(directory, "project");
+  mkdirSync(project);
+  // The README has the clone next to the project. Pack into the temporary folder instead, so that the clone stays unchanged.
+  await run("sh", ["-c", `${pack} --pack-destination ${directory}`], {}, COMMAND_MS_MAX);
+  const command = install.replace("../jangada/", "../");
+  await run("sh", ["-c", `cd ${project} && npm init --yes && ${command}`], {}, COMMAND_MS_MAX);
+  const [, sample = ""] = /```js\n([\s\S]*?)```/.exec(page) ?? [];
+  writeFileSync(
+    join(project, "sample.mjs"),
+    sample.replace(/\[("http[^\]]*)\]/, `"http://127.0.0.1:${node.http.port}"`),
+  );
+  const reader = await Child.start(process.execPath, ["sample.mjs"], { cwd: project });
+  const line = await reader.waitForLine((said) => said, PATIENCE_MS, "the sample prints what it published");
+  await reader.stop("SIGKILL");
+  expect(line).toBe("readings/1 { celsius: 21 }");
+});
 
 it("the Python chat installs as its README says, and receives its own message", async () => {
   const [install = "", chat = ""] = commandsOf(readText("clients/chat/README.md"), "Chat").filter((text) =>
