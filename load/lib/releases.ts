@@ -1,6 +1,6 @@
 /** Lists the released versions, and builds them for the campaigns. */
 
-import { existsSync, symlinkSync } from "node:fs";
+import { existsSync, readFileSync, symlinkSync } from "node:fs";
 import { join, resolve } from "node:path";
 import { Child } from "./children.js";
 import { runCommand, UndoList } from "./commands.js";
@@ -21,7 +21,8 @@ export function programOf(checkout: string): string {
 
 /**
  * Resolves with the directory of a built checkout. `source` is the path of one, a release number or a commit of this
- * repository. A release or commit is built in a temporary directory, with this checkout's `node_modules`.
+ * repository. A release or commit is built in a temporary directory, with this checkout's `node_modules` if
+ * that has all its packages.
  */
 export async function builtCheckout(source: string): Promise<string> {
   if (existsSync(programOf(source))) return resolve(source);
@@ -37,9 +38,17 @@ export async function builtCheckout(source: string): Promise<string> {
   new UndoList().push("git", "-C", root, "worktree", "prune");
   console.log(`building ${source} in ${directory}`);
   await runCommand("git", "-C", root, "worktree", "add", "--detach", directory, commit.trim());
-  symlinkSync(join(root, "node_modules"), join(directory, "node_modules"));
-  const build = await Child.start(findProgram("npm") ?? "npm", ["run", "build"], { cwd: directory });
-  const code = await build.exited;
-  if (code !== 0) throw new Error(`the build of ${source} failed with ${code}\n${build.tail}`);
+  const npm = async (...args: string[]): Promise<void> => {
+    const child = await Child.start(findProgram("npm") ?? "npm", args, { cwd: directory });
+    const code = await child.exited;
+    if (code !== 0) throw new Error(`the build of ${source} failed with ${code}\n${child.tail}`);
+  };
+  const modules = join(root, "node_modules");
+  const { dependencies, devDependencies } = JSON.parse(readFileSync(join(directory, "package.json"), "utf8"));
+  const needed = Object.keys({ ...dependencies, ...devDependencies });
+  if (needed.every((name) => existsSync(join(modules, name))))
+    symlinkSync(modules, join(directory, "node_modules"));
+  else await npm("ci", "--ignore-scripts");
+  await npm("run", "build");
   return directory;
 }
