@@ -1,5 +1,6 @@
 /** A batch of commands that is proposed to Raft, and the callers that wait for its results. */
 
+import { markOutlivedLeader, markOverdue } from "../../commands/patch-header.js";
 import type { CommandResult } from "../../state-machine/effects.js";
 import type { Reservation } from "../admission/ledger.js";
 
@@ -13,6 +14,8 @@ export type Done = (result: CommandResult) => void;
 export interface Batch {
   readonly sequence: number;
   payload: Uint8Array;
+  /** The flags `OUTLIVED_LEADER` and `OVERDUE`, for the marks that `payload` has yet to get. */
+  marks: number;
   /**
    * The result callbacks, one per command in the batch. On a timeout, they are called with `outcome_unknown`
    * and removed. The batch must still reach the Raft log: batches are applied strictly in sequence, so a
@@ -34,6 +37,20 @@ export interface Batch {
   readonly follows: boolean;
   /** When Raft first accepted the batch. */
   proposedMs: number;
+}
+
+export const OUTLIVED_LEADER = 1;
+export const OVERDUE = 2;
+
+/**
+ * Returns the payload to propose, with its pending marks. Each mark copies the payload, so marking a full queue at
+ * once would double its memory.
+ */
+export function markedPayload(batch: Batch): Uint8Array {
+  if ((batch.marks & OUTLIVED_LEADER) !== 0) batch.payload = markOutlivedLeader(batch.payload);
+  if ((batch.marks & OVERDUE) !== 0) batch.payload = markOverdue(batch.payload);
+  batch.marks = 0;
+  return batch.payload;
 }
 
 export type Callers = Pick<Batch, "waiting" | "reservations">;

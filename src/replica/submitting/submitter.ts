@@ -11,12 +11,19 @@
 import { ERROR_CODES, type ErrorCode, FatalError } from "../../base/errors.js";
 import type { Cancel } from "../../base/runtime/clock.js";
 import { EnvelopeEncoder } from "../../commands/encode.js";
-import { markOutlivedLeader, markOverdue } from "../../commands/patch-header.js";
 import type { Command, Deadline } from "../../state-machine/command.js";
 import { type Applied, type CommandResult, LATE } from "../../state-machine/effects.js";
 import type { Reservation } from "../admission/ledger.js";
 import { Backpressure } from "./backpressure.js";
-import { type Batch, type Callers, type Done, takeCallers } from "./batch.js";
+import {
+  type Batch,
+  type Callers,
+  type Done,
+  markedPayload,
+  OUTLIVED_LEADER,
+  OVERDUE,
+  takeCallers,
+} from "./batch.js";
 import { CHECK_MS, LossDetector, PROBE_SEQUENCE } from "./loss-detector.js";
 import type { SubmitterOptions } from "./submitter-options.js";
 
@@ -212,8 +219,7 @@ export class Submitter {
   leaderFound(): void {
     this.#losses.measured(0);
     if (this.#waiting.length > 0) this.#close();
-    for (const batch of [...this.#inFlight, ...this.#closed])
-      batch.payload = markOutlivedLeader(batch.payload);
+    for (const batch of [...this.#inFlight, ...this.#closed]) batch.marks |= OUTLIVED_LEADER;
     for (const batch of this.#inFlight) batch.proposedMs = this.#options.clock.monotonicMs();
     this.proposeAgain();
   }
@@ -280,7 +286,7 @@ export class Submitter {
 
   #flush(): void {
     for (let batch = this.#unsent[0]; batch !== undefined; batch = this.#unsent[0]) {
-      if (!this.#options.propose(batch.payload)) {
+      if (!this.#options.propose(markedPayload(batch))) {
         this.#retryLater();
         return;
       }
@@ -289,7 +295,7 @@ export class Submitter {
     if (this.#waiting.length > 0) this.#close();
     while (this.#closed.length > 0 && this.#inFlight.length < this.#options.limits.proposalsInFlightMax) {
       const batch = this.#closed[0];
-      if (batch === undefined || !this.#options.propose(batch.payload)) {
+      if (batch === undefined || !this.#options.propose(markedPayload(batch))) {
         this.#retryLater();
         return;
       }
@@ -325,6 +331,7 @@ export class Submitter {
     this.#closed.push({
       sequence: this.#sequence,
       payload,
+      marks: 0,
       waiting: this.#waiting,
       reservations: this.#reservations,
       bytes: this.#openBytes,
@@ -395,7 +402,7 @@ export class Submitter {
     // Mark this batch of commands as expired, so that a resend does not execute it after its callers have
     // given up. The batch's own deadline does not guarantee that. It is checked against the cluster's
     // replicated clock, which may run late after downtime.
-    if (batch.waiting.length > 0) batch.payload = markOverdue(batch.payload);
+    if (batch.waiting.length > 0) batch.marks |= OVERDUE;
     this.#respond(takeCallers(batch), () => ({ kind: "failed", code: "outcome_unknown" }));
   }
 

@@ -31,7 +31,7 @@ export const PROMISES: readonly Mutant[] = [
     // The second edit removes another safeguard that would hide the bug: an overdue batch is marked as late when it is resent.
     edits: [
       ...edit(SUBMITTER, "const DEADLINE_RATIO = 0.9;", "const DEADLINE_RATIO = 2;"),
-      ...edit(SUBMITTER, "markOverdue(batch.payload)", "batch.payload"),
+      ...edit("dist/src/replica/submitting/batch.js", "markOverdue(batch.payload)", "batch.payload"),
     ],
     conditions: struckBy("cut"),
     shows: /^order: h\d/,
