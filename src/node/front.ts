@@ -15,7 +15,7 @@ import {
 import { type Clock, keepAlive, systemClock } from "../base/runtime/clock.js";
 import { containerBytes, enforcedBytes, givenMemory } from "../base/runtime/given-memory.js";
 import type { Logger } from "../base/runtime/logger.js";
-import { collectWhenIdle, guardMemory, memoryPressure } from "../base/runtime/memory-guard.js";
+import { collectWhenIdle, guardMemory } from "../base/runtime/memory-guard.js";
 import { createMetrics, type ProtocolMetrics } from "../base/runtime/metrics.js";
 import { openFilesMax, socketsWithin } from "../base/runtime/open-files.js";
 import { version } from "../base/runtime/package.js";
@@ -181,12 +181,13 @@ export class Front {
     const sockets = socketBudget(config, logger);
     const clientEvents = new ClientEvents(systemClock, eventBytesWithin(givenMemory().heapBytes));
     const stalls = new StallSensor(systemClock, { meter: systemThreadMeter, logger, metrics });
+    const guard = guardMemory(systemClock, containerBytes(), enforcedBytes());
     const sharedBudget = new SharedBudget(
       sharedBufferBytesMax(ownMemory(config), config.payloadBytesMax),
-      memoryPressure(systemClock, enforcedBytes()),
+      guard.pressure,
     );
     this.parts = { config, logger, metrics, lifecycle, sockets, sharedBudget, clientEvents, stalls };
-    this.onClose(guardMemory(systemClock, containerBytes()));
+    this.onClose(guard.stop);
     this.onClose(collectWhenIdle(systemClock));
     this.tls = tls;
     this.#localSecret = localSecret;

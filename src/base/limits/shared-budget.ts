@@ -10,6 +10,9 @@
 /** The factor by which the budget is tightened when the process is about to be killed. */
 export const MEMORY_PRESSURE_MAX = 4;
 
+/** Below this pressure, no request is refused for it. A single load can reach that much with its garbage. */
+const REFUSING_PRESSURE = 2;
+
 export interface BudgetMember {
   /** The buffer's own limit. */
   readonly bytesMax: number;
@@ -27,6 +30,16 @@ export class SharedBudget {
   constructor(bytesMax = Number.POSITIVE_INFINITY, pressure = (): number => 1) {
     this.#bytesMax = bytesMax;
     this.#pressure = pressure;
+  }
+
+  /**
+   * Whether the process is short of memory while its buffers are full, so that it has to finish its work before it
+   * begins more. This ends when the buffers drain, even if the memory is not freed.
+   */
+  get isExhausted(): boolean {
+    const pressure = this.#pressure();
+    if (pressure < REFUSING_PRESSURE) return false;
+    return pressure * this.#members.reduce((bytes, member) => bytes + member.usedBytes(), 0) > this.#bytesMax;
   }
 
   /**

@@ -34,69 +34,96 @@ const PERIOD_MS_MAX = 30_000;
  */
 const GARBAGE_RATIO_MIN = 1 / 32;
 
-export interface MemoryPorts {
-  /** Returns the process's resident memory, excluding file-backed pages, which the kernel can reclaim. */
-  usedBytes(): number;
-  /** Returns the size of this thread's objects and buffers, including uncollected garbage. */
-  allocatedBytes(): number;
-  collect(): Promise<unknown>;
-}
-
-function marginOf(limitBytes: number): number {
-  return Math.min(MARGIN_BYTES, MARGIN_RATIO_MAX * limitBytes);
-}
-
-export function guardMemory(clock: Clock, limitBytes: number, ports: MemoryPorts = SYSTEM): Cancel {
-  const markBytes = limitBytes - marginOf(limitBytes);
-  let leastBytes = Number.POSITIVE_INFINITY;
-  let isStopped = false;
-  const check = async (): Promise<void> => {
-    const freeBytes = markBytes - ports.usedBytes();
-    const allocatedBytes = ports.allocatedBytes();
-    leastBytes = Math.min(leastBytes, allocatedBytes);
-    if (freeBytes < 0 && allocatedBytes - leastBytes > GARBAGE_RATIO_MIN * limitBytes) {
-      await ports.collect();
-      leastBytes = ports.allocatedBytes();
-    }
-    const waitMs = Math.min(PERIOD_MS_MAX, Math.max(PERIOD_MS_MIN, freeBytes / GROWTH_BYTES_PER_MS));
-    if (!isStopped) cancel = clock.after(waitMs, () => void check());
-  };
-  let cancel = clock.after(0, () => void check());
-  return () => {
-    isStopped = true;
-    cancel();
-  };
-}
-
 /**
  * Memory pressure begins at two thirds of the margin, because garbage alone may fill the first third. It is
  * highest where a quarter of the margin is left.
  */
 const PRESSURE = { beginsAtRatio: 2 / 3, highestAtRatio: 1 / 4, measuredEveryMs: 5 } as const;
 
-/**
- * Returns a function that gives the memory pressure for a `SharedBudget`. The function measures the memory itself,
- * because a burst can fill the margin within one turn of the event loop, before any timer runs.
- */
-export function memoryPressure(
-  clock: Pick<Clock, "monotonicMs">,
+export interface MemoryPorts {
+  /** Returns the process's resident memory, excluding file-backed pages, which the kernel can reclaim. */
+  usedBytes(): number;
+  /** Returns the size of this thread's objects and buffers, including uncollected garbage. */
+  allocatedBytes(): number;
+  /** Collects all garbage and compacts the heap, in a later turn of the event loop. */
+  collect(): Promise<unknown>;
+  /**
+   * Collects the garbage among the young objects, or among all, before it returns. It exists only in a process that
+   * was started with `--expose-gc`.
+   */
+  readonly collectNow?: ((objects: "young" | "all") => void) | undefined;
+}
+
+export interface MemoryGuard {
+  /**
+   * Returns the memory pressure for a `SharedBudget`. It also checks the memory, because a burst can fill the
+   * margin within one turn of the event loop, before any timer runs.
+   */
+  readonly pressure: () => number;
+  readonly stop: Cancel;
+}
+
+/** `limitBytes` is what the process should stay within, and `killedAtBytes` what the kernel enforces. */
+export function guardMemory(
+  clock: Clock,
   limitBytes: number,
-  ports: Pick<MemoryPorts, "usedBytes"> = SYSTEM,
-): () => number {
-  const { beginsAtRatio, highestAtRatio, measuredEveryMs } = PRESSURE;
-  let pressure = 1;
+  killedAtBytes = limitBytes,
+  ports: MemoryPorts = SYSTEM,
+): MemoryGuard {
+  const markBytes = limitBytes - marginOf(limitBytes);
+  let leastBytes = Number.POSITIVE_INFINITY;
+  let usedBytes = 0;
   let measureAtMs = 0;
-  return () => {
-    const nowMs = clock.monotonicMs();
-    if (nowMs < measureAtMs) return pressure;
-    const freeBytes = limitBytes - ports.usedBytes();
-    const beginsAtBytes = beginsAtRatio * marginOf(limitBytes);
-    const rangeBytes = (beginsAtRatio - highestAtRatio) * marginOf(limitBytes);
-    const progress = Math.min(1, Math.max(0, (beginsAtBytes - freeBytes) / rangeBytes));
-    pressure = 1 + (MEMORY_PRESSURE_MAX - 1) * progress;
-    measureAtMs = nowMs + Math.max(measuredEveryMs, (freeBytes - marginOf(limitBytes)) / GROWTH_BYTES_PER_MS);
-    return pressure;
+  let isStopped = false;
+  const needsCollection = (): boolean => {
+    usedBytes = ports.usedBytes();
+    const allocatedBytes = ports.allocatedBytes();
+    leastBytes = Math.min(leastBytes, allocatedBytes);
+    return usedBytes > markBytes && allocatedBytes - leastBytes > GARBAGE_RATIO_MIN * limitBytes;
   };
+  /** Measures the memory and collects what it can at once. Returns whether a collection is still needed. */
+  const measure = (): boolean => {
+    const { collectNow } = ports;
+    if (!needsCollection()) return false;
+    if (collectNow === undefined) return true;
+    collectNow("young");
+    if (!needsCollection()) return false;
+    collectNow("all");
+    leastBytes = Number.POSITIVE_INFINITY;
+    return needsCollection();
+  };
+  const safeForMs = (): number => Math.min(PERIOD_MS_MAX, (markBytes - usedBytes) / GROWTH_BYTES_PER_MS);
+  const check = async (): Promise<void> => {
+    if (measure()) {
+      await ports.collect();
+      leastBytes = ports.allocatedBytes();
+    }
+    if (!isStopped) cancel = clock.after(Math.max(PERIOD_MS_MIN, safeForMs()), () => void check());
+  };
+  let cancel = clock.after(0, () => void check());
+  return {
+    pressure() {
+      if (clock.monotonicMs() >= measureAtMs) {
+        measure();
+        measureAtMs = clock.monotonicMs() + Math.max(PRESSURE.measuredEveryMs, safeForMs());
+      }
+      return pressureOf(killedAtBytes - usedBytes, marginOf(killedAtBytes));
+    },
+    stop() {
+      isStopped = true;
+      cancel();
+    },
+  };
+}
+
+function marginOf(limitBytes: number): number {
+  return Math.min(MARGIN_BYTES, MARGIN_RATIO_MAX * limitBytes);
+}
+
+function pressureOf(freeBytes: number, marginBytes: number): number {
+  const { beginsAtRatio, highestAtRatio } = PRESSURE;
+  const progress = (beginsAtRatio - freeBytes / marginBytes) / (beginsAtRatio - highestAtRatio);
+  return 1 + (MEMORY_PRESSURE_MAX - 1) * Math.min(1, Math.max(0, progress));
 }
 
 /**
@@ -140,6 +167,10 @@ export function collectWhenIdle(clock: Clock, ports: IdlePorts = SYSTEM): Cancel
   return clock.every(IDLE.periodMs, () => void check());
 }
 
+const exposedGc = (globalThis as { gc?: (options: object) => void }).gc;
+/** A collection of last resort also compacts the heap, whose free gaps would otherwise take a fifth of it. */
+const GC_OPTIONS = { young: { type: "minor" }, all: { type: "major", flavor: "last-resort" } };
+
 const SYSTEM: MemoryPorts & IdlePorts = {
   busyMs: () => performance.eventLoopUtilization().active,
   heapBytes: () => getHeapStatistics().used_heap_size,
@@ -156,6 +187,7 @@ const SYSTEM: MemoryPorts & IdlePorts = {
     const { used_heap_size: heap, external_memory: buffers } = getHeapStatistics();
     return heap + buffers;
   },
+  collectNow: exposedGc && ((objects) => exposedGc(GC_OPTIONS[objects])),
   /**
    * Forces a garbage collection through an in-process inspector session. It opens no port and, unlike
    * `--expose-gc`, needs no startup flag.

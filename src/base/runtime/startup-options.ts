@@ -42,6 +42,10 @@ export function tuneStartupOptions(
     // V8 may conclude that they are all long-lived. Later messages could then be freed only by costly full
     // collections.
     ...(mayTune && { "--no-allocation-site-pretenuring": null }),
+    // Let a small node collect its garbage in the middle of a burst, and free the dead buffers at once instead of in
+    // a helper thread. See memory-guard.ts.
+    ...(mayTune &&
+      totalBytes < SMALL_BYTES && { "--expose-gc": null, "--no-concurrent-array-buffer-sweeping": null }),
     // Limit V8's helper threads. With Node's default of four on few cores, the main thread waits for a CPU
     // during each garbage collection.
     "--v8-pool-size": Math.max(1, Math.min(4, cores - 1)),

@@ -5,6 +5,7 @@
  */
 import { promisify } from "node:util";
 import { expect, it, onTestFinished } from "vitest";
+import { MEMORY_PRESSURE_MAX, SharedBudget } from "../../../src/base/limits/limits.js";
 import { createMetrics } from "../../../src/base/runtime/metrics.js";
 import { HttpListener } from "../../../src/protocols/http/server/listener.js";
 import { SocketBudget } from "../../../src/protocols/socket-budget.js";
@@ -108,4 +109,19 @@ it("a large publish over the connection limit still gets its 503", async () => {
   await inside.sendHead("GET /healthz HTTP/1.1", "Host: x").until((text) => text.includes("200 OK"));
   expect(await answerTo(host.port, LARGE_PUBLISH, LARGE)).toEqual([503, "too_many_connections"]);
   inside.close();
+});
+
+it("a node that is about to run out of memory refuses requests except for monitoring, until its buffers drain", async () => {
+  const sharedBudget = new SharedBudget(2 ** 20, () => MEMORY_PRESSURE_MAX);
+  let usedBytes = 2 ** 20;
+  sharedBudget.join({ bytesMax: usedBytes, bytesMin: 0, usedBytes: () => usedBytes });
+  const host = await autoClose(startHttpHost({ sharedBudget, clock: new ManualClock() }));
+  const statusOf = async (path: string): Promise<number> =>
+    (await fetch(`http://127.0.0.1:${host.port}${path}`)).status;
+  expect(await answerTo(host.port, LARGE_PUBLISH, LARGE)).toEqual([503, "overloaded"]);
+  expect(await Promise.all(["/topics", "/healthz", "/readyz", "/metrics"].map(statusOf))).toEqual([
+    503, 200, 200, 200,
+  ]);
+  usedBytes = 0;
+  expect(await statusOf("/topics")).toBe(200);
 });

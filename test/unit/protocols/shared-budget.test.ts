@@ -8,7 +8,6 @@ import {
   SharedBudget,
   sharedBufferBytesMax,
 } from "../../../src/base/limits/limits.js";
-import { memoryPressure } from "../../../src/base/runtime/memory-guard.js";
 import { BufferAccount, BufferBudget } from "../../../src/protocols/buffer-budget.js";
 import { BodyReader } from "../../../src/protocols/http/request/body.js";
 import { ResponseBudget } from "../../../src/protocols/http/response-budget.js";
@@ -81,34 +80,20 @@ describe.each([
   it("reaches its own limit under memory pressure, if it is alone", () => expect(acceptedMib(0, 4)).toBe(32));
 });
 
-describe("the memory pressure of a process with 256 MiB", () => {
-  it.each([
-    [100, 1],
-    [208, 1],
-    [223, 2.5],
-    [238, 4],
-    [300, 4],
-  ])("at %i MiB is %d", (usedMib, pressure) => {
-    expect(memoryPressure(new ManualClock(), 256 * MIB, { usedBytes: () => usedMib * MIB })()).toBeCloseTo(
-      pressure,
-    );
-  });
-
-  it("is measured again before the memory could have run out, and not for each call", () => {
-    let [nowMs, usedMib, measurements] = [0, 84, 0];
-    const usedBytes = (): number => {
-      measurements += 1;
-      return usedMib * MIB;
-    };
-    const pressure = memoryPressure({ monotonicMs: () => nowMs }, 256 * MIB, { usedBytes });
-    for (; nowMs < 400; nowMs += 1) expect(pressure()).toBe(1);
-    expect(measurements).toBe(1);
-    usedMib = 240;
-    expect(pressure()).toBe(4);
-    [nowMs, usedMib] = [nowMs + 5, 200];
-    expect(pressure()).toBe(1);
-  });
-});
+it.each([
+  { usedMib: 40, pressure: 1.9, isExhausted: false },
+  { usedMib: 21, pressure: 2, isExhausted: true },
+  { usedMib: 11, pressure: 4, isExhausted: true },
+  { usedMib: 10, pressure: 4, isExhausted: false },
+])(
+  "with $usedMib of 40 MiB used at a pressure of $pressure, the budget is exhausted: $isExhausted",
+  (row) => {
+    const shared = new SharedBudget(40 * MIB, () => row.pressure);
+    for (const part of [0.25, 0.75])
+      shared.join({ bytesMax: 32 * MIB, bytesMin: 0, usedBytes: () => part * row.usedMib * MIB });
+    expect(shared.isExhausted).toBe(row.isExhausted);
+  },
+);
 
 it.each([128, 256, 512, 1_024, 2_048, 65_536])(
   "with %i MiB, the shared budget holds any one buffer and the commands that cause no backpressure",

@@ -15,7 +15,7 @@ it.each([
     256,
     2,
     24,
-    "--max-old-space-size=146 --max-semi-space-size=2 --no-allocation-site-pretenuring --v8-pool-size=1",
+    "--max-old-space-size=146 --max-semi-space-size=2 --no-allocation-site-pretenuring --expose-gc --no-concurrent-array-buffer-sweeping --v8-pool-size=1",
   ],
   [
     1_024,
@@ -35,7 +35,10 @@ it("an operator's own V8 and malloc options are kept, however they are spelt", (
   const env = { NODE_OPTIONS: "--max_old_space_size=200", MALLOC_ARENA_MAX: "8" };
   const own = ["--v8-pool-size=3", "--allocation-site-pretenuring"];
   const start = tuneStartupOptions({ execArgv: own, env }, container(256), 2, 24);
-  expect(start).toMatchObject({ execArgv: ["--max-semi-space-size=2", ...own], env });
+  expect(start).toMatchObject({
+    execArgv: ["--max-semi-space-size=2", "--expose-gc", "--no-concurrent-array-buffer-sweeping", ...own],
+    env,
+  });
 });
 
 it.each([192, 256, 320, 448])(
@@ -49,7 +52,7 @@ it.each([192, 256, 320, 448])(
 function guarded(limitMib: number) {
   const clock = new ManualClock();
   const mib = { live: 60, garbage: 0, collections: 0 };
-  const stop = guardMemory(clock, limitMib * MIB, {
+  const { stop } = guardMemory(clock, limitMib * MIB, limitMib * MIB, {
     usedBytes: () => (mib.live + mib.garbage) * MIB,
     allocatedBytes: () => (mib.live + mib.garbage) * MIB,
     collect: async () => Object.assign(mib, { garbage: 0, collections: mib.collections + 1 }),
@@ -83,6 +86,64 @@ it("live data near the memory limit does not cause repeated garbage collections"
   mib.live = 220;
   await pass(10_000, 0);
   expect(mib.collections).toBe(1);
+});
+
+/** Guards a process with `--expose-gc` and 256 MiB. Its clock runs no timers, as within one turn of the event loop. */
+function inOneTurn(killedAtMib = 256) {
+  const state = { nowMs: 0, live: 150, young: 0, old: 0, measurements: 0, collected: [] as string[] };
+  const allocatedBytes = (): number => (state.live + state.young + state.old) * MIB;
+  const clock = Object.assign(new ManualClock(), { monotonicMs: () => state.nowMs });
+  const { pressure } = guardMemory(clock, 256 * MIB, killedAtMib * MIB, {
+    allocatedBytes,
+    usedBytes() {
+      state.measurements += 1;
+      return allocatedBytes();
+    },
+    collect: () => Promise.reject(new Error("the slow collection is not needed")),
+    collectNow(objects) {
+      state.collected.push(objects);
+      Object.assign(state, { young: 0, old: objects === "all" ? 0 : state.old });
+    },
+  });
+  return { state, pressure };
+}
+
+it.each([
+  [100, 1],
+  [208, 1],
+  [223, 2.5],
+  [238, 4],
+  [300, 4],
+])("with %i of 256 MiB in use, the memory pressure is %d", (live, expected) => {
+  const { state, pressure } = inOneTurn();
+  state.live = live;
+  expect(pressure()).toBeCloseTo(expected);
+});
+
+it("a limit that the kernel does not enforce causes no memory pressure", () => {
+  const { state, pressure } = inOneTurn(4_096);
+  state.live = 300;
+  expect(pressure()).toBe(1);
+});
+
+it("the pressure is measured again before the memory could have run out, and not for each call", () => {
+  const { state, pressure } = inOneTurn();
+  for (state.live = 84; state.nowMs < 400; state.nowMs += 1) pressure();
+  expect(state.measurements).toBe(1);
+  pressure();
+  expect(state.measurements).toBe(2);
+});
+
+it.each([
+  [{ young: 80, old: 0 }, ["young"]],
+  [{ young: 30, old: 50 }, ["young", "all"]],
+  [{ young: 20, old: 10 }, []],
+])("a burst's garbage of %o MiB causes the collections %j, and no pressure", (garbage, collected) => {
+  const { state, pressure } = inOneTurn();
+  pressure();
+  Object.assign(state, garbage, { nowMs: 1_000 });
+  expect(pressure()).toBe(1);
+  expect(state.collected).toEqual(collected);
 });
 
 it.each([
