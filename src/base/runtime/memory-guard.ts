@@ -7,7 +7,7 @@
 import { readFileSync } from "node:fs";
 import { performance } from "node:perf_hooks";
 import { getHeapStatistics } from "node:v8";
-import { MEMORY_PRESSURE_MAX } from "../limits/limits.js";
+import { MEMORY_PRESSURE_MAX, type Pressure } from "../limits/limits.js";
 import type { Cancel, Clock } from "./clock.js";
 
 const MIB = 1024 * 1024;
@@ -36,9 +36,9 @@ const GARBAGE_RATIO_MIN = 1 / 32;
 
 /**
  * Memory pressure begins at two thirds of the margin, because garbage alone may fill the first third. It is
- * highest where a quarter of the margin is left.
+ * highest where a third of the margin is left.
  */
-const PRESSURE = { beginsAtRatio: 2 / 3, highestAtRatio: 1 / 4, measuredEveryMs: 5 } as const;
+const PRESSURE = { beginsAtRatio: 2 / 3, highestAtRatio: 1 / 3, measuredEveryMs: 5 } as const;
 
 export interface MemoryPorts {
   /** Returns the process's resident memory, excluding file-backed pages, which the kernel can reclaim. */
@@ -59,7 +59,7 @@ export interface MemoryGuard {
    * Returns the memory pressure for a `SharedBudget`. It also checks the memory, because a burst can fill the
    * margin within one turn of the event loop, before any timer runs.
    */
-  readonly pressure: () => number;
+  readonly pressure: Pressure;
   readonly stop: Cancel;
 }
 
@@ -102,12 +102,12 @@ export function guardMemory(
   };
   let cancel = clock.after(0, () => void check());
   return {
-    pressure() {
+    pressure(moreBytes = 0) {
       if (clock.monotonicMs() >= measureAtMs) {
         measure();
         measureAtMs = clock.monotonicMs() + Math.max(PRESSURE.measuredEveryMs, safeForMs());
       }
-      return pressureOf(killedAtBytes - usedBytes, marginOf(killedAtBytes));
+      return pressureOf(killedAtBytes - usedBytes - moreBytes, marginOf(killedAtBytes));
     },
     stop() {
       isStopped = true;

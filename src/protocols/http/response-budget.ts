@@ -39,8 +39,12 @@ function budgetExceeded(): JangadaError {
   );
 }
 
+/** While a response is built, it exists as stored messages, as pieces of text, and as a whole. */
+const BUILDING_COPIES = 3;
+
 export class ResponseBudget {
   readonly #clock: Clock;
+  readonly #shared: SharedBudget;
   readonly #currentLimit: () => number;
   /** The responses that clients have not finished reading, oldest first. */
   readonly #unread = new Map<ServerResponse, UnreadResponse>();
@@ -54,6 +58,7 @@ export class ResponseBudget {
 
   constructor(clock: Clock, bytesMax: number, shared = new SharedBudget()) {
     this.#clock = clock;
+    this.#shared = shared;
     // One response is always allowed, so the minimum is needed only for several small ones.
     this.#currentLimit = shared.join({ bytesMax, bytesMin: bytesMax / 8, usedBytes: () => this.#bytes });
   }
@@ -72,6 +77,7 @@ export class ResponseBudget {
     if (bytes <= SMALL_RESPONSE_BYTES) return make();
     if (this.#waiting.size > 0 || !this.#take(bytes)) await this.#waitForCapacity(response, bytes);
     try {
+      if (!this.#shared.mayAllocate(BUILDING_COPIES * this.#bytes, this.#bytes)) throw budgetExceeded();
       return await make();
     } finally {
       this.#free(bytes);

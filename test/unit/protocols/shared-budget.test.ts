@@ -75,9 +75,9 @@ describe.each([
   it("reaches its own limit while the others leave enough", () => expect(acceptedMib(8)).toBe(32));
   it("takes only what the others leave", () => expect(acceptedMib(20)).toBe(20));
   it("keeps its minimum if the others leave nothing", () => expect(acceptedMib(50)).toBe(leastMib));
-  it("yields sooner under memory pressure", () => expect(acceptedMib(8, 3)).toBe(16));
+  it("yields sooner under memory pressure", () => expect(acceptedMib(2, 2)).toBe(18));
   it("keeps less of its minimum under memory pressure", () => expect(acceptedMib(50, 4)).toBe(leastMib / 4));
-  it("reaches its own limit under memory pressure, if it is alone", () => expect(acceptedMib(0, 4)).toBe(32));
+  it("yields under memory pressure even if it is alone", () => expect(acceptedMib(0, 4)).toBe(10));
 });
 
 it.each([
@@ -92,6 +92,22 @@ it.each([
     for (const part of [0.25, 0.75])
       shared.join({ bytesMax: 32 * MIB, bytesMin: 0, usedBytes: () => part * row.usedMib * MIB });
     expect(shared.isExhausted).toBe(row.isExhausted);
+  },
+);
+
+it.each([
+  { freeMib: 30, othersMib: 6, isBuilt: false },
+  { freeMib: 40, othersMib: 6, isBuilt: true },
+  { freeMib: 30, othersMib: 4, isBuilt: true },
+])(
+  "with $freeMib MiB free and $othersMib MiB in other buffers, a response of 12 MiB is built: $isBuilt",
+  async (row) => {
+    const shared = new SharedBudget(40 * MIB, (moreBytes = 0) => (moreBytes < row.freeMib * MIB ? 1 : 4));
+    shared.join({ bytesMax: 32 * MIB, bytesMin: 0, usedBytes: () => row.othersMib * MIB });
+    const budget = new ResponseBudget(new ManualClock(), 32 * MIB, shared);
+    const response = new ServerResponse(new IncomingMessage(new Socket()));
+    const outcome = await budget.make(response, 12 * MIB, async () => "built").catch(({ code }) => code);
+    expect([outcome, budget.bytes]).toEqual([row.isBuilt ? "built" : "overloaded", 0]);
   },
 );
 

@@ -111,8 +111,8 @@ function inOneTurn(killedAtMib = 256) {
 it.each([
   [100, 1],
   [208, 1],
-  [223, 2.5],
-  [238, 4],
+  [220, 2.5],
+  [232, 4],
   [300, 4],
 ])("with %i of 256 MiB in use, the memory pressure is %d", (live, expected) => {
   const { state, pressure } = inOneTurn();
