@@ -305,7 +305,7 @@ function createConsumers(
 }
 
 function listenerOf(
-  { config, lifecycle }: ServingPorts,
+  { config, lifecycle, sharedBudget }: ServingPorts,
   { replica }: Upstream,
   { brokers, submitter, sessions, clock }: Parts,
   { consumers, presences, requests }: Pick<Serving, "consumers" | "presences" | "requests">,
@@ -331,6 +331,8 @@ function listenerOf(
     onApplied: (applied) => {
       checkExpiries();
       submitter.applied(applied);
+      // A backlog of entries is applied in one turn of the event loop, and can leave tens of megabytes of garbage.
+      sharedBudget?.checkMemory();
     },
     watched: () => ({ owner: sessions.owner, topics: brokers.exactTopics() }),
     onRestored: (before) => {

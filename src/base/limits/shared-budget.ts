@@ -59,6 +59,11 @@ export class SharedBudget {
     return this.#pressure(moreBytes) < MEMORY_PRESSURE_MAX;
   }
 
+  /** Measures the memory if that is due, which also collects garbage. Call it between the steps of long work. */
+  checkMemory(): void {
+    this.#pressure();
+  }
+
   get #usedBytes(): number {
     return this.#members.reduce((bytes, member) => bytes + member.usedBytes(), 0);
   }
