@@ -14,6 +14,7 @@ import { basename, join, resolve } from "node:path";
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
 import { RELEASES } from "../../../load/lib/releases.js";
 import { removeDirectory, temporaryDirectory } from "../../../load/lib/support.js";
+import { NEWEST_CLUSTER_VERSION } from "../../../src/state-machine/cluster-version.js";
 import { commandsIn, commandsOf } from "../../integration/docs/doc-commands.js";
 import { readText } from "../../tidy/source.js";
 import { ADDRESS, Machine, onHost } from "./systemd-machine.js";
@@ -517,7 +518,7 @@ describe("a machine with the .deb of 1.1.0", () => {
     expect(await type("jangada --version 2>&1")).toContain(version);
     expect(await mqtt("mosquitto_sub", "-i", "lamp", "-c", "-C", "1", "-W", "30")).toContain("queued");
     const metrics = (): Promise<string> => curl("--user", `admin:${password}`, `${URL}/metrics`);
-    await expect.poll(metrics).toMatch(/^jangada_behaviour\S* 10$/m);
+    await expect.poll(metrics).toMatch(new RegExp(`^jangada_behaviour\\S* ${NEWEST_CLUSTER_VERSION}$`, "m"));
     await mqtt("mosquitto_pub", "-i", "phone", "-m", "after");
     expect(await type("jangada history a --json --publisher")).toMatch(
       /before.*during.*queued.*"admin".*"phone"/s,
