@@ -56,6 +56,11 @@ export class LatestGroup {
   readonly #noted = new Map<number, number>();
   #notedAbove: number;
   #notedBytes = 0;
+  /**
+   * Whether the notes were dropped since the last round began. The next round then has to search anyway, so further
+   * notes would only become garbage.
+   */
+  #mustSearch = false;
   /** The earliest `dueMs` of the members that wait for a change. An idle group runs no timer. */
   #idleDueMs = NEVER;
   #earliestTickMs = 0;
@@ -74,6 +79,11 @@ export class LatestGroup {
   note(message: StoredMessage): void {
     const { topic, position } = message;
     this.#search.note(message);
+    if (this.#mustSearch) {
+      this.#notedAbove = position;
+      this.#changedAt(position);
+      return;
+    }
     this.#noted.set(topic.id, position);
     this.#countNoted();
     if (this.#noted.size > NOTED_TOPICS_MAX || this.#groups.hasNotedTooMany) this.#dropNoted(position);
@@ -89,6 +99,7 @@ export class LatestGroup {
   #dropNoted(position: number): void {
     this.#noted.clear();
     this.#countNoted();
+    this.#mustSearch = true;
     this.#notedAbove = position;
     this.#changedAt(position);
   }
@@ -102,6 +113,7 @@ export class LatestGroup {
   /** Creates a round for the positions above `after`. A pending filter change ends it at `limit`. */
   round(after: number, filters = this.filters, limit = NEVER): LatestRound {
     const { flusher, catchUp } = this.#groups.fanout;
+    this.#mustSearch = false;
     const through = (): number => Math.max(after, Math.min(limit, flusher.publishedThrough));
     const choose = (): ChangedTopics | Steps<ChangedTopics> | null =>
       limit === NEVER && after >= this.#notedAbove

@@ -59,6 +59,22 @@ it("latest-value delivery scans 100,000 topics only if many of them have changed
   expect([sink.positions.length, bench.topicScans, bench.brokers.filterBytes]).toEqual([5_002, 1, 0]);
 });
 
+it("a group that has to search for its next round notes no topics until then", async () => {
+  const bench = new Bench();
+  bench.publish(cars(10_000), 0);
+  const { sink } = latest(bench);
+  bench.publish(["cars/0"]);
+  await pass(bench, 200);
+  bench.publish(cars(6_000));
+  await pass(bench, 200);
+  expect(bench.brokers.notedBytes).toBe(0);
+  await bench.settle();
+  expect([sink.positions.length, bench.topicScans]).toEqual([6_001, 1]);
+  bench.publish(["cars/7"]);
+  await bench.settle();
+  expect([sink.positions.length, bench.topicScans]).toEqual([6_002, 1]);
+});
+
 it.each(["publish", "snapshot", "stall", "close"])(
   "latest-value delivery scans many topics in steps, and stays correct across a %s",
   async (kind) => {
