@@ -182,11 +182,22 @@ export class Front {
     const clientEvents = new ClientEvents(systemClock, eventBytesWithin(givenMemory().heapBytes));
     const stalls = new StallSensor(systemClock, { meter: systemThreadMeter, logger, metrics });
     const guard = guardMemory(systemClock, containerBytes(), enforcedBytes());
-    const sharedBudget = new SharedBudget(
-      sharedBufferBytesMax(ownMemory(config), config.payloadBytesMax),
-      guard.pressure,
-    );
-    this.parts = { config, logger, metrics, lifecycle, sockets, sharedBudget, clientEvents, stalls };
+    const sharedBudget = new SharedBudget(sharedBufferBytesMax(ownMemory(config), config.payloadBytesMax), {
+      monotonicMs: () => systemClock.monotonicMs(),
+      spareBytes: guard.spareBytes,
+    });
+    const checkMemory = guard.check;
+    this.parts = {
+      config,
+      logger,
+      metrics,
+      lifecycle,
+      sockets,
+      sharedBudget,
+      checkMemory,
+      clientEvents,
+      stalls,
+    };
     this.onClose(guard.stop);
     this.onClose(collectWhenIdle(systemClock));
     this.tls = tls;

@@ -56,6 +56,8 @@ export interface ServingPorts {
   readonly memory: GivenMemory;
   /** The budget that uncommitted commands share with the buffers of the protocol servers. */
   readonly sharedBudget?: SharedBudget;
+  /** Collects garbage if the process is close to its memory limit. See `MemoryGuard`. */
+  readonly checkMemory?: () => void;
   readonly logger: Logger;
   readonly metrics: Pick<Metrics, "publishSeconds" | "deliverySeconds" | "wallClockJumps">;
   readonly sender: PushSender;
@@ -160,6 +162,7 @@ export interface FrontParts {
   readonly metrics: Metrics;
   readonly sockets: SocketBudget;
   readonly sharedBudget: SharedBudget;
+  readonly checkMemory: () => void;
   readonly clientEvents: ClientEvents;
   readonly stalls: StallSensor;
   readonly lifecycle: Lifecycle;

@@ -240,7 +240,7 @@ function createAdmission(
       bytesMax: limits.submit.submitBytesMax,
       bytesMin: 2 * limits.submit.backpressureBytes,
       usedBytes: () => ledger.bytes,
-    }),
+    }).limitBytes,
   });
   return { admission, fullSignal, memory, diskQuotas };
 }
@@ -305,7 +305,7 @@ function createConsumers(
 }
 
 function listenerOf(
-  { config, lifecycle, sharedBudget }: ServingPorts,
+  { config, lifecycle, checkMemory }: ServingPorts,
   { replica }: Upstream,
   { brokers, submitter, sessions, clock }: Parts,
   { consumers, presences, requests }: Pick<Serving, "consumers" | "presences" | "requests">,
@@ -332,7 +332,7 @@ function listenerOf(
       checkExpiries();
       submitter.applied(applied);
       // A backlog of entries is applied in one turn of the event loop, and can leave tens of megabytes of garbage.
-      sharedBudget?.checkMemory();
+      checkMemory?.();
     },
     watched: () => ({ owner: sessions.owner, topics: brokers.exactTopics() }),
     onRestored: (before) => {

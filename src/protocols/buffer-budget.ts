@@ -5,7 +5,7 @@
  * Above the limit, some connections are closed. Waiting for memory instead would not work: a few stalled
  * clients could keep all of it, and block everyone else.
  */
-import { MEMORY_PRESSURE_MAX, SharedBudget } from "../base/limits/limits.js";
+import { LAST_RESORT_RATIO, SharedBudget } from "../base/limits/limits.js";
 import type { Clock } from "../base/runtime/clock.js";
 
 /**
@@ -102,8 +102,8 @@ export class BufferBudget {
   ) {
     this.#clock = clock;
     this.bytesMax = bytesMax;
-    this.#lowestLimit = bytesMin / MEMORY_PRESSURE_MAX;
-    this.#currentLimit = shared.join({ bytesMax, bytesMin, usedBytes: () => this.#bytes });
+    this.#lowestLimit = LAST_RESORT_RATIO * bytesMin;
+    this.#currentLimit = shared.join({ bytesMax, bytesMin, usedBytes: () => this.#bytes }).limitBytes;
   }
 
   get bytes(): number {

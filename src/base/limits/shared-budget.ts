@@ -1,81 +1,93 @@
 /**
- * One memory budget for the buffers that clients can fill: those of connections, request bodies, responses
- * and uncommitted commands. Their own limits add up to more than a small node has. So each may reach its own
- * limit only while the others leave it enough, and it keeps a minimum however full they are.
+ * One memory budget for the buffers that clients can fill: those of connections, request bodies, responses and
+ * uncommitted commands. Two rules limit each buffer, besides its own limit. A single load meets neither.
  *
- * The buffers' sizes do not include the copies and the garbage that a load causes. So the budget also shrinks
- * when the process is measured to be close to the limit at which the kernel kills it.
+ * 1. It takes only what the other buffers leave of the budget, because their own limits add up to more than a small
+ *    node has. It keeps a minimum however full they are.
+ * 2. Under several loads, it grows only by as much as fits into the memory that is measured to be spare. The buffers'
+ *    sizes cannot tell that, because they leave out the state, the caches, the copies and the garbage.
  */
 
-/** The factor by which the budget and the minimums shrink when the process is about to be killed. */
-export const MEMORY_PRESSURE_MAX = 4;
+/** While a message is handled, it exists up to three times, for example as bytes, as text and as a command. */
+const COPIES = 3;
 
-/** Below this pressure, no request is refused for it. A single load can reach that much with its garbage. */
-const REFUSING_PRESSURE = 2;
+/** The fraction of its minimum that a buffer keeps even without spare memory, so that small messages still flow. */
+export const LAST_RESORT_RATIO = 1 / 4;
 
-/** Buffers that use less than this fraction of the budget count as idle. */
-const IDLE_RATIO = 1 / 8;
+/** A single load fills at most two buffers: the one that receives it, and that of the uncommitted commands. */
+const BUFFERS_PER_LOAD = 2;
 
 /**
- * Returns a factor from 1, while there is enough free memory, to `MEMORY_PRESSURE_MAX`. With `moreBytes`, it returns
- * what the pressure would be after allocating those.
+ * A buffer is under load for `forMs` after it has asked for more than `bytesMin`. Its size cannot tell that, because a
+ * buffer that refuses its load stays small.
  */
-export type Pressure = (moreBytes?: number) => number;
+const LOADED = { bytesMin: 1024 * 1024, forMs: 60_000 } as const;
 
 export interface BudgetMember {
   /** The buffer's own limit. */
   readonly bytesMax: number;
-  /** What the buffer may use without memory pressure, so that the other buffers cannot stop its ordinary work. */
+  /** What the buffer may use however full the others are, so that they cannot stop its ordinary work. */
   readonly bytesMin: number;
   usedBytes(): number;
 }
 
+export interface BudgetShare {
+  /** Returns the buffer's current limit. */
+  readonly limitBytes: () => number;
+  /** Returns whether the buffer may handle `bytes` in one step, such as parsing a body or building a response. */
+  readonly mayHandle: (bytes: number) => boolean;
+}
+
+export interface BudgetPorts {
+  monotonicMs(): number;
+  /** Returns how much more the process can safely allocate. It is negative if the process should free memory. */
+  spareBytes(): number;
+}
+
+const UNLIMITED: BudgetPorts = { monotonicMs: () => 0, spareBytes: () => Number.POSITIVE_INFINITY };
+
 export class SharedBudget {
   readonly #bytesMax: number;
-  readonly #pressure: Pressure;
-  readonly #members: BudgetMember[] = [];
+  readonly #ports: BudgetPorts;
+  /** The buffers, each with the time until which it is under load. */
+  readonly #members = new Map<BudgetMember, number>();
 
-  constructor(bytesMax = Number.POSITIVE_INFINITY, pressure: Pressure = () => 1) {
+  constructor(bytesMax = Number.POSITIVE_INFINITY, ports = UNLIMITED) {
     this.#bytesMax = bytesMax;
-    this.#pressure = pressure;
+    this.#ports = ports;
   }
 
-  /**
-   * Whether the process is short of memory while its buffers are full, so that it has to finish its work before it
-   * begins more. This ends when the buffers drain, even if the memory is not freed.
-   */
-  get isExhausted(): boolean {
-    const pressure = this.#pressure();
-    if (pressure < REFUSING_PRESSURE) return false;
-    return pressure * this.#usedBytes > this.#bytesMax;
-  }
-
-  /**
-   * Returns whether a buffer that uses `ownBytes` may allocate `moreBytes` in one step, which nothing could interrupt.
-   * It always may while the other buffers are idle, because waiting would then free nothing.
-   */
-  mayAllocate(moreBytes: number, ownBytes: number): boolean {
-    if (this.#usedBytes - ownBytes < IDLE_RATIO * this.#bytesMax) return true;
-    return this.#pressure(moreBytes) < MEMORY_PRESSURE_MAX;
-  }
-
-  /** Measures the memory if that is due, which also collects garbage. Call it between the steps of long work. */
-  checkMemory(): void {
-    this.#pressure();
-  }
-
-  get #usedBytes(): number {
-    return this.#members.reduce((bytes, member) => bytes + member.usedBytes(), 0);
-  }
-
-  /** Adds a buffer, and returns a function that gives its current limit. */
-  join(member: BudgetMember): () => number {
-    this.#members.push(member);
-    return () => {
-      const pressure = this.#pressure();
-      let leftBytes = this.#bytesMax / pressure;
-      for (const other of this.#members) if (other !== member) leftBytes -= other.usedBytes();
-      return Math.min(member.bytesMax, Math.max(member.bytesMin / pressure, leftBytes));
+  join(member: BudgetMember): BudgetShare {
+    this.#members.set(member, Number.NEGATIVE_INFINITY);
+    const { bytesMax, bytesMin } = member;
+    return {
+      limitBytes: () => {
+        const usedBytes = member.usedBytes();
+        const byOthers = Math.max(bytesMin, this.#bytesMax - this.#usedBesides(member));
+        const byMemory = Math.max(
+          LAST_RESORT_RATIO * bytesMin,
+          usedBytes + this.#askToGrow(member, usedBytes),
+        );
+        return Math.min(bytesMax, byOthers, byMemory);
+      },
+      mayHandle: (bytes) => bytes <= this.#askToGrow(member, bytes),
     };
+  }
+
+  #usedBesides(member: BudgetMember): number {
+    let bytes = 0;
+    for (const other of this.#members.keys()) if (other !== member) bytes += other.usedBytes();
+    return bytes;
+  }
+
+  /** Records that `member` wants `bytes`, and returns by how much the second rule lets it grow. */
+  #askToGrow(member: BudgetMember, bytes: number): number {
+    // Ask for the spare memory under any load, because that also collects garbage during a burst.
+    const spareBytes = this.#ports.spareBytes();
+    const nowMs = this.#ports.monotonicMs();
+    if (bytes > LOADED.bytesMin) this.#members.set(member, nowMs + LOADED.forMs);
+    let loaded = 0;
+    for (const untilMs of this.#members.values()) if (untilMs > nowMs) loaded += 1;
+    return loaded > BUFFERS_PER_LOAD ? spareBytes / COPIES : Number.POSITIVE_INFINITY;
   }
 }

@@ -7,7 +7,6 @@
 import { readFileSync } from "node:fs";
 import { performance } from "node:perf_hooks";
 import { getHeapStatistics } from "node:v8";
-import { MEMORY_PRESSURE_MAX, type Pressure } from "../limits/limits.js";
 import type { Cancel, Clock } from "./clock.js";
 
 const MIB = 1024 * 1024;
@@ -33,12 +32,19 @@ const PERIOD_MS_MAX = 30_000;
  * collection.
  */
 const GARBAGE_RATIO_MIN = 1 / 32;
+/**
+ * More garbage is tolerated while it is below this fraction of the free memory. A busy node would otherwise spend most
+ * of its time in collections as soon as it enters the margin.
+ */
+const GARBAGE_PER_FREE = 1 / 3;
 
 /**
- * Memory pressure begins at two thirds of the margin, because garbage alone may fill the first third. It is
- * highest where a third of the margin is left.
+ * The fraction of the margin that never counts as spare. It is for what no buffer asks for: garbage, the maintenance
+ * thread, and what each load allocates between two measurements.
  */
-const PRESSURE = { beginsAtRatio: 2 / 3, highestAtRatio: 1 / 3, measuredEveryMs: 5 } as const;
+const RESERVE_RATIO = 3 / 4;
+/** Callers that ask more often get the previous measurement. */
+const MEASURED_EVERY_MS = 5;
 
 export interface MemoryPorts {
   /** Returns the process's resident memory, excluding file-backed pages, which the kernel can reclaim. */
@@ -56,10 +62,12 @@ export interface MemoryPorts {
 
 export interface MemoryGuard {
   /**
-   * Returns the memory pressure for a `SharedBudget`. It also checks the memory, because a burst can fill the
-   * margin within one turn of the event loop, before any timer runs.
+   * Measures the memory if that is due, and collects garbage if necessary. Call it between the steps of long work,
+   * because a burst can fill the margin within one turn of the event loop, before any timer runs.
    */
-  readonly pressure: Pressure;
+  readonly check: () => void;
+  /** Checks the memory, and returns how much more the process can allocate before it enters its reserve. */
+  readonly spareBytes: () => number;
   readonly stop: Cancel;
 }
 
@@ -79,7 +87,11 @@ export function guardMemory(
     usedBytes = ports.usedBytes();
     const allocatedBytes = ports.allocatedBytes();
     leastBytes = Math.min(leastBytes, allocatedBytes);
-    return usedBytes > markBytes && allocatedBytes - leastBytes > GARBAGE_RATIO_MIN * limitBytes;
+    const garbageBytesMax = Math.max(
+      GARBAGE_RATIO_MIN * limitBytes,
+      GARBAGE_PER_FREE * (limitBytes - usedBytes),
+    );
+    return usedBytes > markBytes && allocatedBytes - leastBytes > garbageBytesMax;
   };
   /** Measures the memory and collects what it can at once. Returns whether a collection is still needed. */
   const measure = (): boolean => {
@@ -93,21 +105,24 @@ export function guardMemory(
     return needsCollection();
   };
   const safeForMs = (): number => Math.min(PERIOD_MS_MAX, (markBytes - usedBytes) / GROWTH_BYTES_PER_MS);
-  const check = async (): Promise<void> => {
+  const checkByTimer = async (): Promise<void> => {
     if (measure()) {
       await ports.collect();
       leastBytes = ports.allocatedBytes();
     }
-    if (!isStopped) cancel = clock.after(Math.max(PERIOD_MS_MIN, safeForMs()), () => void check());
+    if (!isStopped) cancel = clock.after(Math.max(PERIOD_MS_MIN, safeForMs()), () => void checkByTimer());
   };
-  let cancel = clock.after(0, () => void check());
+  const check = (): void => {
+    if (clock.monotonicMs() < measureAtMs) return;
+    measure();
+    measureAtMs = clock.monotonicMs() + Math.max(MEASURED_EVERY_MS, safeForMs());
+  };
+  let cancel = clock.after(0, () => void checkByTimer());
   return {
-    pressure(moreBytes = 0) {
-      if (clock.monotonicMs() >= measureAtMs) {
-        measure();
-        measureAtMs = clock.monotonicMs() + Math.max(PRESSURE.measuredEveryMs, safeForMs());
-      }
-      return pressureOf(killedAtBytes - usedBytes - moreBytes, marginOf(killedAtBytes));
+    check,
+    spareBytes() {
+      check();
+      return killedAtBytes - RESERVE_RATIO * marginOf(killedAtBytes) - usedBytes;
     },
     stop() {
       isStopped = true;
@@ -118,12 +133,6 @@ export function guardMemory(
 
 function marginOf(limitBytes: number): number {
   return Math.min(MARGIN_BYTES, MARGIN_RATIO_MAX * limitBytes);
-}
-
-function pressureOf(freeBytes: number, marginBytes: number): number {
-  const { beginsAtRatio, highestAtRatio } = PRESSURE;
-  const progress = (beginsAtRatio - freeBytes / marginBytes) / (beginsAtRatio - highestAtRatio);
-  return 1 + (MEMORY_PRESSURE_MAX - 1) * Math.min(1, Math.max(0, progress));
 }
 
 /**

@@ -4,7 +4,7 @@
  */
 import type { ServerResponse } from "node:http";
 import { JangadaError } from "../../base/errors.js";
-import { SharedBudget } from "../../base/limits/limits.js";
+import { type BudgetShare, SharedBudget } from "../../base/limits/limits.js";
 import type { Cancel, Clock } from "../../base/runtime/clock.js";
 
 /**
@@ -39,13 +39,9 @@ function budgetExceeded(): JangadaError {
   );
 }
 
-/** While a response is built, it exists as stored messages, as pieces of text, and as a whole. */
-const BUILDING_COPIES = 3;
-
 export class ResponseBudget {
   readonly #clock: Clock;
-  readonly #shared: SharedBudget;
-  readonly #currentLimit: () => number;
+  readonly #share: BudgetShare;
   /** The responses that clients have not finished reading, oldest first. */
   readonly #unread = new Map<ServerResponse, UnreadResponse>();
   readonly #waiting = new Set<Waiting>();
@@ -58,9 +54,8 @@ export class ResponseBudget {
 
   constructor(clock: Clock, bytesMax: number, shared = new SharedBudget()) {
     this.#clock = clock;
-    this.#shared = shared;
     // One response is always allowed, so the minimum is needed only for several small ones.
-    this.#currentLimit = shared.join({ bytesMax, bytesMin: bytesMax / 8, usedBytes: () => this.#bytes });
+    this.#share = shared.join({ bytesMax, bytesMin: bytesMax / 8, usedBytes: () => this.#bytes });
   }
 
   /** The total size of unread responses, plus the bytes reserved for responses that are being built. */
@@ -77,7 +72,7 @@ export class ResponseBudget {
     if (bytes <= SMALL_RESPONSE_BYTES) return make();
     if (this.#waiting.size > 0 || !this.#take(bytes)) await this.#waitForCapacity(response, bytes);
     try {
-      if (!this.#shared.mayAllocate(BUILDING_COPIES * this.#bytes, this.#bytes)) throw budgetExceeded();
+      if (!this.#share.mayHandle(this.#bytes)) throw budgetExceeded();
       return await make();
     } finally {
       this.#free(bytes);
@@ -150,7 +145,7 @@ export class ResponseBudget {
    * space, it first disconnects clients that have left a response unread for longer than `TIMEOUT_MS`.
    */
   #take(bytes: number): boolean {
-    while (this.#bytes > 0 && this.#bytes + bytes > this.#currentLimit()) {
+    while (this.#bytes > 0 && this.#bytes + bytes > this.#share.limitBytes()) {
       const [oldest] = this.#unread;
       if (oldest === undefined) return false;
       const [response, { sinceMs }] = oldest;

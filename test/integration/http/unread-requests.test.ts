@@ -5,7 +5,7 @@
  */
 import { promisify } from "node:util";
 import { expect, it, onTestFinished } from "vitest";
-import { MEMORY_PRESSURE_MAX, SharedBudget } from "../../../src/base/limits/limits.js";
+import { SharedBudget } from "../../../src/base/limits/limits.js";
 import { createMetrics } from "../../../src/base/runtime/metrics.js";
 import { HttpListener } from "../../../src/protocols/http/server/listener.js";
 import { SocketBudget } from "../../../src/protocols/socket-budget.js";
@@ -111,17 +111,21 @@ it("a large publish over the connection limit still gets its 503", async () => {
   inside.close();
 });
 
-it("a node that is about to run out of memory refuses requests except for monitoring, until its buffers drain", async () => {
-  const sharedBudget = new SharedBudget(2 ** 20, () => MEMORY_PRESSURE_MAX);
-  let usedBytes = 2 ** 20;
-  sharedBudget.join({ bytesMax: usedBytes, bytesMin: 0, usedBytes: () => usedBytes });
+it("a node without spare memory under several loads refuses a large body unread, and serves small requests", async () => {
+  let spareBytes = 0;
+  const sharedBudget = new SharedBudget(2 ** 30, { monotonicMs: () => 0, spareBytes: () => spareBytes });
+  for (let load = 0; load < 3; load += 1)
+    sharedBudget.join({ bytesMax: 2 ** 30, bytesMin: 0, usedBytes: () => 2 ** 21 }).limitBytes();
   const host = await autoClose(startHttpHost({ sharedBudget, clock: new ManualClock() }));
-  const statusOf = async (path: string): Promise<number> =>
-    (await fetch(`http://127.0.0.1:${host.port}${path}`)).status;
-  expect(await answerTo(host.port, LARGE_PUBLISH, LARGE)).toEqual([503, "overloaded"]);
-  expect(await Promise.all(["/topics", "/healthz", "/readyz", "/metrics"].map(statusOf))).toEqual([
-    503, 200, 200, 200,
-  ]);
-  usedBytes = 0;
-  expect(await statusOf("/topics")).toBe(200);
+  const publish = async (bytes: number): Promise<number> => {
+    const request = { method: "POST", body: LARGE.subarray(0, bytes) };
+    return (await fetch(`http://127.0.0.1:${host.port}/topics/a/messages`, request)).status;
+  };
+  const raw = await RawConnection.open(host.port);
+  raw.sendHead(...LARGE_PUBLISH.slice(0, 2), "Content-Length: 500000");
+  await raw.until((text) => text.includes("too little free memory"));
+  raw.close();
+  expect([await publish(500_000), await publish(1_000)]).toEqual([503, 201]);
+  spareBytes = 3 * 500_000;
+  expect(await publish(500_000)).toBe(201);
 });

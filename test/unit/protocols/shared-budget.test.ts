@@ -1,4 +1,4 @@
-/** Tests that each buffer keeps its own limit when it is alone, and yields when others fill the shared budget. */
+/** Tests that each buffer keeps its own limit under a single load, and yields when others fill the budget or the memory. */
 import { IncomingMessage, ServerResponse } from "node:http";
 import { Socket } from "node:net";
 import { describe, expect, it } from "vitest";
@@ -58,58 +58,77 @@ const responses: Create = (shared) => {
   };
 };
 
+/** Creates a budget of 40 MiB in which `loads` other buffers share `othersMib`, and have just asked to grow. */
+function budgetWith(loads: number, othersMib: number, spareMib: () => number, clock = new ManualClock()) {
+  const ports = { monotonicMs: () => clock.monotonicMs(), spareBytes: () => spareMib() * MIB };
+  const shared = new SharedBudget(40 * MIB, ports);
+  const other = { bytesMax: 32 * MIB, bytesMin: 0, usedBytes: () => (othersMib / loads) * MIB };
+  for (let load = 0; load < loads; load += 1) shared.join({ ...other }).mayHandle(2 * MIB);
+  return shared;
+}
+
 describe.each([
   { name: "connections", create: connections, leastMib: 8 },
   { name: "uploads", create: uploads, leastMib: 16 },
   { name: "responses", create: responses, leastMib: 4 },
 ])("in a shared budget of 40 MiB, the buffer for $name", ({ create, leastMib }) => {
-  function acceptedMib(othersMib: number, pressure = 1): number {
-    const shared = new SharedBudget(40 * MIB, () => pressure);
-    shared.join({ bytesMax: othersMib * MIB, bytesMin: 0, usedBytes: () => othersMib * MIB });
-    const add = create(shared);
+  /** Fills the buffer. Each accepted MiB takes one of the spare memory. */
+  function acceptedMib({ loads = 2, othersMib = 0, spareMib = 1_000, idleMs = 0 }): number {
+    const clock = new ManualClock();
     let mib = 0;
+    const add = create(budgetWith(loads, othersMib, () => spareMib - mib, clock));
+    clock.advance(idleMs);
     while (mib < 64 && add()) mib += 1;
     return mib;
   }
 
-  it("reaches its own limit while the others leave enough", () => expect(acceptedMib(8)).toBe(32));
-  it("takes only what the others leave", () => expect(acceptedMib(20)).toBe(20));
-  it("keeps its minimum if the others leave nothing", () => expect(acceptedMib(50)).toBe(leastMib));
-  it("yields sooner under memory pressure", () => expect(acceptedMib(2, 2)).toBe(18));
-  it("keeps less of its minimum under memory pressure", () => expect(acceptedMib(50, 4)).toBe(leastMib / 4));
-  it("yields under memory pressure even if it is alone", () => expect(acceptedMib(0, 4)).toBe(10));
+  it("reaches its own limit while the others leave enough", () =>
+    expect(acceptedMib({ othersMib: 8 })).toBe(32));
+  it("takes only what the others leave", () => expect(acceptedMib({ othersMib: 20 })).toBe(20));
+  it("keeps its minimum if the others leave nothing", () =>
+    expect(acceptedMib({ othersMib: 50 })).toBe(leastMib));
+
+  it("stops when several loads have used up the spare memory", () => {
+    expect(acceptedMib({ spareMib: 20 })).toBeGreaterThanOrEqual(18);
+    expect(acceptedMib({ spareMib: 20 })).toBeLessThanOrEqual(21);
+  });
+
+  it("keeps a little under several loads, even without spare memory", () =>
+    expect(acceptedMib({ spareMib: -30 })).toBe(Math.max(2, leastMib / 4)));
+  it("reaches its own limit under a single load, even without spare memory", () =>
+    expect(acceptedMib({ loads: 1, spareMib: -30 })).toBe(32));
+  it("reaches its own limit again a minute after the other loads", () =>
+    expect(acceptedMib({ spareMib: -30, idleMs: 60_000 })).toBe(32));
 });
 
-it.each([
-  { usedMib: 40, pressure: 1.9, isExhausted: false },
-  { usedMib: 21, pressure: 2, isExhausted: true },
-  { usedMib: 11, pressure: 4, isExhausted: true },
-  { usedMib: 10, pressure: 4, isExhausted: false },
-])(
-  "with $usedMib of 40 MiB used at a pressure of $pressure, the budget is exhausted: $isExhausted",
-  (row) => {
-    const shared = new SharedBudget(40 * MIB, () => row.pressure);
-    for (const part of [0.25, 0.75])
-      shared.join({ bytesMax: 32 * MIB, bytesMin: 0, usedBytes: () => part * row.usedMib * MIB });
-    expect(shared.isExhausted).toBe(row.isExhausted);
-  },
-);
+describe.each([
+  { loads: 2, spareMib: 35, isHandled: false },
+  { loads: 2, spareMib: 36, isHandled: true },
+  { loads: 1, spareMib: 0, isHandled: true },
+])("with $loads other buffers under load and $spareMib MiB spare", ({ loads, spareMib, isHandled }) => {
+  const response = (): ServerResponse => new ServerResponse(new IncomingMessage(new Socket()));
 
-it.each([
-  { freeMib: 30, othersMib: 6, isBuilt: false },
-  { freeMib: 40, othersMib: 6, isBuilt: true },
-  { freeMib: 30, othersMib: 4, isBuilt: true },
-])(
-  "with $freeMib MiB free and $othersMib MiB in other buffers, a response of 12 MiB is built: $isBuilt",
-  async (row) => {
-    const shared = new SharedBudget(40 * MIB, (moreBytes = 0) => (moreBytes < row.freeMib * MIB ? 1 : 4));
-    shared.join({ bytesMax: 32 * MIB, bytesMin: 0, usedBytes: () => row.othersMib * MIB });
-    const budget = new ResponseBudget(new ManualClock(), 32 * MIB, shared);
-    const response = new ServerResponse(new IncomingMessage(new Socket()));
-    const outcome = await budget.make(response, 12 * MIB, async () => "built").catch(({ code }) => code);
-    expect([outcome, budget.bytes]).toEqual([row.isBuilt ? "built" : "overloaded", 0]);
-  },
-);
+  it(`a response of 12 MiB is built: ${isHandled}`, async () => {
+    const budget = new ResponseBudget(
+      new ManualClock(),
+      32 * MIB,
+      budgetWith(loads, 0, () => spareMib),
+    );
+    const outcome = await budget.make(response(), 12 * MIB, async () => "built").catch(({ code }) => code);
+    expect([outcome, budget.bytes]).toEqual([isHandled ? "built" : "overloaded", 0]);
+  });
+
+  it(`a body of 12 MiB is parsed: ${isHandled}`, () => {
+    const writes = { saturated: false, onceDrained: () => undefined };
+    const reader = new BodyReader(
+      new ManualClock(),
+      writes,
+      32 * MIB,
+      budgetWith(loads, 0, () => spareMib),
+    );
+    expect(reader.reserve("", response(), 12 * MIB)).toBe(isHandled);
+  });
+});
 
 it.each([128, 256, 512, 1_024, 2_048, 65_536])(
   "with %i MiB, the shared budget holds any one buffer and the commands that cause no backpressure",

@@ -93,7 +93,7 @@ function inOneTurn(killedAtMib = 256) {
   const state = { nowMs: 0, live: 150, young: 0, old: 0, measurements: 0, collected: [] as string[] };
   const allocatedBytes = (): number => (state.live + state.young + state.old) * MIB;
   const clock = Object.assign(new ManualClock(), { monotonicMs: () => state.nowMs });
-  const { pressure } = guardMemory(clock, 256 * MIB, killedAtMib * MIB, {
+  const guard = guardMemory(clock, 256 * MIB, killedAtMib * MIB, {
     allocatedBytes,
     usedBytes() {
       state.measurements += 1;
@@ -105,46 +105,44 @@ function inOneTurn(killedAtMib = 256) {
       Object.assign(state, { young: 0, old: objects === "all" ? 0 : state.old });
     },
   });
-  return { state, pressure };
+  return { state, check: guard.check, spareMib: () => guard.spareBytes() / MIB };
 }
 
 it.each([
-  [100, 1],
-  [208, 1],
-  [220, 2.5],
-  [232, 4],
-  [300, 4],
-])("with %i of 256 MiB in use, the memory pressure is %d", (live, expected) => {
-  const { state, pressure } = inOneTurn();
+  [100, 256, 102],
+  [202, 256, 0],
+  [232, 256, -30],
+  [300, 4_096, 3_742],
+])("with %i MiB in use and %i MiB allowed by the kernel, %i MiB are spare", (live, killedAtMib, expected) => {
+  const { state, spareMib } = inOneTurn(killedAtMib);
   state.live = live;
-  expect(pressure()).toBeCloseTo(expected);
+  expect(spareMib()).toBe(expected);
 });
 
-it("a limit that the kernel does not enforce causes no memory pressure", () => {
-  const { state, pressure } = inOneTurn(4_096);
-  state.live = 300;
-  expect(pressure()).toBe(1);
-});
-
-it("the pressure is measured again before the memory could have run out, and not for each call", () => {
-  const { state, pressure } = inOneTurn();
-  for (state.live = 84; state.nowMs < 400; state.nowMs += 1) pressure();
+it("the memory is measured again before it could have run out, and not for each call", () => {
+  const { state, check } = inOneTurn();
+  for (state.live = 84; state.nowMs < 400; state.nowMs += 1) check();
   expect(state.measurements).toBe(1);
-  pressure();
+  check();
   expect(state.measurements).toBe(2);
 });
 
 it.each([
-  [{ young: 80, old: 0 }, ["young"]],
-  [{ young: 30, old: 50 }, ["young", "all"]],
-  [{ young: 20, old: 10 }, []],
-])("a burst's garbage of %o MiB causes the collections %j, and no pressure", (garbage, collected) => {
-  const { state, pressure } = inOneTurn();
-  pressure();
-  Object.assign(state, garbage, { nowMs: 1_000 });
-  expect(pressure()).toBe(1);
-  expect(state.collected).toEqual(collected);
-});
+  [{ live: 150, young: 80, old: 0 }, ["young"], 52],
+  [{ live: 150, young: 30, old: 50 }, ["young", "all"], 52],
+  [{ live: 150, young: 20, old: 10 }, [], 22],
+  [{ live: 180, young: 0, old: 15 }, [], 7],
+  [{ live: 220, young: 0, old: 10 }, ["young", "all"], -18],
+])(
+  "a burst that ends with %o MiB causes the collections %j, and leaves %i MiB spare",
+  (mib, collected, spare) => {
+    const { state, spareMib } = inOneTurn();
+    state.live = mib.live;
+    spareMib();
+    Object.assign(state, mib, { nowMs: 1_000 });
+    expect([spareMib(), state.collected]).toEqual([spare, collected]);
+  },
+);
 
 it.each([
   ["once after a burst", { grownMib: 60, heapMib: 40, busyRatio: 0 }, 1],

@@ -11,7 +11,7 @@ import { brotliDecompress, gunzip, inflate, inflateRaw } from "node:zlib";
 import { systemCode } from "../../../../common/errors.js";
 import { FairQueue } from "../../../../common/fair-queue.js";
 import { invalid, JangadaError } from "../../../base/errors.js";
-import { SharedBudget } from "../../../base/limits/limits.js";
+import { type BudgetShare, SharedBudget } from "../../../base/limits/limits.js";
 import type { Clock } from "../../../base/runtime/clock.js";
 import { UploadQueue, type WriteQueue } from "./upload-queue.js";
 
@@ -128,11 +128,17 @@ interface Upload {
   readonly giveUp: () => void;
 }
 
+function shortOfMemory(): JangadaError {
+  return new JangadaError(
+    "overloaded",
+    "the node has too little free memory for this request body: try again later, or give it more memory",
+  );
+}
+
 export class BodyReader {
   readonly #clock: Pick<Clock, "monotonicMs">;
   readonly #bytesMax: number;
-  /** Returns the limit on incomplete bodies, which is lower while other buffers are full. */
-  readonly #currentLimit: () => number;
+  readonly #share: BudgetShare;
   readonly #queue: UploadQueue;
   readonly #decompressions = new FairQueue(AT_ONCE_MAX);
   readonly #uploads = new Set<Upload>();
@@ -146,10 +152,10 @@ export class BodyReader {
     this.#clock = clock;
     this.#bytesMax = bytesMax;
     const usedBytes = (): number => this.#bytesUnderWay + this.#bytesHeld;
-    this.#currentLimit = shared.join({ bytesMax, bytesMin: bytesMax / 2, usedBytes });
+    this.#share = shared.join({ bytesMax, bytesMin: bytesMax / 2, usedBytes });
     this.#queue = new UploadQueue(clock, writes, {
       isCrowded: () => this.#bytesUnderWay > bytesMax / 4,
-      freeBytes: () => this.#currentLimit() - this.#bytesUnderWay,
+      freeBytes: () => this.#share.limitBytes() - this.#bytesUnderWay,
     });
   }
 
@@ -170,6 +176,11 @@ export class BodyReader {
     const length = announcedLength(request);
     if (length !== undefined && length > bytesMax) {
       refused(new JangadaError("payload_too_large"));
+      return;
+    }
+    // Refuse before the body is read, because reading it only to refuse it would fill the memory with garbage.
+    if (length !== undefined && length > UNPAUSED_BYTES_MAX && !this.#share.mayHandle(length)) {
+      refused(shortOfMemory());
       return;
     }
     if (length === 0 || (length === undefined && request.headers["transfer-encoding"] === undefined)) {
@@ -210,6 +221,7 @@ export class BodyReader {
     // Also refuse if the client has already disconnected. The reservation is released by the response's
     // `close` event, which will not fire again, so it would leak.
     if ((this.#heldByUser.get(user) ?? 0) + bytes > freeBytes || response.destroyed) return false;
+    if (!this.#share.mayHandle(bytes)) return false;
     this.#countHeld(user, bytes);
     this.#reservations.set(response, { user, bytes });
     response.once("close", () => this.release(response));
@@ -279,7 +291,7 @@ export class BodyReader {
         return;
       }
       // A single body may exceed the total, because its route has a limit of its own.
-      if (this.#bytesUnderWay > Math.max(this.#currentLimit(), counted)) this.#slowest(upload).giveUp();
+      if (this.#bytesUnderWay > Math.max(this.#share.limitBytes(), counted)) this.#slowest(upload).giveUp();
       if ((length ?? pieces.length) > UNPAUSED_BYTES_MAX && this.#uploads.has(upload))
         this.#queue.received(request, (length ?? bytesMax) - pieces.length);
     };

@@ -55,13 +55,6 @@ const STOP_GRACE_MS = 2_000;
 const REPLY_GRACE_MS = 1_000;
 const STOP_POLL_MS = 20;
 
-const SHORT_OF_MEMORY = problemOf(
-  "overloaded",
-  "the node is about to run out of memory, and first finishes other requests: try again later, or give it more memory",
-);
-/** These routes are served even then, so that the node is not restarted, and its operator sees the cause. */
-const MONITORING = /^\/(healthz|readyz|metrics)\b/;
-
 export class HttpServer implements ProtocolServer {
   readonly #listener: HttpListener;
   readonly #pipeline = new Pipeline();
@@ -70,7 +63,6 @@ export class HttpServer implements ProtocolServer {
   readonly #webSockets: WebSockets;
   readonly #context: HttpContext;
   readonly #proxies: ProxyWatch;
-  readonly #sharedBudget: SharedBudget | undefined;
   #isStopping = false;
   /**
    * Serves the HTTP request that an edge node forwards on `socket`. The connection has already been
@@ -109,7 +101,6 @@ export class HttpServer implements ProtocolServer {
       ),
     };
     this.#listener = listener;
-    this.#sharedBudget = options.sharedBudget;
     this.#proxies = new ProxyWatch(this.#context);
     this.#streams = new EventStreams(this.#context, options.buffers);
     this.#pulls = new OpenPulls(this.#context);
@@ -149,8 +140,6 @@ export class HttpServer implements ProtocolServer {
       if (this.#listener.connections.isRefused(request.socket)) {
         response.shouldKeepAlive = false;
         refuseUnread(this.#context, request, response, problemOf("too_many_connections"));
-      } else if (this.#sharedBudget?.isExhausted === true && !MONITORING.test(request.url ?? "")) {
-        refuseUnread(this.#context, request, response, SHORT_OF_MEMORY);
       } else if (response.socket !== null) {
         route(request, response);
       } else if (!this.#pipeline.enter(response, before, () => route(request, response))) {
