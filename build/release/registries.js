@@ -3,14 +3,13 @@
  * and gh already have. Each function first returns a plan, so that a conflict is found before anything is published.
  * A published version is never replaced, so a failed run can be repeated.
  */
-import { createHash } from "node:crypto";
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { temporaryFolder } from "../command.js";
 import { attempt, outputOf, writeText } from "../files.js";
 import { REVISION_LABEL } from "./image.js";
 import { chartOf } from "./names.js";
-import { CHECKSUMS, FILES, VERSION } from "./release-files.js";
+import { CHECKSUMS, FILES, hashOfFile, VERSION } from "./release-files.js";
 
 /**
  * `isNewest` is false for a fix to an older series, which must not become `latest`.
@@ -36,11 +35,6 @@ function lookUp(absent, program, ...args) {
 /** @type {(what: string) => Error} */
 function conflict(what) {
   return new Error(`${what} is already published with other content: release a new version`);
-}
-
-/** @type {(algorithm: string, file: string) => import("node:crypto").Hash} */
-function hashOfFile(algorithm, file) {
-  return createHash(algorithm).update(readFileSync(file));
 }
 
 /** @type {(release: Release, kind: "server" | "client") => Step} */

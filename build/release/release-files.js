@@ -52,11 +52,13 @@ export function releaseFilesIn(folder) {
     .sort();
 }
 
+/** @type {(algorithm: string, file: string) => import("node:crypto").Hash} */
+export function hashOfFile(algorithm, file) {
+  return createHash(algorithm).update(readFileSync(file));
+}
+
 /** @type {(folder: string, files: readonly string[]) => void} */
 export function writeChecksums(folder, files) {
-  const lines = files.map((file) => {
-    const hash = createHash("sha256").update(readFileSync(join(folder, file)));
-    return `${hash.digest("hex")}  ${file}\n`;
-  });
+  const lines = files.map((file) => `${hashOfFile("sha256", join(folder, file)).digest("hex")}  ${file}\n`);
   writeText(join(folder, CHECKSUMS), lines.join(""));
 }
