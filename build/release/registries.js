@@ -3,7 +3,6 @@
  * and gh already have. Each function first returns a plan, so that a conflict is found before anything is published.
  * A published version is never replaced, so a failed run can be repeated.
  */
-import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { temporaryFolder } from "../command.js";
 import { attempt, outputOf, writeText } from "../files.js";
