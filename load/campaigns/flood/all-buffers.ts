@@ -37,6 +37,8 @@ const LEAD_MS = 5_000;
  * longer for that, so only the MQTT uploads have to fill the connections' buffers.
  */
 const STREAM_STALL_MS = 25_000;
+/** For this long after several loads, a member that is short of memory may still refuse large requests. */
+const SEVERAL_LOADS_MS = 30_000;
 const INSTALLED = "this node replaced its state with a snapshot from a peer";
 const RETRY_MS = 500;
 const PICTURES = "/topics/pictures/messages";
@@ -176,6 +178,7 @@ async function run(cluster: Cluster, testbed: LimitedTestbed, role: Role, given:
   );
 
   await campaign.step(async () => {
+    await delay(SEVERAL_LOADS_MS);
     await assertRecovered(cluster, mixed);
     assert.equal((await askOnce(target.http, "GET", mixed.chartPath)).status, 200);
     campaign.reportAll("retained messages", await fleet.check(target));

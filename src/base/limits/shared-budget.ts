@@ -4,24 +4,28 @@
  *
  * 1. It takes only what the other buffers leave of the budget, because their own limits add up to more than a small
  *    node has. It keeps a minimum however full they are.
- * 2. Under several loads, it grows only by as much as fits into the memory that is measured to be spare. The buffers'
- *    sizes cannot tell that, because they leave out the state, the caches, the copies and the garbage.
+ * 2. Under several loads, it grows only into the memory that is measured to be spare. The buffers' sizes cannot tell
+ *    how much that is, because they leave out the state, the caches, the copies and the garbage.
  */
-
-/** While a message is handled, it exists up to three times, for example as bytes, as text and as a command. */
-const COPIES = 3;
+import { JangadaError } from "../errors.js";
 
 /** The fraction of its minimum that a buffer keeps even without spare memory, so that small messages still flow. */
 export const LAST_RESORT_RATIO = 1 / 4;
 
-/** A single load fills at most two buffers: the one that receives it, and that of the uncommitted commands. */
-const BUFFERS_PER_LOAD = 2;
-
 /**
- * A buffer is under load for `forMs` after it has asked for more than `bytesMin`. Its size cannot tell that, because a
- * buffer that refuses its load stays small.
+ * A node is under several loads when `buffers` buffers each hold more than `bytes`. A single load fills only two: the
+ * one that receives it, and that of the uncommitted commands. The state lasts for `forMs`, because refused clients soon
+ * try again.
  */
-const LOADED = { bytesMin: 1024 * 1024, forMs: 60_000 } as const;
+const SEVERAL_LOADS = { buffers: 3, bytes: 1024 * 1024, forMs: 30_000 } as const;
+
+/** Returns the error for a request that `mayHandle` has refused. */
+export function shortOfMemory(): JangadaError {
+  return new JangadaError(
+    "overloaded",
+    "the node has too little free memory for a request of this size: try again later, or give it more memory",
+  );
+}
 
 export interface BudgetMember {
   /** The buffer's own limit. */
@@ -49,8 +53,8 @@ const UNLIMITED: BudgetPorts = { monotonicMs: () => 0, spareBytes: () => Number.
 export class SharedBudget {
   readonly #bytesMax: number;
   readonly #ports: BudgetPorts;
-  /** The buffers, each with the time until which it is under load. */
-  readonly #members = new Map<BudgetMember, number>();
+  readonly #members: BudgetMember[] = [];
+  #severalLoadsUntilMs = Number.NEGATIVE_INFINITY;
 
   constructor(bytesMax = Number.POSITIVE_INFINITY, ports = UNLIMITED) {
     this.#bytesMax = bytesMax;
@@ -58,36 +62,31 @@ export class SharedBudget {
   }
 
   join(member: BudgetMember): BudgetShare {
-    this.#members.set(member, Number.NEGATIVE_INFINITY);
+    this.#members.push(member);
     const { bytesMax, bytesMin } = member;
     return {
       limitBytes: () => {
-        const usedBytes = member.usedBytes();
         const byOthers = Math.max(bytesMin, this.#bytesMax - this.#usedBesides(member));
-        const byMemory = Math.max(
-          LAST_RESORT_RATIO * bytesMin,
-          usedBytes + this.#askToGrow(member, usedBytes),
-        );
+        const byMemory = Math.max(LAST_RESORT_RATIO * bytesMin, member.usedBytes() + this.#growthBytesMax());
         return Math.min(bytesMax, byOthers, byMemory);
       },
-      mayHandle: (bytes) => bytes <= this.#askToGrow(member, bytes),
+      mayHandle: (bytes) => bytes <= this.#growthBytesMax(),
     };
   }
 
   #usedBesides(member: BudgetMember): number {
     let bytes = 0;
-    for (const other of this.#members.keys()) if (other !== member) bytes += other.usedBytes();
+    for (const other of this.#members) if (other !== member) bytes += other.usedBytes();
     return bytes;
   }
 
-  /** Records that `member` wants `bytes`, and returns by how much the second rule lets it grow. */
-  #askToGrow(member: BudgetMember, bytes: number): number {
-    // Ask for the spare memory under any load, because that also collects garbage during a burst.
+  /** Returns by how much the second rule lets a buffer grow. */
+  #growthBytesMax(): number {
+    // The spare memory is measured under any load, because that also collects the garbage of a burst.
     const spareBytes = this.#ports.spareBytes();
     const nowMs = this.#ports.monotonicMs();
-    if (bytes > LOADED.bytesMin) this.#members.set(member, nowMs + LOADED.forMs);
-    let loaded = 0;
-    for (const untilMs of this.#members.values()) if (untilMs > nowMs) loaded += 1;
-    return loaded > BUFFERS_PER_LOAD ? spareBytes / COPIES : Number.POSITIVE_INFINITY;
+    const busy = this.#members.filter((member) => member.usedBytes() > SEVERAL_LOADS.bytes);
+    if (busy.length >= SEVERAL_LOADS.buffers) this.#severalLoadsUntilMs = nowMs + SEVERAL_LOADS.forMs;
+    return nowMs < this.#severalLoadsUntilMs ? spareBytes : Number.POSITIVE_INFINITY;
   }
 }

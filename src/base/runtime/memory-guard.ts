@@ -20,11 +20,11 @@ const MIB = 1024 * 1024;
 const MARGIN_BYTES = 72 * MIB;
 const MARGIN_RATIO_MAX = 0.3;
 /**
- * The fastest rate at which the process is assumed to allocate memory, reached for example during a backup.
- * It determines how often memory use is checked: the next check comes before the free memory could run out at
- * this rate.
+ * The fastest rate at which the process is assumed to allocate memory, reached for example when many
+ * subscribers replay large messages. It determines how often memory use is checked: the next check comes before the
+ * free memory could run out at this rate.
  */
-const GROWTH_BYTES_PER_MS = MIB / 4;
+const GROWTH_BYTES_PER_MS = MIB / 2;
 const PERIOD_MS_MIN = 20;
 const PERIOD_MS_MAX = 30_000;
 /**
@@ -39,8 +39,8 @@ const GARBAGE_RATIO_MIN = 1 / 32;
 const GARBAGE_PER_FREE = 1 / 3;
 
 /**
- * The fraction of the margin that never counts as spare. It is for what no buffer asks for: garbage, the maintenance
- * thread, and what each load allocates between two measurements.
+ * The fraction of the margin that never counts as spare. It is for what no buffer asks for: the copies that are made
+ * of its data, garbage, and the maintenance thread.
  */
 const RESERVE_RATIO = 3 / 4;
 /** Callers that ask more often get the previous measurement. */

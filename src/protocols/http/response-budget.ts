@@ -4,7 +4,7 @@
  */
 import type { ServerResponse } from "node:http";
 import { JangadaError } from "../../base/errors.js";
-import { type BudgetShare, SharedBudget } from "../../base/limits/limits.js";
+import { type BudgetShare, SharedBudget, shortOfMemory } from "../../base/limits/limits.js";
 import type { Cancel, Clock } from "../../base/runtime/clock.js";
 
 /**
@@ -72,7 +72,7 @@ export class ResponseBudget {
     if (bytes <= SMALL_RESPONSE_BYTES) return make();
     if (this.#waiting.size > 0 || !this.#take(bytes)) await this.#waitForCapacity(response, bytes);
     try {
-      if (!this.#share.mayHandle(this.#bytes)) throw budgetExceeded();
+      if (!this.#share.mayHandle(this.#bytes)) throw shortOfMemory();
       return await make();
     } finally {
       this.#free(bytes);

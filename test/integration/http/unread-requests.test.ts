@@ -112,10 +112,10 @@ it("a large publish over the connection limit still gets its 503", async () => {
 });
 
 it("a node without spare memory under several loads refuses a large body unread, and serves small requests", async () => {
-  let spareBytes = 0;
+  let spareBytes = -1;
   const sharedBudget = new SharedBudget(2 ** 30, { monotonicMs: () => 0, spareBytes: () => spareBytes });
   for (let load = 0; load < 3; load += 1)
-    sharedBudget.join({ bytesMax: 2 ** 30, bytesMin: 0, usedBytes: () => 2 ** 21 }).limitBytes();
+    sharedBudget.join({ bytesMax: 2 ** 30, bytesMin: 0, usedBytes: () => 2 ** 21 });
   const host = await autoClose(startHttpHost({ sharedBudget, clock: new ManualClock() }));
   const publish = async (bytes: number): Promise<number> => {
     const request = { method: "POST", body: LARGE.subarray(0, bytes) };
@@ -126,6 +126,6 @@ it("a node without spare memory under several loads refuses a large body unread,
   await raw.until((text) => text.includes("too little free memory"));
   raw.close();
   expect([await publish(500_000), await publish(1_000)]).toEqual([503, 201]);
-  spareBytes = 3 * 500_000;
+  spareBytes = 500_000;
   expect(await publish(500_000)).toBe(201);
 });

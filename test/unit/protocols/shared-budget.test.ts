@@ -58,12 +58,24 @@ const responses: Create = (shared) => {
   };
 };
 
-/** Creates a budget of 40 MiB in which `loads` other buffers share `othersMib`, and have just asked to grow. */
-function budgetWith(loads: number, othersMib: number, spareMib: () => number, clock = new ManualClock()) {
+/** Creates a budget of 40 MiB, with `count` other buffers that each hold `eachMib()`. */
+function budgetWith(count: number, eachMib: () => number, spareMib: () => number, clock = new ManualClock()) {
   const ports = { monotonicMs: () => clock.monotonicMs(), spareBytes: () => spareMib() * MIB };
   const shared = new SharedBudget(40 * MIB, ports);
-  const other = { bytesMax: 32 * MIB, bytesMin: 0, usedBytes: () => (othersMib / loads) * MIB };
-  for (let load = 0; load < loads; load += 1) shared.join({ ...other }).mayHandle(2 * MIB);
+  const shares = Array.from({ length: count }, () =>
+    shared.join({ bytesMax: 32 * MIB, bytesMin: 0, usedBytes: () => eachMib() * MIB }),
+  );
+  return { shared, ask: () => shares[0]?.limitBytes() };
+}
+
+/** Creates a budget that was under several loads `agoMs` ago. Its other buffers have drained since. */
+function afterSeveralLoads(agoMs: number, spareMib: () => number): SharedBudget {
+  const clock = new ManualClock();
+  let isOver = false;
+  const { shared, ask } = budgetWith(3, () => (isOver ? 0 : 2), spareMib, clock);
+  ask();
+  isOver = true;
+  clock.advance(agoMs);
   return shared;
 }
 
@@ -72,60 +84,50 @@ describe.each([
   { name: "uploads", create: uploads, leastMib: 16 },
   { name: "responses", create: responses, leastMib: 4 },
 ])("in a shared budget of 40 MiB, the buffer for $name", ({ create, leastMib }) => {
-  /** Fills the buffer. Each accepted MiB takes one of the spare memory. */
-  function acceptedMib({ loads = 2, othersMib = 0, spareMib = 1_000, idleMs = 0 }): number {
-    const clock = new ManualClock();
+  /** Fills the buffer. `budget` gets a function that returns what is left of `spareMib`. */
+  function acceptedMib(spareMib: number, budget: (leftMib: () => number) => SharedBudget): number {
     let mib = 0;
-    const add = create(budgetWith(loads, othersMib, () => spareMib - mib, clock));
-    clock.advance(idleMs);
+    const add = create(budget(() => spareMib - mib));
     while (mib < 64 && add()) mib += 1;
     return mib;
   }
+  const beside = (count: number, eachMib: number, spareMib = 1_000): number =>
+    acceptedMib(spareMib, (leftMib) => budgetWith(count, () => eachMib, leftMib).shared);
+  const afterwards = (agoMs: number, spareMib: number): number =>
+    acceptedMib(spareMib, (leftMib) => afterSeveralLoads(agoMs, leftMib));
+  const lastResortMib = leastMib / 4;
 
-  it("reaches its own limit while the others leave enough", () =>
-    expect(acceptedMib({ othersMib: 8 })).toBe(32));
-  it("takes only what the others leave", () => expect(acceptedMib({ othersMib: 20 })).toBe(20));
-  it("keeps its minimum if the others leave nothing", () =>
-    expect(acceptedMib({ othersMib: 50 })).toBe(leastMib));
-
-  it("stops when several loads have used up the spare memory", () => {
-    expect(acceptedMib({ spareMib: 20 })).toBeGreaterThanOrEqual(18);
-    expect(acceptedMib({ spareMib: 20 })).toBeLessThanOrEqual(21);
-  });
-
-  it("keeps a little under several loads, even without spare memory", () =>
-    expect(acceptedMib({ spareMib: -30 })).toBe(Math.max(2, leastMib / 4)));
+  it("reaches its own limit while the others leave enough", () => expect(beside(2, 4)).toBe(32));
+  it("takes only what the others leave", () => expect(beside(2, 10)).toBe(20));
+  it("keeps its minimum if the others leave nothing", () => expect(beside(2, 25)).toBe(leastMib));
   it("reaches its own limit under a single load, even without spare memory", () =>
-    expect(acceptedMib({ loads: 1, spareMib: -30 })).toBe(32));
-  it("reaches its own limit again a minute after the other loads", () =>
-    expect(acceptedMib({ spareMib: -30, idleMs: 60_000 })).toBe(32));
+    expect(beside(1, 8, -30)).toBe(32));
+  it("stops when several loads have used up the spare memory", () => {
+    // A buffer that checks its limit after it has grown accepts one more.
+    expect(beside(2, 2, 20)).toBeOneOf([20, 21]);
+  });
+  it("keeps a little without spare memory, soon after several loads", () =>
+    expect(afterwards(29_000, -30)).toBe(lastResortMib));
+  it("reaches its own limit again half a minute after them", () => expect(afterwards(30_000, -30)).toBe(32));
 });
 
 describe.each([
-  { loads: 2, spareMib: 35, isHandled: false },
-  { loads: 2, spareMib: 36, isHandled: true },
-  { loads: 1, spareMib: 0, isHandled: true },
-])("with $loads other buffers under load and $spareMib MiB spare", ({ loads, spareMib, isHandled }) => {
+  { agoMs: 0, spareMib: 11, isHandled: false },
+  { agoMs: 0, spareMib: 12, isHandled: true },
+  { agoMs: 30_000, spareMib: 0, isHandled: true },
+])("$agoMs ms after several loads, with $spareMib MiB spare", ({ agoMs, spareMib, isHandled }) => {
   const response = (): ServerResponse => new ServerResponse(new IncomingMessage(new Socket()));
+  const shared = (): SharedBudget => afterSeveralLoads(agoMs, () => spareMib);
 
   it(`a response of 12 MiB is built: ${isHandled}`, async () => {
-    const budget = new ResponseBudget(
-      new ManualClock(),
-      32 * MIB,
-      budgetWith(loads, 0, () => spareMib),
-    );
+    const budget = new ResponseBudget(new ManualClock(), 32 * MIB, shared());
     const outcome = await budget.make(response(), 12 * MIB, async () => "built").catch(({ code }) => code);
     expect([outcome, budget.bytes]).toEqual([isHandled ? "built" : "overloaded", 0]);
   });
 
   it(`a body of 12 MiB is parsed: ${isHandled}`, () => {
     const writes = { saturated: false, onceDrained: () => undefined };
-    const reader = new BodyReader(
-      new ManualClock(),
-      writes,
-      32 * MIB,
-      budgetWith(loads, 0, () => spareMib),
-    );
+    const reader = new BodyReader(new ManualClock(), writes, 32 * MIB, shared());
     expect(reader.reserve("", response(), 12 * MIB)).toBe(isHandled);
   });
 });

@@ -121,7 +121,7 @@ it.each([
 
 it("the memory is measured again before it could have run out, and not for each call", () => {
   const { state, check } = inOneTurn();
-  for (state.live = 84; state.nowMs < 400; state.nowMs += 1) check();
+  for (state.live = 84; state.nowMs < 200; state.nowMs += 1) check();
   expect(state.measurements).toBe(1);
   check();
   expect(state.measurements).toBe(2);

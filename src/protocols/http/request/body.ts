@@ -11,7 +11,7 @@ import { brotliDecompress, gunzip, inflate, inflateRaw } from "node:zlib";
 import { systemCode } from "../../../../common/errors.js";
 import { FairQueue } from "../../../../common/fair-queue.js";
 import { invalid, JangadaError } from "../../../base/errors.js";
-import { type BudgetShare, SharedBudget } from "../../../base/limits/limits.js";
+import { type BudgetShare, SharedBudget, shortOfMemory } from "../../../base/limits/limits.js";
 import type { Clock } from "../../../base/runtime/clock.js";
 import { UploadQueue, type WriteQueue } from "./upload-queue.js";
 
@@ -126,13 +126,6 @@ interface Upload {
   readonly sinceMs: number;
   /** Stops reading this request body and rejects the request, in order to free the body's memory. */
   readonly giveUp: () => void;
-}
-
-function shortOfMemory(): JangadaError {
-  return new JangadaError(
-    "overloaded",
-    "the node has too little free memory for this request body: try again later, or give it more memory",
-  );
 }
 
 export class BodyReader {
