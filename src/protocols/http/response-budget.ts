@@ -72,11 +72,16 @@ export class ResponseBudget {
     if (bytes <= SMALL_RESPONSE_BYTES) return make();
     if (this.#waiting.size > 0 || !this.#take(bytes)) await this.#waitForCapacity(response, bytes);
     try {
-      if (!this.#share.mayHandle(this.#bytes)) throw shortOfMemory();
+      this.assertMemoryFor(this.#bytes);
       return await make();
     } finally {
       this.#free(bytes);
     }
+  }
+
+  /** Throws `overloaded` if the node is under several loads, and cannot spare `bytes` for a response now. */
+  assertMemoryFor(bytes: number): void {
+    if (bytes > SMALL_RESPONSE_BYTES && !this.#share.mayHandle(bytes)) throw shortOfMemory();
   }
 
   /**

@@ -111,7 +111,7 @@ it("a large publish over the connection limit still gets its 503", async () => {
   inside.close();
 });
 
-it("a node without spare memory under several loads refuses a large body unread, and serves small requests", async () => {
+it("a node without spare memory under several loads refuses large bodies unread, and large pages", async () => {
   let spareBytes = -1;
   const sharedBudget = new SharedBudget(2 ** 30, { monotonicMs: () => 0, spareBytes: () => spareBytes });
   for (let load = 0; load < 3; load += 1)
@@ -128,4 +128,10 @@ it("a node without spare memory under several loads refuses a large body unread,
   expect([await publish(500_000), await publish(1_000)]).toEqual([503, 201]);
   spareBytes = 500_000;
   expect(await publish(500_000)).toBe(201);
+  const history = async (): Promise<number> =>
+    (await fetch(`http://127.0.0.1:${host.port}/topics/a/messages`)).status;
+  spareBytes = 900_000;
+  expect(await history()).toBe(503);
+  spareBytes = 1_100_000;
+  expect(await history()).toBe(200);
 });

@@ -9,7 +9,7 @@ import type { Warn } from "../../../../common/units.js";
 import { JangadaError } from "../../../base/errors.js";
 import { limits } from "../../../base/limits/limits.js";
 import type { NodeBroker, TopicView } from "../../../replica/broker.js";
-import type { StoredMessage } from "../../../state-machine/message.js";
+import { bodyBytes, type StoredMessage } from "../../../state-machine/message.js";
 import type { ReadPage } from "../../../store/message-store.js";
 import { FilterSet } from "../../../topics/filter-set.js";
 import { type ReplayWindow, SINCE_RULE, sinceOf, timeMsOf } from "../../replay-rules.js";
@@ -73,14 +73,20 @@ const historyPageSchema = z
   })
   .meta({ id: "HistoryPage" });
 
-/** Sets the `Content-Type` and `Link` headers for a page of messages, and returns the response body. */
+/**
+ * Sets the `Content-Type` and `Link` headers for a page of messages, and returns the response body. Throws
+ * `overloaded` if the node is short of memory.
+ */
 export function pageText(
-  { broker }: HttpContext,
+  { broker, responseBudget }: HttpContext,
   reply: FastifyReply,
   type: string,
   page: HistoryPage,
 ): string | Buffer {
   const { messages, gap, nextAfter, previous, withPublisher } = page;
+  // Other work may have used up the memory while the messages were read. Their text is built in one step, in which it
+  // exists twice: in pieces and as a whole.
+  responseBudget.assertMemoryFor(2 * messages.reduce((bytes, message) => bytes + bodyBytes(message), 0));
   const isLines = type === NDJSON_TYPE;
   const text = new ResponseText();
   if (!isLines) text.add('{"messages":[');
