@@ -9,7 +9,7 @@
  * rounds show what an earlier release accepts. `--no-alone` skips them.
  */
 import { strict as assert } from "node:assert";
-import { readFileSync } from "node:fs";
+import { readFileSync, statSync } from "node:fs";
 import { Cluster } from "../../lib/cluster.js";
 import type { ClusterNode } from "../../lib/cluster-node.js";
 import { askOnce } from "../../lib/http-client.js";
@@ -39,6 +39,7 @@ const LEAD_MS = 5_000;
 const STREAM_STALL_MS = 25_000;
 /** For this long after several loads, a member that is short of memory may still refuse large requests. */
 const SEVERAL_LOADS_MS = 30_000;
+const RECEIVING = "left by snapshot";
 const INSTALLED = "this node replaced its state with a snapshot from a peer";
 const RETRY_MS = 500;
 const PICTURES = "/topics/pictures/messages";
@@ -159,13 +160,18 @@ async function run(cluster: Cluster, testbed: LimitedTestbed, role: Role, given:
     await sendPictures();
   });
   let isDone = false;
+  // The log is read, because an overloaded member may take long to serve its metrics.
+  const logBytes = statSync(lagging.place.logFile).size;
+  const hasLogged = (text: string): boolean => readFileSync(lagging.place.logFile).includes(text, logBytes);
+  const untilInstalled = (): Promise<void> =>
+    until("the follower has installed a snapshot", () => !lagging.running || hasLogged(INSTALLED));
   const catchUp = async (): Promise<string> => {
-    // The log is read, because an overloaded member may take long to serve its metrics.
-    const installed = (): number => readFileSync(lagging.place.logFile, "utf8").split(INSTALLED).length;
-    const before = installed();
     await delay(LEAD_MS);
     await cluster.testbed.heal();
-    await until("the follower has installed a snapshot", () => !lagging.running || installed() > before);
+    // A follower needs the most memory when it installs the snapshot. A leader needs the same for each chunk, and may
+    // take minutes for all of them while it is overloaded.
+    if (role === "follower") await untilInstalled();
+    else await until("the follower receives a snapshot", () => hasLogged(RECEIVING) || hasLogged(INSTALLED));
     await delay(1_000 * given.number("seconds", 60));
     return "all at once, with a catch-up by snapshot";
   };
@@ -179,6 +185,7 @@ async function run(cluster: Cluster, testbed: LimitedTestbed, role: Role, given:
 
   await campaign.step(async () => {
     await delay(SEVERAL_LOADS_MS);
+    await untilInstalled();
     await assertRecovered(cluster, mixed);
     assert.equal((await askOnce(target.http, "GET", mixed.chartPath)).status, 200);
     campaign.reportAll("retained messages", await fleet.check(target));
