@@ -12,6 +12,11 @@ const ATTEMPT_TIMEOUT_MS = 3_000;
 const RECONNECT_MS = 200;
 const MQTT_TIMEOUT_MS = 5_000;
 
+/**
+ * The load balancer answers `/readyz` up to a second before it passes on streams. An EventSource that was turned away
+ * in that time tries again after three seconds.
+ */
+const OPEN_TIMEOUT_MS = 10_000;
 const DRAIN_TIMEOUT_MS = 20_000;
 /** How long to wait for possible duplicates. */
 const QUIET_MS = 1_000;
@@ -56,7 +61,7 @@ class EventReader {
     const reader = new EventReader(source);
     return new Promise((resolve, reject) => {
       source.addEventListener("open", () => resolve(reader), { once: true });
-      setTimeout(() => reject(new Error("the event stream did not open")), ATTEMPT_TIMEOUT_MS).unref();
+      setTimeout(() => reject(new Error("the event stream did not open")), OPEN_TIMEOUT_MS).unref();
     });
   }
 
