@@ -239,6 +239,7 @@ function createAdmission(
     currentQueueLimit: ports.sharedBudget?.join({
       bytesMax: limits.submit.submitBytesMax,
       bytesMin: 2 * limits.submit.backpressureBytes,
+      isDownstream: true,
       usedBytes: () => ledger.bytes,
     }).limitBytes,
   });

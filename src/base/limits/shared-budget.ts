@@ -13,11 +13,10 @@ import { JangadaError } from "../errors.js";
 export const LAST_RESORT_RATIO = 1 / 4;
 
 /**
- * A node is under several loads when `buffers` buffers each hold more than `bytes`. A single load fills only two: the
- * one that receives it, and that of the uncommitted commands. The state lasts for `forMs`, because refused clients soon
- * try again.
+ * A node is under several loads when two buffers that clients fill directly each hold more than `bytes`. The state lasts
+ * for `forMs`, because refused clients soon try again.
  */
-const SEVERAL_LOADS = { buffers: 3, bytes: 1024 * 1024, forMs: 30_000 } as const;
+const SEVERAL_LOADS = { bytes: 1024 * 1024, forMs: 30_000 } as const;
 
 /** Returns the error for a request that `mayHandle` has refused. */
 export function shortOfMemory(): JangadaError {
@@ -32,6 +31,8 @@ export interface BudgetMember {
   readonly bytesMax: number;
   /** What the buffer may use however full the others are, so that they cannot stop its ordinary work. */
   readonly bytesMin: number;
+  /** Whether the buffer only takes over the data of other buffers, and so is no load of its own. */
+  readonly isDownstream?: boolean;
   usedBytes(): number;
 }
 
@@ -85,8 +86,10 @@ export class SharedBudget {
     // The spare memory is measured under any load, because that also collects the garbage of a burst.
     const spareBytes = this.#ports.spareBytes();
     const nowMs = this.#ports.monotonicMs();
-    const busy = this.#members.filter((member) => member.usedBytes() > SEVERAL_LOADS.bytes);
-    if (busy.length >= SEVERAL_LOADS.buffers) this.#severalLoadsUntilMs = nowMs + SEVERAL_LOADS.forMs;
+    const loads = this.#members.filter(
+      (it) => it.isDownstream !== true && it.usedBytes() > SEVERAL_LOADS.bytes,
+    );
+    if (loads.length > 1) this.#severalLoadsUntilMs = nowMs + SEVERAL_LOADS.forMs;
     return nowMs < this.#severalLoadsUntilMs ? spareBytes : Number.POSITIVE_INFINITY;
   }
 }

@@ -114,7 +114,7 @@ it("a large publish over the connection limit still gets its 503", async () => {
 it("a node without spare memory under several loads refuses large bodies unread, and large pages", async () => {
   let spareBytes = -1;
   const sharedBudget = new SharedBudget(2 ** 30, { monotonicMs: () => 0, spareBytes: () => spareBytes });
-  for (let load = 0; load < 3; load += 1)
+  for (let load = 0; load < 2; load += 1)
     sharedBudget.join({ bytesMax: 2 ** 30, bytesMin: 0, usedBytes: () => 2 ** 21 });
   const host = await autoClose(startHttpHost({ sharedBudget, clock: new ManualClock() }));
   const publish = async (bytes: number): Promise<number> => {

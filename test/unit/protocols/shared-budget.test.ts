@@ -58,12 +58,17 @@ const responses: Create = (shared) => {
   };
 };
 
-/** Creates a budget of 40 MiB, with `count` other buffers that each hold `eachMib()`. */
+/** Creates a budget of 40 MiB, with `count` other buffers that each hold `eachMib()`. The first has the commands. */
 function budgetWith(count: number, eachMib: () => number, spareMib: () => number, clock = new ManualClock()) {
   const ports = { monotonicMs: () => clock.monotonicMs(), spareBytes: () => spareMib() * MIB };
   const shared = new SharedBudget(40 * MIB, ports);
-  const shares = Array.from({ length: count }, () =>
-    shared.join({ bytesMax: 32 * MIB, bytesMin: 0, usedBytes: () => eachMib() * MIB }),
+  const shares = Array.from({ length: count }, (_, nth) =>
+    shared.join({
+      bytesMax: 32 * MIB,
+      bytesMin: 0,
+      isDownstream: nth === 0,
+      usedBytes: () => eachMib() * MIB,
+    }),
   );
   return { shared, ask: () => shares[0]?.limitBytes() };
 }
