@@ -1,6 +1,6 @@
 /**
  * Fuzzes the LMDB state store with corrupted files. It must either open as one of the committed states and accept another commit,
- * or throw `store_corrupt`. LMDB trusts its pages, so corruption that reaches it can crash the process, which an ordinary test
+ * or refuse to open. LMDB trusts its pages, so corruption that reaches it can crash the process, which an ordinary test
  * could not report.
  */
 import { mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
@@ -96,7 +96,8 @@ async function read(changes: readonly StateStoreChange[] = []): Promise<string |
     if (changes.length > 0) await store.commit(changes);
     return state;
   } catch (error) {
-    if (error instanceof FatalError && error.code === "store_corrupt") return null;
+    // A file that has lost its first eight bytes looks like one from a 32-bit system.
+    if (error instanceof FatalError && ["store_corrupt", "store_version"].includes(error.code)) return null;
     throw error;
   } finally {
     await store.close();
