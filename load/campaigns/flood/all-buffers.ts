@@ -20,14 +20,14 @@ import { Campaign, PATIENCE_MS, runCases, until } from "../harness/campaign.js";
 import { Fleet } from "../memory/fleet.js";
 import { BufferWatch, TOGETHER } from "./buffer-watch.js";
 import { LimitedTestbed } from "./limited-testbed.js";
-import { assertRecovered, MixedLoad } from "./mixed-load.js";
+import { assertRecovered, MixedLoad, PICTURE_BYTES } from "./mixed-load.js";
 import { readResponsesLate, readStreamLate, uploadOverHttp, uploadOverMqtt } from "./slow-clients.js";
 
 type Role = "leader" | "follower";
 
 /** The state grows to this fraction of the member's limit. The rest is left for the load's connections and topics. */
 const STATE_RATIO = 0.75;
-/** With these flags, the leader has compacted its log after `PICTURE_COUNT`, so the follower needs a snapshot. */
+/** With these flags, the leader has usually compacted its log after `PICTURE_COUNT`. */
 const SHORT_LOG = ["--snapshot-log-bytes", "34MiB", "--log-segment-bytes", "17MiB"];
 const PICTURE_COUNT = 200;
 /** The load runs for this long before the follower returns, so that the buffers are full when it does. */
@@ -159,7 +159,12 @@ async function run(cluster: Cluster, testbed: LimitedTestbed, role: Role, given:
 
   await campaign.step(async () => {
     await cluster.testbed.cut(lagging.id, "both");
-    await sendPictures();
+    // The follower needs a snapshot only once the leader's log is shorter than what it has missed.
+    let missedBytes = 0;
+    do {
+      await sendPictures();
+      missedBytes += PICTURE_COUNT * PICTURE_BYTES;
+    } while ((await leader.metric("jangada_raft_log_bytes")) >= missedBytes);
   });
   let isDone = false;
   // The log is read, because an overloaded member may take long to serve its metrics.

@@ -17,7 +17,8 @@ const MINUTE_MS = 60_000;
 /** Three lines of this length come close to the largest chart that a node with 256 MiB serves. */
 const CHART_POINTS = 8_000;
 const LINE = letters(4_000);
-const PICTURE = letters(500_000);
+export const PICTURE_BYTES = 500_000;
+const PICTURE = letters(PICTURE_BYTES);
 const JSON_TYPE = { "content-type": "application/json" };
 /** Serving thousands of streams takes minutes on a busy machine. */
 const STREAMS_PATIENCE_MS = 5 * PATIENCE_MS;
