@@ -44,7 +44,12 @@ async function runReturn(
   const leader = await cluster.leader();
   const [returning, other] = cluster.nodes.filter((node) => node !== leader) as [ClusterNode, ClusterNode];
   const mib = (kbitPerSecond * durationMs) / 8 / 2 ** 20;
+  const isHeard = async (): Promise<boolean> => {
+    const members = (await leader.status())?.members ?? [];
+    return members.some(({ id, alive }) => id === String(returning.id) && alive);
+  };
   await returning.kill();
+  await until("the leader misses the killed follower", async () => !(await isHeard()));
   await fillWithNoise(leader.http, mib, BATCH_MIB);
   await testbed.network.throttle(returning.id, kbitPerSecond);
   const goal = (await leader.status())?.commitIndex ?? Number.POSITIVE_INFINITY;
@@ -53,10 +58,7 @@ async function runReturn(
   const limitMs = DURATION_FACTOR * durationMs + GRACE_MS;
   // A follower that is not ready in time is killed, and the wait below reports it.
   const started = returning.start(limitMs).catch(() => undefined);
-  await until("the leader hears the returning follower", async () => {
-    const members = (await leader.status())?.members ?? [];
-    return members.some(({ id, alive }) => id === String(returning.id) && alive);
-  });
+  await until("the leader hears the returning follower", isHeard);
   const observation = await Observation.start([leader], outcome, record);
   const startMs = performance.now();
   await other.kill();
