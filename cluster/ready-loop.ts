@@ -392,9 +392,10 @@ export class ReadyLoop {
    * Sends a leader's appends and heartbeats before its own disk write, so that followers write in parallel.
    * Returns the other messages, in order, to be sent after the write.
    *
-   * No message may announce something that this node could forget in a crash. So a message is held back if
-   * its commit index is beyond the log on disk. All are held back if the write saves a new term, a new vote
-   * or the commit of a membership change.
+   * No message may announce something that this node could forget in a crash. So an append is held back if
+   * its commit index is beyond the log on disk. A heartbeat announces a lower commit index instead, because a slow
+   * disk would otherwise delay it by two writes. All are held back if the write saves a new term, a new vote or the
+   * commit of a membership change.
    */
   #sendEarly(ready: CoreReady): readonly PeerMessage[] {
     const { send, log } = this.#options;
@@ -404,8 +405,9 @@ export class ReadyLoop {
     const late: PeerMessage[] = [];
     const lateFor = new Set<NodeId>();
     for (const message of ready.messages) {
-      const isLeaders = message.kind === MSG_APPEND || message.kind === MSG_HEARTBEAT;
-      if (isLeaders && message.commit <= durable && !lateFor.has(message.to)) send(message);
+      if (message.kind === MSG_HEARTBEAT) send({ ...message, commit: Math.min(message.commit, durable) });
+      else if (message.kind === MSG_APPEND && message.commit <= durable && !lateFor.has(message.to))
+        send(message);
       else {
         late.push(message);
         lateFor.add(message.to);

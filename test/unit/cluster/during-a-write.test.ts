@@ -1,6 +1,6 @@
 /** Tests what three members do while a log write is in progress. */
 import { expect, onTestFinished, test } from "vitest";
-import { EMPTY_CONF_STATE } from "../../../cluster/base/types.js";
+import { EMPTY_CONF_STATE, MSG_HEARTBEAT } from "../../../cluster/base/types.js";
 import { command, leads, type Member, MemoryGroup, turnOfLoop } from "../../support/memory-group.js";
 import { emptyLogImage, MemoryLog } from "../../support/memory-log.js";
 import { MemoryNetwork } from "../../support/memory-transport.js";
@@ -112,6 +112,24 @@ test("a leader whose disk hangs is replaced, although its clients go on proposin
     "another one leads",
     200,
   );
+});
+
+test("a leader sends heartbeats between two slow writes, and they announce only what is on its disk", async () => {
+  const { group, members, leader, followers } = await three();
+  for (const { disk } of members) disk.isHeld = true;
+  await propose(leader, "a");
+  await propose(leader, "b");
+  for (const { disk } of followers) disk.release();
+  await settle();
+  await group.pass(6);
+  const commits = new Set<number>();
+  group.network.drops = (_from, _to, frame) => {
+    if (frame.kind === "raft" && frame.message.kind === MSG_HEARTBEAT) commits.add(frame.message.commit);
+    return false;
+  };
+  await leader.disk.finishOne();
+  expect([stored(leader), leader.node.status().commit]).toEqual([["first", "a"], leader.log.lastIndex() + 1]);
+  expect([...commits]).toEqual([leader.log.lastIndex()]);
 });
 
 test("a new leader applies entries of older terms only after its own first entry is on its disk", async () => {
