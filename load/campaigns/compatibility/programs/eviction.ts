@@ -92,7 +92,14 @@ async function zipfTopics(stage: Stage): Promise<Count[]> {
   const client = stage.client(http);
   await untilFits(client, "fleet/", 272 * 64);
   return [
-    bad("bytes written per byte published", (writtenMib() - whenFull) / (3 * 34), { tolerance: 0.3 }),
+    bad("bytes written per byte published", (writtenMib() - whenFull) / (3 * 34), {
+      tolerance: 0.3,
+      deliberate: {
+        release: "1.0.0",
+        reason:
+          "Since 1.1.0, the largest topics lose their messages first. A node rewrites files to keep those of the others.",
+      },
+    }),
     good("messages kept", await stored(client, "fleet/"), ROUGHLY),
   ];
 }
