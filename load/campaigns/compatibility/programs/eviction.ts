@@ -92,14 +92,8 @@ async function zipfTopics(stage: Stage): Promise<Count[]> {
   const client = stage.client(http);
   await untilFits(client, "fleet/", 272 * 64);
   return [
-    bad("bytes written per byte published", (writtenMib() - whenFull) / (3 * 34), {
-      tolerance: 0.3,
-      deliberate: {
-        release: "1.0.0",
-        reason:
-          "Since 1.1.0, the largest topics lose their messages first. A node rewrites files to keep those of the others.",
-      },
-    }),
+    // The same build writes from 2.0 to 2.7 bytes in different runs. Release 1.1.0 writes over 6.
+    bad("bytes written per byte published", (writtenMib() - whenFull) / (3 * 34), { tolerance: 0.5 }),
     good("messages kept", await stored(client, "fleet/"), ROUGHLY),
   ];
 }
