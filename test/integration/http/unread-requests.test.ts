@@ -117,10 +117,13 @@ it("a node without spare memory under several loads refuses large bodies unread,
   for (let load = 0; load < 2; load += 1)
     sharedBudget.join({ bytesMax: 2 ** 30, bytesMin: 0, usedBytes: () => 2 ** 21 });
   const host = await autoClose(startHttpHost({ sharedBudget, clock: new ManualClock() }));
-  const publish = async (bytes: number): Promise<number> => {
-    const request = { method: "POST", body: LARGE.subarray(0, bytes) };
-    return (await fetch(`http://127.0.0.1:${host.port}/topics/a/messages`, request)).status;
+  const statusOf = async (request: RequestInit): Promise<number> => {
+    const response = await fetch(`http://127.0.0.1:${host.port}/topics/a/messages`, request);
+    await response.arrayBuffer();
+    return response.status;
   };
+  const publish = (bytes: number) => statusOf({ method: "POST", body: LARGE.subarray(0, bytes) });
+  const history = () => statusOf({ method: "GET" });
   const raw = await RawConnection.open(host.port);
   raw.sendHead(...LARGE_PUBLISH.slice(0, 2), "Content-Length: 500000");
   await raw.until((text) => text.includes("too little free memory"));
@@ -128,8 +131,6 @@ it("a node without spare memory under several loads refuses large bodies unread,
   expect([await publish(500_000), await publish(1_000)]).toEqual([503, 201]);
   spareBytes = 500_000;
   expect(await publish(500_000)).toBe(201);
-  const history = async (): Promise<number> =>
-    (await fetch(`http://127.0.0.1:${host.port}/topics/a/messages`)).status;
   spareBytes = 900_000;
   expect(await history()).toBe(503);
   spareBytes = 1_100_000;
