@@ -63,6 +63,8 @@ const AXE = readFileSync(createRequire(import.meta.url).resolve("axe-core/axe.mi
 /** Returns the accessibility rules that axe finds violated, each with the first offending element. */
 export async function brokenRules(page: Page): Promise<readonly string[]> {
   if (await page.evaluate("globalThis.axe === undefined")) await page.evaluate(AXE);
+  // A page learns of a new window size only in its next frame, and its tables change their layout in the one after.
+  await page.evaluate("new Promise((done) => requestAnimationFrame(() => requestAnimationFrame(done)))");
   return page.evaluate(
     `axe.run().then(({ violations }) => violations.map(({ id, nodes }) => id + ": " + nodes[0].html))`,
   );
