@@ -40,7 +40,7 @@ const STREAM_STALL_MS = 25_000;
 /** For this long after several loads, a member that is short of memory may still refuse large requests. */
 const SEVERAL_LOADS_MS = 30_000;
 /** An overloaded member transfers less than 2 MB of the snapshot per second. */
-const SNAPSHOT_PATIENCE_MS = 3 * PATIENCE_MS;
+const SNAPSHOT_TIMEOUT_MS = 3 * PATIENCE_MS;
 const RECEIVING = "left by snapshot";
 const INSTALLED = "this node replaced its state with a snapshot from a peer";
 const RETRY_MS = 500;
@@ -174,7 +174,7 @@ async function run(cluster: Cluster, testbed: LimitedTestbed, role: Role, given:
     until(
       "the follower has installed a snapshot",
       () => !lagging.running || hasLogged(INSTALLED),
-      SNAPSHOT_PATIENCE_MS,
+      SNAPSHOT_TIMEOUT_MS,
     );
   const catchUp = async (): Promise<string> => {
     await delay(LEAD_MS);

@@ -29,7 +29,7 @@ export function shortOfMemory(): JangadaError {
 export interface BudgetMember {
   /** The buffer's own limit. */
   readonly bytesMax: number;
-  /** What the buffer may use however full the others are, so that they cannot stop its ordinary work. */
+  /** The size that the buffer may reach even if the other buffers fill the budget, so that they cannot starve it. */
   readonly bytesMin: number;
   /** Whether the buffer only takes over the data of other buffers, and so is no load of its own. */
   readonly isDownstream?: boolean;
@@ -45,7 +45,7 @@ export interface BudgetShare {
 
 export interface BudgetPorts {
   monotonicMs(): number;
-  /** Returns how much more the process can safely allocate. It is negative if the process should free memory. */
+  /** Returns the bytes that the process can still allocate safely. It is negative if it already uses too much. */
   spareBytes(): number;
 }
 
@@ -81,7 +81,7 @@ export class SharedBudget {
     return bytes;
   }
 
-  /** Returns by how much the second rule lets a buffer grow. */
+  /** Returns how many bytes a buffer may add: the spare memory under several loads, and otherwise Infinity. */
   #growthBytesMax(): number {
     // The spare memory is measured under any load, because that also collects the garbage of a burst.
     const spareBytes = this.#ports.spareBytes();

@@ -66,12 +66,15 @@ export interface MemoryGuard {
    * because a burst can fill the margin within one turn of the event loop, before any timer runs.
    */
   readonly check: () => void;
-  /** Checks the memory, and returns how much more the process can allocate before it enters its reserve. */
+  /** Calls `check`, and returns the free bytes below the kernel's limit, minus a safety reserve (`RESERVE_RATIO`). */
   readonly spareBytes: () => number;
   readonly stop: Cancel;
 }
 
-/** `limitBytes` is what the process should stay within, and `killedAtBytes` what the kernel enforces. */
+/**
+ * Starts monitoring the process's memory. It collects garbage to stay below `limitBytes`. `killedAtBytes` is the
+ * kernel's hard limit, which may be higher, and from which the spare memory is calculated.
+ */
 export function guardMemory(
   clock: Clock,
   limitBytes: number,
@@ -93,7 +96,10 @@ export function guardMemory(
     );
     return usedBytes > markBytes && allocatedBytes - leastBytes > garbageBytesMax;
   };
-  /** Measures the memory and collects what it can at once. Returns whether a collection is still needed. */
+  /**
+   * Measures the memory, and collects garbage synchronously if that is needed and possible. Returns true if too much
+   * garbage remains, which the caller can remove with the asynchronous `collect`.
+   */
   const measure = (): boolean => {
     const { collectNow } = ports;
     if (!needsCollection()) return false;

@@ -79,7 +79,7 @@ export class ResponseBudget {
     }
   }
 
-  /** Throws `overloaded` if the node is under several loads, and cannot spare `bytes` for a response now. */
+  /** Throws `overloaded` if clients fill several buffers at once, and too little memory is free for `bytes` more. */
   assertMemoryFor(bytes: number): void {
     if (bytes > SMALL_RESPONSE_BYTES && !this.#share.mayHandle(bytes)) throw shortOfMemory();
   }
