@@ -12,6 +12,8 @@ import type { Cancel, Clock } from "../../base/runtime/clock.js";
  * anyway, because the number of connections is limited.
  */
 const SMALL_RESPONSE_BYTES = 64 * 1024;
+/** A response that needs at most this much memory is built even if none is spare, so that ordinary pages are served. */
+const ALWAYS_BUILT_BYTES = 1024 * 1024;
 /**
  * Two timeouts that apply when the memory for HTTP responses is full:
  * - A new request fails if it has waited this long for memory.
@@ -72,16 +74,18 @@ export class ResponseBudget {
     if (bytes <= SMALL_RESPONSE_BYTES) return make();
     if (this.#waiting.size > 0 || !this.#take(bytes)) await this.#waitForCapacity(response, bytes);
     try {
-      this.assertMemoryFor(this.#bytes);
       return await make();
     } finally {
       this.#free(bytes);
     }
   }
 
-  /** Throws `overloaded` if clients fill several buffers at once, and too little memory is free for `bytes` more. */
+  /**
+   * Throws `overloaded` if clients fill several buffers at once, and too little memory is free for `bytes` more. Pass a
+   * known size, never an upper bound, which would refuse small responses too.
+   */
   assertMemoryFor(bytes: number): void {
-    if (bytes > SMALL_RESPONSE_BYTES && !this.#share.mayHandle(bytes)) throw shortOfMemory();
+    if (bytes > ALWAYS_BUILT_BYTES && !this.#share.mayHandle(bytes)) throw shortOfMemory();
   }
 
   /**

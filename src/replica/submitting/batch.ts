@@ -14,8 +14,10 @@ export type Done = (result: CommandResult) => void;
 export interface Batch {
   readonly sequence: number;
   payload: Uint8Array;
-  /** The flags `OUTLIVED_LEADER` and `OVERDUE`, for the marks that `payload` has yet to get. */
-  marks: number;
+  /** Whether `payload` has yet to be marked as having outlived a leader (see `markedPayload`). */
+  needsOutlivedMark: boolean;
+  /** Whether `payload` has yet to be marked as overdue. */
+  needsOverdueMark: boolean;
   /**
    * The result callbacks, one per command in the batch. On a timeout, they are called with `outcome_unknown`
    * and removed. The batch must still reach the Raft log: batches are applied strictly in sequence, so a
@@ -39,17 +41,15 @@ export interface Batch {
   proposedMs: number;
 }
 
-export const OUTLIVED_LEADER = 1;
-export const OVERDUE = 2;
-
 /**
  * Returns the payload to propose, with its pending marks. Each mark copies the payload, so marking a full queue at
  * once would double its memory.
  */
 export function markedPayload(batch: Batch): Uint8Array {
-  if ((batch.marks & OUTLIVED_LEADER) !== 0) batch.payload = markOutlivedLeader(batch.payload);
-  if ((batch.marks & OVERDUE) !== 0) batch.payload = markOverdue(batch.payload);
-  batch.marks = 0;
+  if (batch.needsOutlivedMark) batch.payload = markOutlivedLeader(batch.payload);
+  if (batch.needsOverdueMark) batch.payload = markOverdue(batch.payload);
+  batch.needsOutlivedMark = false;
+  batch.needsOverdueMark = false;
   return batch.payload;
 }
 

@@ -15,15 +15,7 @@ import type { Command, Deadline } from "../../state-machine/command.js";
 import { type Applied, type CommandResult, LATE } from "../../state-machine/effects.js";
 import type { Reservation } from "../admission/ledger.js";
 import { Backpressure } from "./backpressure.js";
-import {
-  type Batch,
-  type Callers,
-  type Done,
-  markedPayload,
-  OUTLIVED_LEADER,
-  OVERDUE,
-  takeCallers,
-} from "./batch.js";
+import { type Batch, type Callers, type Done, markedPayload, takeCallers } from "./batch.js";
 import { CHECK_MS, LossDetector, PROBE_SEQUENCE } from "./loss-detector.js";
 import type { SubmitterOptions } from "./submitter-options.js";
 
@@ -219,7 +211,7 @@ export class Submitter {
   leaderFound(): void {
     this.#losses.measured(0);
     if (this.#waiting.length > 0) this.#close();
-    for (const batch of [...this.#inFlight, ...this.#closed]) batch.marks |= OUTLIVED_LEADER;
+    for (const batch of [...this.#inFlight, ...this.#closed]) batch.needsOutlivedMark = true;
     for (const batch of this.#inFlight) batch.proposedMs = this.#options.clock.monotonicMs();
     this.proposeAgain();
   }
@@ -331,7 +323,8 @@ export class Submitter {
     this.#closed.push({
       sequence: this.#sequence,
       payload,
-      marks: 0,
+      needsOutlivedMark: false,
+      needsOverdueMark: false,
       waiting: this.#waiting,
       reservations: this.#reservations,
       bytes: this.#openBytes,
@@ -402,7 +395,7 @@ export class Submitter {
     // Mark this batch of commands as expired, so that a resend does not execute it after its callers have
     // given up. The batch's own deadline does not guarantee that. It is checked against the cluster's
     // replicated clock, which may run late after downtime.
-    if (batch.waiting.length > 0) batch.marks |= OVERDUE;
+    if (batch.waiting.length > 0) batch.needsOverdueMark = true;
     this.#respond(takeCallers(batch), () => ({ kind: "failed", code: "outcome_unknown" }));
   }
 

@@ -117,22 +117,24 @@ it("a node without spare memory under several loads refuses large bodies unread,
   for (let load = 0; load < 2; load += 1)
     sharedBudget.join({ bytesMax: 2 ** 30, bytesMin: 0, usedBytes: () => 2 ** 21 });
   const host = await autoClose(startHttpHost({ sharedBudget, clock: new ManualClock() }));
-  const statusOf = async (request: RequestInit): Promise<number> => {
-    const response = await fetch(`http://127.0.0.1:${host.port}/topics/a/messages`, request);
+  const statusOf = async (request: RequestInit, query = ""): Promise<number> => {
+    const response = await fetch(`http://127.0.0.1:${host.port}/topics/a/messages${query}`, request);
     await response.arrayBuffer();
     return response.status;
   };
   const publish = (bytes: number) => statusOf({ method: "POST", body: LARGE.subarray(0, bytes) });
-  const history = () => statusOf({ method: "GET" });
+  const history = (query: string) => statusOf({ method: "GET" }, query);
   const raw = await RawConnection.open(host.port);
   raw.sendHead(...LARGE_PUBLISH.slice(0, 2), "Content-Length: 500000");
   await raw.until((text) => text.includes("too little free memory"));
   raw.close();
   expect([await publish(500_000), await publish(1_000)]).toEqual([503, 201]);
   spareBytes = 500_000;
-  expect(await publish(500_000)).toBe(201);
-  spareBytes = 900_000;
-  expect(await history()).toBe(503);
-  spareBytes = 1_100_000;
-  expect(await history()).toBe(200);
+  for (let picture = 0; picture < 2; picture += 1) expect(await publish(500_000)).toBe(201);
+  spareBytes = -1;
+  expect([await history("?last=1"), await history("?last=2")]).toEqual([200, 503]);
+  spareBytes = 1_900_000;
+  expect(await history("?last=2")).toBe(503);
+  spareBytes = 2_100_000;
+  expect(await history("?last=2")).toBe(200);
 });

@@ -7,6 +7,7 @@ import {
   memoryBounds,
   SharedBudget,
   sharedBufferBytesMax,
+  shortOfMemory,
 } from "../../../src/base/limits/limits.js";
 import { BufferAccount, BufferBudget } from "../../../src/protocols/buffer-budget.js";
 import { BodyReader } from "../../../src/protocols/http/request/body.js";
@@ -124,16 +125,50 @@ describe.each([
   const response = (): ServerResponse => new ServerResponse(new IncomingMessage(new Socket()));
   const shared = (): SharedBudget => afterSeveralLoads(agoMs, () => spareMib);
 
-  it(`a response of 12 MiB is built: ${isHandled}`, async () => {
+  const outcomeOf = (work: () => unknown): string => {
+    try {
+      return work() === false ? "not reserved" : "handled";
+    } catch (error) {
+      return String(error);
+    }
+  };
+  const expected = isHandled ? "handled" : String(shortOfMemory());
+
+  it(`a response of 12 MiB is built: ${isHandled}`, () => {
     const budget = new ResponseBudget(new ManualClock(), 32 * MIB, shared());
-    const outcome = await budget.make(response(), 12 * MIB, async () => "built").catch(({ code }) => code);
-    expect([outcome, budget.bytes]).toEqual([isHandled ? "built" : "overloaded", 0]);
+    expect(outcomeOf(() => budget.assertMemoryFor(12 * MIB))).toBe(expected);
   });
 
   it(`a body of 12 MiB is parsed: ${isHandled}`, () => {
     const writes = { saturated: false, onceDrained: () => undefined };
     const reader = new BodyReader(new ManualClock(), writes, 32 * MIB, shared());
-    expect(reader.reserve("", response(), 12 * MIB)).toBe(isHandled);
+    expect(outcomeOf(() => reader.reserve("", response(), 12 * MIB))).toBe(expected);
+  });
+});
+
+describe("without spare memory under several loads", () => {
+  const response = (): ServerResponse => new ServerResponse(new IncomingMessage(new Socket()));
+  const budgetOf = (clock = new ManualClock()): ResponseBudget =>
+    new ResponseBudget(
+      clock,
+      32 * MIB,
+      afterSeveralLoads(0, () => -30),
+    );
+
+  it("builds a page that might have been large, and turns out to be small", async () => {
+    const budget = budgetOf();
+    const page = await budget.make(response(), 12 * MIB, async () => "page");
+    expect([page, budget.bytes]).toEqual(["page", 0]);
+    expect(() => budget.assertMemoryFor(MIB)).not.toThrow();
+    expect(() => budget.assertMemoryFor(MIB + 1)).toThrow(shortOfMemory());
+  });
+
+  it("reads only one page that might be large at a time", () => {
+    const budget = budgetOf();
+    let reads = 0;
+    for (let page = 0; page < 3; page += 1)
+      void budget.make(response(), 12 * MIB, () => new Promise(() => (reads += 1)));
+    expect(reads).toBe(1);
   });
 });
 

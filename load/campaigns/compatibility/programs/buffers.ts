@@ -6,14 +6,16 @@ import { letters } from "../../../lib/noise.js";
 import type { Server } from "../../../lib/server.js";
 import { openSse } from "../../../lib/sse-stream.js";
 import { delay, waitUntil } from "../../../lib/support.js";
+import { uploadOverHttp, uploadOverMqtt } from "../../flood/slow-clients.js";
 import { storedSoon, times } from "../counting.js";
-import type { Program, Stage } from "../stage.js";
+import { type Program, type Stage, urlOf } from "../stage.js";
 import { bad, type Count, good } from "../verdict.js";
 
 export const BUFFERS: Readonly<Record<string, Program>> = {
   "simultaneous-uploads": simultaneousUploads,
   "qos-0-uploads": qos0Uploads,
   "slow-readers": slowReaders,
+  "history-during-uploads": historyDuringUploads,
 };
 
 const CLIENTS = 50;
@@ -85,7 +87,32 @@ async function slowReaders(stage: Stage): Promise<Count[]> {
   return [good("delivered, of 300", delivered), bad("disconnects", disconnects)];
 }
 
-/** Starts a node that sizes itself for a container of 256 MiB. Release 1.0.0 has no `--memory` flag, and a real cgroup would need root. */
-function smallNode(stage: Stage): Promise<Server> {
-  return stage.node({ nodeArgs: ["--import", "data:text/javascript,process.constrainedMemory=()=>2**28"] });
+/** A page polls a chat's history, while cameras upload over slow links to a node that has nearly used up its memory. */
+async function historyDuringUploads(stage: Stage): Promise<Count[]> {
+  const node = await smallNode(stage, 150);
+  const client = stage.client(node.http);
+  for (let line = 0; line < 500; line++) await client.publish("chat", letters(1_000));
+  const picture = randomBytes(PICTURE_BYTES);
+  const uploads = times(3, () => [
+    uploadOverHttp(node.http, "/topics/pictures/messages", picture),
+    uploadOverMqtt(node.mqtt, "pictures", picture),
+  ]);
+  let served = 0;
+  for (let poll = 0; poll < 20; poll++) {
+    await delay(250);
+    const response = await fetch(`${urlOf(node.http)}/topics/chat/messages?last=100`);
+    await response.arrayBuffer();
+    if (response.ok) served += 1;
+  }
+  const accepted = (await Promise.all(uploads.flat())).filter(Boolean).length;
+  return [good("pages, of 20", served), good("uploads, of 6", accepted)];
+}
+
+/**
+ * Starts a node that sizes itself for a container of 256 MiB, of which `ballastMib` are already in use. Release 1.0.0
+ * has no `--memory` flag, and a real cgroup would need root.
+ */
+function smallNode(stage: Stage, ballastMib = 0): Promise<Server> {
+  const setup = `process.constrainedMemory=()=>2**28;globalThis.ballast=Buffer.alloc(${ballastMib}*2**20,1)`;
+  return stage.node({ nodeArgs: ["--import", `data:text/javascript,${setup}`] });
 }

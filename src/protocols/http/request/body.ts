@@ -204,7 +204,8 @@ export class BodyReader {
 
   /**
    * Counts a fully received request body of size `bytes` against the memory limit for bodies, until
-   * `response` closes. Returns false, counting nothing, if it does not fit.
+   * `response` closes. Returns false, counting nothing, if it does not fit. Throws `overloaded` if the node is short
+   * of memory.
    */
   reserve(user: string, response: ServerResponse, bytes: number): boolean {
     // One user's request bodies, including this one, may total at most as much memory as is still free. A
@@ -214,7 +215,7 @@ export class BodyReader {
     // Also refuse if the client has already disconnected. The reservation is released by the response's
     // `close` event, which will not fire again, so it would leak.
     if ((this.#heldByUser.get(user) ?? 0) + bytes > freeBytes || response.destroyed) return false;
-    if (!this.#share.mayHandle(bytes)) return false;
+    if (!this.#share.mayHandle(bytes)) throw shortOfMemory();
     this.#countHeld(user, bytes);
     this.#reservations.set(response, { user, bytes });
     response.once("close", () => this.release(response));

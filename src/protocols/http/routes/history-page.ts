@@ -84,8 +84,7 @@ export function pageText(
   page: HistoryPage,
 ): string | Buffer {
   const { messages, gap, nextAfter, previous, withPublisher } = page;
-  // Other work may have used up the memory while the messages were read. Their text is built in one step, in which it
-  // exists twice: in pieces and as a whole.
+  // The page's size is known only now. Its text is built in one step, in which it exists twice: in pieces and as a whole.
   responseBudget.assertMemoryFor(2 * messages.reduce((bytes, message) => bytes + bodyBytes(message), 0));
   const isLines = type === NDJSON_TYPE;
   const text = new ResponseText();
