@@ -36,18 +36,36 @@ function measure(name: PartName, conditions: Conditions, given: Options): Promis
   });
 }
 
-async function measureAll(root: string, given: Options): Promise<void> {
-  if (process.env["NODE_OPTIONS"])
-    throw new Error("the page measures Jangada without options for Node: unset NODE_OPTIONS");
-  const absent = PROGRAMS.filter((program) => findProgram(program) === null);
-  if (absent.length > 0) console.error(`warning: not installed: ${absent.join(", ")}`);
-  const conditions: Conditions = {
+function conditionsOf(given: Options): Conditions {
+  return {
     commit: describeCommit(),
     machine: describeMachine(),
     rounds: given.number("rounds", ROUNDS),
     seconds: given.number("seconds", SECONDS),
     storeMib: given.number("store", STORE_MIB, 0),
   };
+}
+
+/** Measures the page's workloads on this build and on an earlier one in turns, and only prints the tables. */
+async function compareWithOld(given: Options): Promise<Row[]> {
+  const settings = {
+    ...conditionsOf(given),
+    old: given.oldProgram(),
+    isPage: true,
+    keys: ["jangada"],
+    given,
+  };
+  const rows: Row[] = [];
+  for (const name of given.words("only", WORKLOADS)) rows.push(...(await runPart(name, settings)));
+  return rows;
+}
+
+async function measureAll(root: string, given: Options): Promise<void> {
+  if (process.env["NODE_OPTIONS"])
+    throw new Error("the page measures Jangada without options for Node: unset NODE_OPTIONS");
+  const absent = PROGRAMS.filter((program) => findProgram(program) === null);
+  if (absent.length > 0) console.error(`warning: not installed: ${absent.join(", ")}`);
+  const conditions = conditionsOf(given);
   const isDue = (name: PartName): boolean => {
     const saved = readMeasurements(root)[name];
     return saved === undefined || !isCurrent(saved, conditions) || !isProved(saved.rows);
@@ -65,7 +83,8 @@ async function measureAll(root: string, given: Options): Promise<void> {
 }
 
 runMain(async () => {
-  const given = new Options(["only", "rounds", "seconds", "store", "out", ...SIZES], ["redraw"]);
+  const given = new Options(["only", "rounds", "seconds", "store", "out", "old", ...SIZES], ["redraw"]);
+  if (given.has("old")) return isProved(await compareWithOld(given)) ? 0 : 1;
   const root = resolve(given.text("out", repositoryRoot()));
   if (!given.has("redraw")) await measureAll(root, given);
   const measurements = readMeasurements(root);
