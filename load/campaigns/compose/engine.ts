@@ -23,7 +23,8 @@ export function run(
     execFile(program, args, options, (error, stdout, stderr) => {
       if (error === null) return resolve(stdout.trim());
       const why = stderr.trim() === "" ? error.message : stderr.trim().split("\n").slice(-5).join("\n");
-      reject(new Error(`${program} ${args.join(" ")}: ${why}`));
+      // A campaign prints its seed and its findings to the standard output.
+      reject(new Error(`${program} ${args.join(" ")}: ${why}`, { cause: new Error(stdout.trim()) }));
     });
   });
 }

@@ -49,14 +49,6 @@ const LAST_PAGE_AT = ENTRIES_TREE_AT + TREE_BYTES;
 const TRANSACTION_AT = LAST_PAGE_AT + WORD_BYTES;
 const META_BYTES = TRANSACTION_AT + WORD_BYTES;
 const PAGE_BYTES_MAX = 65_536;
-/**
- * The maximum number of pages by which an LMDB file may be shorter than its recorded page count.
- *
- * A valid file can be short, because LMDB does not write pages that a transaction allocates and frees again.
- * No transaction has this many. Validation allocates memory for every page, so a corrupt, huge count must be
- * rejected first.
- */
-const UNWRITTEN_PAGES_MAX = 2 ** 24;
 
 function wordAt(bytes: Buffer, at: number): bigint {
   return WORD_BYTES === 8 ? bytes.readBigUInt64LE(at) : BigInt(bytes.readUInt32LE(at));
@@ -107,7 +99,6 @@ export async function checkLmdbFile(path: string): Promise<void> {
     const count = Number(wordAt(newest, LAST_PAGE_AT)) + 1;
     const present = Math.floor(size / pageBytes);
     const cutShort = `the file has ${size} bytes where ${count * pageBytes} were committed`;
-    if (count - present > UNWRITTEN_PAGES_MAX) throw storeCorrupt(path, cutShort);
     const pages = new LmdbPages(count, present);
     const damage = damageOfTrees(file.fd, newest, pageBytes, pages);
     if (!pages.lacksOnlyFree)
@@ -389,27 +380,37 @@ const PAGES_FIRST = 2;
  * number. With 64-bit words, its flags hold the upper part of that number.
  */
 export class LmdbPages {
-  readonly #isTaken: Uint8Array;
+  readonly #count: number;
   readonly #present: number;
+  /** One byte for each page that the file contains. */
+  readonly #isTaken: Uint8Array;
+  /** The free pages beyond the end of the file. They are kept as ranges, because a corrupt `count` can be huge. */
+  readonly #absent: { readonly first: number; readonly end: number }[] = [];
 
   /**
    * Starts tracking which pages of an LMDB file are in use. `count` is the number of pages according to the
    * last commit. `present` is the number that the file really contains, which can be lower.
    */
   constructor(count: number, present: number) {
-    this.#isTaken = new Uint8Array(count).fill(1, 0, PAGES_FIRST);
+    this.#count = count;
     this.#present = Math.min(count, present);
+    this.#isTaken = new Uint8Array(this.#present).fill(1, 0, PAGES_FIRST);
   }
 
   /**
-   * Whether every page that is missing from the end of the LMDB file is a free page, so that no data is lost.
-   * Valid only after all free lists have been passed to `takeFree`.
+   * Whether every page that is missing from the end of the LMDB file is listed as free exactly once, so that no
+   * data is lost. Valid only after all free lists have been passed to `takeFree`.
    *
    * An intact file can be shorter than its recorded page count, because LMDB never writes a page that one
    * transaction both allocated and freed.
    */
   get lacksOnlyFree(): boolean {
-    return !this.#isTaken.includes(0, this.#present);
+    let next = Math.max(this.#present, PAGES_FIRST);
+    for (const { first, end } of this.#absent.toSorted((a, b) => a.first - b.first)) {
+      if (first !== next) return false;
+      next = end;
+    }
+    return next === this.#count;
   }
 
   /** Whether the page is in the file. */
@@ -424,7 +425,8 @@ export class LmdbPages {
 
   #mark(first: number, count: number): boolean {
     const end = first + count;
-    if (count < 1 || first < PAGES_FIRST || end > this.#isTaken.length) return false;
+    if (count < 1 || first < PAGES_FIRST || end > this.#count) return false;
+    if (end > this.#present) this.#absent.push({ first: Math.max(first, this.#present), end });
     const isFree = this.#isTaken.subarray(first, end).every((taken) => taken === 0);
     this.#isTaken.fill(1, first, end);
     return isFree;
@@ -432,7 +434,7 @@ export class LmdbPages {
 
   /**
    * Records the pages in one of LMDB's lists of free pages as accounted for. Returns false if the list is
-   * malformed, or names a page that was already seen elsewhere.
+   * malformed, or names a page of the file that was already seen elsewhere.
    *
    * The list consists of signed machine words, starting with its length. A positive entry is a page number,
    * and 0 is unused. A negative entry starts a range: `-3, 10` means pages 10 to 12.

@@ -64,3 +64,13 @@ it("an LMDB file that is cut short passes the check only if all of its missing p
   expect(pages.lacksOnlyFree).toBe(false);
   expect([pages.takeFree(listOf(1, 8)), pages.lacksOnlyFree]).toEqual([true, true]);
 });
+
+it.each<[string, number, Buffer, boolean]>([
+  ["a range that crosses the end of the file", 10, listOf(2, -5, 5), true],
+  ["a page that is listed twice", 10, listOf(3, -3, 7, 8), false],
+  ["a page that is listed twice in place of another", 10, listOf(3, 7, 7, 9), false],
+  ["a corrupt count that no array could hold", 2 ** 50, listOf(2, -3, 7), false],
+])("the missing pages of an LMDB file, with %s", (_what, count, list, expected) => {
+  const pages = new LmdbPages(count, 7);
+  expect([pages.takeFree(list), pages.lacksOnlyFree]).toEqual([true, expected]);
+});
