@@ -94,7 +94,10 @@ export function readingsAt(atMs: number, random: () => number): readonly Reading
     Power: power,
     Voltage: 232 - Math.round(power / 700),
   };
-  const solar = Math.max(0, daylightAt(hours + 1) - 0.2) * (2_000 + 800 * weatherAt(hours) + 300 * random());
+  // The sensor reads a few watts of noise even at night, so the dashboard suggests its chart at any hour.
+  const noise = random();
+  const sunshine = Math.max(0, daylightAt(hours + 1) - 0.2);
+  const solar = sunshine * (2_000 + 800 * weatherAt(hours) + 300 * noise) + 4 * noise;
   return [
     ...ROOMS.flatMap((room, at) => roomAt(room, at, hours, random)),
     [METER, { Time: new Date(atMs).toISOString().slice(0, 19), ENERGY: energy }],
