@@ -93,9 +93,10 @@ async function historyDuringUploads(stage: Stage): Promise<Count[]> {
   const client = stage.client(node.http);
   for (let line = 0; line < 500; line++) await client.publish("chat", letters(1_000));
   const picture = randomBytes(PICTURE_BYTES);
-  const uploads = times(3, () => [
-    uploadOverHttp(node.http, "/topics/pictures/messages", picture),
-    uploadOverMqtt(node.mqtt, "pictures", picture),
+  // The cameras begin in turn. Otherwise a race decides whether the node already counts the earlier uploads.
+  const uploads = times(3, (turn) => [
+    delay(300 * turn).then(() => uploadOverHttp(node.http, "/topics/pictures/messages", picture)),
+    delay(300 * turn).then(() => uploadOverMqtt(node.mqtt, "pictures", picture)),
   ]);
   let served = 0;
   for (let poll = 0; poll < 20; poll++) {
