@@ -14,7 +14,7 @@ import { crc32 } from "node:zlib";
 import type { FieldPath } from "../../base/fields/syntax.js";
 import type { ReadingSelection } from "./readings.js";
 import type { PositionRange } from "./scan.js";
-import { cell, TableReader, TableWriter } from "./summary-tables.js";
+import { type Columns, cell, TableReader, TableWriter } from "./summary-tables.js";
 import { gapRun, type RunStatistics, SCALE, type SeriesReading } from "./sums.js";
 
 /**
@@ -209,6 +209,22 @@ export interface StoredPage extends PageFacts {
   readonly row: number;
 }
 
+/** Decodes the outer gap whose numbers begin at `column`, if the page has one. */
+function gapAt(
+  columns: Columns,
+  column: number,
+  page: StoredPage,
+  times: TimeSpan,
+): RunStatistics | undefined {
+  if (Number.isNaN(cell(columns, column, page.row))) return undefined;
+  const readingAt = (at: number): SeriesReading => ({
+    timeMs: times.fromMs + cell(columns, at, page.row),
+    position: page.after + cell(columns, at + 1, page.row),
+    value: Number.NaN,
+  });
+  return gapRun(readingAt(column), readingAt(column + 2));
+}
+
 /** Decodes one part of a summary file. */
 export class PartReader {
   readonly pages: StoredPage[] = [];
@@ -252,17 +268,9 @@ export class PartReader {
     if (Number.isNaN(cell(columns, 0, row))) return undefined;
     const count = page.messages - cell(columns, 0, row);
     const skippedPosition = page.through - cell(columns, 1, row);
-    const gapAt = (column: number): RunStatistics | undefined => {
-      if (count === page.messages || Number.isNaN(cell(columns, column, row))) return undefined;
-      const readingAt = (at: number): SeriesReading => ({
-        timeMs: times.fromMs + cell(columns, at, row),
-        position: page.after + cell(columns, at + 1, row),
-        value: Number.NaN,
-      });
-      return gapRun(readingAt(column), readingAt(column + 2));
-    };
-    const gapBefore = gapAt(GAP_COLUMNS.gapBefore);
-    const gapAfter = gapAt(GAP_COLUMNS.gapAfter);
+    const mayHaveGaps = count < page.messages;
+    const gapBefore = mayHaveGaps ? gapAt(columns, GAP_COLUMNS.gapBefore, page, times) : undefined;
+    const gapAfter = mayHaveGaps ? gapAt(columns, GAP_COLUMNS.gapAfter, page, times) : undefined;
     if (count === 0) return { run: null, skippedPosition, gapBefore, gapAfter };
     const first = {
       timeMs: times.fromMs + cell(columns, 7, row),

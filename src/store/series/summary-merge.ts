@@ -42,7 +42,7 @@ export function mergePages(
       merged.push(page);
       continue;
     }
-    const { run, gapBefore, gapAfter } = concatPages(previous, page);
+    const run = mergedRun(previous, page);
     const count = (previous.run?.count ?? 0) + (kind === "state" ? (previous.tally.skipped?.count ?? 0) : 0);
     const isIrregular = kind === "counter" && !isPlain(run);
     const hasLongGap = kind === "state" && (run?.gapMs ?? 0) > holdMs;
@@ -60,8 +60,8 @@ export function mergePages(
         toMs: page.toMs,
         run,
         tally,
-        gapBefore,
-        gapAfter,
+        gapBefore: mergedGapBefore(previous, page),
+        gapAfter: mergedGapAfter(previous, page),
       };
     } else {
       readingsMax = isIrregular ? 0 : Math.min(READINGS_MAX, readingsMax + count);
@@ -75,17 +75,20 @@ function hasReadings({ run, gapBefore }: SummarizedPage): boolean {
   return Boolean(run ?? gapBefore);
 }
 
-function concatPages(
-  earlier: SummarizedPage,
-  later: SummarizedPage,
-): Pick<SummarizedPage, "run" | "gapBefore" | "gapAfter"> {
-  const { run, gapBefore, gapAfter } = earlier;
-  if (!run)
-    return { run: later.run, gapBefore: concatGaps(gapBefore, later.gapBefore), gapAfter: later.gapAfter };
-  const between = concatGaps(gapAfter, later.gapBefore);
-  if (!later.run) return { run, gapBefore, gapAfter: between };
-  const endedMs = (between ?? later.run).first.timeMs;
-  return { run: concatRuns(run, later.run, endedMs), gapBefore, gapAfter: later.gapAfter };
+function mergedRun(earlier: SummarizedPage, later: SummarizedPage): SummarizedPage["run"] {
+  if (!earlier.run) return later.run;
+  if (!later.run) return earlier.run;
+  // The last value of the earlier page ends at the next reading, even if that has no value.
+  const next = earlier.gapAfter ?? later.gapBefore ?? later.run;
+  return concatRuns(earlier.run, later.run, next.first.timeMs);
+}
+
+function mergedGapBefore(earlier: SummarizedPage, later: SummarizedPage): RunStatistics | undefined {
+  return earlier.run ? earlier.gapBefore : concatGaps(earlier.gapBefore, later.gapBefore);
+}
+
+function mergedGapAfter(earlier: SummarizedPage, later: SummarizedPage): RunStatistics | undefined {
+  return earlier.run && !later.run ? concatGaps(earlier.gapAfter, later.gapBefore) : later.gapAfter;
 }
 
 function concatGaps(

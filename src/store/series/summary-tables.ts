@@ -9,7 +9,7 @@
  */
 import { deflateRawSync, inflateRawSync } from "node:zlib";
 
-type Columns = readonly Float64Array[];
+export type Columns = readonly Float64Array[];
 
 function sectionOf(table: string): string {
   return table.slice(0, table.indexOf("\n"));
