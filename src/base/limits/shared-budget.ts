@@ -5,7 +5,8 @@
  * 1. It takes only what the other buffers leave of the budget, because their own limits add up to more than a small
  *    node has. It keeps a minimum however full they are.
  * 2. Under several loads, it grows only into the memory that is measured to be spare. The buffers' sizes cannot tell
- *    how much that is, because they leave out the state, the caches, the copies and the garbage.
+ *    how much that is, because they leave out the state, the caches, the copies and the garbage. Some free memory is
+ *    reserved for the next copies and garbage. The reserve grows with the load, so that a light load can use the rest.
  */
 import { JangadaError } from "../errors.js";
 
@@ -17,6 +18,12 @@ export const LAST_RESORT_RATIO = 1 / 4;
  * for `forMs`, because refused clients soon try again.
  */
 const SEVERAL_LOADS = { bytes: 1024 * 1024, forMs: 30_000 } as const;
+
+/**
+ * The reserve equals what all buffers hold. When they shrink, it takes this long to halve, because they also shrink
+ * when a flood is refused, and that must not let the flood in again.
+ */
+const RESERVE_HALF_LIFE_MS = 30_000;
 
 /** Returns the error for a request that `mayHandle` has refused. */
 export function shortOfMemory(): JangadaError {
@@ -45,8 +52,8 @@ export interface BudgetShare {
 
 export interface BudgetPorts {
   monotonicMs(): number;
-  /** Returns the bytes that the process can still allocate safely. It is negative if it already uses too much. */
-  spareBytes(): number;
+  /** Returns the bytes that the process can still allocate besides a reserve. It is negative if it uses too much. */
+  spareBytes(reserveBytes: number): number;
 }
 
 const UNLIMITED: BudgetPorts = { monotonicMs: () => 0, spareBytes: () => Number.POSITIVE_INFINITY };
@@ -56,6 +63,7 @@ export class SharedBudget {
   readonly #ports: BudgetPorts;
   readonly #members: BudgetMember[] = [];
   #severalLoadsUntilMs = Number.NEGATIVE_INFINITY;
+  #reserve = { bytes: 0, atMs: 0 };
 
   constructor(bytesMax = Number.POSITIVE_INFINITY, ports = UNLIMITED) {
     this.#bytesMax = bytesMax;
@@ -75,7 +83,7 @@ export class SharedBudget {
     };
   }
 
-  #usedBesides(member: BudgetMember): number {
+  #usedBesides(member?: BudgetMember): number {
     let bytes = 0;
     for (const other of this.#members) if (other !== member) bytes += other.usedBytes();
     return bytes;
@@ -83,13 +91,22 @@ export class SharedBudget {
 
   /** Returns how many bytes a buffer may add: the spare memory under several loads, and otherwise Infinity. */
   #growthBytesMax(): number {
-    // The spare memory is measured under any load, because that also collects the garbage of a burst.
-    const spareBytes = this.#ports.spareBytes();
     const nowMs = this.#ports.monotonicMs();
     const loads = this.#members.filter(
       (it) => it.isDownstream !== true && it.usedBytes() > SEVERAL_LOADS.bytes,
     );
     if (loads.length > 1) this.#severalLoadsUntilMs = nowMs + SEVERAL_LOADS.forMs;
-    return nowMs < this.#severalLoadsUntilMs ? spareBytes : Number.POSITIVE_INFINITY;
+    if (nowMs < this.#severalLoadsUntilMs) return this.#ports.spareBytes(this.#reserveBytes(nowMs));
+    // The memory is measured under a single load too, because that also collects the garbage of a burst.
+    this.#ports.spareBytes(0);
+    return Number.POSITIVE_INFINITY;
+  }
+
+  /** Updates the reserve (see `RESERVE_HALF_LIFE_MS`), and returns it. */
+  #reserveBytes(nowMs: number): number {
+    const remainingBytes = this.#reserve.bytes / 2 ** ((nowMs - this.#reserve.atMs) / RESERVE_HALF_LIFE_MS);
+    const bytes = Math.max(remainingBytes, this.#usedBesides());
+    this.#reserve = { bytes, atMs: nowMs };
+    return bytes;
   }
 }

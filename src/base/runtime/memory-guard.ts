@@ -39,10 +39,10 @@ const GARBAGE_RATIO_MIN = 1 / 32;
 const GARBAGE_PER_FREE = 1 / 3;
 
 /**
- * The fraction of the margin that never counts as spare. It is for what no buffer asks for: the copies that are made
- * of its data, garbage, and the maintenance thread.
+ * The largest reserve, as a fraction of the margin. Even a flood needs no more for the copies that are made of its
+ * data, its garbage, and the maintenance thread.
  */
-const RESERVE_RATIO = 3 / 4;
+const RESERVE_RATIO_MAX = 3 / 4;
 /** Callers that ask more often get the previous measurement. */
 const MEASURED_EVERY_MS = 5;
 
@@ -66,8 +66,8 @@ export interface MemoryGuard {
    * because a burst can fill the margin within one turn of the event loop, before any timer runs.
    */
   readonly check: () => void;
-  /** Calls `check`, and returns the free bytes below the kernel's limit, minus a safety reserve (`RESERVE_RATIO`). */
-  readonly spareBytes: () => number;
+  /** Calls `check`, and returns the free bytes below the kernel's limit, minus a reserve (see `RESERVE_RATIO_MAX`). */
+  readonly spareBytes: (reserveBytes: number) => number;
   readonly stop: Cancel;
 }
 
@@ -126,9 +126,9 @@ export function guardMemory(
   let cancel = clock.after(0, () => void checkByTimer());
   return {
     check,
-    spareBytes() {
+    spareBytes(reserveBytes) {
       check();
-      return killedAtBytes - RESERVE_RATIO * marginOf(killedAtBytes) - usedBytes;
+      return killedAtBytes - Math.min(reserveBytes, RESERVE_RATIO_MAX * marginOf(killedAtBytes)) - usedBytes;
     },
     stop() {
       isStopped = true;

@@ -146,6 +146,38 @@ describe.each([
   });
 });
 
+describe("with 30 MiB of free memory", () => {
+  /** Creates two buffers, and returns a function that sets the size of each, and asks for one MiB more. */
+  function twoLoads(clock = new ManualClock()): (eachMib: number) => boolean {
+    let usedBytes = 0;
+    const shared = new SharedBudget(64 * MIB, {
+      monotonicMs: () => clock.monotonicMs(),
+      spareBytes: (reserveBytes) => 30 * MIB - reserveBytes,
+    });
+    const member = { bytesMax: 32 * MIB, bytesMin: 0, usedBytes: () => usedBytes };
+    const [share] = [shared.join({ ...member }), shared.join({ ...member })];
+    return (eachMib) => {
+      usedBytes = eachMib * MIB;
+      return share.mayHandle(MIB);
+    };
+  }
+
+  it("light loads may grow, and heavy ones may not", () => {
+    expect([2, 10, 21].map((eachMib) => twoLoads()(eachMib))).toEqual([true, true, false]);
+  });
+
+  it("a flood stays refused although its buffers shrink, but light loads that go on are accepted again", () => {
+    const clock = new ManualClock();
+    const mayGrow = twoLoads(clock);
+    mayGrow(32);
+    const after = (seconds: number): boolean => {
+      clock.advance(1_000 * seconds);
+      return mayGrow(2);
+    };
+    expect([after(0), after(10), after(40)]).toEqual([false, false, true]);
+  });
+});
+
 describe("without spare memory under several loads", () => {
   const response = (): ServerResponse => new ServerResponse(new IncomingMessage(new Socket()));
   const budgetOf = (clock = new ManualClock()): ResponseBudget =>

@@ -105,7 +105,8 @@ function inOneTurn(killedAtMib = 256) {
       Object.assign(state, { young: 0, old: objects === "all" ? 0 : state.old });
     },
   });
-  return { state, check: guard.check, spareMib: () => guard.spareBytes() / MIB };
+  const spareMib = (reserveMib = 1_000): number => guard.spareBytes(reserveMib * MIB) / MIB;
+  return { state, check: guard.check, spareMib };
 }
 
 it.each([
@@ -117,6 +118,12 @@ it.each([
   const { state, spareMib } = inOneTurn(killedAtMib);
   state.live = live;
   expect(spareMib()).toBe(expected);
+});
+
+it("a small reserve leaves the rest of the free memory spare", () => {
+  const { state, spareMib } = inOneTurn();
+  state.live = 226;
+  expect([spareMib(0), spareMib(20), spareMib(54), spareMib(55)]).toEqual([30, 10, -24, -24]);
 });
 
 it("the memory is measured again before it could have run out, and not for each call", () => {
