@@ -170,11 +170,11 @@ describe("with 30 MiB of free memory", () => {
     const clock = new ManualClock();
     const mayGrow = twoLoads(clock);
     mayGrow(32);
-    const after = (seconds: number): boolean => {
+    const mayGrowAfter = (seconds: number): boolean => {
       clock.advance(1_000 * seconds);
       return mayGrow(2);
     };
-    expect([after(0), after(10), after(40)]).toEqual([false, false, true]);
+    expect([0, 10, 40].map(mayGrowAfter)).toEqual([false, false, true]);
   });
 });
 
