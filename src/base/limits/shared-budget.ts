@@ -23,7 +23,7 @@ const SEVERAL_LOADS = { bytes: 1024 * 1024, forMs: 30_000 } as const;
  * The reserve equals what all buffers hold. When they shrink, it takes this long to halve, because they also shrink
  * when a flood is refused, and that must not let the flood in again.
  */
-const RESERVE_HALF_LIFE_MS = 30_000;
+const RESERVE_HALF_LIFE_MS = 10 * 60_000;
 
 /** Returns the error for a request that `mayHandle` has refused. */
 export function shortOfMemory(): JangadaError {

@@ -170,11 +170,11 @@ describe("with 30 MiB of free memory", () => {
     const clock = new ManualClock();
     const mayGrow = twoLoads(clock);
     mayGrow(32);
-    const mayGrowAfter = (seconds: number): boolean => {
-      clock.advance(1_000 * seconds);
+    const mayGrowAfter = (minutes: number): boolean => {
+      clock.advance(60_000 * minutes);
       return mayGrow(2);
     };
-    expect([0, 10, 40].map(mayGrowAfter)).toEqual([false, false, true]);
+    expect([0, 5, 10].map(mayGrowAfter)).toEqual([false, false, true]);
   });
 });
 
