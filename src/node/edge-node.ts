@@ -38,7 +38,8 @@ export interface Attachment {
   readonly name: string;
   readonly isWorker: boolean;
   readonly members: readonly string[];
-  readonly connect: (member: string, purpose: Purpose) => Promise<Socket>;
+  /** Opens a connection to a member. `isAlive` tells whether it is worth waiting for beyond the usual timeout. */
+  readonly connect: (member: string, purpose: Purpose, isAlive?: () => boolean) => Promise<Socket>;
   /**
    * A secret with which a client can authenticate to this process as an administrator. On a standalone edge
    * node, it is a random value that no client knows, because there is no data directory from which the CLI
@@ -71,7 +72,7 @@ function attachmentOf(config: ServeConfig): Attachment {
     name: `edge-${host}-${systemRandom.tag(6)}`,
     isWorker: false,
     members: config.edgeOf,
-    connect: (member, purpose) => dialMember(member, purpose, secret, timeoutMs),
+    connect: (member, purpose, isAlive) => dialMember(member, purpose, secret, timeoutMs, isAlive),
     localSecret: newLocalSecret(),
   };
 }
@@ -132,6 +133,10 @@ async function startWithFront(
 function wireEdge(front: Front, core: EdgeCore, attachment: Attachment, options: NodeStartOptions): void {
   const { mirror, serving, uplink } = core;
   const { isWorker, edgeGate } = attachment;
+  const connect = (): Promise<Socket> => {
+    const { member } = uplink;
+    return attachment.connect(member, "request", () => uplink.hearsFrom(member));
+  };
   front.wire({
     serving,
     cluster: clusterOf(core),
@@ -140,7 +145,7 @@ function wireEdge(front: Front, core: EdgeCore, attachment: Attachment, options:
     ...(isWorker && { passwords: passwordsOfNode(uplink) }),
     ...(options.asksNode && { verdicts: verdictsOfNode(uplink) }),
     ...(edgeGate && { edgeGate }),
-    member: { isWorker, connect: () => attachment.connect(uplink.member, "request") },
+    member: { isWorker, connect },
   });
   if (isWorker) front.onClose(reportUsageToNode(uplink, front.wired.gate.usage));
   const { metrics } = front.parts;

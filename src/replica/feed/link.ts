@@ -198,6 +198,11 @@ export class Link {
     this.#options.onClose(reason);
   }
 
+  /** Whether nothing was received for two whole heartbeat intervals. One heartbeat may simply be late. */
+  get isSilent(): boolean {
+    return this.#silentBeats > 2;
+  }
+
   #beat(): void {
     const { silenceBeats, onBeat } = this.#options;
     this.#silentBeats += 1;

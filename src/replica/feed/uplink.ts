@@ -121,6 +121,11 @@ export class Uplink {
     return this.#member;
   }
 
+  /** Returns whether this edge is connected to `member`, and has received its recent heartbeats. */
+  hearsFrom(member: string): boolean {
+    return member === this.#member && this.#link?.isSilent === false;
+  }
+
   /** A number that rises with each attempt to connect to a member. */
   get connections(): number {
     return this.#turn;

@@ -37,18 +37,29 @@ const REMEDIES: Readonly<Record<string, string>> = {
   ABORT_ERR: "there was no response in time: check that the member runs, and that no firewall is in between",
 };
 
+/** How many timeouts an edge waits at most for a member that is known to run, but is slow to accept a connection. */
+const TIMEOUTS_MAX = 5;
+
 /**
  * Connects to the member at `url`, and resolves with a paused socket. Rejects with an error that states the
  * cause and the remedy, or with `FatalError` `edge_refused` if the two sides do not have the same cluster
- * secret.
+ * secret. The timeout is extended while `isAlive` returns true, because a busy member needs seconds for a burst of
+ * TLS handshakes.
  */
 export async function dialMember(
   url: string,
   purpose: Purpose,
   secret: ClusterSecret | null,
   timeoutMs = GREETING_MS,
+  isAlive = (): boolean => false,
 ): Promise<Socket> {
-  const signal = AbortSignal.timeout(timeoutMs);
+  const controller = new AbortController();
+  const { signal } = controller;
+  let timeouts = 0;
+  const timer = setInterval(() => {
+    timeouts += 1;
+    if (timeouts === TIMEOUTS_MAX || !isAlive()) controller.abort();
+  }, timeoutMs).unref();
   let socket: Socket | undefined;
   const giveUp = (): void => void socket?.destroy();
   signal.addEventListener("abort", giveUp);
@@ -61,6 +72,7 @@ export async function dialMember(
     const { code = "", message }: NodeJS.ErrnoException = asError(error);
     throw new Error(REMEDIES[signal.aborted ? "ABORT_ERR" : code] ?? (message || code), { cause: error });
   } finally {
+    clearInterval(timer);
     signal.removeEventListener("abort", giveUp);
   }
 }
