@@ -28,7 +28,7 @@ const NAME = /^(\d+)-(\d+)-(\d+)(?:-(\d+)-(\d+))?\.summary\.tmp$/;
 const DIGITS = 14;
 /** The significant digits that are stored of the sum of a counter's falls, which only a warning shows. */
 const FALLEN_DIGITS = 10;
-/** The columns of a field's table at which the four numbers of each outer gap begin. */
+/** The columns of a field's table at which the four numbers of `gapBefore` and of `gapAfter` begin. */
 const GAP_COLUMNS = { gapBefore: 17, gapAfter: 21 } as const;
 const PAGES = "null\npages";
 
@@ -209,7 +209,10 @@ export interface StoredPage extends PageFacts {
   readonly row: number;
 }
 
-/** Decodes the outer gap whose numbers begin at `column`, if the page has one. */
+/**
+ * Decodes a page's readings without a value that come before its first value or after its last one, depending on
+ * `column` (see `GAP_COLUMNS`). Returns `undefined` if there are none.
+ */
 function gapAt(
   columns: Columns,
   column: number,

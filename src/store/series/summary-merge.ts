@@ -83,10 +83,15 @@ function mergedRun(earlier: SummarizedPage, later: SummarizedPage): SummarizedPa
   return concatRuns(earlier.run, later.run, next.first.timeMs);
 }
 
+/** Returns the readings without a value that come before the first value of two pages, or all if they have no value. */
 function mergedGapBefore(earlier: SummarizedPage, later: SummarizedPage): RunStatistics | undefined {
   return earlier.run ? earlier.gapBefore : concatGaps(earlier.gapBefore, later.gapBefore);
 }
 
+/**
+ * Returns the readings without a value that come after the last value of two pages. A page without any value keeps all
+ * its readings in `gapBefore`.
+ */
 function mergedGapAfter(earlier: SummarizedPage, later: SummarizedPage): RunStatistics | undefined {
   return earlier.run && !later.run ? concatGaps(earlier.gapAfter, later.gapBefore) : later.gapAfter;
 }
