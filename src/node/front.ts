@@ -181,12 +181,14 @@ export class Front {
     const sockets = socketBudget(config, logger);
     const clientEvents = new ClientEvents(systemClock, eventBytesWithin(givenMemory().heapBytes));
     const stalls = new StallSensor(systemClock, { meter: systemThreadMeter, logger, metrics });
-    const guard = guardMemory(systemClock, containerBytes(), enforcedBytes());
-    const sharedBudget = new SharedBudget(sharedBufferBytesMax(ownMemory(config), config.payloadBytesMax), {
-      monotonicMs: () => systemClock.monotonicMs(),
-      spareBytes: guard.spareBytes,
-    });
+    const guard = guardMemory(systemClock, containerBytes());
     const checkMemory = guard.check;
+    const sharedBudget = new SharedBudget(sharedBufferBytesMax(ownMemory(config), config.payloadBytesMax), {
+      killedAtBytes: enforcedBytes(),
+      monotonicMs: () => systemClock.monotonicMs(),
+      checkMemory,
+      residentBytes: guard.residentBytes,
+    });
     this.parts = {
       config,
       logger,

@@ -25,6 +25,12 @@ const SEVERAL_LOADS = { bytes: 1024 * 1024, forMs: 30_000 } as const;
  */
 const RESERVE_HALF_LIFE_MS = 10 * 60_000;
 
+/**
+ * The largest reserve, and the largest fraction of a small node's memory that it may be. Even a flood needs no more for
+ * the copies that are made of its data, its garbage, and the maintenance thread.
+ */
+const RESERVE_MAX = { bytes: 54 * 1024 * 1024, ratio: 0.225 } as const;
+
 /** Returns the error for a request that `mayHandle` has refused. */
 export function shortOfMemory(): JangadaError {
   return new JangadaError(
@@ -40,7 +46,13 @@ export interface BudgetMember {
   readonly bytesMin: number;
   /** Whether the buffer only takes over the data of other buffers, and so is no load of its own. */
   readonly isDownstream?: boolean;
+  /** Returns the bytes that count against the limits. */
   usedBytes(): number;
+  /**
+   * Returns the bytes that the buffer really holds, if `usedBytes` includes upper bounds. Only these are a load, or
+   * else a request for a small page would count like a flood.
+   */
+  heldBytes?(): number;
 }
 
 export interface BudgetShare {
@@ -51,12 +63,25 @@ export interface BudgetShare {
 }
 
 export interface BudgetPorts {
+  /** The memory use at which the kernel kills the process. */
+  readonly killedAtBytes: number;
   monotonicMs(): number;
-  /** Returns the bytes that the process can still allocate besides a reserve. It is negative if it uses too much. */
-  spareBytes(reserveBytes: number): number;
+  /** Measures the process's memory if that is due, and collects garbage if necessary. */
+  checkMemory(): void;
+  /** Returns the process's memory use at the last measurement. */
+  residentBytes(): number;
 }
 
-const UNLIMITED: BudgetPorts = { monotonicMs: () => 0, spareBytes: () => Number.POSITIVE_INFINITY };
+const UNLIMITED: BudgetPorts = {
+  killedAtBytes: Number.POSITIVE_INFINITY,
+  monotonicMs: () => 0,
+  checkMemory: () => undefined,
+  residentBytes: () => 0,
+};
+
+function heldBy(member: BudgetMember): number {
+  return member.heldBytes?.() ?? member.usedBytes();
+}
 
 export class SharedBudget {
   readonly #bytesMax: number;
@@ -83,30 +108,35 @@ export class SharedBudget {
     };
   }
 
-  #usedBesides(member?: BudgetMember): number {
+  #usedBesides(member: BudgetMember): number {
     let bytes = 0;
     for (const other of this.#members) if (other !== member) bytes += other.usedBytes();
     return bytes;
   }
 
-  /** Returns how many bytes a buffer may add: the spare memory under several loads, and otherwise Infinity. */
+  /**
+   * Returns how many bytes a buffer may add. Under several loads, that is the free memory less the reserve, which can
+   * be negative. Otherwise it is Infinity.
+   */
   #growthBytesMax(): number {
-    const nowMs = this.#ports.monotonicMs();
-    const loads = this.#members.filter(
-      (it) => it.isDownstream !== true && it.usedBytes() > SEVERAL_LOADS.bytes,
-    );
+    const ports = this.#ports;
+    // The memory is checked under a single load too, so that the garbage of a burst is collected in time.
+    ports.checkMemory();
+    const nowMs = ports.monotonicMs();
+    const loads = this.#members.filter((it) => it.isDownstream !== true && heldBy(it) > SEVERAL_LOADS.bytes);
     if (loads.length > 1) this.#severalLoadsUntilMs = nowMs + SEVERAL_LOADS.forMs;
-    if (nowMs < this.#severalLoadsUntilMs) return this.#ports.spareBytes(this.#reserveBytes(nowMs));
-    // The memory is measured under a single load too, because that also collects the garbage of a burst.
-    this.#ports.spareBytes(0);
-    return Number.POSITIVE_INFINITY;
+    if (nowMs >= this.#severalLoadsUntilMs) return Number.POSITIVE_INFINITY;
+    return ports.killedAtBytes - ports.residentBytes() - this.#reserveBytes(nowMs);
   }
 
-  /** Updates the reserve (see `RESERVE_HALF_LIFE_MS`), and returns it. */
+  /**
+   * Returns how much free memory the buffers must leave: what they all hold now, or what remains of an earlier, larger
+   * total. It remembers the result for the next call.
+   */
   #reserveBytes(nowMs: number): number {
     const remainingBytes = this.#reserve.bytes / 2 ** ((nowMs - this.#reserve.atMs) / RESERVE_HALF_LIFE_MS);
-    const bytes = Math.max(remainingBytes, this.#usedBesides());
-    this.#reserve = { bytes, atMs: nowMs };
-    return bytes;
+    const heldBytes = this.#members.reduce((sum, member) => sum + heldBy(member), 0);
+    this.#reserve = { bytes: Math.max(remainingBytes, heldBytes), atMs: nowMs };
+    return Math.min(this.#reserve.bytes, RESERVE_MAX.bytes, RESERVE_MAX.ratio * this.#ports.killedAtBytes);
   }
 }

@@ -1,7 +1,7 @@
 /**
  * Forces garbage collection before the kernel would kill the process for exceeding its memory limit. V8 is
  * unaware of the container's limit: it lets 64 MiB of unreachable buffers accumulate in each thread, and
- * keeps freed heap pages. Also reports how close the process is to that limit, and collects the garbage that a
+ * keeps freed heap pages. Also reports how much memory the process uses, and collects the garbage that a
  * burst has left in an idle node.
  */
 import { readFileSync } from "node:fs";
@@ -38,11 +38,6 @@ const GARBAGE_RATIO_MIN = 1 / 32;
  */
 const GARBAGE_PER_FREE = 1 / 3;
 
-/**
- * The largest reserve, as a fraction of the margin. Even a flood needs no more for the copies that are made of its
- * data, its garbage, and the maintenance thread.
- */
-const RESERVE_RATIO_MAX = 3 / 4;
 /** Callers that ask more often get the previous measurement. */
 const MEASURED_EVERY_MS = 5;
 
@@ -66,22 +61,14 @@ export interface MemoryGuard {
    * because a burst can fill the margin within one turn of the event loop, before any timer runs.
    */
   readonly check: () => void;
-  /** Calls `check`, and returns the free bytes below the kernel's limit, minus a reserve (see `RESERVE_RATIO_MAX`). */
-  readonly spareBytes: (reserveBytes: number) => number;
+  /** Returns the process's resident memory at the last measurement. */
+  readonly residentBytes: () => number;
   readonly stop: Cancel;
 }
 
-/**
- * Starts monitoring the process's memory. It collects garbage to stay below `limitBytes`. `killedAtBytes` is the
- * kernel's hard limit, which may be higher, and from which the spare memory is calculated.
- */
-export function guardMemory(
-  clock: Clock,
-  limitBytes: number,
-  killedAtBytes = limitBytes,
-  ports: MemoryPorts = SYSTEM,
-): MemoryGuard {
-  const markBytes = limitBytes - marginOf(limitBytes);
+/** Starts monitoring the process's memory. It collects garbage to stay below `limitBytes`. */
+export function guardMemory(clock: Clock, limitBytes: number, ports: MemoryPorts = SYSTEM): MemoryGuard {
+  const markBytes = limitBytes - Math.min(MARGIN_BYTES, MARGIN_RATIO_MAX * limitBytes);
   let leastBytes = Number.POSITIVE_INFINITY;
   let usedBytes = 0;
   let measureAtMs = 0;
@@ -126,19 +113,12 @@ export function guardMemory(
   let cancel = clock.after(0, () => void checkByTimer());
   return {
     check,
-    spareBytes(reserveBytes) {
-      check();
-      return killedAtBytes - Math.min(reserveBytes, RESERVE_RATIO_MAX * marginOf(killedAtBytes)) - usedBytes;
-    },
+    residentBytes: () => usedBytes,
     stop() {
       isStopped = true;
       cancel();
     },
   };
-}
-
-function marginOf(limitBytes: number): number {
-  return Math.min(MARGIN_BYTES, MARGIN_RATIO_MAX * limitBytes);
 }
 
 /**

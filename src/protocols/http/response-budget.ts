@@ -48,6 +48,8 @@ export class ResponseBudget {
   readonly #unread = new Map<ServerResponse, UnreadResponse>();
   readonly #waiting = new Set<Waiting>();
   #bytes = 0;
+  /** The part of `#bytes` that the unread responses hold. The rest is reserved for those that are being built. */
+  #unreadBytes = 0;
   /**
    * Cancels the timer that wakes the requests waiting for response memory. The timer is set for when the
    * oldest unread response times out, because dropping that response frees memory for them.
@@ -57,7 +59,12 @@ export class ResponseBudget {
   constructor(clock: Clock, bytesMax: number, shared = new SharedBudget()) {
     this.#clock = clock;
     // One response is always allowed, so the minimum is needed only for several small ones.
-    this.#share = shared.join({ bytesMax, bytesMin: bytesMax / 8, usedBytes: () => this.#bytes });
+    this.#share = shared.join({
+      bytesMax,
+      bytesMin: bytesMax / 8,
+      usedBytes: () => this.#bytes,
+      heldBytes: () => this.#unreadBytes,
+    });
   }
 
   /** The total size of unread responses, plus the bytes reserved for responses that are being built. */
@@ -96,6 +103,7 @@ export class ResponseBudget {
     // Skip a destroyed response too, because it would never emit the `close` event that releases its bytes.
     if (bytes <= SMALL_RESPONSE_BYTES || response.destroyed) return;
     if (!this.#take(bytes)) throw budgetExceeded();
+    this.#unreadBytes += bytes;
     this.#unread.set(response, { bytes, sinceMs: this.#clock.monotonicMs() });
     response.once("close", () => this.#forget(response));
   }
@@ -170,6 +178,7 @@ export class ResponseBudget {
     const unread = this.#unread.get(response);
     if (unread === undefined) return;
     this.#unread.delete(response);
+    this.#unreadBytes -= unread.bytes;
     this.#free(unread.bytes);
   }
 

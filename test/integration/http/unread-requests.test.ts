@@ -113,9 +113,16 @@ it("a large publish over the connection limit still gets its 503", async () => {
 
 it("a node without spare memory under several loads refuses large bodies unread, and large pages", async () => {
   let spareBytes = -1;
-  const sharedBudget = new SharedBudget(2 ** 30, { monotonicMs: () => 0, spareBytes: () => spareBytes });
+  // The two loads are large enough for the largest reserve.
+  const reserveBytes = 54 * 2 ** 20;
+  const sharedBudget = new SharedBudget(2 ** 30, {
+    killedAtBytes: 2 ** 30,
+    monotonicMs: () => 0,
+    checkMemory: () => undefined,
+    residentBytes: () => 2 ** 30 - reserveBytes - spareBytes,
+  });
   for (let load = 0; load < 2; load += 1)
-    sharedBudget.join({ bytesMax: 2 ** 30, bytesMin: 0, usedBytes: () => 2 ** 21 });
+    sharedBudget.join({ bytesMax: 2 ** 30, bytesMin: 0, usedBytes: () => reserveBytes });
   const host = await autoClose(startHttpHost({ sharedBudget, clock: new ManualClock() }));
   const statusOf = async (request: RequestInit, query = ""): Promise<number> => {
     const response = await fetch(`http://127.0.0.1:${host.port}/topics/a/messages${query}`, request);

@@ -59,10 +59,18 @@ const responses: Create = (shared) => {
   };
 };
 
+function portsOf(clock: ManualClock, freeMib: () => number, killedAtMib = 256) {
+  return {
+    killedAtBytes: killedAtMib * MIB,
+    monotonicMs: () => clock.monotonicMs(),
+    checkMemory: () => undefined,
+    residentBytes: () => (killedAtMib - freeMib()) * MIB,
+  };
+}
+
 /** Creates a budget of 40 MiB, with `count` other buffers that each hold `eachMib()`. The first has the commands. */
-function budgetWith(count: number, eachMib: () => number, spareMib: () => number, clock = new ManualClock()) {
-  const ports = { monotonicMs: () => clock.monotonicMs(), spareBytes: () => spareMib() * MIB };
-  const shared = new SharedBudget(40 * MIB, ports);
+function budgetWith(count: number, eachMib: () => number, freeMib: () => number, clock = new ManualClock()) {
+  const shared = new SharedBudget(40 * MIB, portsOf(clock, freeMib, 2_048));
   const shares = Array.from({ length: count }, (_, nth) =>
     shared.join({
       bytesMax: 32 * MIB,
@@ -78,7 +86,13 @@ function budgetWith(count: number, eachMib: () => number, spareMib: () => number
 function afterSeveralLoads(agoMs: number, spareMib: () => number): SharedBudget {
   const clock = new ManualClock();
   let isOver = false;
-  const { shared, ask } = budgetWith(3, () => (isOver ? 0 : 2), spareMib, clock);
+  const reserveMib = 3 * 2;
+  const { shared, ask } = budgetWith(
+    3,
+    () => (isOver ? 0 : 2),
+    () => spareMib() + reserveMib,
+    clock,
+  );
   ask();
   isOver = true;
   clock.advance(agoMs);
@@ -109,8 +123,9 @@ describe.each([
   it("reaches its own limit under a single load, even without spare memory", () =>
     expect(beside(1, 8, -30)).toBe(32));
   it("stops when several loads have used up the spare memory", () => {
-    // A buffer that checks its limit after it has grown accepts one more.
-    expect(beside(2, 2, 20)).toBeOneOf([20, 21]);
+    // The 44 MiB hold 20 MiB of growth and a reserve of 24. A buffer that checks its limit after it has grown
+    // accepts one more.
+    expect(beside(2, 2, 44)).toBeOneOf([20, 21]);
   });
   it("keeps a little without spare memory, soon after several loads", () =>
     expect(afterwards(29_000, -30)).toBe(lastResortMib));
@@ -150,10 +165,10 @@ describe("with 30 MiB of free memory", () => {
   /** Creates two buffers, and returns a function that sets the size of each, and asks for one MiB more. */
   function twoLoads(clock = new ManualClock()): (eachMib: number) => boolean {
     let usedBytes = 0;
-    const shared = new SharedBudget(64 * MIB, {
-      monotonicMs: () => clock.monotonicMs(),
-      spareBytes: (reserveBytes) => 30 * MIB - reserveBytes,
-    });
+    const shared = new SharedBudget(
+      64 * MIB,
+      portsOf(clock, () => 30),
+    );
     const member = { bytesMax: 32 * MIB, bytesMin: 0, usedBytes: () => usedBytes };
     const [share] = [shared.join({ ...member }), shared.join({ ...member })];
     return (eachMib) => {
@@ -176,6 +191,45 @@ describe("with 30 MiB of free memory", () => {
     };
     expect([0, 5, 10].map(mayGrowAfter)).toEqual([false, false, true]);
   });
+});
+
+it.each([
+  { killedAtMib: 4_096, reserveMib: 54 },
+  { killedAtMib: 256, reserveMib: 54 },
+  { killedAtMib: 160, reserveMib: 36 },
+])("a flood reserves $reserveMib of $killedAtMib MiB", ({ killedAtMib, reserveMib }) => {
+  const shared = new SharedBudget(
+    200 * MIB,
+    portsOf(new ManualClock(), () => reserveMib + 5, killedAtMib),
+  );
+  const member = { bytesMax: 100 * MIB, bytesMin: 0, usedBytes: () => 100 * MIB };
+  const [share] = [shared.join({ ...member }), shared.join({ ...member })];
+  expect([share.mayHandle(5 * MIB), share.mayHandle(5 * MIB + 1)]).toEqual([true, false]);
+});
+
+describe("a page that is being read, and might be large", () => {
+  /** Returns whether one of `loads` buffers of 4 MiB each may take one MiB more. */
+  function mayGrowBeside(loads: number, freeMib: number): boolean {
+    const clock = new ManualClock();
+    const shared = new SharedBudget(
+      64 * MIB,
+      portsOf(clock, () => freeMib),
+    );
+    const shares = Array.from({ length: loads }, () =>
+      shared.join({ bytesMax: 32 * MIB, bytesMin: 0, usedBytes: () => 4 * MIB }),
+    );
+    const response = new ServerResponse(new IncomingMessage(new Socket()));
+    void new ResponseBudget(clock, 32 * MIB, shared).make(
+      response,
+      12 * MIB,
+      () => new Promise(() => undefined),
+    );
+    return shares[0]!.mayHandle(MIB);
+  }
+
+  it("is no second load", () => expect(mayGrowBeside(1, 0)).toBe(true));
+  it("adds nothing to the reserve", () =>
+    expect([mayGrowBeside(2, 9), mayGrowBeside(2, 8)]).toEqual([true, false]));
 });
 
 describe("without spare memory under several loads", () => {

@@ -52,7 +52,7 @@ it.each([192, 256, 320, 448])(
 function guarded(limitMib: number) {
   const clock = new ManualClock();
   const mib = { live: 60, garbage: 0, collections: 0 };
-  const { stop } = guardMemory(clock, limitMib * MIB, limitMib * MIB, {
+  const { stop } = guardMemory(clock, limitMib * MIB, {
     usedBytes: () => (mib.live + mib.garbage) * MIB,
     allocatedBytes: () => (mib.live + mib.garbage) * MIB,
     collect: async () => Object.assign(mib, { garbage: 0, collections: mib.collections + 1 }),
@@ -89,11 +89,11 @@ it("live data near the memory limit does not cause repeated garbage collections"
 });
 
 /** Guards a process with `--expose-gc` and 256 MiB. Its clock runs no timers, as within one turn of the event loop. */
-function inOneTurn(killedAtMib = 256) {
+function inOneTurn() {
   const state = { nowMs: 0, live: 150, young: 0, old: 0, measurements: 0, collected: [] as string[] };
   const allocatedBytes = (): number => (state.live + state.young + state.old) * MIB;
   const clock = Object.assign(new ManualClock(), { monotonicMs: () => state.nowMs });
-  const guard = guardMemory(clock, 256 * MIB, killedAtMib * MIB, {
+  const guard = guardMemory(clock, 256 * MIB, {
     allocatedBytes,
     usedBytes() {
       state.measurements += 1;
@@ -105,26 +105,12 @@ function inOneTurn(killedAtMib = 256) {
       Object.assign(state, { young: 0, old: objects === "all" ? 0 : state.old });
     },
   });
-  const spareMib = (reserveMib = 1_000): number => guard.spareBytes(reserveMib * MIB) / MIB;
-  return { state, check: guard.check, spareMib };
+  const checkedMib = (): number => {
+    guard.check();
+    return guard.residentBytes() / MIB;
+  };
+  return { state, check: guard.check, checkedMib };
 }
-
-it.each([
-  [100, 256, 102],
-  [202, 256, 0],
-  [232, 256, -30],
-  [300, 4_096, 3_742],
-])("with %i MiB in use and %i MiB allowed by the kernel, %i MiB are spare", (live, killedAtMib, expected) => {
-  const { state, spareMib } = inOneTurn(killedAtMib);
-  state.live = live;
-  expect(spareMib()).toBe(expected);
-});
-
-it("a small reserve leaves the rest of the free memory spare", () => {
-  const { state, spareMib } = inOneTurn();
-  state.live = 226;
-  expect([spareMib(0), spareMib(20), spareMib(54), spareMib(55)]).toEqual([30, 10, -24, -24]);
-});
 
 it("the memory is measured again before it could have run out, and not for each call", () => {
   const { state, check } = inOneTurn();
@@ -135,19 +121,19 @@ it("the memory is measured again before it could have run out, and not for each 
 });
 
 it.each([
-  [{ live: 150, young: 80, old: 0 }, ["young"], 52],
-  [{ live: 150, young: 30, old: 50 }, ["young", "all"], 52],
-  [{ live: 150, young: 20, old: 10 }, [], 22],
-  [{ live: 180, young: 0, old: 15 }, [], 7],
-  [{ live: 220, young: 0, old: 10 }, ["young", "all"], -18],
+  [{ live: 150, young: 80, old: 0 }, ["young"], 150],
+  [{ live: 150, young: 30, old: 50 }, ["young", "all"], 150],
+  [{ live: 150, young: 20, old: 10 }, [], 180],
+  [{ live: 180, young: 0, old: 15 }, [], 195],
+  [{ live: 220, young: 0, old: 10 }, ["young", "all"], 220],
 ])(
-  "a burst that ends with %o MiB causes the collections %j, and leaves %i MiB spare",
-  (mib, collected, spare) => {
-    const { state, spareMib } = inOneTurn();
+  "a burst that ends with %o MiB causes the collections %j, and leaves %i MiB in use",
+  (mib, collected, residentMib) => {
+    const { state, checkedMib } = inOneTurn();
     state.live = mib.live;
-    spareMib();
+    checkedMib();
     Object.assign(state, mib, { nowMs: 1_000 });
-    expect([spareMib(), state.collected]).toEqual([spare, collected]);
+    expect([checkedMib(), state.collected]).toEqual([residentMib, collected]);
   },
 );
 
