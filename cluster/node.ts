@@ -238,6 +238,11 @@ export class RaftNode {
     return this.copyGuard.isAbstaining;
   }
 
+  /** Whether this node is downloading or installing a peer's snapshot. */
+  get isReceivingSnapshot(): boolean {
+    return this.#receiver.isReceiving || this.#loop?.isInstalling === true;
+  }
+
   get isLeader(): boolean {
     return this.#core.isLeader;
   }
@@ -368,7 +373,7 @@ export class RaftNode {
       core: this.#core,
       members: () => this.#membership.current,
       isAlive: (member) => this.#isAlive(member),
-      isReceiving: () => this.#receiver.isReceiving || this.#loop?.isInstalling === true,
+      isReceiving: () => this.isReceivingSnapshot,
       barrier: () => this.barrier(),
       refreshSnapshot: () => this.#keeper?.refresh(),
     });
@@ -415,7 +420,7 @@ export class RaftNode {
           ofReaders: this.#options.readersNeedFrom?.() ?? null,
         }),
       isAlone: () => this.#membership.isOnlyMember(id),
-      isReceiving: () => this.#receiver.isReceiving || this.#loop?.isInstalling === true,
+      isReceiving: () => this.isReceivingSnapshot,
       onTaken: (meta) => {
         this.#core.offerSnapshot(meta);
         this.#loop?.kick();

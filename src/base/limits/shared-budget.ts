@@ -20,8 +20,14 @@ export const LAST_RESORT_RATIO = 1 / 4;
 const SEVERAL_LOADS = { bytes: 1024 * 1024, forMs: 30_000 } as const;
 
 /**
- * The reserve equals what all buffers hold. When they shrink, it takes this long to halve, because they also shrink
- * when a flood is refused, and that must not let the flood in again.
+ * The bytes that are reserved for each byte in a buffer. Data that waits for a slow client causes only a little
+ * garbage. Data in a downstream buffer is being copied for the log, the peers and the message store.
+ */
+const RESERVE_RATIO = { direct: 1 / 2, downstream: 3 / 2 } as const;
+
+/**
+ * When the buffers shrink, the reserve takes this long to halve, because they also shrink when a flood is refused, and
+ * that must not let the flood in again.
  */
 const RESERVE_HALF_LIFE_MS = 10 * 60_000;
 
@@ -49,8 +55,8 @@ export interface BudgetMember {
   /** Returns the bytes that count against the limits. */
   usedBytes(): number;
   /**
-   * Returns the bytes that the buffer really holds, if `usedBytes` includes upper bounds. Only these are a load, or
-   * else a request for a small page would count like a flood.
+   * Returns the bytes that the buffer really holds, if `usedBytes` includes upper bounds. Only these need a reserve, or
+   * else a request for a small page would weigh as much as many uploads.
    */
   heldBytes?(): number;
 }
@@ -79,14 +85,16 @@ const UNLIMITED: BudgetPorts = {
   residentBytes: () => 0,
 };
 
-function heldBy(member: BudgetMember): number {
-  return member.heldBytes?.() ?? member.usedBytes();
+function reserveFor(member: BudgetMember): number {
+  const heldBytes = member.heldBytes?.() ?? member.usedBytes();
+  return heldBytes * (member.isDownstream ? RESERVE_RATIO.downstream : RESERVE_RATIO.direct);
 }
 
 export class SharedBudget {
   readonly #bytesMax: number;
   readonly #ports: BudgetPorts;
   readonly #members: BudgetMember[] = [];
+  #needsLargestReserve = (): boolean => false;
   #severalLoadsUntilMs = Number.NEGATIVE_INFINITY;
   #reserve = { bytes: 0, atMs: 0 };
 
@@ -108,6 +116,11 @@ export class SharedBudget {
     };
   }
 
+  /** Keeps the largest reserve while `isNeeded` returns true, for work that needs much memory outside the buffers. */
+  useLargestReserveWhile(isNeeded: () => boolean): void {
+    this.#needsLargestReserve = isNeeded;
+  }
+
   #usedBesides(member: BudgetMember): number {
     let bytes = 0;
     for (const other of this.#members) if (other !== member) bytes += other.usedBytes();
@@ -123,20 +136,26 @@ export class SharedBudget {
     // The memory is checked under a single load too, so that the garbage of a burst is collected in time.
     ports.checkMemory();
     const nowMs = ports.monotonicMs();
-    const loads = this.#members.filter((it) => it.isDownstream !== true && heldBy(it) > SEVERAL_LOADS.bytes);
+    const loads = this.#members.filter(
+      (it) => it.isDownstream !== true && it.usedBytes() > SEVERAL_LOADS.bytes,
+    );
     if (loads.length > 1) this.#severalLoadsUntilMs = nowMs + SEVERAL_LOADS.forMs;
     if (nowMs >= this.#severalLoadsUntilMs) return Number.POSITIVE_INFINITY;
     return ports.killedAtBytes - ports.residentBytes() - this.#reserveBytes(nowMs);
   }
 
   /**
-   * Returns how much free memory the buffers must leave: what they all hold now, or what remains of an earlier, larger
-   * total. It remembers the result for the next call.
+   * Returns how much free memory the buffers must leave: what the load needs now, or what remains of an earlier, larger
+   * reserve. It remembers the result for the next call.
    */
   #reserveBytes(nowMs: number): number {
+    const largestBytes = Math.min(RESERVE_MAX.bytes, RESERVE_MAX.ratio * this.#ports.killedAtBytes);
+    const neededBytes = this.#needsLargestReserve()
+      ? largestBytes
+      : this.#members.reduce((sum, member) => sum + reserveFor(member), 0);
     const remainingBytes = this.#reserve.bytes / 2 ** ((nowMs - this.#reserve.atMs) / RESERVE_HALF_LIFE_MS);
-    const heldBytes = this.#members.reduce((sum, member) => sum + heldBy(member), 0);
-    this.#reserve = { bytes: Math.max(remainingBytes, heldBytes), atMs: nowMs };
-    return Math.min(this.#reserve.bytes, RESERVE_MAX.bytes, RESERVE_MAX.ratio * this.#ports.killedAtBytes);
+    const bytes = Math.min(largestBytes, Math.max(neededBytes, remainingBytes));
+    this.#reserve = { bytes, atMs: nowMs };
+    return bytes;
   }
 }

@@ -86,7 +86,7 @@ function budgetWith(count: number, eachMib: () => number, freeMib: () => number,
 function afterSeveralLoads(agoMs: number, spareMib: () => number): SharedBudget {
   const clock = new ManualClock();
   let isOver = false;
-  const reserveMib = 3 * 2;
+  const reserveMib = 3 + 1 + 1;
   const { shared, ask } = budgetWith(
     3,
     () => (isOver ? 0 : 2),
@@ -123,9 +123,9 @@ describe.each([
   it("reaches its own limit under a single load, even without spare memory", () =>
     expect(beside(1, 8, -30)).toBe(32));
   it("stops when several loads have used up the spare memory", () => {
-    // The 44 MiB hold 20 MiB of growth and a reserve of 24. A buffer that checks its limit after it has grown
+    // The 34 MiB hold 20 MiB of growth and a reserve of 14. A buffer that checks its limit after it has grown
     // accepts one more.
-    expect(beside(2, 2, 44)).toBeOneOf([20, 21]);
+    expect(beside(2, 2, 34)).toBeOneOf([20, 21]);
   });
   it("keeps a little without spare memory, soon after several loads", () =>
     expect(afterwards(29_000, -30)).toBe(lastResortMib));
@@ -178,13 +178,13 @@ describe("with 30 MiB of free memory", () => {
   }
 
   it("light loads may grow, and heavy ones may not", () => {
-    expect([2, 10, 21].map((eachMib) => twoLoads()(eachMib))).toEqual([true, true, false]);
+    expect([2, 21, 30].map((eachMib) => twoLoads()(eachMib))).toEqual([true, true, false]);
   });
 
   it("a flood stays refused although its buffers shrink, but light loads that go on are accepted again", () => {
     const clock = new ManualClock();
     const mayGrow = twoLoads(clock);
-    mayGrow(32);
+    mayGrow(64);
     const mayGrowAfter = (minutes: number): boolean => {
       clock.advance(60_000 * minutes);
       return mayGrow(2);
@@ -194,16 +194,20 @@ describe("with 30 MiB of free memory", () => {
 });
 
 it.each([
-  { killedAtMib: 4_096, reserveMib: 54 },
-  { killedAtMib: 256, reserveMib: 54 },
-  { killedAtMib: 160, reserveMib: 36 },
-])("a flood reserves $reserveMib of $killedAtMib MiB", ({ killedAtMib, reserveMib }) => {
+  { killedAtMib: 256, directMib: 16, commandsMib: 0, hasSnapshot: false, reserveMib: 16 },
+  { killedAtMib: 256, directMib: 2, commandsMib: 20, hasSnapshot: false, reserveMib: 32 },
+  { killedAtMib: 256, directMib: 2, commandsMib: 0, hasSnapshot: true, reserveMib: 54 },
+  { killedAtMib: 4_096, directMib: 100, commandsMib: 32, hasSnapshot: false, reserveMib: 54 },
+  { killedAtMib: 160, directMib: 100, commandsMib: 32, hasSnapshot: false, reserveMib: 36 },
+])("two loads have this reserve: %o", ({ killedAtMib, directMib, commandsMib, hasSnapshot, reserveMib }) => {
   const shared = new SharedBudget(
-    200 * MIB,
+    400 * MIB,
     portsOf(new ManualClock(), () => reserveMib + 5, killedAtMib),
   );
-  const member = { bytesMax: 100 * MIB, bytesMin: 0, usedBytes: () => 100 * MIB };
-  const [share] = [shared.join({ ...member }), shared.join({ ...member })];
+  const join = (mib: number, isDownstream = false) =>
+    shared.join({ bytesMax: 100 * MIB, bytesMin: 0, isDownstream, usedBytes: () => mib * MIB });
+  const [share] = [join(directMib), join(directMib), join(commandsMib, true)];
+  shared.useLargestReserveWhile(() => hasSnapshot);
   expect([share.mayHandle(5 * MIB), share.mayHandle(5 * MIB + 1)]).toEqual([true, false]);
 });
 
@@ -227,9 +231,10 @@ describe("a page that is being read, and might be large", () => {
     return shares[0]!.mayHandle(MIB);
   }
 
-  it("is no second load", () => expect(mayGrowBeside(1, 0)).toBe(true));
+  it("is a second load, because it may be all that remains of a refused flood", () =>
+    expect(mayGrowBeside(1, 0)).toBe(false));
   it("adds nothing to the reserve", () =>
-    expect([mayGrowBeside(2, 9), mayGrowBeside(2, 8)]).toEqual([true, false]));
+    expect([mayGrowBeside(2, 5), mayGrowBeside(2, 4)]).toEqual([true, false]));
 });
 
 describe("without spare memory under several loads", () => {
