@@ -73,9 +73,11 @@ function interruptedUpload(stage: Stage): Promise<Count[]> {
     const upload = { ...uploadOf(user, [readings(200, qos)]), address: link.address };
     await Promise.all([within(UPLOAD_MS, uploader(stage, upload)), breakLink()]);
     const payloads = await user.payloads();
+    const different = new Set(payloads).size;
     return [
-      all("different readings", new Set(payloads).size, 200),
-      bad("stored with duplicates", payloads.length, allowances),
+      all("different readings", different, 200),
+      // Lost readings are counted too. Otherwise a release that loses some would seem to have fewer duplicates.
+      bad("readings plus duplicates", 200 + payloads.length - different, allowances),
     ];
   });
 }
