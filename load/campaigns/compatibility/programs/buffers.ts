@@ -26,9 +26,9 @@ async function simultaneousUploads(stage: Stage): Promise<Count[]> {
   const node = await smallNode(stage);
   const link = await stage.link(node.mqtt);
   link.throttle(500_000);
-  const cameras = await Promise.all(
-    times(CLIENTS, () => stage.device(link.address, { reconnectPeriod: 1_000 })),
-  );
+  // On a busy machine, a node may refuse a connection as unavailable. By default, MQTT.js then never tries again.
+  const options = { reconnectPeriod: 1_000, reconnectOnConnackError: true };
+  const cameras = await Promise.all(times(CLIENTS, () => stage.device(link.address, options)));
   let acknowledged = 0;
   for (const [index, camera] of cameras.entries()) {
     camera.publish(`cameras/${index}`, randomBytes(PICTURE_BYTES), { qos: 1 }, (error) => {
