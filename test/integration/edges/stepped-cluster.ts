@@ -129,15 +129,9 @@ export class SteppedCluster {
     for (const name of ["monotonicMs", "after", "every"] as const)
       Object.assign(systemClock, { [name]: clock[name].bind(clock) });
     systemClock.nowMs = () => Math.floor(clock.nowMs());
-    const timeout = vi.spyOn(AbortSignal, "timeout").mockImplementation((delayMs) => {
-      const controller = new AbortController();
-      clock.after(delayMs, () => controller.abort());
-      return controller.signal;
-    });
     onTestFinished(() => {
       this.#runsFreely = false;
       Object.assign(systemClock, real);
-      timeout.mockRestore();
     });
   }
 

@@ -10,6 +10,7 @@ import { text } from "node:stream/consumers";
 import { dialTls } from "../../../../cluster/transport/peer-tls.js";
 import { asError } from "../../../../common/errors.js";
 import { FatalError } from "../../../base/errors.js";
+import { systemClock } from "../../../base/runtime/clock.js";
 import type { ClusterSecret } from "../../../config/secret-file.js";
 import {
   DIRECT_HEADER,
@@ -56,10 +57,10 @@ export async function dialMember(
   const controller = new AbortController();
   const { signal } = controller;
   let timeouts = 0;
-  const timer = setInterval(() => {
+  const cancelTimer = systemClock.every(timeoutMs, () => {
     timeouts += 1;
     if (timeouts === TIMEOUTS_MAX || !isAlive()) controller.abort();
-  }, timeoutMs).unref();
+  });
   let socket: Socket | undefined;
   const giveUp = (): void => void socket?.destroy();
   signal.addEventListener("abort", giveUp);
@@ -72,7 +73,7 @@ export async function dialMember(
     const { code = "", message }: NodeJS.ErrnoException = asError(error);
     throw new Error(REMEDIES[signal.aborted ? "ABORT_ERR" : code] ?? (message || code), { cause: error });
   } finally {
-    clearInterval(timer);
+    cancelTimer();
     signal.removeEventListener("abort", giveUp);
   }
 }
