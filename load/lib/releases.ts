@@ -12,7 +12,7 @@ export const RELEASES: ReadonlyMap<string, string> = new Map([
   ["1.0.0", "33484220"],
   ["1.1.0", "25900700"],
   ["1.2.0", "c60308c5"],
-  ["1.3.0", "a8ebccf8"],
+  ["1.3.0", "c3ca9f62"],
 ]);
 
 /** Returns the file that Node runs to start a node of a built checkout. */
