@@ -39,6 +39,8 @@
  *    and an identity records its token's id and time. An issuer can forbid delayed messages. A shared
  *    subscription can keep the order of each topic.
  *    Traces know which deliveries of bridges and webhooks are unconfirmed, and where shared subscriptions ended.
+ * 12. Idle automatic topics can be evicted with their messages. A consumer whose backlog is full refuses
+ *    publishes to its topics, unless it is set to drop.
  */
 import { FatalError } from "../base/errors.js";
 
@@ -47,7 +49,7 @@ import { FatalError } from "../base/errors.js";
  * does not know yet which releases its members run.
  */
 export const FIRST_CLUSTER_VERSION = 1;
-export const NEWEST_CLUSTER_VERSION = 11;
+export const NEWEST_CLUSTER_VERSION = 12;
 export const ENDING_TOPICS_SINCE = 2;
 export const HIGHER_LIMITS_SINCE = 2;
 export const INFLIGHT_TABLE_SINCE = 3;
@@ -107,6 +109,8 @@ export const DENY_RULES_SINCE = 11;
 export const REVOKED_TOKENS_SINCE = 11;
 export const ORDERED_SHARES_SINCE = 11;
 export const UNCONFIRMED_SINCE = 11;
+export const IDLE_TOPICS_SINCE = 12;
+export const FULL_BACKLOGS_SINCE = 12;
 
 export function unknownClusterVersion(
   code: "command_version" | "store_version",
