@@ -187,11 +187,11 @@ groups:
           summary: "The retention rule {{ $labels.filter }} is full and refuses new messages"
 
       - alert: JangadaSessionsHoldDisk
-        expr: max without (kind, severity) (jangada:node_problems{kind="backlogs_hold_disk"})
+        expr: max without (kind, severity) (jangada:node_problems{kind=~"backlogs_hold_disk|backlog_filling"})
         for: 5m
         labels: { severity: ticket }
         annotations:
-          summary: "sessions and consumers that are behind hold more space on {{ $labels.instance }} than is free"
+          summary: "sessions and consumers that are behind hold much of the space on {{ $labels.instance }}"
 
       # Every node reports the same consumers, so these take the highest value of a cluster.
       - alert: JangadaEndpointDown

@@ -290,7 +290,8 @@ export const REQUEST_ERRORS = {
     reasons: ["QuotaExceeded"],
     resend: "recoverable",
     text: "the budget of the topic's retention rule is full, and the rule refuses new messages; `jangada retention why TOPIC` names it: raise its bytes, or delete some of its topics",
-    manual: "See [retention](storage/retention.md#rejecting-messages-when-a-budget-is-full).",
+    manual:
+      "This error also occurs, and names the consumer, when [a consumer's backlog](storage/retention.md#session-and-consumer-backlogs) is full. In both cases QoS 0 messages are lost, MQTT 3.1.1 publishers are disconnected, and a bridge's incoming messages wait. Will messages and delayed messages that become due are still stored. See [budgets](storage/retention.md#budgets).",
   },
   idempotency_conflict: {
     status: 409,

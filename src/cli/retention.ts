@@ -2,6 +2,7 @@
 
 import { createInterface } from "node:readline/promises";
 import * as z from "zod";
+import { historyText } from "../../clients/history-text.js";
 import type {
   ListedRule,
   RetentionInForce,
@@ -206,11 +207,13 @@ const COLUMNS: Readonly<Record<string, (rule: ListedRule) => string | number | n
 };
 
 async function list(base: URL, _args: readonly string[], given: RetentionOptions): Promise<void> {
-  const { rules: all, defaults } = await clientOf(base).retention.list();
+  const { rules: all, defaults, history } = await clientOf(base).retention.list();
   if (given.json === true) return print(all.map((rule) => `${JSON.stringify(rule)}\n`).join(""));
   const rows = all.map((rule) => Object.values(COLUMNS).map((cellOf) => String(cellOf(rule) ?? "-")));
-  const limits = `${formatDurationMs(defaults.ageMs)}, and up to ${approximateBytes(defaults.bytes)} together`;
-  await print(`${table(Object.keys(COLUMNS), rows)}topics without a rule keep messages for ${limits}\n`);
+  const age = defaults.ageMs === null ? "forever" : `for ${formatDurationMs(defaults.ageMs)}`;
+  const limits = `topics without a rule keep messages ${age}, and up to ${approximateBytes(defaults.bytes)} together`;
+  await print(`${table(Object.keys(COLUMNS), rows)}${limits}\n`);
+  if (history !== undefined) await print(`${historyText(history)}\n`);
 }
 
 /** Formats each retention limit that applies to a topic, together with where it is configured. */
@@ -224,7 +227,7 @@ export function inForceLines(inForce: RetentionInForce): readonly string[] {
     ...(bytes === null ? [] : [`payloads: ${approximateBytes(bytes)}, from ${from.topic}`]),
     rule?.bytes
       ? `disk: shares the rule's budget of ${approximateBytes(rule.bytes)}${refusing ? ", which is full and refuses new messages" : ""}`
-      : `disk: shares the node's --retention-bytes of ${approximateBytes(nodeBytes)}`,
+      : `disk: shares the node's limit of ${approximateBytes(nodeBytes)}`,
   ];
 }
 

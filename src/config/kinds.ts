@@ -81,6 +81,20 @@ export function countOr<Word extends string>(
   return { placeholder: `${placeholder}|${word}`, expected, schema, format: String };
 }
 
+/** Returns the setting type `kind`, in which the keyword `word` also stands for the number `value`. */
+export function orWord(kind: SettingKind<number>, word: string, value: number): SettingKind<number> {
+  const isWord = (raw: unknown): boolean => typeof raw === "string" && raw.trim().toLowerCase() === word;
+  const expected = `${kind.expected}, or ${word}`;
+  const read = (raw: unknown): unknown => (isWord(raw) ? value : kind.schema.safeParse(raw).data);
+  return {
+    ...kind,
+    placeholder: `${kind.placeholder}|${word}`,
+    expected,
+    schema: z.preprocess(read, z.int(must(expected))),
+    format: (number) => (number === value ? word : kind.format(number)),
+  };
+}
+
 /** Returns the setting type for a size from `least` to `most` bytes. */
 export function bytes(least: number, most = Number.MAX_SAFE_INTEGER): SettingKind<number> {
   const upTo = most === Number.MAX_SAFE_INTEGER ? "or more" : `to ${formatExactBytes(most)}`;

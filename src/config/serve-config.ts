@@ -145,7 +145,9 @@ export interface ServeConfig {
   /** How often `$SYS` topics are published; 0 for never. */
   readonly sysIntervalMs: number;
   readonly topicsMax: number;
+  /** The age limit of topics without a rule. It may be `FOREVER`. */
   readonly retentionAgeMs: number;
+  /** The size limit of the history. It may be `AUTOMATIC`, and so may `sessionBacklogBytes`. */
   readonly retentionBytes: number;
   /**
    * The names of the retention settings that the operator has set explicitly, if any. A node that joins a

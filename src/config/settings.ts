@@ -4,7 +4,7 @@
  */
 
 import { DAY_MS } from "../../common/units.js";
-import { limits, MEMORY_BYTES_MIN } from "../base/limits/limits.js";
+import { AUTOMATIC, FOREVER, limits, MEMORY_BYTES_MIN } from "../base/limits/limits.js";
 import {
   bytes,
   count,
@@ -21,6 +21,7 @@ import {
   oneOf,
   optional,
   origins,
+  orWord,
   path,
   peerAddress,
   type SettingKind,
@@ -281,7 +282,7 @@ const cluster = {
     name: "max-cluster-version",
     kind: optional(count(8, 255)),
     defaultValue: null,
-    help: "the highest cluster version (called behaviour in the API) that the cluster may adopt; set it so that you can roll back an upgrade; release 1.0.0 has version 8, 1.1.0 has 9, 1.2.0 has 10, and 1.3.0 has 11",
+    help: "the highest cluster version (called behaviour in the API) that the cluster may adopt; set it so that you can roll back an upgrade; release 1.0.0 has version 8, 1.1.0 has 9, 1.2.0 has 10, 1.3.0 has 11, and 2.0.0 has 12",
   },
   clusterSecretFile: {
     name: "cluster-secret-file",
@@ -373,9 +374,9 @@ const operation = {
   },
   sessionBacklogBytes: {
     name: "session-backlog-bytes",
-    kind: bytes(0),
-    defaultValue: limits.sessionBacklogBytes,
-    help: "the disk space, on top of --retention-bytes, for messages that are past their retention but that a persistent session or a consumer has not received yet",
+    kind: orWord(bytes(0), "auto", AUTOMATIC),
+    defaultValue: AUTOMATIC,
+    help: "the disk space, on top of --retention-bytes, for messages that are past their retention but that a persistent session or a consumer has not received yet; auto is half of the size limit, and at least 1GiB",
   },
   denySubscribe: {
     name: "deny-subscribe",
@@ -407,15 +408,15 @@ const operation = {
 const storage = {
   retentionAgeMs: {
     name: "retention-age",
-    kind: duration(RETENTION_AGE_MS_MIN),
-    defaultValue: limits.retentionAgeMs,
+    kind: orWord(duration(RETENTION_AGE_MS_MIN), "forever", FOREVER),
+    defaultValue: FOREVER,
     help: "how long messages are kept, unless their topic has a retention rule or its own retention age",
   },
   retentionBytes: {
     name: "retention-bytes",
-    kind: bytes(2 * SEGMENT_BYTES_MIN),
-    defaultValue: limits.retentionBytes,
-    help: "the disk space for the messages of all topics together, excluding the budgets of retention rules; it must be more than twice --message-segment-bytes",
+    kind: orWord(bytes(2 * SEGMENT_BYTES_MIN), "auto", AUTOMATIC),
+    defaultValue: AUTOMATIC,
+    help: "the disk space for the messages of all topics together, excluding the budgets of retention rules; it must be more than twice --message-segment-bytes; auto is a fifth of the smallest member's disk and at least 1GiB, if there is the free space, and does not count topics that have a rule",
   },
   logSegmentBytes: {
     name: "log-segment-bytes",

@@ -123,7 +123,7 @@ export interface BrokerSettings {
   readonly electionTimeout?: number | string | undefined;
   /**
    * The highest cluster version (called behaviour in the API) that the cluster may adopt; set it so that you can
-   * roll back an upgrade; release 1.0.0 has version 8, 1.1.0 has 9, 1.2.0 has 10, and 1.3.0 has 11.
+   * roll back an upgrade; release 1.0.0 has version 8, 1.1.0 has 9, 1.2.0 has 10, 1.3.0 has 11, and 2.0.0 has 12.
    */
   readonly maxClusterVersion?: number | undefined;
   /**
@@ -186,7 +186,7 @@ export interface BrokerSettings {
   readonly maxKeepAlive?: number | string | undefined;
   /**
    * The disk space, on top of retentionBytes, for messages that are past their retention but that a persistent
-   * session or a consumer has not received yet. Default: 1GiB.
+   * session or a consumer has not received yet; auto is half of the size limit, and at least 1GiB. Default: auto.
    */
   readonly sessionBacklogBytes?: number | string | undefined;
   /**
@@ -209,12 +209,13 @@ export interface BrokerSettings {
   readonly maxTopics?: number | undefined;
   /**
    * How long messages are kept, unless their topic has a retention rule or its own retention age. Text has a unit,
-   * as in "5m"; a number counts milliseconds. Default: 24h.
+   * as in "5m"; a number counts milliseconds. Default: forever.
    */
   readonly retentionAge?: number | string | undefined;
   /**
    * The disk space for the messages of all topics together, excluding the budgets of retention rules; it must be
-   * more than twice messageSegmentBytes. Default: 1GiB.
+   * more than twice messageSegmentBytes; auto is a fifth of the smallest member's disk and at least 1GiB, if there
+   * is the free space, and does not count topics that have a rule. Default: auto.
    */
   readonly retentionBytes?: number | string | undefined;
   /** The size of each segment file of the Raft log. Default: 64MiB. */

@@ -125,12 +125,16 @@ export function createMaintenance(ports: MemberPorts, group: MaintenanceParts): 
   });
   const common = { ...group, nodeId: config.nodeId, storage, logger, onFailed: ports.lifecycle.fail };
   const repair = new SelfRepair({ ...common, clock: ports.clock, scrub: limits.scrub ?? usualLimits.scrub });
-  const settings = new MemberSettings({ ...ports, ...common });
+  const settings: MemberSettings = new MemberSettings({
+    ...ports,
+    ...common,
+    resolve: (sizes) => retention.sizeLimit.resolve(sizes),
+  });
   raft.maySendSnapshot = snapshotSourceCheck({
     raft,
     clock: ports.clock,
     logger,
-    own: () => settings.current(),
+    own: () => settings.shared(),
     settingsOf: (node) => settings.ofPeer(node),
   });
   const retention = createRetention({ ...ports, ...common, settings: () => settings.current() });

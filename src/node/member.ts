@@ -75,7 +75,7 @@ export class LocalMember {
     this.cluster = new GroupControl(
       this.raft,
       ports.config.nodeId,
-      () => this.maintenance.settings.current(),
+      () => this.maintenance.settings.shared(),
       ports.storage.log.deferred?.durability !== "acked",
     );
     this.serving = serve(this.#upstream());

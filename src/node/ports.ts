@@ -90,7 +90,14 @@ export interface MemberPorts extends PeerPorts {
   readonly directory: PeerPorts["directory"] &
     Pick<
       DataDirectory,
-      "isCopy" | "keepHasRun" | "keepIsCopy" | "retentionNote" | "keepRetentionNote" | "inheritedRetention"
+      | "isCopy"
+      | "keepHasRun"
+      | "keepIsCopy"
+      | "retentionNote"
+      | "keepRetentionNote"
+      | "sizeNote"
+      | "keepSizeNote"
+      | "inheritedRetention"
     >;
   readonly storage: Storage;
   /** The highest cluster version that this build supports. */
@@ -125,6 +132,7 @@ export interface MemberLimits
    */
   readonly ceilings?: MachineOptions;
   readonly messageSegmentBytes: number;
+  readonly retentionBytesMin: number;
   /** Overrides `limits.scrub`, the pacing of the background check for corrupt files. */
   readonly scrub?: ScrubLimits;
   /** Overrides `limits.erasure`, which sets when the data of deleted topics is erased from disk. */

@@ -1,6 +1,5 @@
 /** The interface for cluster administration. Any node accepts a request and forwards it to the leader. */
 import * as z from "zod";
-import type { RetentionSettings } from "../config/serve-config.js";
 import type { ClusterStatus } from "./broker.js";
 
 /** A node that asks to join. */
@@ -18,12 +17,18 @@ export interface NewMember {
   readonly wantsVote: boolean;
 }
 
-/** The schema of `RetentionSettings`, in the form in which members send and store them. */
+/**
+ * The schema of `RetentionSettings`, in the form in which members send and store them. A size that is derived
+ * from the disk appears with its present value, and is listed in `automatic`. Up to release 1.3.0, that list
+ * is missing.
+ */
 export const retentionSettingsShape = z.object({
   retentionAgeMs: z.number(),
   retentionBytes: z.number(),
   sessionBacklogBytes: z.number(),
+  automatic: z.array(z.string()).optional(),
 });
+export type SharedRetentionSettings = z.infer<typeof retentionSettingsShape>;
 
 /** The response to a join request: what a new member must know before it can talk to its peers. */
 export interface JoinTicket {
@@ -34,7 +39,7 @@ export interface JoinTicket {
    * The retention settings of the member that handled the join request. Releases up to 1.0.0 do not send
    * them.
    */
-  readonly retention?: RetentionSettings | undefined;
+  readonly retention?: SharedRetentionSettings | undefined;
 }
 
 /**

@@ -11,7 +11,7 @@ import { SegmentLog, type SegmentLogOptions } from "../../cluster/log/segment-lo
 import type { SnapshotStore } from "../../cluster/log/snapshot-store.js";
 import { nodeDisk } from "../../common/node-disk.js";
 import { systemScheduler } from "../../common/scheduler.js";
-import { limits, type MemoryBounds } from "../base/limits/limits.js";
+import { diskBounds, limits, type MemoryBounds } from "../base/limits/limits.js";
 import type { Clock } from "../base/runtime/clock.js";
 import type { Logger } from "../base/runtime/logger.js";
 import { threadProgram } from "../base/runtime/package.js";
@@ -87,6 +87,9 @@ async function nothing(): Promise<void> {}
  */
 const STANDALONE_CACHE_ENTRIES = 2 * limits.proposalsInFlightMax;
 
+/** Little free space makes message files no smaller than this, because the space may be freed again. */
+const CROWDED_SEGMENT_BYTES_MIN = 8 * 1024 * 1024;
+
 /**
  * Creates a member's stores without opening them. For `serve --check`, pass `shadow`: the stores then use
  * that temporary copy, but free space is measured at the real data directory.
@@ -105,7 +108,12 @@ export async function createStorage(
   const disk = shadow?.disk ?? diskWithReserve(nodeDisk, reserve, (bytes) => watch.wrote(bytes));
   const ceilings = {
     ...watch.bounds,
-    messageSegmentBytes: Math.min(watch.bounds.messageSegmentBytes, memory.messageSegmentBytes),
+    messageSegmentBytes: Math.min(
+      watch.bounds.messageSegmentBytes,
+      memory.messageSegmentBytes,
+      // A large disk with little free space needs small files for the same reasons as a small disk.
+      Math.max(CROWDED_SEGMENT_BYTES_MIN, diskBounds(watch.freeBytes).messageSegmentBytes),
+    ),
   };
   const sized = (size: Size): number =>
     config[size] === limits[size] ? Math.min(limits[size], ceilings[size]) : config[size];

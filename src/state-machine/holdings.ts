@@ -120,4 +120,6 @@ export interface BacklogCursor {
   /** The id of the shared subscription or consumer, which is unique across both kinds. */
   readonly reader: number;
   readonly user: string;
+  /** Whether the messages are kept even beyond the limit on backlogs, at which publishes are refused instead. */
+  readonly isLossless?: boolean;
 }

@@ -171,6 +171,7 @@ export class State {
       options.jobsMax ?? limits.jobsInStateMax,
       (ms) => this.stretched(ms),
       () => this.clusterVersion,
+      this.retention.fullBacklogs,
     );
     this.shares = new SharedGroups(
       {

@@ -5,10 +5,11 @@ import type { StoreMark } from "./message-store.js";
 import type { WritableFormats } from "./writable-formats.js";
 
 /**
- * The two kinds of subscriber for which messages are kept beyond retention. Sessions, which here include
+ * The kinds of subscriber for which messages are kept beyond retention. Sessions, which here include
  * shared subscriptions, need only QoS 1 and 2 messages. Consumers need QoS 0 messages too.
+ * "lossless" selects those consumers whose messages are kept even beyond the limit on backlogs.
  */
-export type Holders = "sessions" | "consumers";
+export type Holders = "sessions" | "consumers" | "lossless";
 
 /**
  * Tells retention which of a topic's messages subscribers have yet to receive. A result of 100 means that the
@@ -89,6 +90,33 @@ export interface RetentionSurvey {
   readonly trims: ReadonlyMap<number, { readonly messages: number; readonly bytes: number }>;
 }
 
+/** The disk bytes of each kind of topic. See `TIERS`. */
+export interface UsedBytes {
+  readonly ordinary: number;
+  readonly protected: number;
+  readonly budgeted: number;
+}
+
+/** The disk space that each kind of message outside budgets may use. */
+export interface Capacities {
+  /** For the topics that have a rule or their own retention. */
+  readonly protected: number;
+  /** For all other topics. */
+  readonly ordinary: number;
+  /** For messages that only sessions and consumers still need. They may also use what `ordinary` leaves. */
+  readonly held: number;
+}
+
+/** How much disk space the topics use, and the age and growth of those without a rule or own retention. */
+export interface HistoryStats {
+  /** The disk bytes of the messages, without those that are kept only for sessions and consumers. */
+  readonly used: UsedBytes;
+  /** The estimated disk bytes that the messages in the given range take once they are compressed. */
+  readonly addedBytes: number;
+  /** The timestamp of the oldest message, or Infinity if there is none. */
+  readonly oldestMs: number;
+}
+
 export interface RetentionLimits {
   /** Returns the timestamp before which messages are older than `ageMs`. The age may be Infinity. */
   readonly cutoffOf: (ageMs: number) => number;
@@ -98,6 +126,8 @@ export interface RetentionLimits {
    * limit.
    */
   readonly bytesMax: number;
+  /** Gives each kind of message its own limit, instead of `bytesMax` and `heldBytesMax`. */
+  readonly capacities?: ((used: UsedBytes) => Capacities) | undefined;
   /** Returns the retention limits of a topic, or `null` if the topic no longer exists. */
   readonly topic: (topicId: number) => TopicLimits | null;
   /**
@@ -172,6 +202,11 @@ export interface RetentionOutcome {
   readonly lost: ReadonlyMap<number, number>;
   /** The ids of the topics in which sessions missed only QoS 0 messages, which is no loss to them. */
   readonly qos0Trimmed?: ReadonlySet<number>;
+  /**
+   * The messages that exceed the limit on backlogs, but were kept because a lossless consumer needs them. It
+   * maps a topic id to the last such position.
+   */
+  readonly excess?: ReadonlyMap<number, number>;
 }
 
 /** The limits and callbacks for one round of rewriting segments, which compacts and compresses them. */
@@ -259,6 +294,12 @@ export interface RetentionStore {
     limits: readonly RetentionLimits[],
     holds?: RetentionPolicy["holds"],
   ): Promise<readonly RetentionSurvey[]>;
+
+  /** Measures the history. `addedBytes` counts the messages with positions above `after` and up to `through`. */
+  history(after: number, through: number): Promise<HistoryStats>;
+
+  /** Estimates the disk space of all messages that sessions and consumers need, within retention or beyond. */
+  backlogBytes(holdAbove: HoldAbove): Promise<number>;
 
   /**
    * Compresses segments, and compacts those that mix removed and live messages. Calls must not overlap. The

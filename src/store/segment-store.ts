@@ -42,6 +42,8 @@ import { COMPRESSION_SIZES } from "./retention/compressor.js";
 import { NO_HELD_BYTES, type Reclaimer } from "./retention/reclaimer.js";
 import type {
   HeldBytes,
+  HistoryStats,
+  HoldAbove,
   RetentionLimits,
   RetentionOutcome,
   RetentionPolicy,
@@ -352,6 +354,14 @@ export class SegmentStore implements MemberStore {
     holds?: RetentionPolicy["holds"],
   ): Promise<readonly RetentionSurvey[]> {
     return this.#round((reclaimer) => reclaimer.survey(limits, holds));
+  }
+
+  history(after: number, through: number): Promise<HistoryStats> {
+    return this.#round((reclaimer) => reclaimer.history(after, through));
+  }
+
+  backlogBytes(holdAbove: HoldAbove): Promise<number> {
+    return this.#state.reclaimer.backlogBytes(holdAbove);
   }
 
   /**

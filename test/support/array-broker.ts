@@ -15,7 +15,8 @@ import type { Machine } from "../../src/state-machine/machine.js";
 import { type FanoutLimits, TopicBrokers } from "../../src/topics/registry.js";
 import { admissionOf } from "./admission.js";
 import type { ArrayMessageStore } from "./array-message-store.js";
-import { fixedTerms } from "./postponement.js";
+import { MemoryMessageStore } from "./memory-store.js";
+import { fixedTerms, sizeServices } from "./retention-services.js";
 
 interface Parts {
   readonly machine: Machine;
@@ -61,10 +62,12 @@ export abstract class ArrayBroker extends LocalBroker {
       },
       limits: fanout,
     });
+    // This store reports no disk usage, because the messages are in an array and not in files.
+    const noFiles = new MemoryMessageStore();
     const rules = new RuleKeeper({
       machine: () => machine,
-      // The store reports no disk usage, because the messages are in an array and not in files.
-      store: { survey: async () => [], bytes: () => 0, stats: (id) => store.stats(id) },
+      store: { survey: async () => [], bytes: () => 0, held: noFiles.held, stats: (id) => store.stats(id) },
+      ...sizeServices(noFiles, machine, clock),
       clock,
       ...fixedTerms({ ageMs: 86_400_000, bytes: 2 ** 30 }, () => this.nowMs()),
       disks: () => new Map(),

@@ -19,6 +19,7 @@ import {
 import { storeCorrupt } from "../../src/store/messages/format/segment-format.js";
 import type {
   HeldBytes,
+  HistoryStats,
   HoldAbove,
   RetentionLimits,
   RetentionOutcome,
@@ -156,7 +157,7 @@ export class MemoryMessageStore implements MemberStore {
       const nothing: HoldAbove = () => Number.POSITIVE_INFINITY;
       consent = { through: floors, holdAbove: floors.size === 0 ? nothing : await policy.holds(floors) };
     }
-    const { floors, lost, lostMessages } = this.#plan(policy, consent);
+    const { floors, ...outcome } = this.#plan(policy, consent);
     const { rules } = this.#survey(policy);
     for (const [topicId, floor] of floors)
       if (!policy.ruleNow || policy.ruleNow(topicId) === policy.topic(topicId)?.rule)
@@ -164,7 +165,7 @@ export class MemoryMessageStore implements MemberStore {
     this.#dropTrimmed();
     this.#image.floors = new Map(this.#floors);
     if (!policy.isByTopicOnly) policy.onMeasured?.(rules);
-    return { lost, lostMessages };
+    return outcome;
   }
 
   async survey(
@@ -232,7 +233,11 @@ export class MemoryMessageStore implements MemberStore {
     const left = readable.filter(({ topic, position }) => position > (floors.get(topic.id) ?? 0));
     const excess = beyondBytes(left, policy).filter(mayGo);
     const held = excess.filter(isNeeded);
-    const lost = head(held, bytesOf(held) - (policy.heldBytesMax ?? 0));
+    const chosen = head(held, bytesOf(held) - (policy.heldBytesMax ?? 0));
+    const isLossless = ({ topic, position }: StoredMessage): boolean =>
+      consent !== null && position > consent.holdAbove(topic.id, "lossless");
+    const lost = chosen.filter((message) => !isLossless(message));
+    const kept = new Map(chosen.filter(isLossless).map(({ topic, position }) => [topic.id, position]));
     for (const { topic, position } of [...excess.filter((message) => !isHeld(message)), ...lost]) {
       floors.set(topic.id, position);
     }
@@ -240,7 +245,22 @@ export class MemoryMessageStore implements MemberStore {
       floors,
       lost: new Map(lost.map(({ topic, position }) => [topic.id, position])),
       lostMessages: lost.length,
+      ...(kept.size > 0 && { excess: kept }),
     };
+  }
+
+  async history(after: number, through: number): Promise<HistoryStats> {
+    return {
+      used: { ordinary: this.bytes(), protected: 0, budgeted: 0 },
+      addedBytes: bytesOf(this.#messages.filter(({ position }) => position > after && position <= through)),
+      oldestMs: this.#messages[0]?.timestampMs ?? Number.POSITIVE_INFINITY,
+    };
+  }
+
+  async backlogBytes(holdAbove: HoldAbove): Promise<number> {
+    const isNeeded = ({ topic, position, qos }: StoredMessage): boolean =>
+      position > holdAbove(topic.id, "consumers") || (qos > 0 && position > holdAbove(topic.id, "sessions"));
+    return bytesOf(this.#messages.filter(isNeeded));
   }
 
   /** Does nothing, because this store has no files to rewrite. */

@@ -1,6 +1,6 @@
 /**
  * The named schemas of /openapi.json, by openapi-typescript. `npm run suite snippets -- wire --update` writes this file.
- * Hash of the schemas and these types: 1c434b520c44f02a02856ba359aa09cd9961d371c1eef0e62b5d2c2f047a7b1d
+ * Hash of the schemas and these types: 764abb6e5ed1a6b970a68737f6fbc4dc1d8a6620302ddfb360be67a78799e9b1
  */
 export interface components {
     schemas: {
@@ -241,9 +241,15 @@ export interface components {
             readonly rules: readonly components["schemas"]["ListedRetentionRule"][];
             /** The node's limits for topics without a rule. */
             readonly defaults: {
-                readonly ageMs: number;
+                /** The maximum age in milliseconds. Null for no limit. */
+                readonly ageMs: number | null;
+                /** The size limit. */
                 readonly bytes: number;
+                /** Whether `bytes` is derived from the disk. Topics with a rule then do not count against it. */
+                readonly automatic?: boolean;
             };
+            /** Omitted by a member that still runs release 1.3.0. */
+            readonly history?: components["schemas"]["HistorySize"];
         };
         readonly ListedRetentionRule: {
             readonly filter: string;
@@ -267,6 +273,25 @@ export interface components {
             readonly reachMs: number | null;
             /** The time span of history that the disk budget would hold at the publish rate so far. */
             readonly budgetReachMs: number | null;
+        };
+        /** How much history a member has, and how long its space lasts. */
+        readonly HistorySize: {
+            /** The size of all message files. */
+            readonly storedBytes: number;
+            /** The disk space that the topics without a rule use. */
+            readonly usedBytes: number;
+            /** The size at which their new messages begin to replace the oldest. */
+            readonly limitBytes: number;
+            /** Whether too little free space keeps `limitBytes` below the size limit. */
+            readonly shortOfSpace: boolean;
+            /** The age of their oldest message, or null if there is none. */
+            readonly reachMs: number | null;
+            /** The disk space that their new messages take in a day, averaged over up to a day. Null just after startup. */
+            readonly bytesPerDay: number | null;
+            /** The time until they reach `limitBytes` at that rate, or null if they never do. */
+            readonly fullInMs: number | null;
+            /** How far back they reach once they are full, or null if they never are. */
+            readonly limitReachMs: number | null;
         };
         /** The limits of a retention rule. A limit that is omitted or null does not apply. */
         readonly RetentionLimits: {
@@ -786,6 +811,10 @@ export interface components {
             readonly ownRetries?: boolean;
             /** How long a webhook or bridge may deliver nothing before one repeatedly failing message becomes a dead letter. Absent for a pull consumer. */
             readonly giveUpSeconds?: number;
+            /** Whether a full backlog refuses publishes to the consumer's topics, or loses its oldest messages. Absent for a webhook or a bridge, which always drops. */
+            readonly whenFull?: "refuse" | "drop";
+            /** Whether publishes are being refused because the backlog is full. Absent unless it is true. */
+            readonly refusing?: boolean;
             readonly paused: boolean;
             /** The consumer's state. `down`: the webhook does not respond, or the bridge cannot connect. `unauthorized`: the consumer's user may read none of its filters. */
             readonly state: "active" | "paused" | "down" | "unauthorized";
@@ -888,6 +917,8 @@ export interface components {
             readonly maxOpen?: number;
             /** The duration of a worker's lease, or the timeout for an endpoint's response. Defaults to 30 seconds. */
             readonly ackWaitSeconds?: number;
+            /** What happens when the backlog of a pull consumer is full: publishes to its topics are refused (the default), or it loses its oldest messages. A webhook or a bridge always drops. */
+            readonly whenFull?: "refuse" | "drop";
             /** The number of failed attempts after which a message goes to the dead-letter topic `$dead/NAME`. Defaults to 5. */
             readonly maxAttempts?: number | null;
             /** The delay before each retry. The last value applies to all further retries. Defaults to [1, 5, 30, 120]. */
@@ -946,6 +977,8 @@ export interface components {
             readonly maxOpen?: number;
             /** The duration of a worker's lease, or the timeout for an endpoint's response. Defaults to 30 seconds. */
             readonly ackWaitSeconds?: number;
+            /** What happens when the backlog of a pull consumer is full: publishes to its topics are refused (the default), or it loses its oldest messages. A webhook or a bridge always drops. */
+            readonly whenFull?: "refuse" | "drop";
             /** The number of failed attempts after which a message goes to the dead-letter topic `$dead/NAME`. Defaults to 5. */
             readonly maxAttempts?: number | null;
             /** The delay before each retry. The last value applies to all further retries. Defaults to [1, 5, 30, 120]. */
@@ -1879,6 +1912,7 @@ export interface components {
                 readonly retentionAgeMs: number;
                 readonly retentionBytes: number;
                 readonly sessionBacklogBytes: number;
+                readonly automatic?: readonly string[];
             };
         };
         readonly MemberId: {
@@ -2317,6 +2351,7 @@ export type Preview = components['schemas']['Preview'];
 export type DeletedTopics = components['schemas']['DeletedTopics'];
 export type RetentionRules = components['schemas']['RetentionRules'];
 export type ListedRetentionRule = components['schemas']['ListedRetentionRule'];
+export type HistorySize = components['schemas']['HistorySize'];
 export type RetentionLimits = components['schemas']['RetentionLimits'];
 export type RetentionChange = components['schemas']['RetentionChange'];
 export type Removals = components['schemas']['Removals'];

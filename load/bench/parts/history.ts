@@ -20,7 +20,7 @@ export const history: Part = {
     history: "one device's history",
     rate: "all by #, a second",
   },
-  note: `Readings of about 60 bytes on one node, on all cores, with the files in the page cache. The newest file is not [compressed](../docs/storage/retention.md#compression) yet, so a smaller store uses more bytes per reading. The time to read one device's history is the mean of ${HISTORIES}, and each kind of read has run once before. Proof: every history is complete, and the stream of # does not end early.`,
+  note: `Readings of about 60 bytes on one node, on all cores, with the files in the page cache. The newest file is not [compressed](../docs/storage/storage.md#compression) yet, so a smaller store uses more bytes per reading. The time to read one device's history is the mean of ${HISTORIES}, and each kind of read has run once before. Proof: every history is complete, and the stream of # does not end early.`,
   run(settings) {
     const devices = settings.given.number("devices", DEVICES);
     const reader = new HistoryReader(devices, READINGS);

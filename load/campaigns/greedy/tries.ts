@@ -43,6 +43,8 @@ export const OUT_OF_REACH: readonly string[] = [
   ...["mute-alarm", "forget-topic", "erase-letters", "set-share"],
   // Only an administrator, or the back end that an issuer names, can revoke tokens.
   ...["revoke-tokens", "restore-tokens"],
+  // Only the leader reports that a backlog is full.
+  "mark-backlog",
   // These commands belong to webhooks and bridges, which only an administrator can set up.
   ...["claim-push", "report-push", "receive"],
 ];

@@ -21,6 +21,13 @@ const MIB = 1024 * KIB;
 const HOUR_MS = 3_600_000;
 
 /**
+ * The value of a size setting that the node derives from its disk, and that of an age without a limit. Both
+ * compare as larger than any explicit value, and JSON can carry them, unlike Infinity.
+ */
+export const AUTOMATIC = Number.MAX_SAFE_INTEGER;
+export const FOREVER = Number.MAX_SAFE_INTEGER;
+
+/**
  * Limits on sending messages to subscribers. A subscriber that keeps up gets new messages in batches from
  * memory. One that falls behind catches up from the message store.
  */
@@ -198,9 +205,11 @@ export const limits = Object.freeze({
    */
   checkpointSliceRecords: 256,
 
-  /** By default, stored messages are kept for one day, and up to a total of 1 GiB per node. */
-  retentionAgeMs: 24 * HOUR_MS,
-  retentionBytes: 1024 * MIB,
+  /**
+   * The least value of the default size limit, and of the default limit on backlogs. Both grow with the disk
+   * (services/retention/size-limit.ts).
+   */
+  retentionBytesMin: 1024 * MIB,
   retentionPeriodMs: 10_000,
   /**
    * The schedule for erasing a deleted topic's data from disk, which should be done within a day. Erasing
@@ -214,12 +223,6 @@ export const limits = Object.freeze({
    * enforces this limit, so changing it requires a new cluster version.
    */
   retentionRulesMax: 1_000,
-
-  /**
-   * How far the stored messages may exceed the normal size limit (`retentionBytes`), in order to keep
-   * messages that persistent sessions have not received yet.
-   */
-  sessionBacklogBytes: 1024 * MIB,
 
   /**
    * How long a node that is shutting down waits for Raft to commit the disconnection of its MQTT clients. It
@@ -255,4 +258,4 @@ assertInvariant(
   limits.publishesInFlightMax <= limits.receiveMax,
   "a client of QoS 1 is slowed before it has passed Receive Maximum",
 );
-assertInvariant(limits.retentionBytes > 2 * limits.messageSegmentBytes, "retention drops whole segments");
+assertInvariant(limits.retentionBytesMin > 2 * limits.messageSegmentBytes, "retention drops whole segments");

@@ -1,7 +1,5 @@
 /** Runs `jangada restore` and `jangada recover`, including their prompts and output. */
 import { createInterface } from "node:readline";
-import { limits } from "../../base/limits/limits.js";
-import { systemClock } from "../../base/runtime/clock.js";
 import { BackupReader } from "../../services/backup/backup-file.js";
 import type { Contents } from "../../services/backup/offline-replica.js";
 import { recoverDirectory, type Survivor } from "../../services/backup/recover.js";
@@ -10,26 +8,8 @@ import { ClientFailure } from "../base/failure.js";
 import { deferOutputErrors, print } from "../base/output.js";
 import { describeBackup, readBackupInput } from "./files.js";
 
-const HOUR_MS = 3_600_000;
-
 function contentsLine({ topics, sessions, eventId }: Contents): string {
   return `topics: ${topics}, sessions: ${sessions}, last event id: ${eventId}`;
-}
-
-/**
- * Returns the retention warning to print after restoring a backup that is `ageMs` old. A node deletes
- * messages by age, so it may soon delete the restored ones. To keep them, the text suggests a
- * `--retention-age` of the backup's age plus the default retention age.
- */
-export function retentionAdvice(ageMs: number): string {
-  const hours = Math.max(0, Math.floor(ageMs / HOUR_MS));
-  const usual = limits.retentionAgeMs / HOUR_MS;
-  const days = Math.ceil((hours + 1 + usual) / 24);
-  const lost = hours >= usual ? "ALL messages" : `messages older than ${usual}h`;
-  return (
-    `The backup's last entry is ${hours}h old. By default a node removes ${lost} of topics without an age of their own, a day after its start at the latest.\n` +
-    `Only if you need those, start a node on this directory with --retention-age ${days}d or more, and the old --retention-bytes.\n`
-  );
 }
 
 export async function runRestore(root: string, file: string): Promise<void> {
@@ -38,7 +18,6 @@ export async function runRestore(root: string, file: string): Promise<void> {
   const contents = await restoreInto(root, reader, header);
   await print(
     `restored ${describeBackup(reader, header)}, into ${root}\n${contentsLine(contents)}\n` +
-      retentionAdvice(systemClock.nowMs() - contents.timeMs) +
       "With --initial-cluster, first restore the same file for every node of the list.\n",
   );
 }

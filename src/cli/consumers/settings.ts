@@ -86,6 +86,10 @@ export const settings = {
     kind: seconds(365 * 86_400),
     help: "when a webhook or a bridge has delivered nothing for this long, one message that keeps failing becomes a dead letter (default: 3d)",
   },
+  "when-full": {
+    kind: oneOf(["refuse", "drop"]),
+    help: "when the backlog of a consumer that workers pull is full: refuse publishes to its topics, or drop its oldest messages (default: refuse)",
+  },
   ...bridgeSettings,
 };
 
@@ -113,5 +117,6 @@ export async function consumerBodyOf(given: Given<typeof settings>): Promise<Con
     maxAttempts: given["max-attempts"],
     backoffSeconds: given.backoff,
     giveUpSeconds: given["give-up"],
+    whenFull: given["when-full"],
   };
 }

@@ -7,7 +7,7 @@ import { dirname, join, resolve } from "node:path";
 import { asError } from "../../../common/errors.js";
 import { nodeDisk } from "../../../common/node-disk.js";
 import { approximateBytes } from "../../../common/units.js";
-import { type GivenMemory, memoryLimitOf } from "../../base/limits/limits.js";
+import { AUTOMATIC, type GivenMemory, limits, memoryLimitOf } from "../../base/limits/limits.js";
 import { givenMemory } from "../../base/runtime/given-memory.js";
 import { openFilesMax, socketsWithin } from "../../base/runtime/open-files.js";
 import type { ServeConfig } from "../../config/config.js";
@@ -116,7 +116,9 @@ const capacity: Examination = async ({ dataDir, retentionBytes, sessionBacklogBy
   // Estimate the disk space that a node needs: the message history, the backlog of persistent sessions, and
   // the Raft log. Allow the log 8 times the size that triggers a snapshot, because it grows while a member is
   // catching up.
-  const wanted = retentionBytes + sessionBacklogBytes + 8 * snapshotLogBytes;
+  // A default limit adapts to the free space, so only its least value counts.
+  const least = (bytes: number): number => (bytes === AUTOMATIC ? limits.retentionBytesMin : bytes);
+  const wanted = least(retentionBytes) + least(sessionBacklogBytes) + 8 * snapshotLogBytes;
   const text = `${approximateBytes(free)} free at ${directory}`;
   return [
     free >= wanted ? good(text) : warning(`${text}: messages and log may take ${approximateBytes(wanted)}`),

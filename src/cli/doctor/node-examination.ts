@@ -3,6 +3,7 @@
  * problem (`GET /overview`). This module judges only its settings, and adds a few figures for information.
  */
 
+import { historyText } from "../../../clients/history-text.js";
 import { JangadaError } from "../../../clients/js/src/base/errors.js";
 import type * as Wire from "../../../clients/js/src/wire.js";
 import { escaped } from "../../../common/format.js";
@@ -49,6 +50,7 @@ export async function examineNode(
       good(`${isEdge ? "edge" : "node"} ${name} runs at ${base.origin}${version}`),
       quorumFinding(cluster, overview),
       accessFinding(await isOpen(base), host),
+      ...(await historyFindings(base)),
       ...figureFindings(metrics, ownKinds),
       ...(isEdge ? [] : [...dailyWriteFindings(writer, metrics, Date.now()), ...durabilityFindings(facts)]),
       ...(problems.length === 0 ? [good("the node reports no problem")] : problems.map(problemFinding)),
@@ -60,6 +62,18 @@ export async function examineNode(
       bad(`${failure.code}: ${failure.message}`),
       bad("the cluster's health is unknown, because its problems could not be read"),
     ];
+  }
+}
+
+/** An edge reports the history of its member. A node that cannot say has a problem that another line names. */
+async function historyFindings(base: URL): Promise<readonly Finding[]> {
+  const query = { consistency: "local" };
+  try {
+    const { history } = await call<Wire.RetentionRules>(base, "GET retention", { rules: "array" }, { query });
+    return history === undefined ? [] : [good(historyText(history))];
+  } catch (failure) {
+    if (!(failure instanceof JangadaError)) throw failure;
+    return [];
   }
 }
 

@@ -14,11 +14,6 @@ interface Figure {
 
 const FIGURES: readonly Figure[] = [
   {
-    metric: "jangada_store_bytes",
-    kinds: ["disk_low", "disk_full"],
-    text: (bytes) => `${formatBytes(bytes)} of messages stored`,
-  },
-  {
     metric: "jangada_log_appends_total",
     kinds: ["disk_slow", "disk_hung"],
     text(_, metrics) {

@@ -61,6 +61,8 @@ export const NAMES = {
    * in case it is a mistake. This file keeps track of that wait across restarts. See grace-period.ts.
    */
   retention: "retention.json",
+  /** The sizes that the history has reached, below which the default limits do not fall. See size-limit.ts. */
+  sizes: "history-size.json",
 } as const;
 
 const TAG_BYTES = 8;
@@ -107,6 +109,10 @@ export interface DataDirectory {
   readonly retentionNote: string;
   /** Replaces the contents of retention.json, and resolves once they are on disk. */
   keepRetentionNote(text: string): Promise<void>;
+  /** The contents of history-size.json at startup, or "" if the file did not exist. */
+  readonly sizeNote: string;
+  /** Replaces the contents of history-size.json, and resolves once they are on disk. */
+  keepSizeNote(text: string): Promise<void>;
   /**
    * Saves the response to this node's join request, and resolves once it is on disk. A member that replaces
    * itself passes its new id, which is saved in the same atomic write.
@@ -197,6 +203,8 @@ export async function openDataDirectory(
     warnings,
     retentionNote: await readFile(join(groupDir, NAMES.retention), "utf8").catch(() => ""),
     keepRetentionNote: (text) => writeAtomically(nodeDisk, groupDir, NAMES.retention, Buffer.from(text)),
+    sizeNote: await readFile(join(groupDir, NAMES.sizes), "utf8").catch(() => ""),
+    keepSizeNote: (text) => writeAtomically(nodeDisk, groupDir, NAMES.sizes, Buffer.from(text)),
     keepTicket: (ticket, id = identity.nodeId) => amend({ ticket, nodeId: id }),
     keepHasRun: async () => {
       if (!identity.hasRun) await amend({ hasRun: true });

@@ -36,6 +36,7 @@ const COPIED: readonly string[] = [
   NAMES.recovering,
   join(GROUP_DIR, NAMES.restored),
   join(GROUP_DIR, NAMES.retention),
+  join(GROUP_DIR, NAMES.sizes),
   join(STATE_DIR, "summed"),
   join(LOG_DIR, END_MARK_NAME),
   STATE_DATA,

@@ -25,7 +25,7 @@ export interface TopicRetention {
    * ordered from most to least specific.
    */
   readonly overridden: readonly RetentionRule[];
-  /** This member's `--retention-bytes` setting. */
+  /** The size limit that applies to the topic on this member, unless its rule has a budget. */
   readonly nodeBytes: number;
   readonly isRefusing: boolean;
 }
@@ -46,6 +46,25 @@ export interface RuleView {
    * publish rate so far. It is `null` if the rule has no size limit or no messages.
    */
   readonly budgetReachMs: number | null;
+}
+
+/** How much history a member has. All fields after the first describe the topics without a rule. */
+export interface HistoryView {
+  /** The size of all message files. */
+  readonly storedBytes: number;
+  readonly usedBytes: number;
+  /** The size at which new messages begin to replace the oldest. */
+  readonly limitBytes: number;
+  /** Whether `limitBytes` is below the default size limit, because the disk has too little free space. */
+  readonly isShortOfSpace: boolean;
+  /** The age of the oldest message, or `null` if there is none. */
+  readonly reachMs: number | null;
+  /** The disk space that new messages take in a day, or `null` just after startup. */
+  readonly bytesPerDay: number | null;
+  /** The time until the limit is reached at that rate, or `null` if it never is. */
+  readonly fullInMs: number | null;
+  /** How far back a full history reaches at that rate, or `null` if it never becomes full. */
+  readonly limitReachMs: number | null;
 }
 
 /** The predicted effect on this member of setting or removing a retention rule. */
@@ -89,8 +108,12 @@ export interface PostponedRemovals {
 }
 
 export interface RetentionControl {
-  /** This member's `--retention-age` and `--retention-bytes` settings. */
-  readonly defaults: { readonly ageMs: number; readonly bytes: number };
+  /**
+   * This member's limits for topics without a rule. `ageMs` may be Infinity. `isAutomatic` says that `bytes`
+   * is derived from the disk, and that topics with a rule do not count against it.
+   */
+  readonly defaults: { readonly ageMs: number; readonly bytes: number; readonly isAutomatic: boolean };
+  history(): Promise<HistoryView>;
   of(topic: string): TopicRetention;
   /**
    * Rejects with `retention_full` if users other than administrators may import no more readings into

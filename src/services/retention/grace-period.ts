@@ -7,13 +7,14 @@
  */
 
 import * as z from "zod";
-import { formatBytes, formatSpan } from "../../../common/format.js";
+import { formatSpan } from "../../../common/format.js";
+import { FOREVER } from "../../base/limits/limits.js";
 import type { Clock } from "../../base/runtime/clock.js";
 import type { Logger } from "../../base/runtime/logger.js";
 import type { DataDirectory } from "../../replica/directory/data-directory.js";
 import type { Machine } from "../../state-machine/machine.js";
 import type { PostponedRemoval } from "./control.js";
-import { POSTPONED_REMEDY, postponedText } from "./rule-advice.js";
+import { formatAge, formatSize, POSTPONED_REMEDY, postponedText } from "./rule-advice.js";
 
 const HOUR_MS = 3_600_000;
 const GRACE_PERIOD_MS = 24 * HOUR_MS;
@@ -180,7 +181,7 @@ export class GracePeriod {
       const guess = (bytes: number): number =>
         storedBytes() > OVERDUE.bytes * bytes ? 2 * storedBytes() : bytes;
       note.earlier = {
-        ageMs: Number.MAX_SAFE_INTEGER,
+        ageMs: FOREVER,
         bytes: guess(now.bytes),
         heldBytes: guess(now.heldBytes),
       };
@@ -386,7 +387,7 @@ export class GracePeriod {
   #cause(): string {
     const { earlier, guessedAtMs, isRestored } = this.#note;
     const causes = this.#lowered().map((key) => {
-      const format = key === "ageMs" ? formatSpan : formatBytes;
+      const format = key === "ageMs" ? formatAge : formatSize;
       const now = `${FLAGS[key]} is ${format(this.#options.settings[key])}`;
       return guessedAtMs === null ? `${now} and was ${format(earlier[key])}` : now;
     });

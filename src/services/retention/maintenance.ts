@@ -20,11 +20,14 @@ import type {
 } from "../../store/retention-store.js";
 import type { SeriesStore } from "../../store/series-store.js";
 import { writableFormats } from "../../store/writable-formats.js";
+import type { BacklogWatch } from "./backlog-watch.js";
 import type { PostponedRemoval, RetentionPreview } from "./control.js";
 import type { GracePeriod } from "./grace-period.js";
+import type { HistoryForecast } from "./history-forecast.js";
 import { NeededMessages } from "./needed-messages.js";
 import { asksForMore } from "./rule-advice.js";
 import { NAMED_MAX, REST_FACTOR, type RuleKeeper } from "./rule-keeper.js";
+import type { SizeLimit } from "./size-limit.js";
 
 /** Counts the messages that one run of retention removed before persistent sessions had received them. */
 export interface SessionLoss {
@@ -54,11 +57,11 @@ export interface ReplicaMaintenanceOptions {
    */
   readonly checkpointAt: { readonly logBytes: number; readonly records: number; readonly ageMs: number };
   readonly retentionPeriodMs: number;
-  readonly rules: Pick<
-    RuleKeeper,
-    "defaults" | "wantsRound" | "beginRound" | "removedEarly" | "excess" | "due"
-  >;
-  readonly gracePeriod: Pick<GracePeriod, "review" | "wantsRound" | "notice">;
+  readonly rules: Pick<RuleKeeper, "wantsRound" | "beginRound" | "removedEarly" | "excess" | "due">;
+  readonly gracePeriod: Pick<GracePeriod, "review" | "wantsRound" | "notice" | "terms">;
+  readonly sizeLimit: Pick<SizeLimit, "isExceeded" | "record" | "filesBytesMax">;
+  readonly backlogs: Pick<BacklogWatch, "wantsRound" | "markFull" | "estimate">;
+  readonly forecast: Pick<HistoryForecast, "measure">;
   readonly onSessionLoss: (loss: SessionLoss) => void;
   readonly onEarlyLoss?: (loss: EarlyLoss) => void;
   /** Called when a message file cannot be compacted because it is corrupt. Each file is reported once. */
@@ -105,6 +108,8 @@ const REST_MS_MAX = 30_000;
  * message writes and syncs a file, which would otherwise be a large part of a quiet node's disk writes.
  */
 const LONG_AGE = { fromMs: 86_400_000, stepMs: 120_000 } as const;
+/** Retention runs ahead of its period only for this many new bytes, because each run syncs a file. */
+const OUTGROWN_BYTES = 1024 * 1024;
 /** Above this rate of messages, summaries are built only for charted topics and imported readings. */
 const BUSY_MESSAGES_PER_SECOND = 1_000;
 /** The message rate is averaged over at least this long, so that one batch does not look like heavy load. */
@@ -121,6 +126,8 @@ function inSteps(cutoffOf: (ageMs: number) => number): (ageMs: number) => number
 export class ReplicaMaintenance {
   readonly #options: ReplicaMaintenanceOptions;
   #retainNotBeforeMs = 0;
+  /** The size of the message files when retention last finished. */
+  #retainedBytes = 0;
   readonly #removals = new EarlyRemovals();
   /**
    * The tail of the promise chain that runs retention and other work on the message files one task at a time.
@@ -144,7 +151,8 @@ export class ReplicaMaintenance {
    * messages after a long downtime.
    */
   async start(): Promise<void> {
-    const { clock, store, rules, gracePeriod, checkpointPeriodMs, retentionPeriodMs } = this.#options;
+    const { clock, store, rules, gracePeriod, backlogs, checkpointPeriodMs, retentionPeriodMs } =
+      this.#options;
     await this.#inTurn(() => this.#retain("startup"));
     const isUrgent = (): boolean => store.wantsRound || this.#options.isEager?.() === true;
     this.#checkpointAtMs = clock.monotonicMs();
@@ -163,7 +171,8 @@ export class ReplicaMaintenance {
       task: () => {
         this.#idlePeriods += 1;
         if (isUrgent() || this.#isCheckpointDue()) checkpoint();
-        if (isUrgent() || rules.wantsRound || gracePeriod.wantsRound) round();
+        const isWanted = rules.wantsRound || gracePeriod.wantsRound || backlogs.wantsRound;
+        if (isUrgent() || isWanted || this.#hasOutgrownDisk()) round();
       },
       restMs: () => (this.#idlePeriods < IDLE_PERIODS || isUrgent() ? 0 : IDLE_PERIODS * checkpointPeriodMs),
     });
@@ -248,6 +257,12 @@ export class ReplicaMaintenance {
     );
   }
 
+  /** Returns whether messages have arrived since retention last ran, and no longer fit into the free space. */
+  #hasOutgrownDisk(): boolean {
+    const { store, sizeLimit } = this.#options;
+    return store.bytes() > this.#retainedBytes + OUTGROWN_BYTES && sizeLimit.isExceeded;
+  }
+
   #inTurn<Result>(round: () => Promise<Result>): Promise<Result> {
     const result = this.#rounds.then(round);
     this.#rounds = result.catch(() => undefined);
@@ -269,7 +284,8 @@ export class ReplicaMaintenance {
   }
 
   #roundUnlessTooSoon(): Promise<void> {
-    const { clock, rules, store, freeSpaceBytes, isEager } = this.#options;
+    const { clock, store, gracePeriod, sizeLimit, backlogs, forecast, freeSpaceBytes, isEager } =
+      this.#options;
     return this.#inTurn(async () => {
       const startMs = clock.monotonicMs();
       if (startMs < this.#retainNotBeforeMs) return;
@@ -278,8 +294,12 @@ export class ReplicaMaintenance {
       this.#retainNotBeforeMs = endMs + Math.min(REST_MS_MAX, REST_FACTOR * (endMs - startMs));
       await this.#rewrite(
         freeSpaceBytes?.() ?? Number.POSITIVE_INFINITY,
-        isEager?.() ? 0 : rules.defaults.bytes + store.held.rule,
+        isEager?.() ? 0 : sizeLimit.filesBytesMax(gracePeriod.terms()),
       );
+      this.#retainedBytes = store.bytes();
+      await sizeLimit.record(gracePeriod.terms());
+      await forecast.measure();
+      await backlogs.estimate();
     });
   }
 
@@ -325,11 +345,11 @@ export class ReplicaMaintenance {
   }
 
   async #retain(occasion: "startup" | "periodic" | "reclaim"): Promise<void> {
-    const { store, clock, rules, onSessionLoss, onEarlyLoss } = this.#options;
+    const { store, clock, rules, backlogs, onSessionLoss, onEarlyLoss } = this.#options;
     await this.#review();
     const { needed, policy } = this.#holders();
     const round = rules.beginRound(occasion === "startup");
-    const { lost, lostMessages, qos0Trimmed } = await store.retain({
+    const { lost, lostMessages, qos0Trimmed, excess } = await store.retain({
       ...round,
       ...policy,
       cutoffOf: occasion === "periodic" ? inSteps(round.cutoffOf) : round.cutoffOf,
@@ -342,6 +362,7 @@ export class ReplicaMaintenance {
       },
     });
     this.#options.onRetained?.();
+    if (!round.isByTopicOnly) backlogs.markFull(needed.losslessBelow(excess ?? []));
     if (lostMessages === 0) return;
     const sessions = needed.sessionsThatLose([...lost].filter(([id]) => !qos0Trimmed?.has(id)));
     onSessionLoss({ messages: lostMessages, topics: lost.size, sessions });

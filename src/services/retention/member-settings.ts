@@ -1,7 +1,8 @@
 import { z } from "zod";
 import type { RaftNode } from "../../../cluster/node.js";
-import { formatBytes, formatSpan } from "../../../common/format.js";
+import { DAY_MS } from "../../../common/units.js";
 import { FatalError } from "../../base/errors.js";
+import { AUTOMATIC } from "../../base/limits/limits.js";
 import type { Cancel, Clock } from "../../base/runtime/clock.js";
 import type { Logger } from "../../base/runtime/logger.js";
 import {
@@ -11,18 +12,21 @@ import {
   type ServeConfig,
 } from "../../config/serve-config.js";
 import { SETTINGS } from "../../config/settings.js";
-import { retentionSettingsShape } from "../../replica/cluster-control.js";
+import { retentionSettingsShape, type SharedRetentionSettings } from "../../replica/cluster-control.js";
 import type { DataDirectory } from "../../replica/directory/data-directory.js";
 import { NodeQuery, responsesOf } from "../../replica/peers/node-query.js";
 import { peerLinks } from "../../replica/peers/peer-links.js";
 import type { OverviewProblem } from "../overview/base/report.js";
 import type { MemberService } from "../service.js";
+import { formatAge, formatSize } from "./rule-advice.js";
+import type { SizeLimit } from "./size-limit.js";
 
 export interface MemberSettingsOptions {
   readonly nodeId: string;
   readonly config: Pick<ServeConfig, RetentionKey | "explicitRetention" | "configuredNodeId"> &
     Partial<Pick<ServeConfig, "recordPublishers">>;
   readonly directory: Pick<DataDirectory, "inheritedRetention" | "ticket" | "keepTicket">;
+  readonly resolve: SizeLimit["resolve"];
   readonly raft: RaftNode;
   readonly clock: Clock;
   readonly logger: Logger;
@@ -43,6 +47,14 @@ const RECORDING_REMEDY = "Give all members the same setting, and restart those t
 /** What members compare. Releases up to 1.1.0 do not send `recordPublishers`. */
 const comparedShape = retentionSettingsShape.extend({ recordPublishers: z.boolean().optional() });
 
+const SIZE_KEYS = ["retentionBytes", "sessionBacklogBytes"] as const;
+/** The defaults up to release 1.3.0, whose join tickets do not tell them from explicit settings. */
+const FORMER_DEFAULTS: RetentionSettings = {
+  retentionAgeMs: DAY_MS,
+  retentionBytes: 1024 ** 3,
+  sessionBacklogBytes: 1024 ** 3,
+};
+
 interface Difference {
   /** A sentence that lists every member's value. */
   readonly cause: string;
@@ -62,14 +74,14 @@ export class MemberSettings implements MemberService {
       peerLinks(options),
       { name: CALL, question: z.object({}), answer: comparedShape },
       async () => ({
-        ...this.current(),
+        ...this.shared(),
         recordPublishers: options.config.recordPublishers ?? true,
       }),
     );
   }
 
   /** Asks another member for its retention settings. Resolves to `null` if it does not respond quickly. */
-  ofPeer(node: string): Promise<RetentionSettings | null> {
+  ofPeer(node: string): Promise<SharedRetentionSettings | null> {
     return peerLinks(this.#options, SNAPSHOT_CHECK_TIMEOUT_MS)
       .ask(node, CALL, {})
       .then((response) => retentionSettingsShape.parse(response))
@@ -82,12 +94,30 @@ export class MemberSettings implements MemberService {
    */
   current(): RetentionSettings {
     const { config, directory } = this.#options;
+    const inherited = directory.inheritedRetention?.();
     const value = (key: RetentionKey): number =>
-      (config.explicitRetention?.includes(key) ? config : (directory.inheritedRetention?.() ?? config))[key];
+      inherited === undefined || config.explicitRetention?.includes(key)
+        ? config[key]
+        : inheritedValue(inherited, key);
     return {
       retentionAgeMs: value("retentionAgeMs"),
       retentionBytes: value("retentionBytes"),
       sessionBacklogBytes: value("sessionBacklogBytes"),
+    };
+  }
+
+  /** Returns the effective settings in the form in which other members get them. */
+  shared(): SharedRetentionSettings {
+    const current = this.current();
+    const sizes = this.#options.resolve({
+      bytes: current.retentionBytes,
+      heldBytes: current.sessionBacklogBytes,
+    });
+    return {
+      retentionAgeMs: current.retentionAgeMs,
+      retentionBytes: sizes.bytes,
+      sessionBacklogBytes: sizes.heldBytes,
+      automatic: SIZE_KEYS.filter((key) => current[key] === AUTOMATIC),
     };
   }
 
@@ -148,10 +178,12 @@ export class MemberSettings implements MemberService {
     const members = responsesOf(await this.#query.atAll({}));
     const differences = new Map<string, Difference>();
     for (const key of RETENTION_KEYS) {
-      if (new Set(members.map((member) => member[key])).size <= 1) continue;
+      const settingOf = (member: SharedRetentionSettings): number =>
+        member.automatic?.includes(key) ? AUTOMATIC : member[key];
+      if (new Set(members.map(settingOf)).size <= 1) continue;
       const flag = `--${SETTINGS[key].name}`;
-      const format = key === "retentionAgeMs" ? formatSpan : formatBytes;
-      const values = members.map((member) => `${format(member[key])} on node ${member.node}`).join(", ");
+      const format = key === "retentionAgeMs" ? formatAge : formatSize;
+      const values = members.map((it) => `${format(settingOf(it))} on node ${it.node}`).join(", ");
       const cause = `The members keep different histories, because ${flag} is ${values}.`;
       differences.set(flag, { cause, remedy: REMEDY });
     }
@@ -168,4 +200,10 @@ export class MemberSettings implements MemberService {
       if (!this.#differences.has(flag)) this.#options.logger.warn({ setting: flag }, `${cause} ${remedy}`);
     this.#differences = differences;
   }
+}
+
+/** Returns the setting that a member takes from its join ticket. An inherited default stays a default. */
+function inheritedValue(inherited: SharedRetentionSettings, key: RetentionKey): number {
+  const isDefault = inherited.automatic?.includes(key) ?? inherited[key] === FORMER_DEFAULTS[key];
+  return isDefault ? SETTINGS[key].defaultValue : inherited[key];
 }

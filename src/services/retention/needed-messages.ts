@@ -14,7 +14,7 @@ import type { RetainedPass, Session } from "../../state-machine/sessions/session
 import type { HeldTable, Holders } from "../../store/retention-store.js";
 import { BacklogRanks, type Need } from "./backlog-ranks.js";
 
-type Source = Pick<Machine, "sessions" | "shares" | "consumers" | "topics">;
+type Source = Pick<Machine, "sessions" | "shares" | "consumers" | "topics" | "head">;
 
 const SESSIONS_PER_PAGE = 256;
 /** Separates a filter from its denied filters in a key. No filter contains it. */
@@ -116,7 +116,8 @@ class CursorIndex {
 export class NeededMessages {
   readonly #machine: () => Source;
   readonly #scheduler: Scheduler;
-  #wouldGo: ReadonlyMap<number, number> = new Map();
+  /** The last position that retention is about to remove from each topic, or `null` to cover every message. */
+  #wouldGo: ReadonlyMap<number, number> | null = null;
   /**
    * The position of the newest message, in any topic, that retention is about to remove. A subscriber that
    * has read this far cannot lose anything, and is skipped.
@@ -129,8 +130,19 @@ export class NeededMessages {
    */
   readonly #ofSessions = new CursorIndex();
   readonly #ofConsumers = new CursorIndex();
-  /** Caches the read position of each topic's slowest subscriber of either kind, keyed by topic id. */
-  readonly #aboves = { sessions: new Map<number, number>(), consumers: new Map<number, number>() };
+  /** The lossless consumers once more, each under its own number in place of a session's. */
+  readonly #ofLossless = new CursorIndex();
+  readonly #indexes = {
+    sessions: this.#ofSessions,
+    consumers: this.#ofConsumers,
+    lossless: this.#ofLossless,
+  };
+  /** Caches the read position of each topic's slowest subscriber of each kind, keyed by topic id. */
+  readonly #aboves: Record<Holders, Map<number, number>> = {
+    sessions: new Map(),
+    consumers: new Map(),
+    lossless: new Map(),
+  };
 
   /** `machine` is a function because installing a snapshot replaces the state machine instance. */
   constructor(machine: () => Source, scheduler: Scheduler) {
@@ -145,15 +157,25 @@ export class NeededMessages {
   async gather(wouldGo: ReadonlyMap<number, number>): Promise<void> {
     this.#wouldGo = wouldGo;
     for (const position of wouldGo.values()) this.#through = Math.max(this.#through, position);
-    if (wouldGo.size === 0) return;
+    if (wouldGo.size > 0) await this.#gather();
+  }
+
+  /** Like `gather`, but for every message, whether or not retention is about to remove it. */
+  gatherAll(): Promise<void> {
+    this.#through = this.#machine().head;
+    return this.#gather();
+  }
+
+  async #gather(): Promise<void> {
     await this.#eachSession((session) =>
       eachFilter(session, (filter, above, except) =>
         this.#add(this.#ofSessions, session.number, filter, above, except),
       ),
     );
-    await this.#scheduler.each(this.#otherCursors(), ([{ filter, position }, index]) =>
-      this.#add(index, NO_SESSION, filter, position - 1),
-    );
+    await this.#scheduler.each(this.#otherCursors(), ([{ filter, position, reader, isLossless }, index]) => {
+      this.#add(index, NO_SESSION, filter, position - 1);
+      if (isLossless) this.#add(this.#ofLossless, reader, filter, position - 1);
+    });
   }
 
   /**
@@ -173,17 +195,26 @@ export class NeededMessages {
 
   /** Returns the number of sessions that lose messages, given the last removed position for each topic id. */
   sessionsThatLose(lost: Iterable<readonly [number, number]>): number {
+    return this.#readersBelow(lost, "sessions").size;
+  }
+
+  /** Returns the numbers of the lossless consumers that need a message up to the position of each topic id. */
+  losslessBelow(positions: Iterable<readonly [number, number]>): ReadonlySet<number> {
+    return this.#readersBelow(positions, "lossless");
+  }
+
+  #readersBelow(positions: Iterable<readonly [number, number]>, holders: Holders): ReadonlySet<number> {
     const through = new Map<SessionCursors, number>();
-    for (const [topicId, position] of lost) {
-      for (const cursors of this.#cursorsOf(topicId, "sessions")) {
+    for (const [topicId, position] of positions) {
+      for (const cursors of this.#cursorsOf(topicId, holders)) {
         through.set(cursors, Math.max(position, through.get(cursors) ?? 0));
       }
     }
-    const sessions = new Set<number>();
+    const readers = new Set<number>();
     for (const [cursors, position] of through) {
-      for (const session of cursors.sessionsBelow(position)) sessions.add(session);
+      for (const reader of cursors.sessionsBelow(position)) readers.add(reader);
     }
-    return sessions.size;
+    return readers;
   }
 
   /**
@@ -275,7 +306,8 @@ export class NeededMessages {
   #add(index: CursorIndex, session: number, filter: string, above: number, except?: readonly string[]): void {
     if (above >= this.#through) return;
     const key = this.#keyOf(filter, except);
-    if (typeof key === "string" || above < (this.#wouldGo.get(key) ?? 0)) index.add(key, session, above);
+    const isAffected = typeof key === "string" || !this.#wouldGo || above < (this.#wouldGo.get(key) ?? 0);
+    if (isAffected) index.add(key, session, above);
   }
 
   #keyOf(filter: string, except: readonly string[] | undefined): number | string {
@@ -284,8 +316,7 @@ export class NeededMessages {
   }
 
   #cursorsOf(topicId: number, holders: Holders): Iterable<SessionCursors> {
-    const index = holders === "sessions" ? this.#ofSessions : this.#ofConsumers;
-    return index.matching(topicId, this.#machine().topics.byId(topicId)?.name);
+    return this.#indexes[holders].matching(topicId, this.#machine().topics.byId(topicId)?.name);
   }
 }
 

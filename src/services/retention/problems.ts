@@ -100,14 +100,15 @@ export function* removalProblems(
 ): Iterable<OverviewProblem> {
   const recent = latest.filter(({ atMs }) => nowMs - atMs < HOUR_MS);
   const own = recent.filter(({ isProtected }) => isProtected);
-  const limit = own.length > 0 ? "their topics' own retention or rule" : "`--retention-age`";
+  const which =
+    own.length > 0 ? "messages within their topics' own retention or rule" : "its oldest messages";
   if (recent.length > 0)
     yield problem("removed_early", own.length > 0, {
       node,
       topics: (own.length > 0 ? own : recent).map(({ topic }) => topic),
-      cause: `In the last hour node ${node} reached \`--retention-bytes\` and removed messages within ${limit}.`,
+      cause: `In the last hour node ${node} reached its size limit and removed ${which}.`,
       remedy:
-        "Raise `--retention-bytes`, give topics a budget (`jangada retention set`), or shorten the retention of large topics (`jangada topics ls --sort bytes`).",
+        "Enlarge the disk or raise `--retention-bytes`, give topics a budget (`jangada retention set`), or shorten the retention of large topics (`jangada topics ls --sort bytes`).",
     });
   if (lost > 0)
     yield problem("messages_lost", true, {

@@ -3,6 +3,7 @@
  */
 
 import { formatBytes, formatNumber, formatSpan, quoted } from "../../../common/format.js";
+import { AUTOMATIC, FOREVER } from "../../base/limits/limits.js";
 import type { RetentionRule } from "../../state-machine/command.js";
 import type { RetentionRuleStats } from "../../store/retention-store.js";
 import type { PostponedRemoval, RetentionControl, RuleView } from "./control.js";
@@ -94,7 +95,9 @@ export function* limitWarnings(
   const { ageMs = 0, bytes, last, whenFull } = rule;
   const hasRate = state === "filling" || (last === undefined && (reachMs ?? 0) >= RATE_SPAN_MS_MIN);
   if (bytes === undefined) {
-    if (ageMs > defaults.ageMs || exceedsNode)
+    if (defaults.isAutomatic && exceedsNode)
+      yield "Topics with a rule already fill the disk, so they lose their oldest messages. Enlarge the disk, or keep less.";
+    else if (!defaults.isAutomatic && (ageMs > defaults.ageMs || exceedsNode))
       yield `The rule has no bytes, so its topics share --retention-bytes (${formatBytes(defaults.bytes)}) with others and ${exceedsNode ? "already" : "may"} lose messages early. Give it bytes of its own.`;
   } else if (whenFull === "refuse" && usedBytes >= bytes)
     yield `Its topics already take ${formatBytes(usedBytes)}, so their new messages will be refused. Give the rule more bytes.`;
@@ -115,12 +118,23 @@ export function* topicWarnings(
   if (overridden > 0) yield `For ${topics(overridden)}, a more specific rule holds instead. ${why}`;
   if (exposed > 0)
     yield `${topics(exposed)} will leave a rule that refuses when it is full, and can then lose messages. ${why}`;
+  const age = Number.isFinite(ageMs) ? `${formatSpan(ageMs)} and ` : "";
   if (unruled > 0)
-    yield `${topics(unruled)} will have the node's retention of ${formatSpan(ageMs)} and ${formatBytes(bytes)} in all. To keep more, set another rule first.`;
+    yield `${topics(unruled)} will have the node's retention of ${age}${formatBytes(bytes)} in all. To keep more, set another rule first.`;
 }
 
 export function diskWarning({ node, neededBytes, capacityBytes }: Overbooked): string {
   return `All budgets and --retention-bytes add up to ${formatBytes(neededBytes)}, but the disk of node ${node} has space for ${formatBytes(capacityBytes)}, and a full disk refuses all publishes. Lower them, or enlarge the disk.`;
+}
+
+/** Formats a value of `--retention-age`. */
+export function formatAge(ageMs: number): string {
+  return ageMs === FOREVER ? "forever" : formatSpan(ageMs);
+}
+
+/** Formats a value of `--retention-bytes` or `--session-backlog-bytes`. */
+export function formatSize(bytes: number): string {
+  return bytes === AUTOMATIC ? "auto" : formatBytes(bytes);
 }
 
 export const POSTPONED_REMEDY =

@@ -7,6 +7,7 @@
  */
 
 import { JangadaError } from "../../base/errors.js";
+import { AUTOMATIC, FOREVER, limits as usualLimits } from "../../base/limits/limits.js";
 import type { Clock } from "../../base/runtime/clock.js";
 import { prefixRange } from "../../base/topic-names/prefix-range.js";
 import { filterMatches } from "../../base/topic-names/topic-name.js";
@@ -31,6 +32,7 @@ import type {
 } from "../../store/retention-store.js";
 import { writableFormats } from "../../store/writable-formats.js";
 import type {
+  HistoryView,
   PostponedRemovals,
   RetentionControl,
   RetentionPreview,
@@ -38,6 +40,7 @@ import type {
   TopicRetention,
 } from "./control.js";
 import type { Excess, NodeRetentionLimits } from "./grace-period.js";
+import type { HistoryForecast } from "./history-forecast.js";
 import { assertImportQuota } from "./import-quota.js";
 import {
   diskWarning,
@@ -47,6 +50,7 @@ import {
   topicWarnings,
   viewOf,
 } from "./rule-advice.js";
+import type { SizeLimit } from "./size-limit.js";
 
 export interface RuleKeeperOptions {
   /**
@@ -54,7 +58,7 @@ export interface RuleKeeperOptions {
    * instance.
    */
   readonly machine: () => Machine;
-  readonly store: Pick<RetentionStore, "survey" | "bytes"> & Pick<ReadableStore, "stats">;
+  readonly store: Pick<RetentionStore, "survey" | "bytes" | "held"> & Pick<ReadableStore, "stats">;
   /**
    * A clock whose `nowMs` returns the cluster-wide time that is recorded in Raft log entries, so that all
    * nodes agree on a message's age.
@@ -66,7 +70,10 @@ export interface RuleKeeperOptions {
    */
   readonly terms: () => NodeRetentionLimits;
   readonly postponed: RetentionControl["postponed"];
-  readonly defaults: RetentionControl["defaults"];
+  /** Returns this member's retention settings, without regard to a grace period. */
+  readonly settings: () => Pick<NodeRetentionLimits, "ageMs" | "bytes" | "heldBytes">;
+  readonly sizeLimit: Pick<SizeLimit, "resolve" | "limits" | "lastCapacities">;
+  readonly forecast: Pick<HistoryForecast, "view">;
   /** Returns the free disk space of every member, keyed by node id. */
   readonly disks: () => ReadonlyMap<string, { readonly freeBytes: number }>;
   readonly isLeader: () => boolean;
@@ -99,7 +106,6 @@ const UNCOUNTED =
   "What this removes could not be counted, because stored messages on this node are damaged or being replaced. Ask another member.";
 
 export class RuleKeeper implements RetentionControl {
-  readonly defaults: RetentionControl["defaults"];
   readonly #options: RuleKeeperOptions;
   #figures: RetentionSurvey["rules"] = new Map();
   /**
@@ -125,7 +131,20 @@ export class RuleKeeper implements RetentionControl {
 
   constructor(options: RuleKeeperOptions) {
     this.#options = options;
-    this.defaults = options.defaults;
+  }
+
+  get defaults(): RetentionControl["defaults"] {
+    const settings = this.#options.settings();
+    return {
+      ageMs: finiteOrInfinity(settings.ageMs),
+      bytes: this.#options.sizeLimit.resolve(settings).bytes,
+      isAutomatic: settings.bytes === AUTOMATIC,
+    };
+  }
+
+  history(): Promise<HistoryView> {
+    const { forecast, sizeLimit, settings } = this.#options;
+    return forecast.view(sizeLimit.limits(settings()), this.defaults.ageMs);
   }
 
   /**
@@ -145,8 +164,8 @@ export class RuleKeeper implements RetentionControl {
 
   /**
    * Returns the limits and callbacks for a run of retention that starts now. `isStart` marks the run at node
-   * startup. To keep startup fast, that run skips the size limits of retention rules, which require examining
-   * every file.
+   * startup. To keep startup fast, that run skips the size limits of retention rules and the default size
+   * limit, which require examining every file.
    */
   beginRound(isStart: boolean): RetentionPolicy {
     const { machine } = this.#options;
@@ -158,7 +177,7 @@ export class RuleKeeper implements RetentionControl {
     }
     return {
       ...this.#limits((topic) => rules.of(topic)),
-      isByTopicOnly: isStart && size > 0,
+      isByTopicOnly: isStart && (size > 0 || this.defaults.isAutomatic),
       ruleNow: (id) => {
         const topic = machine().topics.byId(id);
         return topic && machine().retention.current.of(topic);
@@ -190,7 +209,9 @@ export class RuleKeeper implements RetentionControl {
     const machine = this.#options.machine();
     const own = machine.topics.byName(name)?.retention ?? {};
     const [rule, ...overridden] = machine.retention.current.matching(name);
-    const { ageMs, last } = this.#limitsOf(own, rule, this.defaults);
+    const { ageMs, last, isProtected } = this.#limitsOf(own, rule, this.defaults);
+    const capacities = this.#options.sizeLimit.lastCapacities(this.#options.settings());
+    const capacity = capacities?.[isProtected ? "protected" : "ordinary"] ?? Number.POSITIVE_INFINITY;
     const ageFrom = own.ageMs !== undefined ? "topic" : rule !== undefined ? "rule" : "node";
     const isRefusing = rule !== undefined && machine.retention.isRefusing(rule);
     return {
@@ -200,7 +221,7 @@ export class RuleKeeper implements RetentionControl {
       last,
       rule,
       overridden,
-      nodeBytes: this.defaults.bytes,
+      nodeBytes: Number.isFinite(capacity) ? Math.ceil(capacity) : this.defaults.bytes,
       isRefusing,
     };
   }
@@ -264,7 +285,9 @@ export class RuleKeeper implements RetentionControl {
     const { disks, store } = this.#options;
     const budgets = rules.all.reduce((sum, { bytes = 0 }) => sum + bytes, 0);
     if (budgets === 0) return [];
-    const neededBytes = budgets + this.defaults.bytes;
+    // The default size limit gives way to budgets, down to its least value.
+    const { bytes, isAutomatic } = this.defaults;
+    const neededBytes = budgets + (isAutomatic ? usualLimits.retentionBytesMin : bytes);
     return [...disks()]
       .map(([node, { freeBytes }]) => ({ node, neededBytes, capacityBytes: freeBytes + store.bytes() }))
       .filter(({ capacityBytes }) => capacityBytes < neededBytes);
@@ -382,10 +405,10 @@ export class RuleKeeper implements RetentionControl {
     before: RuleOf,
     after: RuleOf,
   ): Promise<Matched & { messages: number; topicIds: readonly number[] | undefined }> {
-    const { clock, store, terms } = this.#options;
+    const { clock, store, terms, sizeLimit } = this.#options;
     const matched = { messages: 0, ruled: 0, withOwn: 0, overridden: 0, exposed: 0, unruled: 0 };
     const topics = await this.#sortedTopics();
-    const isNodeFull = store.bytes() > terms().bytes;
+    const isNodeFull = store.bytes() > (sizeLimit.lastCapacities(terms())?.ordinary ?? terms().bytes);
     const topicIds: number[] = [];
     let competes = false;
     for (const topic of prefixRange(topics, filter)) {
@@ -418,11 +441,10 @@ export class RuleKeeper implements RetentionControl {
   }
 
   #limits(ruleOf: RuleOf, terms: NodeRetentionLimits = this.#options.terms()): RetentionLimits {
-    const { machine } = this.#options;
+    const { machine, sizeLimit } = this.#options;
     return {
       cutoffOf: terms.cutoffOf,
-      bytesMax: terms.bytes,
-      heldBytesMax: terms.heldBytes,
+      ...sizeLimit.limits(terms),
       formats: writableFormats(machine().clusterVersion),
       topic: (id) => {
         const topic = machine().topics.byId(id);
@@ -444,7 +466,7 @@ export class RuleKeeper implements RetentionControl {
     node: Pick<NodeRetentionLimits, "ageMs">,
   ): TopicLimits {
     return {
-      ageMs: own.ageMs ?? (rule ?? node).ageMs ?? Number.POSITIVE_INFINITY,
+      ageMs: own.ageMs ?? (rule ? rule.ageMs : finiteOrInfinity(node.ageMs)) ?? Number.POSITIVE_INFINITY,
       bytes: own.bytes ?? Number.POSITIVE_INFINITY,
       last: isOwn(own) ? undefined : rule?.last,
       isProtected: isOwn(own) || (rule !== undefined && rule.bytes === undefined),
@@ -465,6 +487,11 @@ export class RuleKeeper implements RetentionControl {
     });
     if (uses.length > 0 && isLeader()) submit({ kind: "measure-budgets", uses });
   }
+}
+
+/** Converts a value of `--retention-age` to the form of all other age limits. */
+function finiteOrInfinity(ageMs: number): number {
+  return ageMs === FOREVER ? Number.POSITIVE_INFINITY : ageMs;
 }
 
 function isOwn({ ageMs, bytes }: Retention): boolean {

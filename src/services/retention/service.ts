@@ -12,18 +12,19 @@ import type { RetentionSettings } from "../../config/serve-config.js";
 import type { Replica } from "../../replica/applying/replica.js";
 import type { Storage } from "../../replica/storage.js";
 import type { Submitter } from "../../replica/submitting/submitter.js";
-import { limitProblems } from "../overview/health/problems.js";
 import type { MemberService } from "../service.js";
+import { BacklogWatch } from "./backlog-watch.js";
 import type { RetentionControl, RuleView } from "./control.js";
 import { GracePeriod, type GracePeriodOptions } from "./grace-period.js";
 import { postponedByMembers } from "./grace-period-peers.js";
+import { HistoryForecast } from "./history-forecast.js";
 import { ReplicaMaintenance, type ReplicaMaintenanceOptions } from "./maintenance.js";
 import { overbookedProblem, postponedProblem, removalProblems, ruleProblems, ruleRows } from "./problems.js";
 import { RuleKeeper } from "./rule-keeper.js";
+import { SizeLimit, type SizeLimitOptions } from "./size-limit.js";
 
-export interface RetentionParts
-  extends Pick<GracePeriodOptions, "directory">,
-    Pick<ReplicaMaintenanceOptions, "onFailed"> {
+export interface RetentionParts extends Pick<ReplicaMaintenanceOptions, "onFailed"> {
+  readonly directory: GracePeriodOptions["directory"] & SizeLimitOptions["directory"];
   readonly config: Pick<ServeConfig, "nodeId">;
   /**
    * Returns the member's retention settings. This is a function because a joining member learns its settings
@@ -33,7 +34,7 @@ export interface RetentionParts
   readonly limits: Pick<
     ReplicaMaintenanceOptions,
     "checkpointPeriodMs" | "checkpointAt" | "retentionPeriodMs"
-  >;
+  > & { readonly messageSegmentBytes: number; readonly retentionBytesMin: number };
   readonly storage: Storage;
   readonly raft: RaftNode;
   readonly replica: Replica;
@@ -51,19 +52,30 @@ export interface RetentionParts
 
 export interface RetentionService extends MemberService {
   readonly rules: RetentionControl;
+  readonly sizeLimit: Pick<SizeLimit, "resolve">;
   readonly maintenance: Pick<ReplicaMaintenance, "report" | "erase" | "preview">;
 }
-
-const SHRINK_BACKLOG =
-  "Remove unused sessions (`jangada sessions ls --sort lag`) and consumers (`jangada consumer ls`), or raise `--session-backlog-bytes`.";
 
 export function createRetention(parts: RetentionParts): RetentionService {
   const { nodeId } = parts.config;
   const gracePeriod = createGracePeriod(parts);
-  const rules = createRuleKeeper(parts, gracePeriod);
-  const maintenance = createMaintenance(parts, rules, gracePeriod);
+  const { storage, replica, raft, submitter, clock } = parts;
+  const sizeLimit = createSizeLimit(parts);
+  const forecast = new HistoryForecast({ store: storage.store, clock, head: () => replica.machine.head });
+  const backlogs = new BacklogWatch({
+    nodeId,
+    machine: () => replica.machine,
+    store: storage.store,
+    limitBytes: () => sizeLimit.heldBytesMax(gracePeriod.terms()),
+    isLeader: () => raft.isLeader,
+    submit: (command) => submitter.submit(command, () => undefined),
+    scheduler: clock.scheduler,
+  });
+  const rules = createRuleKeeper(parts, { gracePeriod, sizeLimit, forecast });
+  const maintenance = createMaintenance(parts, { rules, gracePeriod, sizeLimit, forecast, backlogs });
   return {
     rules,
+    sizeLimit,
     maintenance,
     open: () => gracePeriod.open(),
     start: () => maintenance.start(),
@@ -74,17 +86,10 @@ export function createRetention(parts: RetentionParts): RetentionService {
     stop: () => maintenance.stop(),
     metrics: (metrics) => registerMetrics(metrics, rules, maintenance),
     *problems({ lost }) {
-      const { latest, held, postponed } = maintenance.report();
+      const { latest, postponed } = maintenance.report();
       if (postponed !== null) yield postponedProblem(nodeId, postponed);
       yield* removalProblems(nodeId, { latest, lost, nowMs: parts.clock.nowMs() });
-      yield* limitProblems(nodeId, [
-        {
-          subject: "bytes held for sessions",
-          used: held.sessions,
-          max: parts.settings().sessionBacklogBytes,
-          remedy: SHRINK_BACKLOG,
-        },
-      ]);
+      yield* backlogs.problems();
     },
     overview(mayRead) {
       const views = rules.latest().filter(({ rule }) => mayRead(rule.filter));
@@ -134,9 +139,43 @@ function createGracePeriod({
   });
 }
 
+function createSizeLimit({
+  config,
+  limits,
+  directory,
+  storage,
+  raft,
+  replica,
+  logger,
+}: RetentionParts): SizeLimit {
+  const { store, space } = storage;
+  return new SizeLimit({
+    disks() {
+      const { voters, learners } = raft.status();
+      const peers = [...voters, ...learners].filter((id) => id !== config.nodeId);
+      return {
+        totalBytes: space.disk().totalBytes,
+        freeBytes: space.freeBytes(),
+        spareBytes: space.bytesAbove("resume"),
+        peers: peers.map((id) => raft.diskPressure.diskOf(id)?.totalBytes),
+      };
+    },
+    store,
+    hasFullBacklog: () => replica.machine.retention.hasFullBacklog,
+    directory,
+    fileBytes: limits.messageSegmentBytes,
+    limitBytesMin: limits.retentionBytesMin,
+    logger,
+  });
+}
+
 function createRuleKeeper(
   { config, settings, storage, raft, replica, submitter, clock }: RetentionParts,
-  gracePeriod: GracePeriod,
+  {
+    gracePeriod,
+    sizeLimit,
+    forecast,
+  }: { gracePeriod: GracePeriod; sizeLimit: SizeLimit; forecast: HistoryForecast },
 ): RuleKeeper {
   return new RuleKeeper({
     machine: () => replica.machine,
@@ -144,14 +183,12 @@ function createRuleKeeper(
     clock,
     terms: () => gracePeriod.terms(),
     postponed: postponedByMembers(config.nodeId, raft, gracePeriod),
-    defaults: {
-      get ageMs() {
-        return settings().retentionAgeMs;
-      },
-      get bytes() {
-        return settings().retentionBytes;
-      },
+    settings() {
+      const { retentionAgeMs: ageMs, retentionBytes: bytes, sessionBacklogBytes: heldBytes } = settings();
+      return { ageMs, bytes, heldBytes };
     },
+    sizeLimit,
+    forecast,
     disks: () => raft.diskPressure.disks(),
     isLeader: () => raft.isLeader,
     submit: (command) => submitter.submit(command, () => undefined),
@@ -170,8 +207,7 @@ function createMaintenance(
     clock,
     feeds,
   }: RetentionParts,
-  rules: RuleKeeper,
-  gracePeriod: GracePeriod,
+  tasks: Pick<ReplicaMaintenanceOptions, "rules" | "gracePeriod" | "sizeLimit" | "forecast" | "backlogs">,
 ): ReplicaMaintenance {
   return new ReplicaMaintenance({
     replica,
@@ -180,8 +216,7 @@ function createMaintenance(
     checkpointPeriodMs: limits.checkpointPeriodMs,
     checkpointAt: limits.checkpointAt,
     retentionPeriodMs: limits.retentionPeriodMs,
-    rules,
-    gracePeriod,
+    ...tasks,
     // Let the compaction of message files use at most half of the free disk space, leaving the rest for the
     // Raft log and a new snapshot. Compaction frees nothing until that snapshot is taken, because the current
     // one holds hard links to the old files.
@@ -201,7 +236,7 @@ function createMaintenance(
       if (loss.retention === "node")
         logger.warn(
           loss,
-          "messages were removed before their --retention-age, because all messages together exceeded --retention-bytes",
+          "the history has reached its size limit (--retention-bytes), so topics lost their oldest messages",
         );
       else if (loss.retention === "rule")
         logger.warn(
@@ -211,7 +246,7 @@ function createMaintenance(
       else
         logger.warn(
           loss,
-          "topics with their own retention, or a rule without bytes, exceed --retention-bytes, so they lost messages; raise --retention-bytes, or shorten their retention",
+          "topics with their own retention, or a rule without bytes, exceed the disk or --retention-bytes, so they lost messages; give them more space, or shorten their retention",
         );
     },
     onDamaged: () =>
@@ -244,6 +279,7 @@ function registerMetrics(metrics: Metrics, rules: RuleKeeper, maintenance: Repli
     "Seconds of running time left in the grace period before postponed messages are removed",
     () => (maintenance.report().postponed?.leftMs ?? 0) / 1000,
   );
+  metrics.gauge("retention_limit_bytes", "The size limit of the history", () => rules.defaults.bytes);
   const gauge = (name: string, help: string, figure: (view: RuleView) => number | undefined): void =>
     metrics.gauges(name, help, "filter", () =>
       rules.latest().flatMap((view) => {

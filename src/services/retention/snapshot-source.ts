@@ -6,13 +6,14 @@
 import type { RaftNode } from "../../../cluster/node.js";
 import type { Clock } from "../../base/runtime/clock.js";
 import type { Logger } from "../../base/runtime/logger.js";
-import { RETENTION_KEYS, type RetentionSettings } from "../../config/serve-config.js";
+import { RETENTION_KEYS } from "../../config/serve-config.js";
+import type { SharedRetentionSettings } from "../../replica/cluster-control.js";
 
 export interface SnapshotSourceOptions {
   readonly raft: Pick<RaftNode, "changes" | "isLeader" | "peers" | "status">;
-  readonly own: () => RetentionSettings;
+  readonly own: () => SharedRetentionSettings;
   /** Asks a peer for its settings. Resolves to `null` if the peer does not respond. */
-  readonly settingsOf: (node: string) => Promise<RetentionSettings | null>;
+  readonly settingsOf: (node: string) => Promise<SharedRetentionSettings | null>;
   readonly clock: Clock;
   readonly logger: Logger;
 }
@@ -63,9 +64,11 @@ async function findVoterThatKeepsMore(
 
 /**
  * Returns whether `one` has at least one higher retention limit than `other`, and no lower one. This strict
- * comparison keeps members from passing leadership around in a circle.
+ * comparison keeps members from passing leadership around in a circle. Limits that both members derive from
+ * the disks count as equal.
  */
-function keepsMore(one: RetentionSettings, other: RetentionSettings): boolean {
-  const differences = RETENTION_KEYS.filter((key) => one[key] !== other[key]);
+function keepsMore(one: SharedRetentionSettings, other: SharedRetentionSettings): boolean {
+  const isDerived = (key: string): boolean => [one, other].every(({ automatic }) => automatic?.includes(key));
+  const differences = RETENTION_KEYS.filter((key) => one[key] !== other[key] && !isDerived(key));
   return differences.length > 0 && differences.every((key) => one[key] > other[key]);
 }

@@ -14,6 +14,7 @@
  *     report   consumer revision endpoint reason
  *     receive  consumer topic flags message
  *     erase    prefix
+ *     mark     consumer isFull
  *
  * - `fill` and `lanes` add stored messages to the queue as jobs.
  * - `steer` retries or discards a job for an operator, and `bury` turns a failed job into a dead letter.
@@ -41,6 +42,7 @@ import {
   type FillLanesCommand,
   type JobAcknowledgement,
   type JobSource,
+  type MarkBacklogCommand,
   type PullCommand,
   type PutConsumerCommand,
   type ReceiveCommand,
@@ -182,6 +184,15 @@ export const STEER_JOB_CODEC: CommandCodec<SteerJobCommand> = {
     action: reader.oneOf(ACTIONS),
     target: readTarget(reader),
   }),
+};
+
+export const MARK_BACKLOG_CODEC: CommandCodec<MarkBacklogCommand> = {
+  code: [FIRST_BYTE, 11],
+  write(writer, { consumer, isFull }) {
+    writer.varint(consumer);
+    writer.byte(Number(isFull));
+  },
+  read: (reader) => ({ kind: "mark-backlog", consumer: reader.varint(), isFull: reader.flag() }),
 };
 
 function writePut(writer: ByteWriter, command: PutConsumerCommand): void {

@@ -38,6 +38,11 @@ export interface ConsumerSettings {
    */
   readonly giveUpMs?: number;
   /**
+   * Whether a consumer that workers pull loses its oldest messages when its backlog is full. Otherwise
+   * publishes to its topics are refused. Added in cluster version 12.
+   */
+  readonly dropsWhenFull?: true;
+  /**
    * The push destination and its secrets, as JSON that the state machine does not parse, or "" for a pull
    * consumer.
    */
@@ -275,6 +280,15 @@ export interface ReportPushCommand extends OfConsumer {
   readonly reason: string;
 }
 
+/**
+ * Reports that a consumer's backlog has reached its limit on the leader's disk, or has room again. While it is
+ * full, publishes to the consumer's topics are refused. Added in cluster version 12.
+ */
+export interface MarkBacklogCommand extends OfConsumer {
+  readonly kind: "mark-backlog";
+  readonly isFull: boolean;
+}
+
 export interface DeleteConsumerCommand extends OfConsumer {
   readonly kind: "delete-consumer";
 }
@@ -308,4 +322,5 @@ export type ConsumerCommand =
   | ReceiveCommand
   | ClaimPushCommand
   | ReportPushCommand
+  | MarkBacklogCommand
   | EraseLettersCommand;

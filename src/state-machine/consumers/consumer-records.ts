@@ -5,7 +5,7 @@
  *
  * Each consumer has one main record, with its settings, read positions and counters:
  *
- *     c/<number>         name createdAtMs settings revision isPaused owner downSinceMs lostAtMs hasError
+ *     c/<number>         name createdAtMs settings revision status owner downSinceMs lostAtMs hasError
  *                        [message atMs] cursor newest
  *                        trimmedThrough redriveCursor redriveThrough done retried lost buried dead nextNumber
  *                        (jobs | aside) count pull... [bridge]
@@ -23,7 +23,8 @@
  *     aside              failingSinceMs probeAtMs leaderlessSinceMs isDoomed count (after through)... count
  *                        (job lease after through)...
  *
- * Format version 10 adds `history` (queue-history.ts) after `aside`.
+ * Format version 10 adds `history` (queue-history.ts) after `aside`. `status` has the flags `PAUSED` and, from
+ * cluster version 12, `FULL`.
  *
  * `bridge` is the status of an MQTT bridge, and `pull` is a worker's waiting request for jobs. `owner` names
  * the broker process that pushes the jobs or holds that request; an empty `node` means none:
@@ -70,6 +71,10 @@ const LATER_STATE = 0x08;
 const ALONE = 0x10;
 const IN_BATCH = 0x20;
 const HAS_FAILED = 0x40;
+
+/** The flag bits of a consumer's `status`. */
+const PAUSED = 0x01;
+const FULL = 0x02;
 
 export const JOB_PAGE_PREFIX = "j/";
 
@@ -169,7 +174,7 @@ function encodeConsumer(writer: ByteWriter, consumer: ConsumerState): void {
   writer.varint(consumer.createdAtMs);
   writeConsumerSettings(writer, consumer.settings);
   writer.varint(consumer.revision);
-  writer.byte(Number(consumer.isPaused));
+  writer.byte((consumer.isPaused ? PAUSED : 0) | (consumer.isFull ? FULL : 0));
   writeOwner(writer, consumer.owner);
   writer.varint(consumer.downSinceMs);
   writer.varint(consumer.lostAtMs);
@@ -220,7 +225,10 @@ export function decodeConsumer(
   };
   const consumer = create(made);
   consumer.revision = reader.varint();
-  consumer.isPaused = reader.flag();
+  const status = reader.byte();
+  if (status >= 2 * FULL) throw reader.malformed("unknown flag");
+  consumer.isPaused = (status & PAUSED) !== 0;
+  consumer.isFull = (status & FULL) !== 0;
   consumer.owner = readOwner(reader);
   consumer.downSinceMs = reader.varint();
   consumer.lostAtMs = reader.varint();

@@ -92,6 +92,7 @@ export class ConsumerState implements Consumer {
   revision = 0;
   settings: ConsumerSettings;
   isPaused = false;
+  isFull = false;
   owner: SessionOwner | null = null;
   downSinceMs = 0;
   link: Consumer["link"] = null;

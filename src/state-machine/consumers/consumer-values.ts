@@ -19,6 +19,8 @@ const ORDERED = 1;
 const HAS_WORKERS = 2;
 const OWN_RETRIES = 4;
 const HAS_GIVE_UP = 8;
+/** This flag was added in format version 12. */
+const DROPS_WHEN_FULL = 16;
 
 export function writeConsumerSettings(writer: ByteWriter, settings: ConsumerSettings): void {
   writer.texts(settings.filters);
@@ -27,7 +29,8 @@ export function writeConsumerSettings(writer: ByteWriter, settings: ConsumerSett
     (settings.order === "topic" ? ORDERED : 0) |
       (settings.workers === undefined ? 0 : HAS_WORKERS) |
       (settings.hasOwnRetries ? OWN_RETRIES : 0) |
-      (settings.giveUpMs === undefined ? 0 : HAS_GIVE_UP),
+      (settings.giveUpMs === undefined ? 0 : HAS_GIVE_UP) |
+      (settings.dropsWhenFull ? DROPS_WHEN_FULL : 0),
   );
   writer.varint(settings.maxOpen);
   writer.varint(settings.ackWaitMs);
@@ -43,7 +46,7 @@ export function readConsumerSettings(reader: ByteReader): ConsumerSettings {
   const filters = reader.texts();
   const user = reader.text();
   const flags = reader.byte();
-  if (flags >= 2 * HAS_GIVE_UP) throw reader.malformed("unknown flag");
+  if (flags >= 2 * DROPS_WHEN_FULL) throw reader.malformed("unknown flag");
   return {
     filters,
     user,
@@ -56,6 +59,7 @@ export function readConsumerSettings(reader: ByteReader): ConsumerSettings {
     ...((flags & HAS_WORKERS) !== 0 && { workers: reader.texts() }),
     ...((flags & OWN_RETRIES) !== 0 && { hasOwnRetries: true as const }),
     ...((flags & HAS_GIVE_UP) !== 0 && { giveUpMs: reader.varint() }),
+    ...((flags & DROPS_WHEN_FULL) !== 0 && { dropsWhenFull: true as const }),
   };
 }
 

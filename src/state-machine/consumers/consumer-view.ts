@@ -94,6 +94,8 @@ export interface Consumer {
   readonly settings: ConsumerSettings;
   readonly createdAtMs: number;
   readonly isPaused: boolean;
+  /** Whether the consumer's backlog has reached its limit, so that publishes to its topics are refused. */
+  readonly isFull: boolean;
   /**
    * Whether the user that the consumer runs as may read none of the consumer's topic filters. The undelivered
    * messages are kept until a permission is granted.
@@ -385,6 +387,8 @@ export interface ConsumersView {
   byNumber(number: number): Consumer | undefined;
   /** Returns all consumers, oldest first. */
   all(): Iterable<Consumer>;
+  /** Returns whether a consumer's full backlog refuses publishes, instead of losing messages. */
+  isLossless(consumer: Consumer): boolean;
   /** Returns the filters and start positions of the messages that retention must keep for consumers. */
   cursors(): Iterable<BacklogCursor>;
 }

@@ -6,12 +6,19 @@
 
 import { limits } from "../../base/limits/limits.js";
 import { TopicTrie } from "../../base/topic-names/topic-trie.js";
-import { DROPS_SINCE, LASTING_PROBES_SINCE, SET_ASIDE_SINCE, UNCONFIRMED_SINCE } from "../cluster-version.js";
+import {
+  DROPS_SINCE,
+  FULL_BACKLOGS_SINCE,
+  LASTING_PROBES_SINCE,
+  SET_ASIDE_SINCE,
+  UNCONFIRMED_SINCE,
+} from "../cluster-version.js";
 import { DueTimes } from "../due-times.js";
 import type { EffectList, SessionOwner } from "../effects.js";
 import type { BacklogCursor } from "../holdings.js";
 import type { StoredMessage, TopicRef } from "../message.js";
 import type { RecordBatch } from "../records/record-batch.js";
+import type { FullBacklogs } from "../retention/full-backlogs.js";
 import { writeAllOf, writeChangesOf } from "./consumer-records.js";
 import { ConsumerState } from "./consumer-state.js";
 import type { Consumer, ConsumerJob } from "./consumer-view.js";
@@ -30,6 +37,7 @@ export class Consumers {
   readonly stretched: (durationMs: number) => number;
   readonly #jobsMax: number;
   readonly #clusterVersion: () => number;
+  readonly #fullBacklogs: FullBacklogs;
   readonly #byNumber = new Map<number, ConsumerState>();
   readonly #byName = new Map<string, ConsumerState>();
   readonly #byFilter = new TopicTrie<ConsumerState>();
@@ -51,7 +59,13 @@ export class Consumers {
    * `jobsMax` is the number of jobs that all consumers together may buffer in memory ahead of delivery. Each
    * consumer gets an equal share.
    */
-  constructor(jobsMax: number, stretched: (durationMs: number) => number, clusterVersion: () => number) {
+  constructor(
+    jobsMax: number,
+    stretched: (durationMs: number) => number,
+    clusterVersion: () => number,
+    fullBacklogs: FullBacklogs,
+  ) {
+    this.#fullBacklogs = fullBacklogs;
     this.stretched = stretched;
     this.#clusterVersion = clusterVersion;
     this.#jobsMax = jobsMax;
@@ -142,6 +156,21 @@ export class Consumers {
   configure(consumer: ConsumerState, settings: Consumer["settings"]): void {
     this.#listen(consumer, false);
     consumer.configure(settings);
+    this.#listen(consumer, true);
+  }
+
+  /**
+   * Returns whether a consumer's backlog never loses a message. That is so for one that workers pull, because
+   * its publishers expect every job to be done. A webhook or a bridge only forwards what others publish.
+   */
+  isLossless({ settings: { destination, dropsWhenFull } }: Consumer): boolean {
+    return this.#clusterVersion() >= FULL_BACKLOGS_SINCE && destination === "" && dropsWhenFull !== true;
+  }
+
+  /** Begins or ends refusing publishes to a consumer's topics. Only a lossless consumer can be full. */
+  setFull(consumer: ConsumerState, isFull: boolean): void {
+    this.#listen(consumer, false);
+    consumer.isFull = isFull && this.isLossless(consumer);
     this.#listen(consumer, true);
   }
 
@@ -253,8 +282,9 @@ export class Consumers {
         number: reader,
         settings: { filters, user },
       } = consumer;
-      for (const filter of filters) yield { filter, position, reader, user };
-      yield { filter: consumer.deadTopic, position: dead, reader, user };
+      const isLossless = this.isLossless(consumer);
+      for (const filter of filters) yield { filter, position, reader, user, isLossless };
+      yield { filter: consumer.deadTopic, position: dead, reader, user, isLossless };
     }
   }
 
@@ -300,6 +330,8 @@ export class Consumers {
       else this.#byFilter.remove(filter, consumer);
     }
     this.#byTopic.clear();
+    if (isListening && consumer.isFull) this.#fullBacklogs.add(consumer.name, consumer.settings.filters);
+    else this.#fullBacklogs.remove(consumer.name);
   }
 
   #matching({ id, name }: TopicRef): readonly ConsumerState[] {

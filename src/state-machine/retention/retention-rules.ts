@@ -17,6 +17,7 @@ import {
 } from "../records/records.js";
 import { readRetentionRule, writeRetentionRule } from "./codec.js";
 import type { BudgetUse, RetentionRule } from "./commands.js";
+import { FullBacklogs } from "./full-backlogs.js";
 import { RuleSet } from "./rule-set.js";
 
 interface Entry {
@@ -37,6 +38,7 @@ export function retentionRuleCost(filter: string): number {
 export class RetentionRules {
   /** The estimated memory use of all retention rules, in bytes. See footprint.ts. */
   memoryBytes = 0;
+  readonly fullBacklogs = new FullBacklogs();
   readonly #byFilter = new Map<string, Entry>();
   /**
    * The retention rules that have changed since the last checkpoint, keyed by rule id. `null` marks a removed
@@ -51,11 +53,15 @@ export class RetentionRules {
   }
 
   /**
-   * Whether any retention rule is set to reject publishes when its topics reach their size limit. If none is,
-   * a publish need not look up its rule.
+   * Whether a consumer's backlog is full, or a retention rule is set to reject publishes when its topics reach
+   * their size limit. Otherwise a publish need not look up either.
    */
   get mayRefuse(): boolean {
-    return this.#refusing > 0;
+    return this.#refusing > 0 || this.fullBacklogs.size > 0;
+  }
+
+  get hasFullBacklog(): boolean {
+    return this.fullBacklogs.size > 0;
   }
 
   /**

@@ -25,6 +25,9 @@ const SPANS_MAX = 128;
  */
 const RANK_MAX = 2 ** 44;
 
+/** Whose messages a row of the table has. Lossless consumers share the rows of the others. */
+type RowHolders = Exclude<Holders, "lossless">;
+
 interface HeldParts {
   readonly catalog: SegmentCatalog;
   readonly table: TopicTable;
@@ -43,6 +46,8 @@ export interface HeldRange {
   readonly sessionsAbove: number;
   /** Up to this position, the range has nothing for consumers, so nobody needs its QoS 0 messages. */
   readonly consumersAbove: number;
+  /** A lossless consumer needs the messages after this position, so none of them may be dropped. */
+  readonly losslessAbove: number;
 }
 
 export interface HeldExcess {
@@ -70,6 +75,14 @@ export interface Qos0Removal {
   readonly bytes: ReadonlyMap<number, number>;
 }
 
+interface HeldCuts {
+  /** Maps a topic id to the position up to which the topic loses everything. */
+  readonly cuts: ReadonlyMap<number, number>;
+  readonly qos0: Qos0Removal;
+  /** Maps a topic id to the last position that was chosen, if a lossless consumer keeps it from going. */
+  readonly kept: ReadonlyMap<number, number>;
+}
+
 interface Measured {
   readonly table: HeldTable;
   /**
@@ -95,26 +108,34 @@ interface Measured {
  * Decides which unread messages to drop when the backlogs of sessions and consumers exceed their disk limit.
  *
  * QoS 0 messages that would not be delivered anyway go first. If that is not enough, the callback `rank`
- * chooses among the other messages. `cuts` maps a topic id to the position up to which it loses everything.
+ * chooses among the other messages.
  */
 export async function cutsOfHeld(
   parts: HeldParts,
   excess: HeldExcess,
   rank: RetentionPolicy["rankHeld"],
-): Promise<{ readonly cuts: ReadonlyMap<number, number>; readonly qos0: Qos0Removal }> {
+): Promise<HeldCuts> {
   parts.qos0Scans.beginRound();
   const measured = await measure(parts, excess);
   const mustCut = measured.excessBytes > 0 && !parts.qos0Scans.isUnfinished;
   const chosen = mustCut ? await cutsByRank(parts.catalog, measured, rank) : null;
   const cuts = new Map<number, number>();
+  const kept = new Map<number, number>();
   const through = new Map<number, number>();
   const lostAbove = new Map<number, number>();
   const ranges: HeldRange[] = [];
   await parts.catalog.scheduler.each(excess.ranges, (range) => {
     const { id } = range.state.ref;
-    const consumerCut = Math.min(chosen?.consumers.get(id) ?? 0, range.through);
+    const ofSessions = Math.min(chosen?.sessions.get(id) ?? 0, range.through);
+    const ofConsumers = Math.min(chosen?.consumers.get(id) ?? 0, range.through);
+    if (Math.max(ofSessions, ofConsumers) > range.losslessAbove)
+      kept.set(id, Math.max(ofSessions, ofConsumers));
+    const consumerCut = Math.min(ofConsumers, range.losslessAbove);
     // Consumers lose everything up to the first message that a session needs, and only QoS 0 after it.
-    const cut = Math.max(chosen?.sessions.get(id) ?? 0, Math.min(consumerCut, range.sessionsAbove));
+    const cut = Math.max(
+      Math.min(ofSessions, range.losslessAbove),
+      Math.min(consumerCut, range.sessionsAbove),
+    );
     if (cut > range.above) cuts.set(id, cut);
     const losesQos0 = excess.mayRemoveQos0 && consumerCut > Math.max(cut, range.consumersAbove);
     if (losesQos0) lostAbove.set(id, range.consumersAbove);
@@ -124,7 +145,7 @@ export async function cutsOfHeld(
   });
   // Measure again to find the segments with the QoS 0 messages that consumers lose. The scans are cached.
   const { qos0Bytes } = lostAbove.size > 0 ? await measure(parts, { ...excess, ranges }) : measured;
-  return { cuts, qos0: { through, lostAbove, bytes: qos0Bytes } };
+  return { cuts, kept, qos0: { through, lostAbove, bytes: qos0Bytes } };
 }
 
 /** Returns the last position to drop from each row of the table, by the row's holders and topic id. */
@@ -132,7 +153,7 @@ async function cutsByRank(
   catalog: SegmentCatalog,
   { table, worths, excessBytes }: Measured,
   rank: RetentionPolicy["rankHeld"],
-): Promise<Record<Holders, Map<number, number>>> {
+): Promise<Record<RowHolders, Map<number, number>>> {
   const { topicIds, sessionRows, ends, bytes } = table;
   const spans = ends.length;
   const ranks = await rank?.(table);
@@ -190,7 +211,7 @@ async function measure(parts: HeldParts, excess: HeldExcess): Promise<Measured> 
     let onDisk = 0;
     for (const part of segments.slice(span * perSpan, (span + 1) * perSpan)) {
       let needed = 0;
-      const addNeeded = (holders: Holders, topicId: number, more: number): void => {
+      const addNeeded = (holders: RowHolders, topicId: number, more: number): void => {
         const row = rows[holders].get(topicId);
         if (row === undefined) return;
         bytes[row * spans + span] = (bytes[row * spans + span] ?? 0) + more;
@@ -219,7 +240,7 @@ async function measureSegment(
   { catalog, table, qos0Scans }: HeldParts,
   segment: Segment,
   { byTopic, mayRemoveQos0 }: { byTopic: ReadonlyMap<number, HeldRange>; mayRemoveQos0: boolean },
-  addNeeded: (holders: Holders, topicId: number, bytes: number) => void,
+  addNeeded: (holders: RowHolders, topicId: number, bytes: number) => void,
 ): Promise<number> {
   const mixed = new Map<number, ScanRange & { readonly consumerBytes: number }>();
   const visit = (id: number, blocks: readonly BlockEntry[]): void => {

@@ -38,7 +38,11 @@ export async function surveyTopics(
   const segments = { catalog, table, qos0Scans, usage: new PartialUsage(catalog, table, recent) };
   const surveys: RetentionSurvey[] = [];
   for (const limits of all) {
-    const round = new RetentionRound(segments, { ...limits, bytesMax: Number.POSITIVE_INFINITY });
+    const round = new RetentionRound(segments, {
+      ...limits,
+      bytesMax: Number.POSITIVE_INFINITY,
+      capacities: undefined,
+    });
     await round.propose((id) => table.forget(id));
     surveys.push({ rules: round.rules, trims: round.plan.trims });
   }

@@ -13,6 +13,8 @@ import type { TrimsFile } from "../messages/recovery/recovery.js";
 import type { Hole } from "../repairs.js";
 import type {
   HeldBytes,
+  HistoryStats,
+  HoldAbove,
   RetentionLimits,
   RetentionOutcome,
   RetentionPolicy,
@@ -22,6 +24,7 @@ import type {
 } from "../retention-store.js";
 import { writableFormats } from "../writable-formats.js";
 import type { Qos0Removal } from "./held-cuts.js";
+import { backlogBytes, historyStats } from "./history-stats.js";
 import { surveyTopics } from "./partial-survey.js";
 import { Qos0Scans } from "./qos0-scan.js";
 import { RetentionRound } from "./retention.js";
@@ -30,6 +33,11 @@ import { SegmentUsage, type Spared } from "./segment-usage.js";
 import type { TopicTrim } from "./trim-plan.js";
 
 export const NO_HELD_BYTES: HeldBytes = { retention: 0, topic: 0, rule: 0, sessions: 0, dead: 0 };
+const NO_HISTORY: HistoryStats = {
+  used: { ordinary: 0, protected: 0, budgeted: 0 },
+  addedBytes: 0,
+  oldestMs: Number.POSITIVE_INFINITY,
+};
 const NOTHING_LOST: RetentionOutcome = { lostMessages: 0, lost: new Map() };
 
 export interface ReclaimerParts
@@ -107,8 +115,13 @@ export class Reclaimer {
       if (writer.isClosed) return NOTHING_LOST;
       await round.spare(holdAbove);
       await this.#carryOut(round, policy);
-      const { lostMessages, lost, qos0Trimmed } = round;
-      return { lostMessages, lost, ...(qos0Trimmed.size > 0 && { qos0Trimmed }) };
+      const { lostMessages, lost, qos0Trimmed, excess } = round;
+      return {
+        lostMessages,
+        lost,
+        ...(qos0Trimmed.size > 0 && { qos0Trimmed }),
+        ...(excess.size > 0 && { excess }),
+      };
     });
   }
 
@@ -144,6 +157,18 @@ export class Reclaimer {
       if (!(await forEach((round) => round.spare(holdAbove)))) return [];
     }
     return rounds.map(({ rules, plan }) => ({ rules, trims: plan.trims }));
+  }
+
+  async history(after: number, through: number): Promise<HistoryStats> {
+    const { writer } = this.#parts;
+    if (writer.isClosed) return NO_HISTORY;
+    return this.#unlessDamaged(NO_HISTORY, async () =>
+      writer.isClosed ? NO_HISTORY : historyStats(this.#counted(), { after, through }, this.#spared),
+    );
+  }
+
+  backlogBytes(holdAbove: HoldAbove): Promise<number> {
+    return backlogBytes(this.#counted(), holdAbove);
   }
 
   async rewrite(policy: RewritePolicy): Promise<RewriteOutcome> {

@@ -18,6 +18,7 @@ import {
 import type { StoredTopicState, TopicTable } from "../messages/memory/topic-table.js";
 import type { Segment, SegmentCatalog } from "../messages/segments/segment-catalog.js";
 import type {
+  Capacities,
   EarlyRemoval,
   HoldAbove,
   RetentionOutcome,
@@ -42,6 +43,7 @@ export class RetentionRound implements RetentionOutcome {
   plan: TrimPlan;
   readonly lost = new Map<number, number>();
   lostMessages = 0;
+  excess: ReadonlyMap<number, number> = new Map();
   /**
    * The ids of the topics in which the planned removals take only QoS 0 messages from offline persistent
    * sessions. Those sessions would not receive such messages anyway, so they are not told of a loss.
@@ -71,6 +73,9 @@ export class RetentionRound implements RetentionOutcome {
    * id. Messages evicted to free disk space are not included.
    */
   #due: ReadonlyMap<number, { readonly messages: number; readonly bytes: number }> = new Map();
+
+  /** The limits that `RetentionLimits.capacities` gave for this round, or `null` if it was not asked. */
+  #capacities: Capacities | null = null;
 
   constructor(segments: Segments, policy: RetentionPolicy) {
     this.#segments = segments;
@@ -112,7 +117,8 @@ export class RetentionRound implements RetentionOutcome {
    * `holdAbove` returns the position after which a topic's messages are still needed.
    *
    * These messages may use the disk space reserved for them (`heldBytesMax`), plus whatever is unused of the
-   * node's limit (`bytesMax`). If they need more, some are removed anyway.
+   * node's limit (`bytesMax`). If they need more, some are removed anyway, but none that a lossless consumer
+   * needs.
    */
   async spare(holdAbove: HoldAbove): Promise<void> {
     const { catalog, usage } = this.#segments;
@@ -141,11 +147,13 @@ export class RetentionRound implements RetentionOutcome {
       const clamp = (position: number): number => Math.min(through, Math.max(above, position));
       const sessionsAbove = clamp(this.#endOfQos0(state, holdAbove(state.ref.id, "sessions")));
       const consumersAbove = clamp(holdAbove(state.ref.id, "consumers"));
-      ranges.push({ state, above, through, sessionsAbove, consumersAbove });
+      const losslessAbove = holdAbove(state.ref.id, "lossless");
+      ranges.push({ state, above, through, sessionsAbove, consumersAbove, losslessAbove });
     });
     // QoS 0 messages that lie between needed messages are filtered out while their segment is compressed.
     const excess = { ...held, ranges, mayRemoveQos0: this.#policy.formats.compression };
-    const { cuts, qos0 } = await cutsOfHeld(this.#segments, excess, this.#policy.rankHeld);
+    const { cuts, qos0, kept } = await cutsOfHeld(this.#segments, excess, this.#policy.rankHeld);
+    this.excess = kept;
     this.qos0Removal = qos0;
     const losers = [...heldTopics].filter(({ ref }) => cuts.has(ref.id));
     await this.plan.advance(losers, ({ lastPosition, messages }, { state }) => {
@@ -277,15 +285,29 @@ export class RetentionRound implements RetentionOutcome {
   }
 
   async #applyNodeLimit(): Promise<void> {
-    const { bytesMax } = this.#policy;
-    if (this.#segments.catalog.bytes() <= bytesMax) return;
+    const { bytesMax, capacities } = this.#policy;
+    if (capacities === undefined && this.#segments.catalog.bytes() <= bytesMax) return;
+    const own = await this.#ownCapacities(this.plan);
     const protectedBytes = await this.#applyToTier("protected", {
-      capacity: bytesMax,
+      capacity: own?.protected ?? bytesMax,
       bytesIn: (usage) => usage.protected,
       slackBytes: 0,
     });
-    const capacity = ordinaryCapacity(bytesMax, protectedBytes);
+    const capacity = own?.ordinary ?? ordinaryCapacity(bytesMax, protectedBytes);
     await this.#applyToTier("ordinary", { capacity, bytesIn: ordinaryCost, slackBytes: capacity / 2 });
+  }
+
+  /** Returns the limit of each kind of message, or `null` if they share `bytesMax`. */
+  async #ownCapacities(plan: TrimPlan): Promise<Capacities | null> {
+    const { capacities } = this.#policy;
+    if (capacities === undefined || this.#capacities !== null) return this.#capacities;
+    const usages = [...(await plan.usages()).values()];
+    this.#capacities = capacities({
+      ordinary: sum(usages.map(ordinaryCost)),
+      protected: sum(usages.map((usage) => usage.protected)),
+      budgeted: sum(usages.map((usage) => usage.budgeted)),
+    });
+    return this.#capacities;
   }
 
   /**
@@ -357,10 +379,12 @@ export class RetentionRound implements RetentionOutcome {
         budgeted: more("budgeted"),
       };
     });
-    const unusedBytes = Math.max(0, bytesMax - sum([...proposed.values()].map(nodeCost)));
+    const own = await this.#ownCapacities(proposal);
+    const usedBytes = sum([...proposed.values()].map(own === null ? nodeCost : ordinaryCost));
+    const allowedBytes = (own?.held ?? heldBytesMax) + Math.max(0, (own?.ordinary ?? bytesMax) - usedBytes);
     for (const tier of TIERS) this.held[tier] = sum(parts.map((part) => part[tier]));
     const segments = parts.filter((part) => part.bytes + liveBytes(part) > 0);
-    return { segments, excessBytes: sum(parts.map(({ bytes }) => bytes)) - heldBytesMax - unusedBytes };
+    return { segments, excessBytes: sum(parts.map(({ bytes }) => bytes)) - allowedBytes };
   }
 
   /**

@@ -4,7 +4,6 @@ import { connect, connectAsync } from "mqtt";
 import { expect, it, onTestFinished, vi } from "vitest";
 import { freePort } from "../../../load/lib/support.js";
 import { silentLogger } from "../../../src/base/runtime/logger.js";
-import { retentionAdvice } from "../../../src/cli/backup/offline.js";
 import { defaultConfig } from "../../../src/config/config.js";
 import { startNode } from "../../../src/node/node.js";
 import { openDataDirectory } from "../../../src/replica/directory/data-directory.js";
@@ -58,11 +57,6 @@ it("a restored node keeps the backup's event ids and sessions, and reports a gap
   const back = connect(`mqtt://${node.mqtt}`, kept).on("message", (_, payload) => got.push(String(payload)));
   await expect.poll(() => got).toEqual(["first", "will"]);
   await back.endAsync();
-});
-
-it("the hint printed after a restore suggests a --retention-age long enough to keep the backup's messages", () => {
-  expect(retentionAdvice(-5)).toMatch(/ 0h old.*older than 24h.*--retention-age 2d /s);
-  expect(retentionAdvice(100 * 3_600_000)).toMatch(/100h old.*ALL messages.*--retention-age 6d /s);
 });
 
 it("after a damaged backup fails to restore, an intact one can be restored into the same directory", async () => {

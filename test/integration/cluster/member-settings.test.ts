@@ -1,6 +1,10 @@
+import { readFileSync, writeFileSync } from "node:fs";
+import { join } from "node:path";
 import { expect, it } from "vitest";
+import { encodeIdentity } from "../../../src/replica/directory/node-identity.js";
 import { publishMessage } from "../../support/http-calls.js";
 import { run } from "../cli/in-process.js";
+import { Api } from "../consumers/api.js";
 import { overviewAt } from "../retention/support.js";
 import { GrownCluster } from "./grown-cluster.js";
 
@@ -19,7 +23,7 @@ it("a joining member adopts the cluster's retention, and a member with a differe
     expect(await differences()).toEqual([]);
   }
 
-  // A flag that is given explicitly overrides the cluster's setting, even if its value is the default.
+  // A flag that is given explicitly overrides the cluster's setting.
   const second = await cluster.start(2, "--learner", "--retention-age=24h");
   expect(await retentionAt(second)).toContain(`:${DAY_MS}`);
   await expect
@@ -30,4 +34,25 @@ it("a joining member adopts the cluster's retention, and a member with a differe
   expect(cluster.warnings).toContainEqual(expect.stringContaining("different histories"));
   const { stdout } = await run(["doctor", "--url", second.url]);
   expect(String(stdout)).toContain("The members keep different histories");
+});
+
+it("a member that inherited the defaults uses the defaults, also if it joined under release 1.3.0", async () => {
+  const cluster = new GrownCluster();
+  await cluster.start(1);
+  const second = await cluster.start(2, "--learner");
+  const defaults = async () => (await new Api(cluster.node(2).url).do("GET /retention")).defaults;
+  expect(await defaults()).toMatchObject({ ageMs: null, automatic: true });
+
+  const restartWithTicket = async (retentionAgeMs: number, retentionBytes: number) => {
+    await cluster.node(2).stop();
+    const file = join(second.dataDir, "node.json");
+    const { check: _, ...identity } = JSON.parse(readFileSync(file, "utf8"));
+    identity.ticket.retention = { retentionAgeMs, retentionBytes, sessionBacklogBytes: 2 ** 30 };
+    writeFileSync(file, encodeIdentity(identity));
+    await cluster.start(2, "--learner");
+  };
+  await restartWithTicket(DAY_MS, 2 ** 30);
+  expect(await defaults()).toMatchObject({ ageMs: null, automatic: true });
+  await restartWithTicket(2 * DAY_MS, 2 ** 31);
+  expect(await defaults()).toEqual({ ageMs: 2 * DAY_MS, bytes: 2 ** 31, automatic: false });
 });

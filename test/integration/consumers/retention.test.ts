@@ -2,6 +2,7 @@
 
 import { afterEach, expect, it } from "vitest";
 import { noise } from "../../../load/lib/noise.js";
+import { eventually } from "../../support/eventually.js";
 import { ageMessages } from "../../support/log-time.js";
 import { startTestNode, type TestNode } from "../../support/test-node.js";
 import { Api, payloadsOf } from "./api.js";
@@ -38,11 +39,11 @@ it("retention keeps an expired job until it is done, and a dead letter until it 
   expect(await kept(["jobs/a", "$dead/jobs"])).toEqual([0, 0]);
 });
 
-it("when a consumer's backlog exceeds its limit, the oldest jobs are removed and reported as lost", async () => {
+it("when the backlog of a consumer that is set to drop is full, the oldest jobs are removed and reported as lost", async () => {
   const small = { messageSegmentBytes: 200_000, retentionBytes: 500_000 };
   node = await startTestNode(small);
   let api = new Api(node.url);
-  await api.add("jobs");
+  await eventually(() => api.add("jobs", { whenFull: "drop" }));
   const payloads = Array.from({ length: 40 }, (_, at) => `${at} ${noise(64_000)}`);
   await api.publish("jobs/a", ...payloads);
 

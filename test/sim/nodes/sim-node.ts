@@ -76,6 +76,7 @@ export class SimNode {
   #isPowerLost = false;
   #ticket: JoinTicket | null = null;
   #retentionNote = "";
+  #sizeNote = "";
   #isBusy = false;
   #lives = 0;
   /** The newest cluster version that the node's build supports. A restart may upgrade the build. */
@@ -151,6 +152,7 @@ export class SimNode {
     this.damage = null;
     this.#ticket = null;
     this.#retentionNote = "";
+    this.#sizeNote = "";
     this.generation += 1;
   }
 
@@ -428,6 +430,10 @@ export class SimNode {
       retentionNote: this.#retentionNote,
       keepRetentionNote: async (text) => {
         this.#retentionNote = text;
+      },
+      sizeNote: this.#sizeNote,
+      keepSizeNote: async (text) => {
+        this.#sizeNote = text;
       },
     };
   }

@@ -240,6 +240,8 @@ const FOUNDER = {
     keepHasRun: nothing,
     keepIsCopy: nothing,
     keepRetentionNote: nothing,
+    sizeNote: "",
+    keepSizeNote: nothing,
   },
   join: unused,
   onCrashPoint: () => undefined,

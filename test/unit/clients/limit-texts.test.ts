@@ -27,7 +27,7 @@ it.each([
 
 it("the warnings about a rule name places in the dashboard instead of a command", () => {
   const matched = { messages: 3, ruled: 0, withOwn: 1, overridden: 1, exposed: 1, unruled: 0 };
-  const texts = [...topicWarnings(matched, { ageMs: 1, bytes: 1 })].map(ruleWarningText);
+  const texts = [...topicWarnings(matched, { ageMs: 1, bytes: 1, isAutomatic: false })].map(ruleWarningText);
   expect(texts.join()).not.toMatch(/`|jangada/);
   expect(texts[0]).toContain("open the topic, press its Retention button");
   expect(texts[1]).toContain("A topic's page shows");

@@ -157,7 +157,7 @@ describe("configuration errors", () => {
     [
       "a bad value in the file",
       [["--config", "f.yaml"], {}, { "f.yaml": "retention-age: soon" }],
-      'key retention-age in "f.yaml": must be a time with a unit (ms, s, m, h, d, w, y), 1s or more, not "soon"',
+      'key retention-age in "f.yaml": must be a time with a unit (ms, s, m, h, d, w, y), 1s or more, or forever, not "soon"',
     ],
     [
       "a bad value that a flag overrides",
@@ -232,9 +232,9 @@ describe("configuration errors", () => {
       "flag --retention-bytes: must be more than two message segments (128MiB), not 128MiB",
     ],
     [
-      "segments too large for the default retention",
-      [["--message-segment-bytes", "1GiB"]],
-      "setting retention-bytes (its default): must be more than two message segments (2GiB)",
+      "segments too large for the retention",
+      [["--message-segment-bytes", "1GiB", "--retention-bytes", "1GiB"]],
+      "flag --retention-bytes: must be more than two message segments (2GiB)",
     ],
     [
       "the same port for MQTT and HTTP",

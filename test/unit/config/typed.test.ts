@@ -22,6 +22,11 @@ it.each<[string, object]>([
   ["retention-age: 1 Day 12 hours", { retentionAgeMs: 36 * HOUR_MS }],
   ["retention-age: 6MIN", { retentionAgeMs: 360_000 }],
   ["max-session-expiry: 2w", { sessionExpirySecondsMax: 14 * 86_400 }],
+  ["retention-age: Forever", { retentionAgeMs: Number.MAX_SAFE_INTEGER }],
+  [
+    "retention-bytes: auto",
+    { retentionBytes: Number.MAX_SAFE_INTEGER, explicitRetention: ["retentionBytes"] },
+  ],
   ["retention-bytes: 2G", { retentionBytes: 2 * 1024 ** 3 }],
   ["retention-bytes: 2Gi", { retentionBytes: 2 * 1024 ** 3 }],
   ["retention-bytes: 2GB", { retentionBytes: 2e9 }],

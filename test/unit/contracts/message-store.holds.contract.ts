@@ -25,10 +25,10 @@ export function describeHolds(name: string, start: () => Promise<MessageStoreUnd
   const left = async (store: MemberStore): Promise<number[]> =>
     (await readAll(store)).messages.map(({ position }) => position);
   const held =
-    (above: Record<number, number>): Holds =>
+    (above: Record<number, number>, lossless: Record<number, number> = {}): Holds =>
     async () =>
-    (id) =>
-      above[id] ?? Number.POSITIVE_INFINITY;
+    (id, holders) =>
+      (holders === "lossless" ? lossless : above)[id] ?? Number.POSITIVE_INFINITY;
   const NOTHING_LOST = { lostMessages: 0, lost: new Map() };
   /** This retention policy makes the messages at positions 1 to 4 too old to keep. */
   const byAge = { nowMs: 9_000, topic: () => ({ ...FOREVER, ageMs: 4_000 }) };
@@ -143,6 +143,14 @@ export function describeHolds(name: string, start: () => Promise<MessageStoreUnd
       expect(outcome).toEqual({ lostMessages: 2, lost: new Map([[2, 8]]) });
       expect(await readAll(store)).toEqual({ messages: [], gaps: [8] });
       expect(await store.retain(policy({ bytesMax: 0, holds: held({ 2: 4 }) }))).toEqual(NOTHING_LOST);
+    });
+
+    it("keeps what a lossless consumer needs beyond heldBytesMax, and reports the excess", async () => {
+      const { store } = await filled();
+      const holds = held({ 2: 4 }, { 2: 4 });
+      const outcome = await store.retain(policy({ bytesMax: 0, heldBytesMax: 0, holds }));
+      expect(outcome).toEqual({ ...NOTHING_LOST, excess: new Map([[2, 8]]) });
+      expect((await readAll(store)).messages).toHaveLength(2);
     });
   });
 }

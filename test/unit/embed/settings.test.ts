@@ -12,7 +12,9 @@ const TYPES: Record<string, string> = {
   "N|auto": 'number | "auto"',
   "PORT|off": 'number | "off"',
   BYTES: "number | string",
+  "BYTES|auto": "number | string",
   TIME: "number | string",
+  "TIME|forever": "number | string",
   DIR: "string | URL",
   FILE: "string | URL",
   PATH: "string | URL",
@@ -51,7 +53,9 @@ it("src/embed/settings.ts matches the settings table (regenerate with vitest run
     const unit = kind.expected.includes("whole seconds") ? "seconds" : "milliseconds";
     const sentences = [
       `${withOptionNames(help).replace(/^[a-z](?![a-z]*[A-Z])/, (first) => first.toUpperCase())}.`,
-      ...(kind.placeholder === "TIME" ? [`Text has a unit, as in "5m"; a number counts ${unit}.`] : []),
+      ...(kind.placeholder.startsWith("TIME")
+        ? [`Text has a unit, as in "5m"; a number counts ${unit}.`]
+        : []),
       ...(byDefault === "none" ? [] : [`Default: ${byDefault}.`]),
     ];
     return `${comment(sentences.join(" "))}\n  readonly ${optionOf(name)}?: ${typeOf(key, kind)} | undefined;\n`;

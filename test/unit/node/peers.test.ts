@@ -42,6 +42,8 @@ function sideOf(
     isCopy: false,
     retentionNote: "",
     keepRetentionNote: async () => undefined,
+    sizeNote: "",
+    keepSizeNote: async () => undefined,
     warnings: [],
     keepTicket: async (given) => void kept.push(given),
     keepHasRun: async () => undefined,

@@ -1,4 +1,5 @@
 /** Tests the retention grace period, which defers a large removal after a restart with lower settings or a clock jump. */
+
 import { describe, expect, it } from "vitest";
 import { systemClock } from "../../../src/base/runtime/clock.js";
 import { GracePeriod, type GracePeriodOptions } from "../../../src/services/retention/grace-period.js";
@@ -8,6 +9,7 @@ import { NEWEST_CLUSTER_VERSION } from "../../../src/state-machine/cluster-versi
 import type { Command } from "../../../src/state-machine/command.js";
 import { Calendar } from "../../../src/state-machine/stream/calendar.js";
 import { ManualClock } from "../../support/manual-clock.js";
+import { sizeServices } from "../../support/retention-services.js";
 import { SimulatedDisk } from "../../support/simulated-disk.js";
 import { publishOf } from "../commands/arbitrary-command.js";
 import { EMPTY_MARK } from "../contracts/message-store.stream.js";
@@ -80,13 +82,15 @@ async function homeWith(settings: Partial<Settings>, ...first: Command[]) {
         clock,
         logger: { info: () => undefined, warn: (_facts, text) => void home.warnings.push(text) },
       });
+      const services = sizeServices(store, machine, clock);
       const rules = new RuleKeeper({
         machine: () => machine,
         store,
         clock,
         terms: () => postponement.terms(),
         postponed: () => expect.unreachable(),
-        defaults,
+        settings: () => defaults,
+        ...services,
         disks: () => new Map(),
         isLeader: () => false,
         submit: () => undefined,
@@ -102,6 +106,7 @@ async function homeWith(settings: Partial<Settings>, ...first: Command[]) {
         clock,
         rules,
         gracePeriod: postponement,
+        ...services,
         checkpointPeriodMs: 500,
         checkpointAt: { logBytes: 1, records: 1, ageMs: 1 },
         retentionPeriodMs: 10_000,

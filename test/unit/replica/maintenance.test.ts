@@ -7,7 +7,7 @@ import type { RetentionPolicy } from "../../../src/store/retention-store.js";
 import type { SummaryIndex } from "../../../src/store/series-store.js";
 import { ManualClock } from "../../support/manual-clock.js";
 import { MemoryMessageStore } from "../../support/memory-store.js";
-import { fixedTerms, NOT_POSTPONED } from "../../support/postponement.js";
+import { fixedTerms, sizeServices } from "../../support/retention-services.js";
 import { publishOf } from "../commands/arbitrary-command.js";
 import { Driver } from "../state-machine/driver.js";
 import { open, subscribe } from "../state-machine/session-script.js";
@@ -35,6 +35,10 @@ class Home {
       this.rounds.push(policy);
       return this.round(policy);
     };
+    const services = {
+      ...fixedTerms({ ageMs: 60_000, bytes: 1_000 }, () => this.clock.nowMs(), 2_000),
+      ...sizeServices(store, driver.machine, this.clock),
+    };
     this.maintenance = new ReplicaMaintenance({
       replica: {
         get machine() {
@@ -59,12 +63,12 @@ class Home {
         machine: () => driver.machine,
         store,
         clock: this.clock,
-        ...fixedTerms({ ageMs: 60_000, bytes: 1_000 }, () => this.clock.nowMs(), 2_000),
+        ...services,
         disks: () => new Map(),
         isLeader: () => true,
         submit: (command) => void driver.apply(command),
       }),
-      gracePeriod: NOT_POSTPONED,
+      ...services,
       onSessionLoss: (loss) => this.losses.push(loss),
       onFailed: (error) => this.failures.push(error),
     });

@@ -8,7 +8,7 @@ import { RuleKeeper } from "../../../src/services/retention/rule-keeper.js";
 import { NEWEST_CLUSTER_VERSION } from "../../../src/state-machine/cluster-version.js";
 import type { Command, RetentionChange } from "../../../src/state-machine/command.js";
 import { ManualClock } from "../../support/manual-clock.js";
-import { fixedTerms, NOT_POSTPONED } from "../../support/postponement.js";
+import { fixedTerms, sizeServices } from "../../support/retention-services.js";
 import { SimulatedDisk } from "../../support/simulated-disk.js";
 import { publishOf } from "../commands/arbitrary-command.js";
 import { EMPTY_MARK, readAll } from "../contracts/message-store.stream.js";
@@ -35,11 +35,15 @@ async function memberWith(segmentBytes: number, changes: readonly Command[]) {
     driver.timeMs = clock.nowMs();
     store.append(appended(driver.apply(...commands)));
   };
+  const services = {
+    ...fixedTerms(NODE, () => clock.nowMs(), 1_000_000),
+    ...sizeServices(store, machine, clock),
+  };
   const rules = new RuleKeeper({
     machine: () => machine,
     store,
     clock,
-    ...fixedTerms(NODE, () => clock.nowMs(), 1_000_000),
+    ...services,
     disks: () => new Map([["1", { freeBytes: 10_000_000 }]]),
     isLeader: () => true,
     submit: apply,
@@ -57,7 +61,7 @@ async function memberWith(segmentBytes: number, changes: readonly Command[]) {
     checkpointPeriodMs: 500,
     checkpointAt: { logBytes: 1, records: 1, ageMs: 1 },
     retentionPeriodMs: 10_000,
-    gracePeriod: NOT_POSTPONED,
+    ...services,
     onSessionLoss: () => expect.fail("a session lost messages"),
     onFailed: (error) => expect.fail(error.message),
   });

@@ -154,6 +154,7 @@ export class Greedy {
       const [job] = this.#machine.consumers.byNumber(consumer)?.dying ?? [];
       return { kind: "bury", consumer, job: job?.number ?? 0, letter: this.#message() };
     },
+    "mark-backlog": null,
     "claim-push": () => ({
       kind: "claim-push",
       consumer: this.#machine.consumers.byName("bridge")?.number ?? 0,

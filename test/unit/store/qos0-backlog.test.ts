@@ -25,7 +25,8 @@ function limits(consumerAbove = Number.POSITIVE_INFINITY, heldBytesMax = 300_000
     bytesMax: 0,
     heldBytesMax,
     formats: formatsWith({ compression: true, backlogFloors: true }),
-    holds: async () => (_, holders) => (holders === "consumers" ? consumerAbove : 0),
+    holds: async () => (_, holders) =>
+      ({ sessions: 0, consumers: consumerAbove, lossless: Number.POSITIVE_INFINITY })[holders],
   });
 }
 

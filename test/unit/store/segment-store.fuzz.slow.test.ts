@@ -243,7 +243,8 @@ describe("retention keeps the messages that a reader holds, or reports them as l
           ageMs: id % 3 === 0 ? chance.below(3_000) : 1e12,
           bytes: id % 3 === 1 ? 500 : 1e12,
         }),
-        holds: async () => (id) => above.get(id) ?? Number.POSITIVE_INFINITY,
+        holds: async () => (id, holders) =>
+          (holders === "lossless" ? undefined : above.get(id)) ?? Number.POSITIVE_INFINITY,
       });
       await rewriteAll(store, (committed) => {
         mark = committed;

@@ -227,7 +227,8 @@ describe("the store's byte limit", () => {
 
   it("charges a session only for its own messages, not for the whole files that contain them", async () => {
     const { store, stream } = await mixed(20);
-    const holds = async () => (id: number) => (id === AUDIT ? 0 : Number.POSITIVE_INFINITY);
+    const holds = async () => (id: number, holders: string) =>
+      id === AUDIT && holders !== "lossless" ? 0 : Number.POSITIVE_INFINITY;
     await store.retain(policy({ bytesMax: 0, heldBytesMax: 4_000, holds }));
     await rewriteAll(store);
     await expectWhole(store, stream);

@@ -60,7 +60,7 @@ async function keepReadings({ name, keep }: NewDevice, readings: ReadingsRule): 
   const ages = rules
     .filter((other) => other.last === null && overlaps(other.filter, filter))
     .map((other) => other.ageMs ?? Number.POSITIVE_INFINITY);
-  const longestMs = Math.max(days * DAY_MS, defaults.ageMs, ...ages);
+  const longestMs = Math.max(days * DAY_MS, defaults.ageMs ?? Number.POSITIVE_INFINITY, ...ages);
   const replaced = rule?.filter === filter ? rule : null;
   const limits = {
     ageMs: Number.isFinite(longestMs) ? longestMs : null,

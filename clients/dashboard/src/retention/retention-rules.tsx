@@ -7,16 +7,11 @@ import { formatBytes, formatNumber, formatSpan } from "../../../../common/format
 import type * as Api from "../../../js/src/wire.js";
 import { type Column, columnsFor, Grid } from "../grid.js";
 import { Name } from "../name.js";
-import { DAY_MS } from "../periods.js";
 import { describeRetention } from "../retention.js";
 import { hashOf } from "../route.js";
 import { RuleButton } from "./rule-dialog.js";
 
 type Rule = Api.RetentionRules["rules"][number];
-
-/** Formats the default age. One day is "24 hours", as the manual calls it. */
-const defaultAgeOf = (ageMs: number): string =>
-  ageMs === DAY_MS ? "24 hours" : describeRetention({ ageMs, last: null });
 
 const TONES: Readonly<Record<string, string>> = { ok: "alive", filling: "warning" };
 
@@ -53,7 +48,7 @@ const COLUMNS: readonly Column<Rule>[] = [
   { name: "Messages", isNumber: true, cell: ({ messages }) => formatNumber(messages) },
 ];
 
-interface RetentionRulesProps extends Api.RetentionRules {
+interface RetentionRulesProps extends Pick<Api.RetentionRules, "rules" | "defaults"> {
   readonly mayAct: boolean;
   readonly onChanged: () => void;
 }
@@ -84,13 +79,14 @@ export function RetentionRules({ rules, defaults, mayAct, onChanged }: Retention
         />
       )}
       <p class="default-retention">
-        Default: messages are kept for <strong>{defaultAgeOf(defaults.ageMs)}</strong>, unless a rule or the
+        Default: messages are kept {defaults.ageMs !== null && "for "}
+        <strong>{describeRetention({ ageMs: defaults.ageMs, last: null })}</strong>, unless a rule or the
         topic's own setting applies.
       </p>
       <p class="hint">
-        Topics without a budget share {formatBytes(defaults.bytes)}, and lose their oldest messages when that
-        is full. The node's <code>--retention-age</code> and <code>--retention-bytes</code> set these
-        defaults.
+        Topics without a {defaults.automatic ? "rule" : "budget"} share {formatBytes(defaults.bytes)}, and
+        lose their oldest messages when that is full. The node's <code>--retention-age</code> and{" "}
+        <code>--retention-bytes</code> set these defaults.
       </p>
     </section>
   );

@@ -1,6 +1,7 @@
-/** The Retention tab: the rules and the node's default. A link from a topic adds that topic's retention. */
+/** The Retention tab: the history's size, the rules and the node's default. A link from a topic adds that topic's retention. */
 import type { VNode } from "preact";
 import { useCallback } from "preact/hooks";
+import { historyText } from "../../../history-text.js";
 import type { RetentionReason, RetentionRules as Rules } from "../../../js/src/wire.js";
 import { read } from "../api.js";
 import { Name } from "../name.js";
@@ -58,6 +59,12 @@ export function RetentionView({ route: { topic }, identity }: ViewProps): VNode 
               page.
             </p>
           )}
+        </section>
+      )}
+      {result?.history && (
+        <section class="card" aria-labelledby="history-size">
+          <h2 id="history-size">History on this node</h2>
+          <p class="history-size">{historyText(result.history)}</p>
         </section>
       )}
       {result !== null && (

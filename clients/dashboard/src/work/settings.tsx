@@ -65,6 +65,8 @@ export function Settings({ consumer }: { readonly consumer: Consumer }): VNode {
     "Gives up after": consumer.giveUpSeconds !== undefined && seconds(consumer.giveUpSeconds),
     "Ack timeout": seconds(consumer.ackWaitSeconds),
     "Open at most": formatNumber(consumer.maxOpen),
+    "When its backlog is full":
+      consumer.whenFull === "refuse" ? "refuses publishes" : "loses the oldest messages",
     "Runs as user": consumer.as,
     Created: new Date(consumer.createdAt).toLocaleString(undefined, {
       dateStyle: "medium",

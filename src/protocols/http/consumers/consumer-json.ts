@@ -91,6 +91,16 @@ export const consumerSchema = z
       .describe(
         "How long a webhook or bridge may deliver nothing before one repeatedly failing message becomes a dead letter. Absent for a pull consumer.",
       ),
+    whenFull: z
+      .enum(["refuse", "drop"])
+      .optional()
+      .describe(
+        "Whether a full backlog refuses publishes to the consumer's topics, or loses its oldest messages. Absent for a webhook or a bridge, which always drops.",
+      ),
+    refusing: z
+      .boolean()
+      .optional()
+      .describe("Whether publishes are being refused because the backlog is full. Absent unless it is true."),
     paused: z.boolean(),
     state: z
       .enum(CONSUMER_STATES)
@@ -155,6 +165,10 @@ export function consumerJson(
     backoffSeconds: settings.backoffMs.map((ms) => ms / 1_000),
     ...(pushed && !isBridgeDestination(settings.destination) && { ownRetries: hasOwnRetries(settings) }),
     ...(pushed && { giveUpSeconds: (settings.giveUpMs ?? limits.giveUpMs) / 1_000 }),
+    ...(pushed === null && {
+      whenFull: context.broker.state.consumers.isLossless(consumer) ? "refuse" : "drop",
+    }),
+    ...(consumer.isFull && { refusing: true }),
     paused: consumer.isPaused,
     state: stateOf(consumer),
     node: consumer.owner?.node ?? null,

@@ -11,6 +11,7 @@ import { limits } from "../../../base/limits/limits.js";
 import type { NodeBroker } from "../../../replica/broker.js";
 import { readBridge, writeBridge } from "../../../services/consumers/bridge/bridge-settings.js";
 import {
+  FULL_BACKLOGS_SINCE,
   PRESETS_SINCE,
   PUBLISHER_PERMISSION_SINCE,
   SET_ASIDE_SINCE,
@@ -164,6 +165,12 @@ const optionalFields = {
     .describe(
       "The duration of a worker's lease, or the timeout for an endpoint's response. Defaults to 30 seconds.",
     ),
+  whenFull: z
+    .enum(["refuse", "drop"])
+    .optional()
+    .describe(
+      "What happens when the backlog of a pull consumer is full: publishes to its topics are refused (the default), or it loses its oldest messages. A webhook or a bridge always drops.",
+    ),
   ...retryFields,
   ...bridgeFields,
 };
@@ -258,6 +265,8 @@ export function patchConsumerSettings(
   const earlier = was === BRIDGED ? { ...before, backoffMs: DEFAULTS.backoffMs } : before;
   if (given.workers && destination !== "")
     throw invalid("workers: a consumer with `to` is pushed and has no workers; leave one of them out");
+  if (given.whenFull === "refuse" && destination !== "")
+    throw invalid("whenFull: only a consumer that workers pull can refuse publishes; leave it out");
   if (way !== "webhook" && given.publisher)
     throw invalid(
       "publisher: only a webhook has this setting; a worker asks with ?publisher=true when it pulls",
@@ -272,6 +281,7 @@ export function patchConsumerSettings(
         `${field}: a webhook with a preset combines its messages, and keeps their order; leave it out`,
       );
   const workers = given.workers === undefined ? before.workers : given.workers;
+  const drops = given.whenFull === undefined ? before.dropsWhenFull : given.whenFull === "drop";
   const settings: ConsumerSettings = {
     filters: [...new Set(filters)],
     user: given.as === undefined ? before.user : (given.as ?? ""),
@@ -285,6 +295,7 @@ export function patchConsumerSettings(
     ...retriesOf(earlier, given, way),
     destination,
     ...(workers && { workers: [...new Set(workers)] }),
+    ...(drops && destination === "" && { dropsWhenFull: true }),
   };
   return { settings, secret };
 }
@@ -379,6 +390,11 @@ export function assertSettingsSupported(clusterVersion: number, given: Given): v
     throw new JangadaError(
       "upgrade_pending",
       `publisher: it needs cluster version ${PUBLISHER_PERMISSION_SINCE}, and the cluster is at ${clusterVersion}; upgrade and start every member without --max-cluster-version, or leave it out`,
+    );
+  if (given.whenFull !== undefined && clusterVersion < FULL_BACKLOGS_SINCE)
+    throw new JangadaError(
+      "upgrade_pending",
+      `whenFull: it needs cluster version ${FULL_BACKLOGS_SINCE}, and the cluster is at ${clusterVersion}; upgrade and start every member without --max-cluster-version, or leave it out`,
     );
   const asked = {
     ...given,

@@ -11,6 +11,7 @@ import { awaitConsistency, consistency } from "../consistency.js";
 import { type HttpContext, requestPermissionsOf, submitAsAdmin } from "../context.js";
 import { flag } from "../request/query.js";
 import { assertStored } from "../request/topic-path.js";
+import { historyJson, historySchema } from "./history-json.js";
 import { inForceJson, inForceSchema, ruleBody, ruleJson, ruleOf, ruleSchema } from "./retention-json.js";
 import { type Call, countSchema, type Json, positive, type Route, route, WRITE_ERRORS } from "./route.js";
 
@@ -115,13 +116,23 @@ export const retentionRoutes: readonly Route[] = [
     response: {
       status: 200,
       description:
-        "The rules sorted by filter, and this member's default limits for other topics. Rules whose topics are all denied to the client are omitted.",
+        "The rules sorted by filter, this member's default limits for other topics, and the size of its history. Rules whose topics are all denied to the client are omitted.",
       body: z
         .object({
           rules: z.array(listedRule),
           defaults: z
-            .object({ ageMs: positive, bytes: positive })
+            .object({
+              ageMs: positive.nullable().describe("The maximum age in milliseconds. Null for no limit."),
+              bytes: positive.describe("The size limit."),
+              automatic: z
+                .boolean()
+                .optional()
+                .describe(
+                  "Whether `bytes` is derived from the disk. Topics with a rule then do not count against it.",
+                ),
+            })
             .describe("The node's limits for topics without a rule."),
+          history: historySchema.optional().describe("Omitted by a member that still runs release 1.3.0."),
         })
         .meta({ id: "RetentionRules" }),
     },
@@ -134,8 +145,9 @@ export const retentionRoutes: readonly Route[] = [
         .filter(({ rule }) => !permissions().hides(rule.filter))
         .filter(({ rule }) => query.filter === undefined || rule.filter === query.filter)
         .map(({ rule, ...figures }) => ({ ...ruleJson(rule), ...figures }));
-      const { ageMs, bytes } = retention.defaults;
-      return { rules, defaults: { ageMs, bytes } };
+      const { ageMs, bytes, isAutomatic: automatic } = retention.defaults;
+      const defaults = { ageMs: Number.isFinite(ageMs) ? ageMs : null, bytes, automatic };
+      return { rules, defaults, history: historyJson(await retention.history()) };
     },
   }),
 

@@ -135,6 +135,14 @@ const FOR_SLOWNESS: Readonly<Record<Way, string>> = {
 
 const RULES: readonly Rule[] = [
   {
+    applies: ({ isFull }) => isFull,
+    describe: ({ name }, lag) =>
+      problem("backlog_refusing", true, {
+        cause: `The backlog of consumer ${name} is full, so new messages to its topics are refused. It is ${behind(lag)}.`,
+        remedy: `Start its workers, handle its dead letters, or raise \`--session-backlog-bytes\`. If it is not used any more, remove it. To lose its oldest messages instead, run \`jangada consumer set ${name} --when-full drop\`.`,
+      }),
+  },
+  {
     applies: (consumer) => stateOf(consumer) === "down" && wayOf(consumer) === "bridge",
     describe(consumer, lag, asked) {
       const downMs = asked.nowMs - consumer.downSinceMs;

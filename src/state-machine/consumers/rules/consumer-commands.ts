@@ -2,7 +2,13 @@
 
 import { limits } from "../../../base/limits/limits.js";
 import { ALARMS_PREFIX } from "../../../base/topic-names/topic-name.js";
-import { ALARMS_SINCE, CONSUMERS_SINCE, SET_ASIDE_SINCE, UNCONFIRMED_SINCE } from "../../cluster-version.js";
+import {
+  ALARMS_SINCE,
+  CONSUMERS_SINCE,
+  FULL_BACKLOGS_SINCE,
+  SET_ASIDE_SINCE,
+  UNCONFIRMED_SINCE,
+} from "../../cluster-version.js";
 import { dropAt, gapBetween } from "../../drops.js";
 import {
   type CommandResult,
@@ -28,6 +34,7 @@ import type {
   ConsumerCommand,
   FillCommand,
   FillLanesCommand,
+  MarkBacklogCommand,
   OfConsumer,
   PullCommand,
   PutConsumerCommand,
@@ -91,8 +98,9 @@ export function withConsumer<Kind extends Extract<ConsumerCommand, OfConsumer>>(
 }
 
 export function sinceOfPut({
-  settings: { filters, workers, hasOwnRetries, giveUpMs },
+  settings: { filters, workers, hasOwnRetries, giveUpMs, dropsWhenFull },
 }: PutConsumerCommand): number {
+  if (dropsWhenFull) return FULL_BACKLOGS_SINCE;
   if (filters.some((filter) => filter.startsWith(ALARMS_PREFIX))) return ALARMS_SINCE;
   return (workers ?? hasOwnRetries ?? giveUpMs) === undefined ? CONSUMERS_SINCE : SET_ASIDE_SINCE;
 }
@@ -127,6 +135,8 @@ export function applyPut(state: State, command: PutConsumerCommand): CommandResu
   if (consumer.refreshPermissions(state.access) || hasOtherFilters) consumer.history.beginAfter(head);
   consumer.revision = state.takeSource();
   if (seek !== null) consumer.seek(Math.min(seek, head), head);
+  // A consumer that now drops, or that has moved, accepts publishes at once. The leader checks it again.
+  if (consumer.isFull) consumers.setFull(consumer, seek === null);
   if (isPaused !== null) consumer.isPaused = isPaused;
   if (redrives) redriveLetters(state, consumer);
   tryNow(consumer, state.timeMs);
@@ -135,6 +145,15 @@ export function applyPut(state: State, command: PutConsumerCommand): CommandResu
 
 export function applyDeleteConsumer({ consumers }: State, consumer: ConsumerState): CommandResult {
   consumers.delete(consumer);
+  return DONE;
+}
+
+export function applyMarkBacklog(
+  { consumers }: State,
+  consumer: ConsumerState,
+  { isFull }: MarkBacklogCommand,
+): CommandResult {
+  consumers.setFull(consumer, isFull);
   return DONE;
 }
 

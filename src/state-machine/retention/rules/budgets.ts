@@ -1,8 +1,10 @@
 /**
  * Enforces retention rules that reject publishes once their topics reach a byte limit. It adds each publish
- * to the rule's estimated disk usage, and tells whether a new publish must be rejected.
+ * to the rule's estimated disk usage, and tells whether a new publish must be rejected, by such a rule or by
+ * a consumer whose backlog is full.
  */
 
+import type { Failed } from "../../effects.js";
 import type { OutgoingMessage } from "../../message.js";
 import { bodyBytes } from "../../message.js";
 import type { TopicWrite } from "../../needs.js";
@@ -17,6 +19,7 @@ import type { Topic } from "../../topics/topics.js";
  */
 const PUBLISH_BYTES = 96;
 const MESSAGE_BYTES = 8;
+const BUDGET_FULL: Failed = Object.freeze({ kind: "failed", code: "retention_full" });
 
 export function chargeBudget(
   { retention }: State,
@@ -31,16 +34,22 @@ export function chargeBudget(
   retention.charge(rule.filter, bytes);
 }
 
-export function exceedsBudget(state: State, write: TopicWrite): boolean {
+/** Returns the error for a write that a full budget or a consumer's full backlog refuses, or else `null`. */
+export function retentionRefusal(state: State, write: TopicWrite): Failed | null {
   const { retention, topics, retained, timeMs } = state;
-  if (!retention.mayRefuse || write.isBrokerInitiated === true) return false;
+  if (!retention.mayRefuse || write.isBrokerInitiated === true) return null;
   const [first, second] = write.messages;
+  if (first === undefined) return null;
   const topic = topics.byName(write.topic);
-  const rule = topic === undefined ? retention.current.matching(write.topic)[0] : retention.current.of(topic);
-  if (first === undefined || rule === undefined || !retention.isRefusing(rule)) return false;
-  // Accept an empty retained message even though the topic has reached its retention byte limit. It is the
-  // only way to delete the topic's retained message.
+  // Accept an empty retained message even at a limit. It is the only way to delete the topic's retained
+  // message.
   const clears =
     write.delay === undefined && second === undefined && first.retain && first.payload.byteLength === 0;
-  return !(clears && topic !== undefined && retained.has(topic.id, timeMs));
+  if (clears && topic !== undefined && retained.has(topic.id, timeMs)) return null;
+  const rule = topic === undefined ? retention.current.matching(write.topic)[0] : retention.current.of(topic);
+  if (rule !== undefined && retention.isRefusing(rule)) return BUDGET_FULL;
+  const consumer = retention.fullBacklogs.blocking(write.topic);
+  if (consumer === undefined) return null;
+  const detail = `the backlog of consumer ${consumer} is full, so its topics take no new messages; start its workers, or see \`jangada consumer show ${consumer}\``;
+  return { ...BUDGET_FULL, detail };
 }

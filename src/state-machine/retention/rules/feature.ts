@@ -8,7 +8,10 @@ import { type RetentionRules, retentionRuleCost } from "../retention-rules.js";
 import { applyChange, applyMeasure, sinceOfSet } from "./rule-commands.js";
 
 interface RetentionQueries {
-  readonly retention: Pick<RetentionRules, "size" | "current" | "get" | "uses" | "isRefusing">;
+  readonly retention: Pick<
+    RetentionRules,
+    "size" | "current" | "get" | "uses" | "isRefusing" | "hasFullBacklog"
+  >;
 }
 
 export const RETENTION = {

@@ -6,20 +6,21 @@ import { ERROR_CODES } from "../../../base/errors.js";
 import type { Failed } from "../../effects.js";
 import { bodyBytes } from "../../message.js";
 import type { Needs, TopicWrite } from "../../needs.js";
-import { exceedsBudget } from "../../retention/rules/budgets.js";
+import { retentionRefusal } from "../../retention/rules/budgets.js";
 import type { State } from "../../state.js";
 import { lastRetained } from "./growth.js";
 import { isValidName, topicsFit } from "./topic-commands.js";
 
-const BUDGET_FULL: Failed = Object.freeze({ kind: "failed", code: "retention_full" });
-
 /**
  * Returns an error if a command writes to a topic whose retention rule has reached its byte limit and rejects
- * publishes. Otherwise it returns `null`. It changes no state, so a node may call it before proposing the
- * command.
+ * publishes, or whose consumer has a full backlog. Otherwise it returns `null`. It changes no state, so a node
+ * may call it before proposing the command.
  */
 export function checkRetentionBudgets(state: State, needs: Needs): Failed | null {
-  for (const write of needs.writes) if (exceedsBudget(state, write)) return named(BUDGET_FULL, write, needs);
+  for (const write of needs.writes) {
+    const refusal = retentionRefusal(state, write);
+    if (refusal !== null) return named(refusal, write, needs);
+  }
   return null;
 }
 
@@ -38,8 +39,7 @@ export function checkCapacity(state: State, needs: Needs): Failed | null {
     // topic's error, and a single delayed publish gets the due time's. Do not change this: nodes that run
     // earlier releases must compute the same result.
     const refusal =
-      (needs.hasParts ? (ofTopic ?? ofDelay) : (ofDelay ?? ofTopic)) ??
-      (exceedsBudget(state, write) ? BUDGET_FULL : null);
+      (needs.hasParts ? (ofTopic ?? ofDelay) : (ofDelay ?? ofTopic)) ?? retentionRefusal(state, write);
     if (refusal !== null) return named(refusal, write, needs);
     if (isMissing) missing = (missing ?? new Set<string>()).add(write.topic);
   }

@@ -1,0 +1,93 @@
+/**
+ * Watches the backlogs of sessions and consumers. It warns while they approach their limit. At the limit, the
+ * leader makes the consumers that may lose nothing refuse publishes, until retention could free space again.
+ */
+
+import { formatBytes } from "../../../common/format.js";
+import type { Scheduler } from "../../../common/scheduler.js";
+import type { Command } from "../../state-machine/command.js";
+import type { Machine } from "../../state-machine/machine.js";
+import type { RetentionStore } from "../../store/retention-store.js";
+import type { OverviewProblem } from "../overview/base/report.js";
+import { problem } from "../overview/health/problems.js";
+import { NeededMessages } from "./needed-messages.js";
+
+export interface BacklogWatchOptions {
+  readonly nodeId: string;
+  /** Returns the current state machine. This is a function because installing a snapshot replaces it. */
+  readonly machine: () => Machine;
+  readonly store: Pick<RetentionStore, "backlogBytes" | "bytes" | "held">;
+  /** Returns the limit on backlogs that is in force. */
+  readonly limitBytes: () => number;
+  readonly isLeader: () => boolean;
+  readonly submit: (command: Command) => void;
+  readonly scheduler: Scheduler;
+}
+
+/** Operators are warned when the backlogs reach this fraction of their limit. */
+const WARNING_RATIO = 1 / 2;
+/** An estimate visits every session, so it is repeated only once this fraction of the limit could be new. */
+const ESTIMATE_RATIO = 1 / 16;
+
+export class BacklogWatch {
+  readonly #options: BacklogWatchOptions;
+  #estimate = { bytes: 0, storedBytes: 0 };
+  /** The log index at which the full backlogs were last checked. */
+  #checkedIndex = 0;
+
+  constructor(options: BacklogWatchOptions) {
+    this.#options = options;
+  }
+
+  /** Whether retention should run soon, because workers may have made room in a full backlog. */
+  get wantsRound(): boolean {
+    const { machine, isLeader } = this.#options;
+    const { retention, appliedIndex } = machine();
+    return retention.hasFullBacklog && appliedIndex !== this.#checkedIndex && isLeader();
+  }
+
+  /**
+   * Takes the result of a run of retention. `full` has the numbers of the consumers that would have lost
+   * messages. If a command is lost, the next run repeats it.
+   */
+  markFull(full: ReadonlySet<number>): void {
+    const { machine, isLeader, submit } = this.#options;
+    const { consumers, retention, appliedIndex } = machine();
+    this.#checkedIndex = appliedIndex;
+    if (!isLeader() || (full.size === 0 && !retention.hasFullBacklog)) return;
+    for (const { number, isFull } of consumers.all())
+      if (isFull !== full.has(number)) submit({ kind: "mark-backlog", consumer: number, isFull: !isFull });
+  }
+
+  /** Estimates the size of the backlogs again, if it can have changed enough to matter. */
+  async estimate(): Promise<void> {
+    const { store, limitBytes } = this.#options;
+    const storedBytes = store.bytes();
+    const { bytes, storedBytes: before } = this.#estimate;
+    const limit = limitBytes();
+    // A full history replaces its messages, so its size does not show how many are new.
+    const isChanged = Math.abs(storedBytes - before) >= ESTIMATE_RATIO * limit || store.held.sessions > 0;
+    if (!isChanged && bytes < WARNING_RATIO * limit) return;
+    this.#estimate = { bytes: storedBytes < WARNING_RATIO * limit ? 0 : await this.#bytes(), storedBytes };
+  }
+
+  *problems(): Iterable<OverviewProblem> {
+    const { nodeId: node, store, limitBytes } = this.#options;
+    const bytes = Math.max(this.#estimate.bytes, store.held.sessions);
+    const limit = limitBytes();
+    if (bytes === 0 || bytes < WARNING_RATIO * limit) return;
+    yield problem("backlog_filling", false, {
+      node,
+      cause: `The backlogs of sessions and consumers take about ${formatBytes(bytes)} on node ${node}, which keeps ${formatBytes(limit)} of them beyond their retention. After that, the largest backlog loses its oldest messages, or its consumer refuses publishes.`,
+      remedy:
+        "Start the subscribers or workers that are behind, remove unused sessions (`jangada sessions ls --sort lag`) and consumers (`jangada consumer ls`), or raise `--session-backlog-bytes`.",
+    });
+  }
+
+  async #bytes(): Promise<number> {
+    const { machine, store, scheduler } = this.#options;
+    const needed = new NeededMessages(machine, scheduler);
+    await needed.gatherAll();
+    return store.backlogBytes((id, holders) => needed.above(id, holders));
+  }
+}

@@ -1,0 +1,68 @@
+/** Tests how the state machine refuses publishes while a consumer's backlog is full. */
+import { expect, it } from "vitest";
+import { decodeEnvelope } from "../../../src/commands/decode.js";
+import type { Command } from "../../../src/state-machine/command.js";
+import { Machine } from "../../../src/state-machine/machine.js";
+import { encodeEnvelope, envelopeOf, publishOf } from "../commands/arbitrary-command.js";
+import { readGolden } from "../golden/read-golden.js";
+import { put, started } from "./script.js";
+
+const REFUSED = { code: "retention_full", detail: expect.stringContaining("consumer resize is full") };
+
+function withFullBacklog(clusterVersion?: number) {
+  const driver = started({}, clusterVersion);
+  driver.apply(put(driver.machine, "resize"));
+  const consumer = driver.machine.consumers.byName("resize")!.number;
+  const mark = (isFull: boolean): Command => ({ kind: "mark-backlog", consumer, isFull });
+  return { driver, consumer, mark, marked: driver.result(mark(true)) };
+}
+
+it("a full backlog refuses publishes to its consumer's topics, and to no others", () => {
+  const { driver, mark } = withFullBacklog();
+  expect(driver.result(publishOf("jobs/new", "x"))).toMatchObject(REFUSED);
+  expect(driver.result(publishOf("other", "x"))).toMatchObject({ kind: "published" });
+  driver.apply(mark(false));
+  expect(driver.result(publishOf("jobs/new", "x"))).toMatchObject({ kind: "published" });
+});
+
+it.each<[string, (machine: Machine, consumer: number) => Command]>([
+  ["is set to drop", (machine) => put(machine, "resize", { dropsWhenFull: true })],
+  ["becomes a webhook", (machine) => put(machine, "resize", { destination: "{}" })],
+  ["skips its backlog", (machine) => put(machine, "resize", {}, { seek: 0 })],
+  ["gets other filters", (machine) => put(machine, "resize", { filters: ["else/#"] })],
+  ["is removed", (_, consumer) => ({ kind: "delete-consumer", consumer })],
+])("publishes are accepted as soon as the consumer %s", (_, change) => {
+  const { driver, consumer } = withFullBacklog();
+  driver.apply(put(driver.machine, "resize", { maxOpen: 5 }));
+  expect(driver.result(publishOf("jobs/new", "x"))).toMatchObject(REFUSED);
+  driver.apply(change(driver.machine, consumer));
+  expect(driver.result(publishOf("jobs/new", "x"))).toMatchObject({ kind: "published" });
+});
+
+it("a consumer that drops ignores a report that was made before it was changed", () => {
+  const { driver, mark } = withFullBacklog();
+  driver.apply(put(driver.machine, "resize", { dropsWhenFull: true }), mark(true));
+  expect(driver.result(publishOf("jobs/new", "x"))).toMatchObject({ kind: "published" });
+});
+
+it("cluster version 11 knows neither the report nor the setting", () => {
+  const { driver, marked } = withFullBacklog(11);
+  expect(marked).toMatchObject({ code: "upgrade_pending" });
+  const dropping = put(driver.machine, "resize", { dropsWhenFull: true });
+  expect(driver.result(dropping)).toMatchObject({ code: "upgrade_pending" });
+});
+
+it("the stored formats of cluster version 12 are read and written", () => {
+  const [command, ...records] = readGolden("full-backlogs-v12.txt");
+  const envelope = envelopeOf({ kind: "mark-backlog", consumer: 1, isFull: true });
+  expect(decodeEnvelope(command![1])).toEqual(envelope);
+  expect(Buffer.from(encodeEnvelope(envelope))).toEqual(command![1]);
+
+  const machine = Machine.load(records.map(([key, value]) => ({ key, value })));
+  expect(machine.consumers.byName("resize")).toMatchObject({ isFull: true, isPaused: false });
+  expect(machine.consumers.byName("lossy")).toMatchObject({
+    isPaused: true,
+    settings: { dropsWhenFull: true },
+  });
+  expect(machine.predictFailure(machine.needsOf(publishOf("jobs/new", "x")))).toMatchObject(REFUSED);
+});
