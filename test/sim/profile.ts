@@ -1,5 +1,6 @@
 /** The parameters of a run, drawn from its seed: cluster size, pace, workload and fault rates. */
 
+import { AUTOMATIC, FOREVER } from "../../src/base/limits/limits.js";
 import type { FanoutLimits } from "../../src/topics/registry.js";
 import { MISHAPS, type Mishap } from "./idle-periods/mishaps.js";
 import type { Chance } from "./world/chance.js";
@@ -105,6 +106,10 @@ export interface Profile {
   readonly pictureBytes: number;
   /** The number of persistent sessions that never reconnect. It is 0 in runs with users. */
   readonly offlineSessions: number;
+  /** Whether there is a consumer that no worker pulls from. Only runs with `disks` have one. */
+  readonly hasAbandonedQueue: boolean;
+  /** The members' disks in runs with the default retention settings, and otherwise `null`. */
+  readonly disks: DisksProfile | null;
   /** Whether topics are given a retention of their own while they are used. */
   readonly topicRetention: boolean;
   /** Whether retention rules are set and removed. In short runs this is off, unless a test or a planted bug turns it on. */
@@ -140,6 +145,15 @@ export interface Profile {
 
 export type RetentionSettings = Pick<Profile, "retentionAgeMs" | "retentionBytes" | "sessionBacklogBytes">;
 
+export interface DisksProfile {
+  /** Each member's disk has one of these sizes. */
+  readonly sizes: readonly number[];
+  /** What stands for 1 GiB, the least value of the default limits. */
+  readonly limitBytesMin: number;
+  /** The mean time between two changes of what other programs use on a disk. */
+  readonly changeMs: number;
+}
+
 export interface EdgesProfile {
   /** The number of edges on their own machines. */
   readonly apart: number;
@@ -154,6 +168,16 @@ export interface EdgesProfile {
 export const DAY_MS = 86_400_000;
 /** A size that no run reaches, used for "unlimited". */
 export const PLENTY = 1 << 30;
+
+/** Leaves out the clients that must lose nothing, for runs in which backlogs reach their limit. */
+const WITHOUT_BACKLOG_READERS = {
+  clients: 0,
+  roamers: 0,
+  members: 0,
+  workers: 0,
+  hasBridge: false,
+  hasUsers: false,
+};
 
 function fanoutOf(chance: Chance): FanoutLimits {
   const limits = {
@@ -315,6 +339,11 @@ export function mqttFilterOf({ tabs, hasBridge, hasDelays, hasSchedules }: Profi
   return (tabs > 0 || hasBridge || (hasDelays && hasSchedules)) && filter === "#" ? "keep/#" : filter;
 }
 
+/** Returns whether backlogs can reach their limit. */
+export function hasSmallBacklogs({ sessionBacklogBytes, disks }: Profile): boolean {
+  return sessionBacklogBytes < PLENTY || disks !== null;
+}
+
 /** Returns whether the cluster is a single node for the whole run. */
 export function isAlone({ voters, membershipChance }: Profile): boolean {
   return voters.length === 1 && membershipChance === 0;
@@ -323,7 +352,13 @@ export function isAlone({ voters, membershipChance }: Profile): boolean {
 /** Returns whether retention may remove messages of an existing topic. */
 export function mayTrim(profile: Profile): boolean {
   const hasFewBytes = allSettingsOf(profile).some(({ retentionBytes }) => retentionBytes < PLENTY);
-  return hasFewBytes || profile.topicRetention || profile.hasRules || hasShortAge(profile);
+  return (
+    hasFewBytes ||
+    profile.disks !== null ||
+    profile.topicRetention ||
+    profile.hasRules ||
+    hasShortAge(profile)
+  );
 }
 
 /** Whether any member's `--retention-age` empties topics while they are used. */
@@ -353,6 +388,30 @@ function memberSettingsOf(chance: Chance, nodes: Size): Profile["memberSettings"
   return settings;
 }
 
+/** Returns the parts of a profile for a run with the default retention settings. It needs the file stores. */
+export function defaultRetention(disks: DisksProfile): Partial<Profile> {
+  return {
+    ...WITHOUT_BACKLOG_READERS,
+    disks,
+    retentionAgeMs: FOREVER,
+    retentionBytes: AUTOMATIC,
+    sessionBacklogBytes: AUTOMATIC,
+    memberSettings: {},
+    pictureBytes: 4_000,
+    hasFullDisks: false,
+  };
+}
+
+function defaultRetentionOf(chance: Chance, { messageSegmentBytes }: FilesProfile): Partial<Profile> {
+  if (messageSegmentBytes > 16_000 || chance.of(0.6)) return {};
+  const sizes = chance.pick([[100_000], [100_000, 200_000], [200_000, 1_000_000]]);
+  return {
+    ...defaultRetention({ sizes, limitBytesMin: 3 * messageSegmentBytes, changeMs: 3_000 }),
+    offlineSessions: chance.whole(0, 1),
+    hasAbandonedQueue: chance.of(0.4),
+  };
+}
+
 /** Picks the settings that make retention remove many messages. Short runs use them only on request. */
 function retentionPressureOf(chance: Chance, nodes: Size): Partial<Profile> {
   const mixed = {
@@ -366,12 +425,7 @@ function retentionPressureOf(chance: Chance, nodes: Size): Partial<Profile> {
     offlineSessions: chance.whole(1, 2),
     retentionBytes: chance.pick([2_000, 10_000]),
     sessionBacklogBytes: chance.pick([2_000, 20_000]),
-    clients: 0,
-    roamers: 0,
-    members: 0,
-    workers: 0,
-    hasBridge: false,
-    hasUsers: false,
+    ...WITHOUT_BACKLOG_READERS,
   };
 }
 
@@ -436,7 +490,10 @@ export function profileOf(
     memberSettings: {},
     pictureBytes: 0,
     offlineSessions: 0,
+    hasAbandonedQueue: false,
+    disks: null,
     ...(length === "long" && retentionPressureOf(chance.stream("retention pressure"), nodes)),
+    ...(length === "long" && files !== null && defaultRetentionOf(chance.stream("default retention"), files)),
   };
 }
 

@@ -40,6 +40,7 @@ import { PowerCuts, powerCutProfile } from "./power-cuts/power-cuts.js";
 import { SimTabs } from "./presence/sim-tabs.js";
 import { type Length, mqttFilterOf, type Profile, profileOf, type Size } from "./profile.js";
 import { Caller } from "./requests/caller.js";
+import { createAbandonedQueue } from "./retention/abandoned-queue.js";
 import { startCamera } from "./retention/camera.js";
 import { createOfflineSessions } from "./retention/offline-sessions.js";
 import { RuleOperator } from "./retention/rule-operator.js";
@@ -196,6 +197,7 @@ class Simulation {
     if (profile.hasRules) new RuleOperator(setting, serving).start();
     if (profile.pictureBytes > 0) startCamera(setting, door);
     createOfflineSessions(setting, () => this.#group.door());
+    if (profile.hasAbandonedQueue) createAbandonedQueue(setting, () => this.#group.door());
     if (profile.hasBridge)
       for (const part of [new BridgeOperator(setting, members), setting.otherBroker]) part.start();
     this.#delayer = profile.hasDelays ? new SimDelayer(setting, serving) : null;

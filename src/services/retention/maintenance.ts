@@ -288,7 +288,8 @@ export class ReplicaMaintenance {
       this.#options;
     return this.#inTurn(async () => {
       const startMs = clock.monotonicMs();
-      if (startMs < this.#retainNotBeforeMs) return;
+      // A pause would let the disk fill up, which costs publishers more than the work of retention does.
+      if (startMs < this.#retainNotBeforeMs && !this.#hasOutgrownDisk()) return;
       await asJob("retention", this.#retain("periodic"));
       const endMs = clock.monotonicMs();
       this.#retainNotBeforeMs = endMs + Math.min(REST_MS_MAX, REST_FACTOR * (endMs - startMs));

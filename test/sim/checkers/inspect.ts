@@ -2,7 +2,7 @@
 import type { StoredMessage } from "../../../src/state-machine/message.js";
 import type { MemberLife } from "../nodes/member-life.js";
 import type { Setting } from "../nodes/setting.js";
-import { mayTrim, PLENTY } from "../profile.js";
+import { hasSmallBacklogs, mayTrim } from "../profile.js";
 
 async function messagesOf(life: MemberLife, through: number): Promise<StoredMessage[]> {
   const messages: StoredMessage[] = [];
@@ -42,7 +42,7 @@ async function checkStore({ world, ledger, profile }: Setting, id: string, life:
     // A message may be missing for two more reasons: it was damaged and no other member still had it, or it has QoS 0
     // and a full session backlog dropped it. In both cases, readers must be notified of the gap.
     const mayBeGivenUp = mayTrim(profile) && (profile.files?.corruptionMs ?? 0) > 0;
-    const mayBeDropped = qos === 0 && profile.sessionBacklogBytes < PLENTY;
+    const mayBeDropped = qos === 0 && hasSmallBacklogs(profile);
     const isInGap = life.store.trimmedThrough(topics, position - 1, position, qos > 0) >= position;
     world.check(
       isInGap && (mayBeGivenUp || mayBeDropped),

@@ -19,6 +19,7 @@ import type { StoredMessage } from "../../../src/state-machine/message.js";
 import { readMessageProperties } from "../../../src/state-machine/message-properties.js";
 import type { AccessBook } from "../access/access-book.js";
 import { isDeadLetter, isFromBridge, isFromDeleted } from "../checkers/ledger.js";
+import { ABANDONED_QUEUE } from "../retention/log-model.js";
 import type { TimeBook } from "../time/time-book.js";
 import type { World } from "../world/world.js";
 import { ConsumerModel, dateIn, type Grant, type Moment, type Work } from "./consumer-model.js";
@@ -65,6 +66,7 @@ export class ConsumerBook implements Moment {
   /** Describes a job that is still outstanding, or is `null` if there is none. */
   get lacks(): string | null {
     for (const [number, model] of this.#live) {
+      if (model.name === ABANDONED_QUEUE) continue;
       for (const work of model.unfinished.values()) {
         if (model.isBrokerInitiated(work) && this.#mayRead(model, work.original.topic.name))
           return `the end of ${work.stored.position} at ${model.name}, which is ${work.state}`;

@@ -7,6 +7,7 @@ import type { StorageSpace } from "../../../src/replica/storage.js";
 import { needsDiskSpace } from "../../../src/state-machine/disk-space.js";
 import type { MemberLife } from "../nodes/member-life.js";
 import type { Setting } from "../nodes/setting.js";
+import { SharedDisk } from "../retention/shared-disks.js";
 import type { Chance } from "../world/chance.js";
 
 const PLENTY = 1 << 30;
@@ -20,6 +21,8 @@ export class SimSpace {
   readonly #restart: () => void;
   #phase: "ample" | "full" | "cramped" = "ample";
   #fullSinceMs = 0;
+  readonly #shared: SharedDisk | null;
+  #life: MemberLife | null = null;
 
   constructor(setting: Setting, id: string, restart: () => void) {
     this.#setting = setting;
@@ -27,6 +30,11 @@ export class SimSpace {
     this.#id = id;
     this.#restart = restart;
     setting.history.room.watch(id, () => (this.#isFull ? this.#fullSinceMs : null));
+    const { world, profile, history } = setting;
+    const storedBytes = (): number => this.#life?.removals.storedBytes ?? 0;
+    this.#shared =
+      profile.disks && new SharedDisk(world, profile.disks, world.chance.stream(`disk ${id}`), storedBytes);
+    if (this.#shared !== null) history.losses.disks.set(id, this.#shared);
     if (setting.profile.hasFullDisks) this.#next();
   }
 
@@ -38,6 +46,8 @@ export class SimSpace {
   /** Returns the free space as one process sees it. The process may discard its messages only if it has never served clients. */
   of(life: MemberLife): StorageSpace {
     const { world } = this.#setting;
+    this.#life = life;
+    const shared = this.#shared;
     const isFull = (): boolean => this.#isFull;
     const isCramped = (): boolean => this.#phase === "cramped";
     const hasRoom = (floor: FreeSpaceThreshold): boolean =>
@@ -53,13 +63,13 @@ export class SimSpace {
           !(isUsed && life.replica.needsSnapshot),
           () => `node ${this.#id} leads or serves without its messages`,
         );
-        return { state: isFull() ? "full" : "ok", freeBytes: 0, totalBytes: 0 };
+        return { state: isFull() ? "full" : "ok", freeBytes: 0, totalBytes: shared?.totalBytes ?? 0 };
       },
       bytesAbove: (floor) => (hasRoom(floor) ? PLENTY : -1),
       tightLogBytes: () => (isFull() ? this.#setting.profile.snapshotLogBytes / 4 : null),
       snapshotBytes: () => life.store.bytes(),
       sheddableBytes: () => (isCramped() && !hasServed && !life.isServing ? PLENTY : 0),
-      freeBytes: () => PLENTY,
+      freeBytes: () => (shared === null ? PLENTY : shared.availableBytes - life.store.bytes()),
       freeSpace: () => ({ spareBytes: PLENTY, sharedBytes: 0 }),
       leftBytes: () => (isTight || isFull() ? PLENTY : null),
       refuses: (command) => isFull() && needsDiskSpace(command),

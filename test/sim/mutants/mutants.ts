@@ -3,6 +3,7 @@
 import { ALARMS } from "./alarm-mutants.js";
 import { BRIDGES } from "./bridge-mutants.js";
 import { COPIES } from "./copy-mutants.js";
+import { DEFAULT_LIMITS } from "./default-limit-mutants.js";
 import { FEED } from "./feed-mutants.js";
 import { KEY_ORDER } from "./key-order-mutants.js";
 import { LOSSES } from "./loss-mutants.js";
@@ -597,6 +598,7 @@ export const MUTANTS: readonly Mutant[] = [
   ...REQUESTS,
   ...RETENTION,
   ...LOSSES,
+  ...DEFAULT_LIMITS,
   ...TRACES,
   ...TRANSACTIONS,
   ...ALARMS,

@@ -26,7 +26,7 @@ import type { MemberStore } from "../../../src/store/member-store.js";
 import type { ReadPage } from "../../../src/store/message-store.js";
 import { seededRandom } from "../../support/seeded-random.js";
 import { changeAt } from "../checkers/history.js";
-import { isAlone, PLENTY, retentionSettingsOf } from "../profile.js";
+import { hasSmallBacklogs, isAlone, retentionSettingsOf } from "../profile.js";
 import { RemovalObserver } from "../retention/removal-observer.js";
 import type { Scope } from "../world/event-queue.js";
 import { Crashed } from "../world/world.js";
@@ -77,7 +77,7 @@ export class MemberLife implements Life {
       this.#failed(error);
     });
     Object.assign(ports.config, retentionSettingsOf(profile, host.id));
-    if (ports.config.sessionBacklogBytes < PLENTY) ports.metrics.sessionMessagesLost.inc = () => undefined;
+    if (hasSmallBacklogs(profile)) ports.metrics.sessionMessagesLost.inc = () => undefined;
     this.#core = createCore(ports);
     const { member, serving } = this.#core;
     this.retention = member.maintenance.retention.rules;

@@ -111,7 +111,7 @@ function limitsOf(profile: Profile): CorePorts["limits"] {
     fanout: profile.fanout,
     historyBytesMax: 1 << 20,
     messageSegmentBytes: profile.files?.messageSegmentBytes ?? 0,
-    retentionBytesMin: PLENTY,
+    retentionBytesMin: profile.disks?.limitBytesMin ?? PLENTY,
     checkpointPeriodMs,
     checkpointAt: { logBytes: 20_000, records: 50, ageMs: 2 * checkpointPeriodMs },
     checkpointSliceRecords: 4,

@@ -10,6 +10,7 @@ const PICTURES = "keep/camera";
 const EVENTS = [PICTURES, "keep/camera/events"];
 /** The average number of messages while faults are injected. */
 const MESSAGES = 60;
+const PAUSE_ROUNDS = 10;
 
 export function startCamera(setting: Setting, door: () => Life | null): void {
   const { world, profile } = setting;
@@ -18,7 +19,9 @@ export function startCamera(setting: Setting, door: () => Life | null): void {
     if (world.nowMs >= profile.hostileMs) return;
     const life = door();
     if (life !== null) publish(setting, life, `camera-${number}`, chance);
-    world.after(chance.around(profile.hostileMs / MESSAGES), () => next(number + 1));
+    // Under the default limits, the camera pauses now and then, to show that a history that gets nothing stays.
+    const pauseMs = profile.disks !== null && chance.of(0.04) ? PAUSE_ROUNDS * profile.retentionPeriodMs : 0;
+    world.after(pauseMs + chance.around(profile.hostileMs / MESSAGES), () => next(number + 1));
   };
   next(1);
 }

@@ -10,6 +10,11 @@ import type { World } from "../world/world.js";
 export const RULE_FILTERS = ["audit/b", "audit/#", "keep/b/#", "keep/+", "+/a", "#"] as const;
 /** The client ids of the persistent sessions that never reconnect begin with this. */
 export const OFFLINE_PREFIX = "offline-";
+/** The name of the consumer that no worker pulls from. */
+export const ABANDONED_QUEUE = "abandoned";
+
+/** An upper bound for a message's size on disk beyond its payload and properties, even alone in a file. */
+export const OVERHEAD_BYTES_MAX = 500;
 
 export interface Message {
   readonly position: number;
@@ -54,7 +59,13 @@ export class LogModel {
   readonly topics = new Map<number, Topic>();
   /** The subscriptions at QoS 1 or 2 of the sessions that never reconnect. */
   readonly offlineCursors: Cursor[] = [];
+  /** The filters of the consumer that no worker pulls from. */
+  readonly queueCursors: Cursor[] = [];
+  /** Whether that consumer's backlog is marked as full. */
+  isQueueFull = false;
   head = 0;
+  /** An upper bound for the disk space of all messages so far. */
+  diskBytesMax = 0;
   readonly #world: World;
   #policy: Policy = { fromIndex: 0, rules: new Map(), own: new Map(), untilMs: 0 };
   readonly #policies: Policy[] = [this.#policy];
@@ -101,6 +112,7 @@ export class LogModel {
       topic.messages.push({ position, qos, ...sizes, timestampMs, proposedAtMs });
       this.topics.set(ref.id, topic);
       this.head = position;
+      this.diskBytesMax += payload.length + properties.length + OVERHEAD_BYTES_MAX;
     }
   }
 
@@ -129,7 +141,18 @@ export class LogModel {
       case "measure-budgets":
         this.#accepted.clear();
         return;
+      case "put-consumer":
+        if (command.name !== ABANDONED_QUEUE) return;
+        for (const filter of command.settings.filters) this.queueCursors.push({ filter, above: this.head });
+        return;
+      case "mark-backlog":
+        this.isQueueFull = command.isFull;
+        return;
       case "publish":
+        this.#world.check(
+          !this.isQueueFull || !this.queueCursors.some(({ filter }) => matches(filter, command.topic)),
+          () => `retention: ${command.topic} takes a message although its backlog is full`,
+        );
         this.#checkBudget(command.topic, command.messages[0]?.payload.length ?? 0);
         return;
       default:

@@ -11,8 +11,10 @@
 import type { Envelope } from "../../../src/state-machine/command.js";
 import type { Applied } from "../../../src/state-machine/effects.js";
 import type { World } from "../world/world.js";
+import { spaceLimit } from "./default-limits.js";
 import { LogModel, type Message, messagesBetween, type Topic } from "./log-model.js";
 import { type Floors, RemovalRules, type Round, type Verdict } from "./removal-rules.js";
+import type { SharedDisk } from "./shared-disks.js";
 
 /** The removals from one member's disk, or from the files in a snapshot. */
 interface Removals {
@@ -28,6 +30,10 @@ interface Removals {
 
 export class LossAudit {
   readonly log: LogModel;
+  /** By member, its disk. Only runs with the default size limits have them. */
+  readonly disks = new Map<string, SharedDisk>();
+  /** The most that any member's topics without a rule were ever allowed to keep. A snapshot can pass that on. */
+  #allowedBytes = 0;
   readonly #world: World;
   readonly #disks = new Map<string, Removals>();
   /** The removals in each snapshot, by the snapshot's index. */
@@ -68,6 +74,30 @@ export class LossAudit {
     const disk = removalsOf(this.#disks, node);
     disk.rounds.delete(round);
     if (round.hasFiles && round.cursors.length > 0) disk.backlogRounds.add(round);
+  }
+
+  /** Checks a round that found a consumer's backlog full, for which the leader refuses publishes. */
+  backlogRefuses(node: string, round: Round): void {
+    const verdict = new RemovalRules(this.log, round).judgeBacklog();
+    if ("reason" in verdict) this.#world.counts["backlogs that refuse"] += 1;
+    else this.#world.fail(`retention: node ${node} finds a backlog full, but ${verdict.objection}`);
+  }
+
+  /**
+   * Checks that a finished round has kept the history within the default limits. `isFirst` marks a member's first
+   * round on its disk, which accepts the history that it finds.
+   */
+  checkGrowth(node: string, round: Round, isFirst: boolean): void {
+    const { profile, fileBytes, totalBytes } = round.disk!;
+    const keptBytes = new RemovalRules(this.log, round).ordinaryBytesKept();
+    const space = spaceLimit(totalBytes, this.disks.get(node)!.mostAvailableBytes);
+    const limit = Math.max(2 * profile.limitBytesMin, Math.min(totalBytes / 5, space));
+    this.#allowedBytes = Math.max(this.#allowedBytes, limit, isFirst ? this.log.diskBytesMax : 0);
+    this.#world.check(
+      keptBytes <= this.#allowedBytes + 2 * fileBytes,
+      () =>
+        `retention: node ${node} keeps ${keptBytes} bytes, beyond its default limit of ${this.#allowedBytes}`,
+    );
   }
 
   snapshotTaken(node: string, index: number): void {

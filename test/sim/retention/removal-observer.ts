@@ -6,20 +6,30 @@
 import type { Clock } from "../../../src/base/runtime/clock.js";
 import { COMPRESSION_SINCE } from "../../../src/state-machine/cluster-version.js";
 import type { Machine } from "../../../src/state-machine/machine.js";
+import type { RetentionOutcome, RetentionPolicy } from "../../../src/store/retention-store.js";
+import type { WritableFormats } from "../../../src/store/writable-formats.js";
 import { intercept } from "../nodes/life.js";
 import type { MemberLife } from "../nodes/member-life.js";
 import type { Setting } from "../nodes/setting.js";
 import { retentionSettingsOf } from "../profile.js";
+import type { DiskRound } from "./default-limits.js";
 import type { Cursor } from "./log-model.js";
 import type { Floors, Progress, Round } from "./removal-rules.js";
 
+/** After this many rounds without any change, the limits have settled, and nothing more may be evicted. */
+const QUIET_ROUNDS = 3;
+
 export class RemovalObserver {
+  /** The size of the member's messages after its last round. */
+  storedBytes = 0;
   readonly #setting: Setting;
   readonly #life: MemberLife;
   #round: Round | null = null;
   /** The latest reading of the member's clock. */
   #clockMs = 0;
   #packed = { bytes: 0, through: 0 };
+  /** What the last round saw, and for how many rounds that has stayed the same. */
+  #quiet = { seen: "", rounds: 0 };
 
   /** Hooks into the member's store and replica. `clock` shows log time. */
   constructor(setting: Setting, life: MemberLife, clock: Clock) {
@@ -33,13 +43,19 @@ export class RemovalObserver {
       losses.log.noteTime(shownMs);
       return shownMs;
     });
+    // The simulated payloads compress to almost nothing, and would never fill a disk.
+    const uncompressed = <Policy extends { formats: WritableFormats }>(policy: Policy): Policy =>
+      setting.profile.disks === null
+        ? policy
+        : { ...policy, formats: { ...policy.formats, compression: false } };
     intercept(
       store,
       "retain",
-      (retain) => (policy) => this.#observeRound(policy.bytesMax, () => retain(policy)),
+      (retain) => (policy) => this.#observeRound(policy, () => retain(uncompressed(policy))),
     );
     intercept(store, "rewrite", (rewrite) => async (policy) => {
-      const outcome = await rewrite(policy);
+      const outcome = await rewrite(uncompressed(policy));
+      this.storedBytes = store.bytes();
       this.#notePacking();
       return outcome;
     });
@@ -64,21 +80,31 @@ export class RemovalObserver {
     if (this.#round === null) this.#setting.history.losses.check(this.#life.id, this.#floors());
   }
 
-  async #observeRound<Outcome>(bytesMax: number, run: () => Promise<Outcome>): Promise<Outcome> {
+  async #observeRound(
+    policy: RetentionPolicy,
+    run: () => Promise<RetentionOutcome>,
+  ): Promise<RetentionOutcome> {
     const { losses } = this.#setting.history;
     const life = this.#life;
     if (!life.scope.alive) return run();
     const { restores } = life;
     const wasIntact = this.#isIntact();
-    const round = this.#newRound(bytesMax);
+    const round = this.#newRound(policy.bytesMax);
     losses.roundBegan(life.id, round);
     this.#round = round;
     const outcome = await run();
     this.#round = null;
+    if (round.disk !== null && life.scope.alive)
+      round.disk.availableBytes = losses.disks.get(life.id)!.takeLeastAvailable();
     if (!life.scope.alive || life.restores !== restores || restores % 2 === 1) return outcome;
     const floors = this.#floors();
     if (wasIntact && this.#isIntact()) round.after = floors;
     losses.roundEnded(life.id, round, floors);
+    if (outcome.excess !== undefined) losses.backlogRefuses(life.id, round);
+    if (round.disk !== null && !policy.isByTopicOnly) {
+      const used = { ordinary: 0, protected: 0, budgeted: 0 };
+      losses.checkGrowth(life.id, round, policy.capacities?.(used).ordinary === Number.POSITIVE_INFINITY);
+    }
     return outcome;
   }
 
@@ -90,6 +116,7 @@ export class RemovalObserver {
     this.#notePacking();
     return {
       settings: { ...settings, retentionBytes: Math.max(settings.retentionBytes, bytesMax) },
+      disk: this.#newDiskRound(),
       hasFiles: profile.files !== null,
       blockBytesMax: (profile.files?.messageSegmentBytes ?? 0) / 4,
       start: progressOf(replica.machine),
@@ -98,17 +125,55 @@ export class RemovalObserver {
       isPausedAndNeeded: raft.diskPressure.isPausedAndNeeded,
       trueMs: history.time.isTrue ? world.nowMs : Number.POSITIVE_INFINITY,
       packedThrough: this.#packed.through,
-      backlogsCountQos0: profile.files !== null && replica.machine.clusterVersion < COMPRESSION_SINCE,
+      backlogsCountQos0:
+        profile.disks !== null ||
+        (profile.files !== null && replica.machine.clusterVersion < COMPRESSION_SINCE),
       cursors: cursorsOf(replica.machine),
       before: this.#floors(),
       after: null,
     };
   }
 
+  #newDiskRound(): DiskRound | null {
+    const { profile, history } = this.#setting;
+    const shared = history.losses.disks.get(this.#life.id);
+    if (shared === undefined || profile.disks === null || profile.files === null) return null;
+    const seen = this.#seen();
+    this.#quiet = { seen, rounds: seen === this.#quiet.seen ? this.#quiet.rounds + 1 : 0 };
+    shared.takeLeastAvailable();
+    return {
+      profile: profile.disks,
+      fileBytes: profile.files.messageSegmentBytes,
+      totalBytes: shared.totalBytes,
+      // A round that does not finish is judged as if the disk had been full.
+      availableBytes: 0,
+      isQuiet: this.#quiet.rounds >= QUIET_ROUNDS,
+    };
+  }
+
+  /** Describes all that may make a round evict messages, apart from other programs and other members' disks. */
+  #seen(): string {
+    const { replica, restores } = this.#life;
+    const { head, retention, topics } = replica.machine;
+    const own = Array.from(topics.all(), (topic) => topic.retention);
+    return JSON.stringify([
+      head,
+      restores,
+      retention.current.all,
+      own,
+      retention.hasFullBacklog,
+      this.#isIntact(),
+      [...this.#floors()],
+      this.storedBytes,
+    ]);
+  }
+
   #extendRound(): void {
     if (this.#round === null) return;
     const { machine } = this.#life.replica;
     this.#round.end = progressOf(machine);
+    if (this.#round.disk !== null && machine.head !== this.#round.start.head)
+      this.#round.disk.isQuiet = false;
     this.#round.cursors.push(...cursorsOf(machine));
   }
 

@@ -6,19 +6,19 @@
  */
 import type { RetentionRule } from "../../../src/state-machine/command.js";
 import type { RetentionSettings } from "../profile.js";
+import { backlogLimitMin, type DiskRound, objectionToEviction, type Sizes } from "./default-limits.js";
 import {
   type Cursor,
   type LogModel,
   type Message,
   matches,
   messagesBetween,
+  OVERHEAD_BYTES_MAX,
   type Policy,
   ruleOf,
   type Topic,
 } from "./log-model.js";
 
-/** An upper bound for a message's size on disk beyond its payload and properties, even alone in a file. */
-const OVERHEAD_BYTES_MAX = 500;
 /** Each eviction pass covers the topics that use more than this fraction of the capacity. See docs/storage/retention.md#eviction. */
 const PASS_SHARES = [1 / 4, 1 / 32, 0];
 const SECOND_PASS_SHARE_MIN = 1 / 3;
@@ -43,6 +43,8 @@ export interface Progress {
 /** What the simulator has observed of one round of retention on one member. */
 export interface Round {
   readonly settings: RetentionSettings;
+  /** The member's disk if it has the default size limits, and otherwise `null`. */
+  readonly disk: DiskRound | null;
   /** Whether the member uses file stores. The in-memory store is simpler: it counts only payloads, and treats all topics alike. */
   readonly hasFiles: boolean;
   /** An upper bound for the size of a block, which is a run of one topic's messages that are written together. */
@@ -74,6 +76,7 @@ export type Reason =
   | "a topic's bytes"
   | "a rule's budget"
   | "the node's bytes"
+  | "the default limits"
   | "the backlog limit";
 
 export type Verdict = { readonly reason: Reason } | { readonly objection: string };
@@ -94,10 +97,28 @@ export class RemovalRules {
 
   judge(topic: Topic, message: Message): Verdict {
     if (message.position > this.#round.end.head) return { objection: "it came after the round" };
+    if (isAhead(this.#log.queueCursors, topic, message))
+      return { objection: "a consumer that workers pull waits for it" };
     const reason = this.#policies.map((policy) => this.#limitPassed(policy, topic, message)).find(Boolean);
     const verdict = reason === undefined ? this.#judgeEviction(topic, message) : { reason };
     const isAwaited = message.qos > 0 && isAhead(this.#log.offlineCursors, topic, message);
-    return "reason" in verdict && isAwaited ? this.#judgeBacklog() : verdict;
+    return "reason" in verdict && isAwaited ? this.judgeBacklog() : verdict;
+  }
+
+  /** Returns a lower bound for the disk space that the round left to topics without a rule and without a backlog. */
+  ordinaryBytesKept(): number {
+    const ordinary = this.#topics().filter((it) => !this.#budgetOf(it) && this.#poolOf(it) === "second");
+    return this.#diskBytesMin(ordinary.flatMap((it) => this.#keptByEviction(it)));
+  }
+
+  #sizes(): Sizes {
+    const bytesOf = (has: (topic: Topic) => boolean): number =>
+      this.#diskBytesMax(this.#topics().flatMap((topic) => (has(topic) ? this.#storedBefore(topic) : [])));
+    return {
+      ordinary: bytesOf((it) => !this.#budgetOf(it) && this.#poolOf(it) !== "first"),
+      ruled: bytesOf((it) => !this.#budgetOf(it) && this.#poolOf(it) !== "second"),
+      budgeted: bytesOf((it) => this.#budgetOf(it) !== undefined),
+    };
   }
 
   #limitPassed(policy: Policy, topic: Topic, message: Message): Reason | undefined {
@@ -124,9 +145,13 @@ export class RemovalRules {
   }
 
   #judgeEviction(topic: Topic, message: Message): Verdict {
-    const { settings, hasFiles } = this.#round;
+    const { settings, hasFiles, disk } = this.#round;
     const budget = this.#budgetOf(topic);
     if (budget?.whenFull === "refuse") return { objection: "a budget that refuses evicts nothing" };
+    if (budget === undefined && disk !== null) {
+      const objection = objectionToEviction(disk, this.#sizes(), this.#poolOf(topic) === "first");
+      return objection === null ? { reason: "the default limits" } : { objection };
+    }
     const limit = budget?.bytes ?? settings.retentionBytes;
     // Outside a rule's size budget, file stores remove whole blocks and files. So compare with the topic's size before the round.
     const isRounded = hasFiles && budget === undefined;
@@ -187,14 +212,15 @@ export class RemovalRules {
     return payloadOf(messages.filter(({ position }) => position > this.#round.packedThrough));
   }
 
-  #judgeBacklog(): Verdict {
-    const { cursors, settings, backlogsCountQos0 } = this.#round;
+  /** Decides whether the backlogs can have exceeded their limit in this round. */
+  judgeBacklog(): Verdict {
+    const { cursors, settings, backlogsCountQos0, disk } = this.#round;
     const unsent = this.#topics().flatMap((topic) =>
       this.#storedBefore(topic).filter((it) => isAhead(cursors, topic, it)),
     );
     const counted = unsent.filter(({ qos }) => qos > 0 || backlogsCountQos0);
     const bytes = this.#diskBytesMax([...counted, ...this.#topics().flatMap((it) => this.#inFirstBlock(it))]);
-    const limit = settings.sessionBacklogBytes;
+    const limit = disk === null ? settings.sessionBacklogBytes : backlogLimitMin(disk, this.#sizes());
     if (bytes > limit) return { reason: "the backlog limit" };
     return { objection: `a session waits for it, and the backlogs have at most ${bytes} of ${limit} bytes` };
   }

@@ -127,6 +127,8 @@ export interface Counts {
   "removed by a topic's age": number;
   "removed by a topic's bytes": number;
   "removed by the backlog limit": number;
+  "removed by the default limits": number;
+  "backlogs that refuse": number;
   "snapshots with less history": number;
   "topics ended": number;
   "refused by a rule": number;
@@ -257,6 +259,8 @@ export const NO_COUNTS: Readonly<Counts> = {
   "removed by a topic's age": 0,
   "removed by a topic's bytes": 0,
   "removed by the backlog limit": 0,
+  "removed by the default limits": 0,
+  "backlogs that refuse": 0,
   "snapshots with less history": 0,
   "topics ended": 0,
   "refused by a rule": 0,

@@ -1,0 +1,72 @@
+/** Deliberate bugs in the default retention limits and in full backlogs. The simulator must detect each. */
+import { defaultRetention, type Profile } from "../profile.js";
+import { type Conditions, edit, type Mutant, withRules } from "./mutant.js";
+
+const SIZE_LIMIT = "dist/src/services/retention/size-limit.js";
+
+/** Returns the conditions for runs with a camera, on shared disks and with the default retention settings. */
+export function withDefaults(more: Partial<Profile> = {}): Conditions {
+  const settings = defaultRetention({ sizes: [100_000, 200_000], limitBytesMin: 12_000, changeMs: 200 });
+  return withRules({
+    ...settings,
+    hasRules: false,
+    publishers: 0,
+    hostileMs: 3_000,
+    topicEmptyMs: 20,
+    ...more,
+  });
+}
+
+export const DEFAULT_LIMITS: readonly Mutant[] = [
+  {
+    name: "defaults: the size limit does not grow with the disk",
+    rule: "docs/storage/retention.md: the limit is a fifth of the disk",
+    nodes: 1,
+    conditions: withDefaults({ pictureBytes: 1_500 }),
+    edits: edit(SIZE_LIMIT, "const DISK_RATIO = 1 / 5", "const DISK_RATIO = 0"),
+    shows: /the default limit has room/,
+  },
+  {
+    name: "defaults: another program makes the history shrink",
+    rule: "docs/storage/retention.md: the history never shrinks because another program fills the disk",
+    nodes: 1,
+    conditions: withDefaults({
+      disks: { sizes: [400_000], limitBytesMin: 12_000, changeMs: 200 },
+      strokeMs: 2_000,
+    }),
+    edits: edit(SIZE_LIMIT, "this.#note?.totalBytes ?? 0", "0"),
+    shows: /shrinks although nothing was published/,
+  },
+  {
+    name: "defaults: the history grows although free space is short",
+    rule: "docs/storage/storage.md: the history stops growing",
+    nodes: 1,
+    conditions: withDefaults({ disks: { sizes: [400_000], limitBytesMin: 12_000, changeMs: 60_000 } }),
+    edits: edit(SIZE_LIMIT, "store.bytes() + freeBytes", "totalBytes"),
+    shows: /beyond its default limit/,
+  },
+  {
+    name: "defaults: topics with a rule count against the size limit",
+    rule: "docs/storage/retention.md: topics with a rule may fill the disk",
+    nodes: 1,
+    conditions: withDefaults({ hasRules: true }),
+    edits: edit(SIZE_LIMIT, "protected: protectedLimit", "protected: nominal.bytes / 4"),
+    shows: /the disk has room/,
+  },
+  {
+    name: "defaults: a consumer that workers pull loses its oldest jobs",
+    rule: "docs/storage/retention.md: such a consumer loses nothing",
+    nodes: 1,
+    conditions: withDefaults({ hasAbandonedQueue: true }),
+    edits: edit("dist/src/services/retention/needed-messages.js", "if (isLossless)", "if (false)"),
+    shows: /a consumer that workers pull waits for it/,
+  },
+  {
+    name: "defaults: a full backlog refuses no publish",
+    rule: "docs/storage/retention.md: publishes to its topics fail",
+    nodes: 1,
+    conditions: withDefaults({ hasAbandonedQueue: true }),
+    edits: edit("dist/src/state-machine/retention/full-backlogs.js", "this.size === 0", "true"),
+    shows: /takes a message although its backlog is full/,
+  },
+];

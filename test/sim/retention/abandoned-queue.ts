@@ -1,0 +1,29 @@
+/** Creates a consumer that no worker ever pulls from, so that its backlog grows until it refuses publishes. */
+import { FULL_BACKLOGS_SINCE } from "../../../src/state-machine/cluster-version.js";
+import { putOf } from "../consumers/sim-operator.js";
+import type { Life } from "../nodes/life.js";
+import type { Setting } from "../nodes/setting.js";
+import { ABANDONED_QUEUE } from "./log-model.js";
+
+const RETRY_TICKS = 10;
+const SETTINGS = {
+  filters: ["keep/camera"],
+  user: "",
+  order: "none",
+  maxOpen: 10,
+  ackWaitMs: 1_000,
+  maxAttempts: 1,
+  backoffMs: [],
+  destination: "",
+} as const;
+
+export function createAbandonedQueue({ world, profile, history }: Setting, door: () => Life | null): void {
+  const attempt = (): void => {
+    if (world.nowMs >= profile.hostileMs || history.losses.log.queueCursors.length > 0) return;
+    const life = door();
+    if (life !== null && life.broker.state.clusterVersion >= FULL_BACKLOGS_SINCE)
+      life.submit(putOf({ name: ABANDONED_QUEUE, revision: 0, settings: SETTINGS }, {}), () => undefined);
+    world.after(RETRY_TICKS * profile.tickMs, attempt);
+  };
+  attempt();
+}
