@@ -28,12 +28,6 @@ export const httpLimits = {
   listLimitDefault: 100,
 
   /**
-   * The maximum size of a WebSocket message, which is buffered in full. Browser clients put many MQTT packets
-   * into one message. A larger `--max-payload-bytes` raises this limit.
-   */
-  webSocketMessageBytesMax: 4 * MIB,
-
-  /**
    * The interval between WebSocket pings. They keep the connection open through proxies with a one-minute
    * idle timeout, the default of nginx.
    */

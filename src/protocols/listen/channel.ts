@@ -12,16 +12,10 @@ export interface Channel {
   readonly certificate: ClientCertificate | null;
 }
 
-/** A stream that buffers input before emitting it, as a WebSocket does until a message is complete. */
-export interface GatheringStream {
+/** A stream that runs on top of a connection, as a WebSocket does. */
+export interface LayeredStream {
   /** The connection beneath the stream. */
   readonly socket: Duplex;
-  readonly gatheredBytes: number;
-  /**
-   * Called with the size of each chunk that arrives from the network, even if the stream only buffers it and
-   * emits nothing yet.
-   */
-  onGathered: (chunkBytes: number) => void;
 }
 
 export const PLAIN: Channel = { isEncrypted: false, certificate: null };

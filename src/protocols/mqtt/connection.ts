@@ -13,7 +13,7 @@ import type { Logger } from "../../base/runtime/logger.js";
 import type { ProtocolMetrics } from "../../base/runtime/metrics.js";
 import { BUFFERS_FULL, BufferAccount, type BufferBudget } from "../buffer-budget.js";
 import { connectionLost, type DisconnectReason, STOPPING } from "../connection-log.js";
-import type { Channel, GatheringStream } from "../listen/channel.js";
+import type { Channel, LayeredStream } from "../listen/channel.js";
 import { SendQueue, type SendQueueOptions } from "../send-queue.js";
 import { type FrameHandler, Framer } from "./packets/framer.js";
 import { PacketType, packetType } from "./packets/protocol.js";
@@ -118,7 +118,7 @@ export interface ConnectionContext {
 
 export interface MqttConnectionOptions {
   readonly context: ConnectionContext;
-  readonly stream: Duplex & Partial<GatheringStream>;
+  readonly stream: Duplex & Partial<LayeredStream>;
   /** The client's `host:port`. */
   readonly address: string;
   readonly channel: Channel;
@@ -169,7 +169,6 @@ export class Connection implements StreamListener, SendQueueOptions {
     this.#handler = createHandler(this);
     this.#framer = new Framer(this.#handler);
     forwardEvents(stream, this);
-    if (stream.onGathered !== undefined) stream.onGathered = (chunkBytes) => this.#countInput(chunkBytes);
   }
 
   get budget(): BufferBudget {
@@ -476,7 +475,7 @@ export class Connection implements StreamListener, SendQueueOptions {
 
   #countInput(chunkBytes: number): void {
     const { buffers } = this.#context;
-    const bytes = this.#framer.bufferedBytes + (this.stream.gatheredBytes ?? 0);
+    const bytes = this.#framer.bufferedBytes;
     if (bytes === 0 && this.#inputBytes === 0) return;
     buffers.add(this.account, bytes - this.#inputBytes);
     this.#inputBytes = bytes;

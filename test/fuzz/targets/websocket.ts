@@ -5,15 +5,14 @@
  */
 import { IncomingMessage } from "node:http";
 import { Socket } from "node:net";
+import type { Duplex } from "node:stream";
 import { WebSocketServer } from "ws";
-import { WebSocketStream } from "../../../src/protocols/http/server/websocket-stream.js";
+import { acceptWebSocket } from "../../../src/protocols/http/server/websocket-stream.js";
 import { connectPacket, publishPacket, subscribePacket } from "../../integration/mqtt/support/raw-client.js";
 import { serverFrames } from "../../support/websocket-frames.js";
 import { FuzzSocket, leave, turnOfLoop } from "../servers.js";
 import { must, type Target } from "../target.js";
 
-/** The maximum message size. It is far below the server's real limit, so that fuzz inputs can exceed it. */
-const MESSAGE_BYTES_MAX = 300;
 const TURNS = 3;
 /** The WebSocket close codes that must never be sent (RFC 6455, 7.4.1). */
 const NEVER_SENT: ReadonlySet<number> = new Set([1004, 1005, 1006, 1015]);
@@ -22,7 +21,7 @@ const HEAD_END = "\r\n\r\n";
 /** A WebSocket server with the same options as the production one in websocket.ts. */
 const server = new WebSocketServer({
   noServer: true,
-  maxPayload: MESSAGE_BYTES_MAX,
+  autoPong: false,
   perMessageDeflate: false,
 });
 
@@ -49,16 +48,13 @@ async function converse(pieces: readonly Buffer[], answers: boolean): Promise<Ou
   const received: Buffer[] = [];
   const refused: string[] = [];
   let isOver = false;
-  let stream: WebSocketStream | null = null;
-  server.handleUpgrade(opening(), socket, Buffer.alloc(0), (webSocket) => {
-    stream = new WebSocketStream({
-      webSocket,
-      socket,
-      closeCode: () => 1000,
-      onRefused: (code) => refused.push(code),
-    });
+  let stream: Duplex | null = null;
+  const onRefused = (code: string): void => void refused.push(code);
+  const options = { socket, head: Buffer.alloc(0), closeCode: () => 1000, onRefused };
+  acceptWebSocket(server, opening(), options, (opened) => {
+    stream = opened;
   });
-  const made: WebSocketStream | null = stream;
+  const made: Duplex | null = stream;
   if (made === null) throw new Error("the handshake failed");
   attach(made, received, answers, () => {
     isOver = true;
@@ -76,7 +72,7 @@ async function converse(pieces: readonly Buffer[], answers: boolean): Promise<Ou
 }
 
 /** Reads the stream as the MQTT server does, and ends it when the client ends its side. */
-function attach(stream: WebSocketStream, received: Buffer[], answers: boolean, onEnd: () => void): void {
+function attach(stream: Duplex, received: Buffer[], answers: boolean, onEnd: () => void): void {
   stream.on("error", () => undefined);
   stream.on("data", (bytes: Buffer) => {
     received.push(bytes);

@@ -103,11 +103,18 @@ describe("data on a WebSocket", () => {
       "invalid_request",
     ],
     [
-      "a header that announces a message above the size limit",
-      clientFrame(Opcode.Binary, "", { length: limits.webSocketMessageBytesMax + 1 }),
-      1009,
-      "payload_too_large",
+      "a new message within a fragmented one",
+      Buffer.concat([clientFrame(Opcode.Binary, "a", { fin: false }), clientFrame(Opcode.Binary, "b")]),
+      1002,
+      "invalid_request",
     ],
+    [
+      "a close frame with an invalid code",
+      clientFrame(Opcode.Close, Buffer.of(0, 1)),
+      1002,
+      "invalid_request",
+    ],
+    ["a length of 4 GiB", clientFrame(Opcode.Binary, "", { length: 2 ** 32 }), 1009, "payload_too_large"],
     [
       "a length of 2^53 - 1",
       clientFrame(Opcode.Binary, "", { length: Number.MAX_SAFE_INTEGER }),
@@ -142,38 +149,20 @@ describe("data on a WebSocket", () => {
     expect(await host.metrics()).toContain(`jangada_refused_total{edge="http",code="${counted}"} 1`);
   });
 
-  it("fragments that add up to more than the size limit end the connection", async () => {
+  it("the start of a message is delivered before its end arrives, so nothing is buffered", async () => {
     const { host, served } = await startServing();
     const raw = await openUpgraded(host);
-    const stream = await served();
-    stream.resume().write("known");
-    const half = Buffer.alloc(limits.webSocketMessageBytesMax / 2);
-    raw.send(clientFrame(Opcode.Binary, half, { fin: false }));
-    raw.send(clientFrame(Opcode.Continuation, half, { fin: false }));
-    raw.send(clientFrame(Opcode.Continuation, "!"));
-    expect(await closeCodeOn(raw)).toBe(1009);
+    raw.send(clientFrame(Opcode.Binary, "start", { length: 200 * 1024 * 1024 }));
+    expect((await bytesFrom(await served(), 5)).toString()).toBe("start");
   });
 
-  it("a message at the size limit is accepted", async () => {
+  it("a message above the payload limit arrives unchanged", async () => {
     const { host, served } = await startServing();
     const socket = client(host);
     await once(socket, "open");
-    const stream = await served();
-    stream.write("known");
-    const message = Buffer.alloc(limits.webSocketMessageBytesMax, 7);
+    const message = Buffer.alloc(limits.payloadBytesMax + 1024 * 1024, "abcdefg");
     socket.send(message);
-    expect((await bytesFrom(stream, message.length)).equals(message)).toBe(true);
-  });
-
-  it("the message size limit grows to fit the largest MQTT packet", async () => {
-    const payloadBytesMax = 2 * limits.webSocketMessageBytesMax;
-    const { host, served } = await startServing({ payloadBytesMax });
-    const socket = client(host);
-    await once(socket, "open");
-    const stream = await served();
-    stream.write("known");
-    socket.send(Buffer.alloc(payloadBytesMax + limits.messagePropertiesBytesMax));
-    await bytesFrom(stream, payloadBytesMax + limits.messagePropertiesBytesMax);
+    expect((await bytesFrom(await served(), message.length)).equals(message)).toBe(true);
   });
 });
 
@@ -230,14 +219,15 @@ describe("resource limits", () => {
     await bytesFrom(await served(), 32 * piece.length);
   });
 
-  it("a client that floods pings and does not read the pongs is disconnected", async () => {
+  it("a client that floods pings gets no pile of pongs, but one for its last ping", async () => {
     const { host, served } = await startServing();
     const raw = await openUpgraded(host);
     const stream = await served();
-    const closed = once(stream.resume(), "close");
-    raw.socket.pause();
-    raw.send(Buffer.concat(Array(200_000).fill(clientFrame(Opcode.Ping, "a".repeat(125)))));
-    await closed;
+    const pings = Array(20_000).fill(clientFrame(Opcode.Ping, "a".repeat(125)));
+    raw.send(Buffer.concat([...pings, clientFrame(Opcode.Ping, "last")]));
+    stream.resume();
+    const text = await raw.until((all) => all.endsWith("last"));
+    expect(framesIn(text).length).toBeLessThan(pings.length / 10);
   });
 
   it("an open WebSocket counts towards the socket limit of all protocols", async () => {

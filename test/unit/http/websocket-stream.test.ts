@@ -1,11 +1,11 @@
-/** Tests the limits on reading from a WebSocket client before it is authenticated, which is until the server first writes to it. */
+/** Tests that a WebSocket is read only as fast as the MQTT server takes its bytes. */
 import { once } from "node:events";
 import { createServer, type Server } from "node:http";
 import { connect, type Socket } from "node:net";
+import type { Duplex } from "node:stream";
 import { afterEach, expect, it, onTestFinished } from "vitest";
 import { WebSocketServer } from "ws";
-import { limits } from "../../../src/base/limits/limits.js";
-import { WebSocketStream } from "../../../src/protocols/http/server/websocket-stream.js";
+import { acceptWebSocket } from "../../../src/protocols/http/server/websocket-stream.js";
 import { clientFrame, Opcode, serverFrames } from "../../support/websocket-frames.js";
 import { bytesFrom } from "../../support/websocket-host.js";
 
@@ -19,17 +19,14 @@ afterEach(() => {
 });
 
 /** Opens a connection, and returns the server's stream and socket. `client` is the raw socket at the other end. */
-async function open(): Promise<{ readonly stream: WebSocketStream; readonly socket: Socket }> {
+async function open(): Promise<{ readonly stream: Duplex; readonly socket: Socket }> {
   server = createServer();
-  const webSockets = new WebSocketServer({ noServer: true, maxPayload: limits.webSocketMessageBytesMax });
-  const made = new Promise<{ stream: WebSocketStream; socket: Socket }>((resolve) => {
+  const webSockets = new WebSocketServer({ noServer: true });
+  const made = new Promise<{ stream: Duplex; socket: Socket }>((resolve) => {
     server.on("upgrade", (request, _socket, head) => {
       const { socket } = request;
-      webSockets.handleUpgrade(request, socket, head, (webSocket) => {
-        const onRefused = (): void => undefined;
-        const stream = new WebSocketStream({ webSocket, socket, closeCode: () => 1000, onRefused });
-        resolve({ stream, socket });
-      });
+      const options = { socket, head, closeCode: () => 1000, onRefused: (): void => undefined };
+      acceptWebSocket(webSockets, request, options, (stream) => resolve({ stream, socket }));
     });
   });
   await new Promise<void>((resolve) => server.listen(0, "127.0.0.1", resolve));
@@ -48,42 +45,31 @@ async function open(): Promise<{ readonly stream: WebSocketStream; readonly sock
 
 const turn = (): Promise<void> => new Promise((resolve) => setImmediate(resolve));
 
-it("a WebSocket message over the CONNECT size limit pauses reading until the server has responded", async () => {
+it("a large message is not read further than the server has taken it", async () => {
   const { stream, socket } = await open();
-  const message = Buffer.alloc(limits.webSocketMessageBytesMax, 3);
-  const whole = bytesFrom(stream, message.length);
+  const message = Buffer.alloc(64 * CHUNK_BYTES, "abc");
   client.write(clientFrame(Opcode.Binary, message));
   while (!socket.isPaused()) await turn();
   await turn();
-  expect(socket.bytesRead).toBeGreaterThan(limits.connectPacketBytesMax);
-  expect(socket.bytesRead).toBeLessThan(2 * limits.connectPacketBytesMax + 3 * CHUNK_BYTES);
-  stream.write("CONNACK");
-  expect((await whole).equals(message)).toBe(true);
+  expect(socket.bytesRead).toBeLessThan(5 * CHUNK_BYTES);
+  expect((await bytesFrom(stream, message.length)).equals(message)).toBe(true);
 });
 
-it("small WebSocket fragments that add up to more than the CONNECT size limit pause reading", async () => {
+it("what a paused socket has received is delivered although the connection breaks", async () => {
   const { stream, socket } = await open();
-  stream.resume();
-  const fragment = clientFrame(Opcode.Continuation, Buffer.alloc(1_000), { fin: false });
-  client.write(clientFrame(Opcode.Binary, "", { fin: false }));
-  client.write(Buffer.concat(Array.from({ length: 1_000 }, () => fragment)));
+  client.write(clientFrame(Opcode.Binary, Buffer.alloc(stream.readableHighWaterMark)));
   while (!socket.isPaused()) await turn();
-  expect(socket.bytesRead).toBeLessThan(2 * limits.connectPacketBytesMax + 3 * CHUNK_BYTES);
-});
-
-it("small, complete WebSocket messages never pause reading, however many arrive", async () => {
-  const { stream, socket } = await open();
-  const message = clientFrame(Opcode.Binary, Buffer.alloc(CHUNK_BYTES));
-  for (let i = 0; i < 32; i += 1) client.write(message);
-  await bytesFrom(stream, 32 * CHUNK_BYTES);
-  expect(socket.bytesRead).toBeGreaterThan(32 * CHUNK_BYTES);
+  const last = clientFrame(Opcode.Binary, "last");
+  client.write(last);
+  while (socket.readableLength < last.length) await turn();
+  socket.destroy();
+  await once(socket, "close");
+  expect(Buffer.concat(await stream.toArray()).toString()).toMatch(/^\0+last$/);
 });
 
 it("a rejected client gets a close frame even while reading from it is paused", async () => {
   const { stream, socket } = await open();
-  stream.resume();
-  client.write(clientFrame(Opcode.Binary, Buffer.alloc(CHUNK_BYTES), { length: 1024 * 1024 }));
-  client.write(Buffer.alloc(2 * CHUNK_BYTES));
+  client.write(clientFrame(Opcode.Binary, Buffer.alloc(3 * CHUNK_BYTES), { length: 1024 * 1024 }));
   while (!socket.isPaused()) await turn();
   stream.end();
   const [close] = serverFrames(await bytesFrom(client, 4));

@@ -1,33 +1,34 @@
 /**
  * Adapts a WebSocket to a byte stream, sending one binary message per write. Message boundaries are ignored
- * (MQTT-6.0.0-2), and a text message closes the connection (MQTT-6.0.0-1).
+ * (MQTT-6.0.0-2), and a text message closes the connection (MQTT-6.0.0-1). `WebSocketReader` reads the data. The `ws`
+ * library performs the opening and closing handshakes, and writes the frames.
  */
+import type { IncomingMessage } from "node:http";
 import { Duplex } from "node:stream";
-import { type RawData, WebSocket } from "ws";
+import { WebSocket, type WebSocketServer } from "ws";
 import type { ErrorCode } from "../../../base/errors.js";
-import { limits } from "../../../base/limits/limits.js";
-import type { GatheringStream } from "../../listen/channel.js";
+import type { LayeredStream } from "../../listen/channel.js";
+import { type FrameFault, WebSocketReader } from "./websocket-reader.js";
 
 /** The WebSocket close codes that the server uses (RFC 6455, 7.4.1). */
-export const CloseCode = { Normal: 1000, GoingAway: 1001, UnsupportedData: 1003 } as const;
+export const CloseCode = {
+  Normal: 1000,
+  GoingAway: 1001,
+  ProtocolError: 1002,
+  UnsupportedData: 1003,
+  TooBig: 1009,
+} as const;
 
-/**
- * The maximum bytes read of an incomplete WebSocket message before the MQTT server has sent its first packet,
- * normally CONNACK. It is enough for a CONNECT packet plus WebSocket framing.
- */
-const INITIAL_BYTES_MAX = 2 * limits.connectPacketBytesMax;
-/** The shortest and the longest header of a client's frame (RFC 6455, 5.2). */
-const FRAME_HEADER_BYTES = { min: 6, max: 14 } as const;
-/**
- * The estimated memory overhead of each chunk that `ws` buffers. It matters if a client sends one byte at a
- * time.
- */
-const CHUNK_OVERHEAD_BYTES = 256;
+const FAULTS: Readonly<Record<FrameFault, readonly [code: ErrorCode, closeCode: number, reason?: string]>> = {
+  text: ["unsupported_media_type", CloseCode.UnsupportedData, "MQTT travels in binary messages"],
+  invalid: ["invalid_request", CloseCode.ProtocolError],
+  too_large: ["payload_too_large", CloseCode.TooBig],
+};
 
 export interface WebSocketStreamOptions {
-  readonly webSocket: WebSocket;
-  /** The underlying socket, whose incoming bytes are counted. */
   readonly socket: Duplex;
+  /** The bytes that were received together with the upgrade request. */
+  readonly head: Buffer;
   /** Returns the WebSocket close code to send when the server closes the connection cleanly. */
   readonly closeCode: () => number;
   /** Called when the connection is closed because the client violated the protocol. */
@@ -36,169 +37,174 @@ export interface WebSocketStreamOptions {
 
 type Done = (error?: Error | null) => void;
 
-/** The `ws` error codes for an oversized message, an unrepresentable length, and too many fragments. */
-const TOO_LARGE: ReadonlySet<string> = new Set([
-  "WS_ERR_UNSUPPORTED_MESSAGE_LENGTH",
-  "WS_ERR_UNSUPPORTED_DATA_PAYLOAD_LENGTH",
-  "WS_ERR_TOO_MANY_BUFFERED_PARTS",
-]);
-
-/**
- * Maps a `ws` protocol error to an error code. Returns `null` for socket errors, which count as an ordinary
- * disconnect.
- */
-function errorCodeOf({ code }: NodeJS.ErrnoException): ErrorCode | null {
-  if (code?.startsWith("WS_ERR_") !== true) return null;
-  return TOO_LARGE.has(code) ? "payload_too_large" : "invalid_request";
+/** Responds to a WebSocket upgrade request, and calls `onOpen` with the stream if `server` accepts it. */
+export function acceptWebSocket(
+  server: WebSocketServer,
+  request: IncomingMessage,
+  options: WebSocketStreamOptions,
+  onOpen: (stream: Duplex & LayeredStream) => void,
+): void {
+  const control = new ControlSocket(options.socket);
+  server.handleUpgrade(request, control, Buffer.alloc(0), (webSocket) =>
+    onOpen(new WebSocketStream(webSocket, control, options)),
+  );
 }
 
-export class WebSocketStream extends Duplex implements GatheringStream {
-  onGathered: GatheringStream["onGathered"] = () => undefined;
+/**
+ * The socket that the `ws` library is given. It reads only the control frames that are pushed into it. Its writes go
+ * straight to the real socket, so that there is no second queue of unsent data.
+ */
+class ControlSocket extends Duplex {
+  readonly #socket: Duplex;
+
+  constructor(socket: Duplex) {
+    super();
+    this.#socket = socket;
+    this.readable = socket.readable;
+    socket.on("error", () => socket.destroy());
+    socket.on("end", () => this.push(null));
+    socket.on("close", () => this.destroy());
+  }
+
+  override write(chunk: Buffer | string, done?: unknown): boolean {
+    return this.#socket.write(chunk, done as Done | undefined);
+  }
+
+  override cork(): void {
+    this.#socket.cork();
+  }
+
+  override uncork(): void {
+    this.#socket.uncork();
+  }
+
+  override _read(): void {
+    // `WebSocketStream` decides when the real socket is read.
+  }
+
+  override _write(chunk: Buffer, _encoding: BufferEncoding, done: Done): void {
+    this.#socket.write(chunk, done);
+  }
+
+  override _final(done: Done): void {
+    this.#socket.end(done);
+  }
+
+  override _destroy(error: Error | null, done: Done): void {
+    this.#socket.destroy();
+    done(error);
+  }
+}
+
+class WebSocketStream extends Duplex implements LayeredStream {
   readonly socket: Duplex;
-  readonly #options: WebSocketStreamOptions;
-  /**
-   * The bytes received so far of an incomplete WebSocket message, counted only until the MQTT server first
-   * responds. Reading pauses above `INITIAL_BYTES_MAX`, so that a client cannot send a huge message before
-   * its CONNECT is accepted.
-   */
-  #initialBytes = 0;
-  /**
-   * The estimated bytes of an incomplete message that `ws` is buffering. The library does not expose this
-   * number.
-   */
-  #partialBytes = 0;
-  #partialChunks = 0;
-  #chunkBytes = 0;
-  #isBeforeFirstResponse = true;
+  readonly #webSocket: WebSocket;
+  readonly #options: Pick<WebSocketStreamOptions, "closeCode" | "onRefused">;
+  readonly #reader: WebSocketReader;
+  #isPongUnsent = false;
+  /** The payload of the latest ping that arrived while a pong was unsent. */
+  #latestPing: Buffer | null = null;
   #isWanted = true;
   #hasEnded = false;
 
-  constructor(options: WebSocketStreamOptions) {
+  constructor(
+    webSocket: WebSocket,
+    control: ControlSocket,
+    { socket, head, closeCode, onRefused }: WebSocketStreamOptions,
+  ) {
     super();
-    this.#options = options;
-    const { webSocket, socket } = options;
     this.socket = socket;
-    webSocket.on("message", (data, isBinary) => this.#received(data, isBinary));
-    webSocket.on("error", (error) => this.#failed(error));
-    webSocket.on("close", () => this.#end());
-    // Count incoming bytes before the `ws` library sees them. The count is reset when `ws` completes a
-    // message, so counting afterwards would attribute that message's last bytes to the next one.
-    socket.prependListener("data", this.#count);
-    socket.on("data", (chunk: Buffer) => this.onGathered(chunk.length));
-    // Once `ws` has handled a ping or pong frame, stop counting the frame as buffered input. Do so only if it
-    // was the only input buffered. If it arrived in the middle of a fragmented message, its memory is not
-    // freed yet, because the waiting fragments keep the whole network chunk alive.
-    const control = ({ length }: Buffer): void => {
-      if (this.#partialBytes === length + FRAME_HEADER_BYTES.min) this.#completed(length);
-    };
-    webSocket.on("ping", control).on("pong", control);
-  }
-
-  get gatheredBytes(): number {
-    return this.#partialBytes + CHUNK_OVERHEAD_BYTES * this.#partialChunks + this.readableLength;
+    this.#webSocket = webSocket;
+    this.#options = { closeCode, onRefused };
+    this.#reader = new WebSocketReader({
+      data: (bytes) => {
+        if (!this.#hasEnded) this.#isWanted = this.push(bytes);
+      },
+      control: (bytes) => void control.push(bytes),
+      failed: (fault) => {
+        const [code, ...close] = FAULTS[fault];
+        webSocket.close(...close);
+        control.end();
+        this.#refuse(code);
+      },
+    });
+    // The library reports an invalid close frame with one of its own codes, and has then closed the connection.
+    webSocket.on("error", ({ code }: NodeJS.ErrnoException) =>
+      code?.startsWith("WS_ERR_") ? this.#refuse("invalid_request") : this.#end(),
+    );
+    webSocket.on("ping", (payload) => this.#pinged(payload));
+    webSocket.on("close", () => this.#closed());
+    if (head.length > 0) socket.unshift(head);
+    socket.on("data", this.#receive).resume();
   }
 
   override _read(): void {
     this.#isWanted = true;
-    this.#pauseOrResume();
+    this.socket.resume();
   }
 
   override _write(chunk: Buffer, _encoding: BufferEncoding, done: Done): void {
-    this.#markResponded();
     this.#send(chunk, done);
   }
 
   override _writev(chunks: { chunk: Buffer }[], done: Done): void {
-    this.#markResponded();
-    const { socket } = this.#options;
     const last = chunks.length - 1;
-    socket.cork();
+    this.socket.cork();
     for (const [index, { chunk }] of chunks.entries()) this.#send(chunk, index === last ? done : undefined);
-    socket.uncork();
+    this.socket.uncork();
   }
 
-  /**
-   * Starts the WebSocket closing handshake. Reading may have been paused because the client sent too much
-   * before its CONNECT was answered. Lift that restriction first, or the client's close frame would never be
-   * read.
-   */
   override _final(done: Done): void {
-    const { webSocket, closeCode } = this.#options;
-    this.#markResponded();
-    webSocket.close(closeCode());
+    this.#webSocket.close(this.#options.closeCode());
     done();
   }
 
   override _destroy(error: Error | null, done: Done): void {
     this.#hasEnded = true;
-    this.#options.webSocket.terminate();
+    this.#webSocket.terminate();
     done(error);
   }
 
   #send(chunk: Buffer, done: Done | undefined): void {
-    const { webSocket } = this.#options;
-    if (webSocket.readyState === WebSocket.OPEN) webSocket.send(chunk, { binary: true }, done);
+    if (this.#webSocket.readyState === WebSocket.OPEN) this.#webSocket.send(chunk, { binary: true }, done);
     // The WebSocket is closing, so discard the bytes without an error. The MQTT server learns of the close
     // when the readable side ends.
     else done?.();
   }
 
-  #received(data: RawData, isBinary: boolean): void {
-    this.#initialBytes = 0;
-    if (this.#hasEnded) return;
-    if (!isBinary || !Buffer.isBuffer(data)) {
-      this.#options.onRefused("unsupported_media_type");
-      this.#options.webSocket.close(CloseCode.UnsupportedData, "MQTT travels in binary messages");
-      this.#end();
+  /** Responds to a ping. While a pong is unsent, only the latest ping gets another (RFC 6455, 5.5.3). */
+  #pinged(payload: Buffer): void {
+    if (this.#isPongUnsent) {
+      // The copy lets go of the network chunk that contains the ping.
+      this.#latestPing = Buffer.from(payload);
       return;
     }
-    this.#completed(data.length);
-    if (data.length > 0) this.#isWanted = this.push(data);
-    this.#pauseOrResume();
+    this.#isPongUnsent = true;
+    this.#webSocket.pong(payload, false, (error) => {
+      const latest = this.#latestPing;
+      this.#latestPing = null;
+      this.#isPongUnsent = false;
+      if (!error && latest !== null) this.#pinged(latest);
+    });
   }
 
-  /**
-   * Subtracts a completed WebSocket message of `payloadBytes` from the estimate of how much input the `ws`
-   * library is buffering. The result is capped at the size of the latest network chunk: the message ended in
-   * that chunk, so only the rest of it can still be buffered.
-   */
-  #completed(payloadBytes: number): void {
-    const restBytes = this.#partialBytes - payloadBytes - FRAME_HEADER_BYTES.max;
-    this.#partialBytes = Math.max(0, Math.min(restBytes, this.#chunkBytes));
-    this.#partialChunks = 0;
-  }
-
-  /**
-   * Adds a network chunk to the size of the incomplete WebSocket message. Until the MQTT server has sent its
-   * first packet, reading is paused if that size exceeds `INITIAL_BYTES_MAX`.
-   */
-  readonly #count = (chunk: Buffer): void => {
-    this.#chunkBytes = chunk.length;
-    this.#partialBytes += chunk.length;
-    this.#partialChunks += 1;
-    if (!this.#isBeforeFirstResponse) return;
-    this.#initialBytes += chunk.length;
-    if (this.#initialBytes > INITIAL_BYTES_MAX) this.#pauseOrResume();
+  readonly #receive = (chunk: Buffer): void => {
+    this.#reader.push(chunk);
+    // After the last frame, reading continues so that the end of the connection is noticed.
+    if (!this.#isWanted && !this.#reader.isDone) this.socket.pause();
   };
 
-  #markResponded(): void {
-    if (!this.#isBeforeFirstResponse) return;
-    this.#isBeforeFirstResponse = false;
-    this.#initialBytes = 0;
-    this.#pauseOrResume();
+  /** Passes on what a paused socket had received before it closed, and ends the input. */
+  #closed(): void {
+    const { socket } = this;
+    socket.off("data", this.#receive);
+    const rest: Buffer | null = socket.readableLength === 0 ? null : socket.read(socket.readableLength);
+    if (rest !== null) this.#reader.push(rest);
+    this.#end();
   }
 
-  #pauseOrResume(): void {
-    const { webSocket } = this.#options;
-    const isReading = this.#isWanted && this.#initialBytes <= INITIAL_BYTES_MAX;
-    if (isReading !== webSocket.isPaused) return;
-    if (isReading) webSocket.resume();
-    else webSocket.pause();
-  }
-
-  #failed(error: Error): void {
-    const code = errorCodeOf(error);
-    if (code !== null) this.#options.onRefused(code);
+  #refuse(code: ErrorCode): void {
+    this.#options.onRefused(code);
     this.#end();
   }
 

@@ -16,7 +16,7 @@ import { type HttpProblem, problemBytes, problemOf } from "../problem.js";
 import { pathOf } from "../request/topic-path.js";
 import type { Route } from "../routes/route.js";
 import type { Connections } from "./connections.js";
-import { CloseCode, WebSocketStream } from "./websocket-stream.js";
+import { acceptWebSocket, CloseCode, type WebSocketStreamOptions } from "./websocket-stream.js";
 
 /** Serves MQTT on a byte stream from the client at `address`. Must handle the stream's errors and end it. */
 export type ServeMqtt = (stream: Duplex, address: string, channel: Channel) => void;
@@ -122,11 +122,8 @@ export class WebSockets {
     this.#serve = serve;
     this.#server = new WebSocketServer({
       noServer: true,
-      // Allow WebSocket messages large enough for a whole MQTT packet with the maximum payload.
-      maxPayload: Math.max(
-        limits.webSocketMessageBytesMax,
-        context.payloadBytesMax + 2 * limits.messagePropertiesBytesMax,
-      ),
+      // The stream answers pings itself, so that unread pongs cannot pile up.
+      autoPong: false,
       // Disable compression. It costs hundreds of KiB per connection and allows decompression bombs, and most
       // payloads are small or already compressed.
       perMessageDeflate: false,
@@ -169,14 +166,14 @@ export class WebSockets {
   #open(request: IncomingMessage, head: Buffer): void {
     const { socket } = request;
     const { cors, isStopping, metrics } = this.#context;
-    this.#server.handleUpgrade(request, socket, head, (webSocket) => {
-      socket.setKeepAlive(true, TCP_KEEP_ALIVE_MS);
-      const stream = new WebSocketStream({
-        webSocket,
-        socket,
-        closeCode: () => (isStopping() ? CloseCode.GoingAway : CloseCode.Normal),
-        onRefused: (code) => metrics.refused(code),
-      });
+    const options: WebSocketStreamOptions = {
+      socket,
+      head,
+      closeCode: () => (isStopping() ? CloseCode.GoingAway : CloseCode.Normal),
+      onRefused: (code) => metrics.refused(code),
+    };
+    acceptWebSocket(this.#server, request, options, (stream) => {
+      socket.setTimeout(0).setNoDelay().setKeepAlive(true, TCP_KEEP_ALIVE_MS);
       // Ignore the client certificate for untrusted origins, because a browser presents it on behalf of any
       // site's pages.
       const channel = channelOf(socket, cors.takesCookies(request.headers));
