@@ -109,7 +109,8 @@ export interface ServeConfig {
    */
   readonly durability: "fsync" | "acked" | "os";
   readonly logLevel: LogLevel;
-  readonly payloadBytesMax: number;
+  /** The maximum size of a payload, or `null` for one that suits the memory. `payloadLimit` resolves it. */
+  readonly payloadBytesMax: number | null;
   readonly connectionsMax: number;
   /** The maximum number of topic filters that one MQTT client may subscribe to. */
   readonly subscriptionsMax: number;

@@ -332,9 +332,9 @@ const operation = {
   },
   payloadBytesMax: {
     name: "max-payload-bytes",
-    kind: bytes(1, limits.batchBytesMax),
-    defaultValue: limits.payloadBytesMax,
-    help: "the maximum size of a message payload",
+    kind: optional(bytes(1, limits.payloadBytesMax)),
+    defaultValue: null,
+    help: "the maximum size of a message payload; by default 1/64 of each process's memory, at least 2MiB and at most 8MiB",
   },
   connectionsMax: {
     name: "max-connections",

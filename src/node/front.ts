@@ -54,7 +54,7 @@ import { Lifecycle } from "./lifecycle.js";
 import { type MonitoredSources, startMonitoring } from "./monitoring.js";
 import type { FrontParts } from "./ports.js";
 import type { Serving } from "./serving.js";
-import { ownBounds, ownMemory } from "./workers/sizing.js";
+import { ownBounds, ownMemory, payloadLimit } from "./workers/sizing.js";
 
 const OPEN_TO_ALL =
   "no login is required: every client that reaches this address may publish, subscribe and delete topics";
@@ -183,7 +183,7 @@ export class Front {
     const stalls = new StallSensor(systemClock, { meter: systemThreadMeter, logger, metrics });
     const guard = guardMemory(systemClock, containerBytes());
     const checkMemory = guard.check;
-    const sharedBudget = new SharedBudget(sharedBufferBytesMax(ownMemory(config), config.payloadBytesMax), {
+    const sharedBudget = new SharedBudget(sharedBufferBytesMax(ownMemory(config), payloadLimit(config)), {
       killedAtBytes: enforcedBytes(),
       monotonicMs: () => systemClock.monotonicMs(),
       checkMemory,
@@ -395,6 +395,7 @@ export class Front {
       consumers: serving.consumers.pulls,
       presences: serving.presences,
       requests: serving.requests,
+      payloadBytesMax: payloadLimit(config),
       memoryBounds: ownBounds(config),
       waitingRequestsMax: Math.min(limits.waitingRequestsMax, waitingRequestsWithin(givenMemory())),
       checkDestination: (url: string, field: string) =>
@@ -497,8 +498,8 @@ function socketBudget(config: ServeConfig, logger: Logger): SocketBudget {
 }
 
 function bufferBudget({ config, metrics, sharedBudget }: FrontParts): BufferBudget {
-  const bytesMax = connectionBufferBytesMax(ownMemory(config), config.payloadBytesMax);
-  const bytesMin = connectionBufferBytesMin(ownMemory(config), config.payloadBytesMax);
+  const bytesMax = connectionBufferBytesMax(ownMemory(config), payloadLimit(config));
+  const bytesMin = connectionBufferBytesMin(ownMemory(config), payloadLimit(config));
   const budget = new BufferBudget(systemClock, bytesMax, sharedBudget, bytesMin);
   metrics.gauge(
     "buffers_used_bytes",

@@ -35,11 +35,13 @@ import type { MachineOptions } from "../state-machine/machine.js";
 import type { FanoutLimits } from "../topics/registry.js";
 import type { Lifecycle } from "./lifecycle.js";
 import { type PeerPorts, systemNetwork } from "./peers.js";
-import { ownBounds, ownMemory } from "./workers/sizing.js";
+import { ownBounds, ownMemory, payloadLimit } from "./workers/sizing.js";
 
 /** The dependencies of the part of a node that serves clients. They include no Raft log, disk or peers. */
 export interface ServingPorts {
-  readonly config: Pick<ServeConfig, "nodeId" | "topicsMax" | "autoCreate" | "payloadBytesMax">;
+  readonly config: Pick<ServeConfig, "nodeId" | "topicsMax" | "autoCreate"> & {
+    readonly payloadBytesMax: number;
+  };
   readonly limits: {
     readonly submit: SubmitterOptions["limits"];
     readonly fanout: FanoutLimits;
@@ -226,6 +228,7 @@ export function systemServingPorts({ config, sockets }: Pick<NodeParts, "config"
   const bounds = ownBounds(config);
   const outward = { ...systemAddresses(config.pushNetworks), dial: systemDial, sockets };
   return {
+    config: { ...config, payloadBytesMax: payloadLimit(config) },
     limits: {
       ...limits,
       feed,

@@ -78,19 +78,21 @@ export const limits = Object.freeze({
   ...readingLimits,
 
   /**
-   * The default of `--max-payload-bytes`, the maximum size of a message's payload. Large payloads are costly,
-   * because a new message is held in memory while it is being sent to subscribers.
+   * The maximum size of a message's payload. A small node has a lower default for `--max-payload-bytes`, because a
+   * new message is held in memory while it is being stored and sent to subscribers.
    */
-  payloadBytesMax: 2 * MIB,
+  payloadBytesMax: memoryBounds(Number.POSITIVE_INFINITY).payloadBytes,
   contentTypeBytesMax: 256,
 
   /** The maximum number of messages in one NDJSON batch publish, which is committed as a single log entry. */
   batchMessagesMax: 10_000,
   /**
    * The maximum length of each list in an HTTP transaction: the conditions to check, the messages to publish,
-   * and the queue messages to acknowledge. The size of the request body is limited by `batchBytesMax`.
+   * and the queue messages to acknowledge. Its payloads together are limited by `batchBytesMax`.
    */
   transactionPartsMax: 1_000,
+  /** The maximum body size of a transaction. It fits the largest payload in base64. */
+  transactionBodyBytesMax: 11 * MIB,
   /** The maximum body size of one NDJSON batch publish. */
   batchBytesMax: 8 * MIB,
   /**
@@ -245,8 +247,8 @@ assertInvariant(
   "three history pages, half as large again in JSON, must fit into the limit on unread responses",
 );
 assertInvariant(
-  limits.batchBytesMax < memoryBounds(0).submitBytes,
-  "a batch must fit into what may wait for commit",
+  Math.max(limits.batchBytesMax, limits.transactionBodyBytesMax) < memoryBounds(0).submitBytes,
+  "a batch or a transaction must fit into what may wait for commit",
 );
 assertInvariant(limits.inflightMax < limits.unsettledMax, "a window must fit into what may be unsettled");
 assertInvariant(

@@ -105,6 +105,11 @@ export function memoryBounds(totalBytes: number) {
     /** The total for all that grows with subscribers times topics. topics/fanout-memory.ts divides it. */
     fanoutBytes: part(1024, 12),
     /**
+     * The default of `--max-payload-bytes`: 1/64 of the memory, but 2 to 8 MiB. It is the largest payload for which the
+     * connections' buffers need no more than their usual share (see `connectionBufferBytesMax`).
+     */
+    payloadBytes: Math.max(2 * MIB, part(8, 64)),
+    /**
      * The total size of the commands that wait for their commit, beyond which publishes are rejected. It is as
      * large as the connections' buffers, because the packets in those can all be completed at once.
      */

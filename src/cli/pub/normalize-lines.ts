@@ -5,7 +5,6 @@
  * chunks.
  */
 import { isUtf8 } from "node:buffer";
-import { limits } from "../../base/limits/limits.js";
 import { type Encoding, markedEncoding } from "../../config/encoding.js";
 import { ClientFailure } from "../base/failure.js";
 import type { Input } from "../base/input.js";
@@ -21,7 +20,7 @@ const UTF8_MARK_BYTES = 3;
  * The maximum number of bytes that `jangada pub` buffers at the start of its input to detect the encoding and
  * line endings.
  */
-const HEAD_BYTES_MAX = limits.payloadBytesMax;
+const HEAD_BYTES_MAX = 2 * 1024 * 1024;
 
 /**
  * Returns `input` with UTF-16 converted to UTF-8, and CR-only line endings converted to LF. The result's

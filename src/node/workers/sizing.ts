@@ -60,6 +60,11 @@ export function ownBounds(config: Pick<ServeConfig, "workers">): MemoryBounds {
   return memoryBounds(ownMemory(config).totalBytes);
 }
 
+/** Returns the maximum size of a payload: `--max-payload-bytes`, or the default for this process's memory. */
+export function payloadLimit(config: Pick<ServeConfig, "workers" | "payloadBytesMax">): number {
+  return config.payloadBytesMax ?? ownBounds(config).payloadBytes;
+}
+
 /**
  * Returns the Node.js flags that workers inherit. It omits those that would make a worker run other code or
  * take the main process's debugger port.

@@ -14,7 +14,7 @@ import { outcomeOf, saying, start } from "./support.js";
 let broker: TestNode;
 let client: Jangada;
 beforeAll(async () => {
-  broker = await startTestNode();
+  broker = await startTestNode({ payloadBytesMax: 2 * 1024 * 1024 });
   client = new Jangada(broker.url);
 });
 afterAll(() => broker.close());

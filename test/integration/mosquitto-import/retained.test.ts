@@ -83,7 +83,7 @@ it("`import mosquitto --from` overwrites a retained message only with --replace,
   skip,
 }) => {
   const { site, node, flags, old } = await openMosquitto(mosquittoOr(skip));
-  const large = Buffer.alloc(2 * 1024 * 1024 + 1);
+  const large = Buffer.alloc(8 * 1024 * 1024 + 1);
   await old.publishAsync("large/0", large, { retain: true });
   for (const [topic, payload] of [
     ["large/1", large],

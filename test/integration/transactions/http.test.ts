@@ -10,7 +10,7 @@ import { Api } from "../consumers/api.js";
 let node: TestNode;
 let api: Api;
 beforeAll(async () => {
-  node = await startTestNode({ topicsMax: 200 });
+  node = await startTestNode({ topicsMax: 200, payloadBytesMax: 2 * 1024 * 1024 });
   api = new Api(node.url);
 });
 afterAll(() => node.close());

@@ -6,7 +6,7 @@
 import type { IncomingMessage } from "node:http";
 import * as z from "zod";
 import type { Identity } from "../../../base/access/model.js";
-import type { JangadaError } from "../../../base/errors.js";
+import { JangadaError } from "../../../base/errors.js";
 import { limits } from "../../../base/limits/limits.js";
 import { isReplyTopic } from "../../../base/topic-names/topic-name.js";
 import type { NodeBroker } from "../../../replica/broker.js";
@@ -130,7 +130,7 @@ export const transactionRoute: Route = route({
   isLenient: true,
   headers: { ...keyHeader, ...traceHeaderSchemas },
   body: transactionSchema,
-  bodyBytesMax: limits.batchBytesMax,
+  bodyBytesMax: limits.transactionBodyBytesMax,
   bodyEntries: () => ({ max: limits.bodyEntriesMax, refusal: tooManyParts }),
   response: {
     status: 201,
@@ -172,7 +172,13 @@ export const transactionRoute: Route = route({
         : { key: `\n${storedIdempotencyKey(identity, key)}`, digest: digestOf([], bytes) };
     const warn = context.warnings.to(reply.raw);
     const parts = await partsOf(context, request, body, idempotency, warn);
-    chargeRate(context, identity, Math.max(0, parts.writes.length - 1), payloadBytesOf(parts.writes));
+    const payloadBytes = payloadBytesOf(parts.writes);
+    if (payloadBytes > limits.batchBytesMax)
+      throw new JangadaError(
+        "payload_too_large",
+        `the payloads of a transaction have at most ${limits.batchBytesMax} bytes together`,
+      );
+    chargeRate(context, identity, Math.max(0, parts.writes.length - 1), payloadBytes);
     const result = await retryAfterCatchUp(context, () => {
       const command = commandOf(context, identity, parts, idempotency);
       checkEmptyLocks(command, warn);
