@@ -5,9 +5,12 @@
  */
 import type { Duplex } from "node:stream";
 import { generate, type IConnectPacket, type Packet, type Parser, parser, writeToStream } from "mqtt-packet";
+import { limits } from "../../base/limits/limits.js";
+import { publishBytesMax } from "../mqtt/packets/fixed-header.js";
 import { Framer } from "../mqtt/packets/framer.js";
 import { variableInteger } from "../mqtt/packets/packet-writer.js";
-import { PacketType, packetType } from "../mqtt/packets/protocol.js";
+import { LEVEL_5, PacketType, packetType } from "../mqtt/packets/protocol.js";
+import { Reason } from "../mqtt/packets/reason-codes.js";
 import { decodeClientPublish, type Publish, pubackOf } from "./publish.js";
 
 // Disable the number cache of `mqtt-packet`, which would allocate 65,536 buffers.
@@ -28,6 +31,7 @@ export interface ClientListener {
 }
 
 const PACKET_ID_MAX = 65_535;
+const PUBLISH_BYTES_MAX = publishBytesMax(LEVEL_5, limits.payloadBytesMax);
 
 export class MqttClient {
   /**
@@ -57,9 +61,11 @@ export class MqttClient {
     this.#framer = new Framer({
       header: (first, length) => {
         if ((packetType(first) === PacketType.Connack) !== (this.#framer.frames === 0)) throw notMqtt();
-        return length;
+        // Keep only the start of a message that no node could store, because it may be as large as 256 MiB.
+        const isOversized = packetType(first) === PacketType.Publish && length > PUBLISH_BYTES_MAX;
+        return isOversized ? limits.refusedPublishBytesMax : length;
       },
-      frame: (first, bytes, start, end) => this.#frame(first, bytes, start, end),
+      frame: (first, bytes, start, end, skipped) => this.#frame(first, bytes, start, end, skipped),
     });
     stream.on("data", (chunk: Buffer) => {
       this.bytesRead += chunk.length;
@@ -96,6 +102,13 @@ export class MqttClient {
   acknowledge({ qos, packetId }: Pick<Publish, "qos" | "packetId">): void {
     if (qos === 1) this.write(pubackOf(packetId));
     else if (qos === 2) this.send({ cmd: "pubrec", messageId: packetId, reasonCode: 0 });
+  }
+
+  /** Responds to a PUBLISH with an error. MQTT 3.1.1 has no such response, so nothing is sent. */
+  reject({ qos, packetId }: Pick<Publish, "qos" | "packetId">): void {
+    if (qos === 0 || this.#version.protocolVersion !== 5) return;
+    const reasonCode = Reason.ImplementationSpecificError;
+    this.send({ cmd: qos === 1 ? "puback" : "pubrec", messageId: packetId, reasonCode });
   }
 
   /** Pauses reading after the current packet. */
@@ -137,10 +150,12 @@ export class MqttClient {
     }
   }
 
-  #frame(first: number, bytes: Buffer, start: number, end: number): void {
+  #frame(first: number, bytes: Buffer, start: number, end: number, skipped: number): void {
     const type = packetType(first);
     if (type === PacketType.Publish)
-      this.#listener.publish(decodeClientPublish(this.#version.protocolVersion, first, bytes, start, end));
+      this.#listener.publish(
+        decodeClientPublish(this.#version.protocolVersion, first, bytes, start, end, skipped),
+      );
     else if (type === PacketType.Puback && end - start === 2)
       this.#listener.packet({ cmd: "puback", messageId: bytes.readUInt16BE(start), reasonCode: 0 });
     else

@@ -3,6 +3,7 @@
  * code, because `mqtt-packet` would group user properties by name, lose a repeated empty one, and dominate
  * the time needed to transfer a backlog.
  */
+import { limits } from "../../base/limits/limits.js";
 import { type PublishPacket, readPublish } from "../mqtt/packets/publish.js";
 import { PacketRefused } from "../mqtt/packets/refusal.js";
 
@@ -21,7 +22,7 @@ export interface MqttClientMessage {
 export interface Publish extends MqttClientMessage {
   /** The packet identifier, or 0 at QoS 0. */
   readonly packetId: number;
-  /** The reason why the message's properties cannot be stored, or "" if they are valid. */
+  /** The reason why the message's size or properties keep it from being stored, or "" if they are valid. */
   readonly problem: string;
 }
 
@@ -79,8 +80,8 @@ export function encodeClientPublish(
 }
 
 /**
- * Decodes the PUBLISH body in `bytes[start, end)`. The result references `bytes` without copying. Throws
- * `PacketRefused` only if the topic and packet identifier cannot be read.
+ * Decodes the PUBLISH body in `bytes[start, end)`. The result references `bytes` without copying. `skipped` is
+ * the number of bytes that were discarded from an oversized packet. Throws `PacketRefused` only if the topic and packet identifier cannot be read.
  */
 export function decodeClientPublish(
   version: 4 | 5,
@@ -88,21 +89,24 @@ export function decodeClientPublish(
   bytes: Buffer,
   start: number,
   end: number,
+  skipped = 0,
 ): Publish {
   let packet: PublishPacket;
   let problem = "";
   try {
-    packet = readPublish(version, first, bytes, start, end);
+    packet = readPublish(version, first, bytes, start, end, skipped);
     if (packet.fault?.code === "properties_too_large") problem = `it has ${packet.fault.detail}`;
   } catch (error) {
     if (!(error instanceof PacketRefused)) throw error;
     // Decoding failed, perhaps because of malformed MQTT 5 properties. Decode the packet as MQTT 3.1.1, which
-    // has none, to get at least its topic and packet identifier. The caller can then acknowledge it.
+    // has none, to get at least its topic and packet identifier. The caller can then reject it.
     // Otherwise the remote broker would redeliver it forever.
     packet = readPublish(4, first, bytes, start, end);
     problem = `its properties are malformed: ${error.message}`;
   }
   const { payload, qos, retain, contentType, properties, packetId } = packet;
+  if (skipped > 0 && problem === "")
+    problem = `its payload has ${payload.length + skipped} bytes, and a payload has at most ${limits.payloadBytesMax}`;
   const topic = bytes.toString("utf8", packet.topicStart, packet.topicEnd);
   // In the packet, a Message Expiry Interval of 0 means "about to expire". In our `expirySeconds`, 0 means
   // "never expires". So turn a received 0 into one second.

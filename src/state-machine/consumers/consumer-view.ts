@@ -145,6 +145,8 @@ export interface Consumer {
   readonly size: number;
   readonly open: Iterable<ConsumerJob> & { readonly size: number };
   readonly dying: ReadonlySet<ConsumerJob>;
+  /** Returns whether a bridge's user may write `topic`. */
+  mayWrite(topic: string): boolean;
   job(number: number): ConsumerJob | undefined;
   /** Returns the unfinished job for the message at `position`, if there is one. It scans the whole table. */
   jobAt(position: number): ConsumerJob | undefined;

@@ -1,4 +1,7 @@
-/** Stores the messages received on a bridge connection, and acknowledges each one after it is committed. */
+/**
+ * Stores the messages received on a bridge connection, and acknowledges each one after it is committed. A message that
+ * the bridge has asked for and may write is rejected if it cannot be stored.
+ */
 
 import { ERROR_CODES, type ErrorCode } from "../../../base/errors.js";
 import { limits } from "../../../base/limits/limits.js";
@@ -11,7 +14,7 @@ import { createMessage } from "../../../state-machine/message.js";
 import { BACKLOG_PROPERTY, withUserProperty } from "../../../state-machine/message-properties.js";
 import { type ConsumerParts, pushReportOf, submit } from "../parts.js";
 import { BacklogDetector } from "./backlog.js";
-import type { BridgeLink, LinkEnd, LinkMessage, LinkTerms, UnfitMessage } from "./link.js";
+import type { Acknowledge, BridgeLink, LinkEnd, LinkMessage, LinkTerms, UnfitMessage } from "./link.js";
 import type { TopicMap } from "./mapping.js";
 import { Replay } from "./replay.js";
 
@@ -26,13 +29,16 @@ export interface InboundParts {
 }
 
 interface Waiting {
-  readonly acknowledge: () => void;
+  readonly acknowledge: Acknowledge;
+  /** The message's topic here, or `null` if the bridge has not asked for it. */
+  readonly topic: string | null;
   /**
    * The topic of an incoming QoS 0 message, or `null` for a higher QoS. The remote broker never resends a QoS
    * 0 message, so the topic is kept to report the loss if the message cannot be stored.
    */
   readonly onceTo: string | null;
   isDone: boolean;
+  isRejected: boolean;
 }
 
 /**
@@ -88,16 +94,18 @@ export class Inbound {
     this.#cancelNoCapacity?.();
   }
 
-  take(message: LinkMessage | UnfitMessage | null, acknowledge: () => void): void {
+  take(message: LinkMessage | UnfitMessage | null, acknowledge: Acknowledge): void {
     const { parts } = this.#parts;
     const consumer = this.#parts.consumer();
     const comesOnce = message !== null && "qos" in message && message.qos === 0;
     if (consumer === undefined || (this.#cancelNoCapacity !== null && !comesOnce)) return;
-    const waiting: Waiting = { acknowledge, isDone: false, onceTo: comesOnce ? message.topic : null };
+    const topic = message && this.#parts.topics.localOf(message.topic);
+    const onceTo = comesOnce ? message.topic : null;
+    const waiting: Waiting = { acknowledge, topic, onceTo, isDone: false, isRejected: false };
     // Queue this message to be acknowledged, unless an earlier one could not be stored for lack of room.
     // Messages are acknowledged in order and that one never will be, so the queue would only grow.
     if (this.#cancelNoCapacity === null) this.#waiting.add(waiting);
-    const command = message && this.#commandFor(consumer, message);
+    const command = message && this.#commandFor(consumer, topic, message);
     if (command === null) this.#done(waiting);
     else parts.broker.submit(command, (result) => this.#onResult(waiting, result));
     if (!this.#isSaturated && parts.broker.saturated) {
@@ -128,9 +136,12 @@ export class Inbound {
    * rejected. Returns `null` if the remote broker is only repeating an old retained message, as it does when
    * the bridge subscribes.
    */
-  #commandFor(consumer: Consumer, incoming: LinkMessage | UnfitMessage): Command | null {
-    const { parts, topics } = this.#parts;
-    const topic = topics.localOf(incoming.topic);
+  #commandFor(
+    consumer: Consumer,
+    topic: string | null,
+    incoming: LinkMessage | UnfitMessage,
+  ): Command | null {
+    const { parts } = this.#parts;
     const problem =
       topic === null ? UNASKED : "problem" in incoming ? incoming.problem : this.#problemOf(topic, incoming);
     if (topic === null || "problem" in incoming || problem !== "")
@@ -177,8 +188,14 @@ export class Inbound {
       // 0, so reconnecting would not bring it back. Keep receiving, since other topics may still have room.
       this.#report("refused", describeRejectedMessage(waiting.onceTo, cause));
     }
+    waiting.isRejected = result.kind !== "published" && this.#isPermitted(waiting.topic);
     this.#done(waiting);
     this.#controlFlowSoon();
+  }
+
+  /** Returns whether the bridge has asked for a message, and no access rule forbids it. None covers an invalid name. */
+  #isPermitted(topic: string | null): boolean {
+    return topic !== null && (!isTopicName(topic) || this.#parts.consumer()?.mayWrite(topic) !== false);
   }
 
   #leaveToNextConnection(code: ErrorCode, cause: string): void {
@@ -217,7 +234,7 @@ export class Inbound {
     for (const oldest of this.#waiting) {
       if (!oldest.isDone) return;
       this.#waiting.delete(oldest);
-      oldest.acknowledge();
+      oldest.acknowledge(oldest.isRejected);
     }
   }
 }

@@ -18,11 +18,17 @@ export interface LinkMessage extends Omit<OutgoingMessage, "expiresAtMs"> {
   readonly wasQueued?: boolean;
 }
 
-/** An incoming message that this cluster cannot store because of its properties. */
+/** An incoming message that this cluster cannot store because of its size or its properties. */
 export interface UnfitMessage {
   readonly topic: string;
   readonly problem: string;
 }
+
+/**
+ * Responds to an incoming message. With `isRejected`, an MQTT 5.0 broker gets an error code. An MQTT 3.1.1 broker then
+ * gets no acknowledgement, and so keeps the message.
+ */
+export type Acknowledge = (isRejected?: boolean) => void;
 
 export interface LinkTerms {
   readonly protocol: "5.0" | "3.1.1";
@@ -74,7 +80,7 @@ export interface LinkListener {
    * Called for each incoming message. Messages must be acknowledged in the order received. `message` is
    * `null` for an echo of the bridge's own publish, which only needs to be acknowledged.
    */
-  received(message: LinkMessage | UnfitMessage | null, acknowledge: () => void): void;
+  received(message: LinkMessage | UnfitMessage | null, acknowledge: Acknowledge): void;
   ended(end: LinkEnd): void;
 }
 
