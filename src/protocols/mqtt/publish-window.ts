@@ -11,7 +11,7 @@ import {
   encodeAckWithProperties,
   writeAck,
 } from "./packets/acknowledgement.js";
-import type { ProtocolLevel } from "./packets/protocol.js";
+import { PacketType, type ProtocolLevel } from "./packets/protocol.js";
 import { Reason } from "./packets/reason-codes.js";
 
 /** The details of a received message that are needed to reject and log it. */
@@ -31,6 +31,15 @@ export interface PublishAck {
   readonly userProperty?: readonly [name: string, value: string];
 }
 
+/**
+ * The response to a packet that was rejected or has failed:
+ *
+ * - An acknowledgement.
+ * - "withheld": none, and the client's other packets are acknowledged as usual.
+ * - "refused": none, because the connection closes and the client has to resend the packet.
+ */
+export type Rejection = PublishAck | "withheld" | "refused";
+
 export interface PublishWindowOwner {
   readonly level: ProtocolLevel;
   readonly publishesMax: number;
@@ -40,10 +49,8 @@ export interface PublishWindowOwner {
    * should schedule `flush`, which produces the acknowledgements.
    */
   onSettled(): void;
-  /**
-   * Called when a packet's command has failed. Returns the acknowledgement to send, or `null` to send none.
-   */
-  onFailed(message: ReceivedMessage, failed: Failed): PublishAck | null;
+  /** Called when a packet's command has failed. */
+  onFailed(message: ReceivedMessage, failed: Failed): Rejection;
 }
 
 export interface SettledPublishes {
@@ -60,9 +67,9 @@ export interface SettledPublishes {
  * - "open": its command has no result yet.
  * - "published": it published a new message.
  * - "answered": it is acknowledged, but published no new message.
- * - "refused": it is not acknowledged.
+ * - "withheld" and "refused": it is not acknowledged (see `Rejection`).
  */
-type Outcome = "open" | "published" | "answered" | "refused";
+type Outcome = "open" | "published" | "answered" | "withheld" | "refused";
 
 /**
  * A received packet that awaits its acknowledgement. The packets form a linked list from oldest to newest,
@@ -72,6 +79,8 @@ interface Waiting extends ReceivedMessage {
   outcome: Outcome;
   /** The reason code and properties of the acknowledgement, or `null` for a plain success. */
   ack: PublishAck | null;
+  /** The next repeat of this QoS 2 PUBLISH, which gets the same response. */
+  repeat: Waiting | null;
   next: Waiting | null;
 }
 
@@ -132,10 +141,24 @@ export class PublishWindow {
    * Queues the acknowledgement of a packet that needs no commit. It is still sent after those of earlier
    * packets.
    */
-  ack(type: AckType, packetId: number, ack: PublishAck | null = null): void {
+  ack(type: AckType, packetId: number, ack: PublishAck): void {
     const packet = this.#add(type, packetId, 0, "");
     packet.outcome = "answered";
     packet.ack = ack;
+    this.#owner.onSettled();
+  }
+
+  /**
+   * Queues the PUBREC for a repeat of a QoS 2 PUBLISH. If the first one is still in the window, it may yet fail, so the
+   * repeat gets the same response.
+   */
+  ackRepeat(packetId: number): void {
+    let previous: Waiting | null = null;
+    for (let packet = this.#oldest; packet !== null; packet = packet.next)
+      if (packet.type === PacketType.Pubrec && packet.packetId === packetId) previous = packet;
+    const repeat = this.#add(PacketType.Pubrec, packetId, 0, "");
+    repeat.outcome = "answered";
+    if (previous !== null) previous.repeat = repeat;
     this.#owner.onSettled();
   }
 
@@ -152,6 +175,8 @@ export class PublishWindow {
       this.#packets -= 1;
       this.#payloadBytes -= packet.payloadBytes;
       if (this.#resentTopics?.has(packet.topic)) packet.outcome = "refused";
+      if (packet.repeat !== null) shareResponse(packet.repeat, packet);
+      if (packet.outcome === "withheld") continue;
       if (packet.type !== 0 && packet.outcome !== "refused")
         ackBytes += packet.ack === null ? ACK_BYTES_MIN : ACK_BYTES_MAX;
       else if (packet.type !== 0) this.#resentTopics = (this.#resentTopics ?? new Set()).add(packet.topic);
@@ -174,6 +199,7 @@ export class PublishWindow {
       payloadBytes,
       outcome: "open",
       ack: null,
+      repeat: null,
       next: null,
     };
     if (this.#newest === null) this.#oldest = packet;
@@ -190,8 +216,9 @@ export class PublishWindow {
       packet.outcome = result.kind === "failed" ? "answered" : "published";
     } else if (result.kind === "failed") {
       const { type, packetId, topic, payloadBytes } = packet;
-      packet.ack = this.#owner.onFailed({ type, packetId, topic, payloadBytes }, result);
-      packet.outcome = packet.ack === null ? "refused" : "answered";
+      const rejection = this.#owner.onFailed({ type, packetId, topic, payloadBytes }, result);
+      packet.ack = typeof rejection === "string" ? null : rejection;
+      packet.outcome = typeof rejection === "string" ? rejection : "answered";
     } else {
       const isNew = (result.kind === "published" || result.kind === "delayed") && !result.replayed;
       packet.outcome = isNew ? "published" : "answered";
@@ -211,7 +238,7 @@ export class PublishWindow {
     let at = 0;
     for (let packet = first; packet !== null && packet !== this.#oldest; packet = packet.next) {
       const { type, packetId, outcome, ack } = packet;
-      if (type === 0 || outcome === "refused") continue;
+      if (type === 0 || outcome === "refused" || outcome === "withheld") continue;
       if (ack === null || (ack.reasonString === "" && ack.userProperty === undefined)) {
         at = writeAck(bytes, at, level, type, packetId, ack?.reason ?? Reason.Success);
         continue;
@@ -228,6 +255,11 @@ export class PublishWindow {
   }
 }
 
+function shareResponse(repeat: Waiting, { outcome, ack }: Waiting): void {
+  repeat.ack = ack;
+  repeat.outcome = outcome === "published" ? "answered" : outcome === "refused" ? "withheld" : outcome;
+}
+
 /**
  * Unlinks the packets from `first` up to `end`. A callback that still references one packet would otherwise
  * keep all later packets from being garbage collected.
@@ -237,6 +269,7 @@ function forget(first: Waiting | null, end: Waiting | null): void {
     const { next } = packet;
     packet.next = null;
     packet.ack = null;
+    packet.repeat = null;
     packet = next;
   }
 }

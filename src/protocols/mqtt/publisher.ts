@@ -1,7 +1,7 @@
 /**
  * Turns a client's PUBLISH and PUBREL packets into commands for `broker.submit` (MQTT 3.1.1 and 5.0, 3.3 and
- * 3.6). An accepted message is acknowledged only after the commit. A rejected message closes the connection
- * (MQTT 5.0, 4.13.2) only if the client has to resend it.
+ * 3.6). A permitted message gets a positive acknowledgement only after the commit. A rejected message closes the
+ * connection (MQTT 5.0, 4.13.2) only if the client has to resend it.
  */
 
 import { DENY_RULE_APPLIES } from "../../base/access/refusal-cause.js";
@@ -38,6 +38,7 @@ import {
   PublishWindow,
   type PublishWindowOwner,
   type ReceivedMessage,
+  type Rejection,
 } from "./publish-window.js";
 import { clientWarningLogger, logRefused } from "./refusal-notices.js";
 import { Resends } from "./resends.js";
@@ -122,6 +123,8 @@ export class MqttPublisher implements PublishWindowOwner {
    */
   #ending: MessageFault | null = null;
   #resends: Resends | null = null;
+  /** The number of this connection's rejected publishes that got no acknowledgement. */
+  #unacknowledged = 0;
 
   constructor(client: PublishingClient) {
     this.#client = client;
@@ -230,7 +233,7 @@ export class MqttPublisher implements PublishWindowOwner {
     this.#client.connection.wake();
   }
 
-  onFailed(message: ReceivedMessage, { code, detail = ERROR_CODES[code] }: Failed): PublishAck | null {
+  onFailed(message: ReceivedMessage, { code, detail = ERROR_CODES[code] }: Failed): Rejection {
     return this.#failed(message, { code, detail });
   }
 
@@ -288,19 +291,25 @@ export class MqttPublisher implements PublishWindowOwner {
       return false;
     }
     if (qos !== 2 || this.#addReceipt(packetId)) return true;
-    this.#window.ack(PacketType.Pubrec, packetId);
+    this.#window.ackRepeat(packetId);
+    this.#applyBackpressure();
     return false;
   }
 
   #faultOf(topic: string, payloadBytes: number, isOverRate: boolean): MessageFault | null {
-    const { context, access, id } = this.#client;
+    const { context, access } = this.#client;
     if (payloadBytes > context.payloadBytesMax) {
       const detail = `${ERROR_CODES.payload_too_large} (${context.payloadBytesMax} bytes)`;
       return { code: "payload_too_large", detail };
     }
     if (isOverRate) return RATE_LIMITED;
-    if (access.permissions.mayWrite(topic, id) || access.permissions.mayReply(topic)) return null;
+    if (this.#mayPublish(topic)) return null;
     return access.permissions.denialOf("write", topic) === undefined ? NOT_AUTHORIZED : DENIED;
+  }
+
+  #mayPublish(topic: string): boolean {
+    const { access, id } = this.#client;
+    return access.permissions.mayWrite(topic, id) || access.permissions.mayReply(topic);
   }
 
   /**
@@ -443,14 +452,14 @@ export class MqttPublisher implements PublishWindowOwner {
   #refuse({ qos, packetId }: PublishPacket, topic: string, payloadBytes: number, fault: MessageFault): void {
     const type = ackTypeOf(qos);
     const ack = this.#drop({ type, packetId, topic, payloadBytes }, fault);
-    if (type !== 0) this.#window.ack(type, packetId, ack);
+    if (type !== 0 && ack !== "withheld") this.#window.ack(type, packetId, ack);
   }
 
   /**
-   * Handles a PUBLISH or PUBREL that the cluster rejected or could not commit. Returns the acknowledgement to
-   * send, or `null` for none. If the client has to resend the packet, its connection is closed.
+   * Handles a PUBLISH or PUBREL that the cluster rejected or could not commit. If the client has to resend
+   * the packet, its connection is closed.
    */
-  #failed(message: ReceivedMessage, fault: MessageFault): PublishAck | null {
+  #failed(message: ReceivedMessage, fault: MessageFault): Rejection {
     const { type } = message;
     if (type === 0) return this.#drop(message, fault);
     if (type !== PacketType.Pubcomp && !isUnanswerable(fault.code)) {
@@ -459,22 +468,30 @@ export class MqttPublisher implements PublishWindowOwner {
     }
     if (isRecoverable(fault.code)) this.#ending ??= fault;
     else this.#client.fail(fault.code, fault.detail);
-    return null;
+    return "refused";
   }
 
   /**
-   * Counts and logs a rejected message, and returns its acknowledgement. MQTT 3.1.1 has only positive
-   * acknowledgements (MQTT-3.3.5-2).
+   * Counts and logs a rejected message, and returns the response. MQTT 3.1.1 has only positive acknowledgements, so it
+   * gets none, and the client keeps the message. Only a forbidden one is acknowledged (MQTT-3.3.5-2).
    */
-  #drop(message: ReceivedMessage, { code, detail }: MessageFault): PublishAck | null {
+  #drop(message: ReceivedMessage, { code, detail }: MessageFault): PublishAck | "withheld" {
     if (this.#isCommitted(message)) return RECEIVED;
     const { type, packetId, topic, payloadBytes } = message;
     const { context, level, connect } = this.#client;
-    logRefused(this.#client, code, { detail, topic, payloadBytes }, "publish_refused");
+    const isWithheld = type !== 0 && level === LEVEL_3_1_1 && !this.#isForbidden(topic, code);
+    if (isWithheld) this.#unacknowledged += 1;
+    const facts = {
+      detail,
+      topic,
+      payloadBytes,
+      ...(isWithheld && { unacknowledged: this.#unacknowledged }),
+    };
+    logRefused(this.#client, code, facts, "publish_refused");
     if (type === PacketType.Pubrec) this.#deleteReceipt(packetId);
     if (type === 0 || level === LEVEL_3_1_1) {
       context.metrics.dropped(code, 1);
-      return type === 0 ? null : RECEIVED;
+      return type === 0 || isWithheld ? "withheld" : RECEIVED;
     }
     context.metrics.refused(code);
     const reason = reasonFor(type === PacketType.Puback ? "puback" : "pubrec", code);
@@ -482,6 +499,11 @@ export class MqttPublisher implements PublishWindowOwner {
     // (MQTT-3.4.2-2).
     const fits = Buffer.byteLength(detail) + ACK_OVERHEAD_BYTES <= connect.packetBytesMax;
     return { reason, reasonString: connect.wantsProblemInformation && fits ? detail : "" };
+  }
+
+  /** Returns whether the access rules forbid a rejected message. Its size is checked before its permission. */
+  #isForbidden(topic: string, code: MqttRefusalCode): boolean {
+    return code === "not_authorized" || (code === "payload_too_large" && !this.#mayPublish(topic));
   }
 
   /**

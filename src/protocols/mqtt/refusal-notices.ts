@@ -109,6 +109,8 @@ interface RefusedFacts {
   readonly filter?: string;
   readonly payloadBytes?: number;
   readonly messages?: number;
+  /** If the message got no acknowledgement, the number of such messages on its connection so far. */
+  readonly unacknowledged?: number;
 }
 
 const REFUSED = {
@@ -134,7 +136,13 @@ export function logRefused(
   );
   context.clientEvents?.note(
     { id: clientId, edge: "mqtt", user, address: connection.address },
-    { kind, code, detail: facts.detail, topic: facts.topic ?? facts.filter },
+    {
+      kind,
+      code,
+      detail: facts.detail,
+      topic: facts.topic ?? facts.filter,
+      unacknowledged: facts.unacknowledged,
+    },
   );
 }
 

@@ -49,8 +49,11 @@ describe.each(CASES)("one oversized message among 100, at protocol level %i and 
     const publishing = PAYLOADS.map((payload) =>
       client.publishAsync(TOPIC, payload, { qos: qos as 0 | 1 | 2 }),
     );
-    const outcomes = await Promise.allSettled(publishing);
-    await client.endAsync();
+    // MQTT 3.1.1 leaves the oversized message unacknowledged, so its promise never settles.
+    const isWithheld = !isNewer && qos > 0;
+    const outcomes = await Promise.allSettled(publishing.filter((_, i) => !isWithheld || i !== REFUSED_AT));
+    expect(Object.keys(client.outgoing).length).toBe(Number(isWithheld));
+    await client.endAsync(isWithheld);
     const refused = outcomes.flatMap(({ status }, i) => (status === "rejected" ? [i] : []));
     expect(refused).toEqual(isNewer && qos > 0 ? [REFUSED_AT] : []);
     await onOneConnection();
@@ -101,8 +104,11 @@ api = [mqtt.CallbackAPIVersion.VERSION1] if hasattr(mqtt, "CallbackAPIVersion") 
 client = mqtt.Client(*api, protocol=version)
 client.connect("127.0.0.1", port)
 client.loop_start()
-for waiting in [client.publish(topic, line.rstrip("\\n"), qos) for line in sys.stdin]:
+sent = [client.publish(topic, line.rstrip("\\n"), qos) for line in sys.stdin]
+withheld = sent.pop(${REFUSED_AT}) if version == 4 and qos > 0 else None
+for waiting in sent:
     waiting.wait_for_publish(20)
+assert withheld is None or not withheld.is_published()
 client.disconnect()
 client.loop_stop()
 `;

@@ -175,7 +175,8 @@ it("with auto-creation off, a publish to an unknown topic is dropped and creates
   await other.expectNothing();
   await until(() => strict.metrics.of("dropped topic_not_found") === 1);
   other.send(publishPacket("missing", "x", 1));
-  await other.expect("40 02 00 01");
+  await until(() => strict.metrics.of("dropped topic_not_found") === 2);
+  await other.expectNothing();
   expect(strict.broker.topics.get("missing")).toBeUndefined();
   await strict.close();
 });

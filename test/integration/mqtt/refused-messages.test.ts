@@ -1,7 +1,6 @@
 /**
  * Tests that a rejected message affects only itself (MQTT 5.0, 4.13.2). A 5.0 client gets the reason in PUBACK or
- * PUBREC, a 3.1.1 client gets a normal acknowledgement (MQTT-3.3.5-2), and later messages on the connection are
- * stored.
+ * PUBREC, a 3.1.1 client gets no acknowledgement, and later messages on the connection are stored.
  */
 import { afterEach, beforeEach, describe, expect, it } from "vitest";
 import type { ErrorCode } from "../../../src/base/errors.js";
@@ -109,25 +108,21 @@ describe.each(CASES)("MQTT level %i, a message %s", (level, _what, message, code
     expect(server.metrics.of(`dropped ${code}`)).toBe(1);
   });
 
-  it("at QoS 1 gets a PUBACK but is not stored, and the next one is published", async () => {
+  it("at QoS 1 gets no positive PUBACK and is not stored, and the next one is published", async () => {
     const client = await open(level);
     client.send(publishPacket(level, 1, 7, message));
     client.send(publishPacket(level, 1, 8, { topic: "a", payload: "next" }));
-    await client.expect(level === 4 ? "40 02 00 07" : Buffer.from([0x40, 3, 0, 7, reason]));
+    if (level === 5) await client.expect(Buffer.from([0x40, 3, 0, 7, reason]));
     await client.expect("40 02 00 08");
     expect(published()).toEqual(["next"]);
     expect(server.metrics.of(`${level === 4 ? "dropped" : "refused"} ${code}`)).toBe(1);
   });
 
-  it("at QoS 2 completes its exchange but is not stored, and its identifier can be reused", async () => {
+  it("at QoS 2 gets no positive PUBREC and is not stored, and its identifier can be reused", async () => {
     const client = await open(level);
     client.send(publishPacket(level, 2, 7, message));
     if (level === 5) await client.expect(Buffer.from([0x50, 3, 0, 7, reason]));
-    else {
-      await client.expect("50 02 00 07");
-      client.send("62 02 00 07");
-      await client.expect("70 02 00 07");
-    }
+    else await client.expectNothing();
     client.send(publishPacket(level, 2, 7, { topic: "a", payload: "next" }));
     await client.expect("50 02 00 07");
     client.send("62 02 00 07");
@@ -142,21 +137,33 @@ describe.each([4, 5] as const)("MQTT level %i, a publish that the broker rejects
     ["too_many_topics", 0x97],
     ["retained_full", 0x97],
     ["invalid_topic", 0x90],
-  ] as const)("with %s is acknowledged and logged, and the next one is stored", async (code, reason) => {
-    const client = await open(level);
-    server.broker.refusal = code;
-    client.send(publishPacket(level, 1, 7, { topic: "a", payload: "x" }));
-    client.send(publishPacket(level, 2, 8, { topic: "a", payload: "x" }));
-    await client.expect(level === 4 ? "40 02 00 07" : Buffer.from([0x40, 3, 0, 7, reason]));
-    await client.expect(level === 4 ? "50 02 00 08" : Buffer.from([0x50, 3, 0, 8, reason]));
-    server.broker.refusal = null;
-    client.send("62 02 00 08");
-    await client.expect("70 02 00 08");
-    client.send(publishPacket(level, 1, 9, { topic: "a", payload: "next" }));
-    await client.expect("40 02 00 09");
-    expect(published()).toEqual(["next"]);
-    expect(lines).toMatchObject([{ clientId: "culprit", code, topic: "a", payloadBytes: 1 }]);
-  });
+  ] as const)(
+    "with %s is logged, gets no positive acknowledgement, and the next one is stored",
+    async (code, reason) => {
+      const client = await open(level);
+      server.broker.refusal = code;
+      client.send(publishPacket(level, 1, 7, { topic: "a", payload: "x" }));
+      client.send(publishPacket(level, 2, 8, { topic: "a", payload: "x" }));
+      if (level === 5) await client.expect(Buffer.from([0x40, 3, 0, 7, reason, 0x50, 3, 0, 8, reason]));
+      else await expect.poll(() => server.metrics.of(`dropped ${code}`)).toBe(2);
+      server.broker.refusal = null;
+      client.send("62 02 00 08");
+      await client.expect("70 02 00 08");
+      client.send(publishPacket(level, 1, 9, { topic: "a", payload: "next" }));
+      await client.expect("40 02 00 09");
+      expect(published()).toEqual(["next"]);
+      expect(lines).toMatchObject([{ clientId: "culprit", code, topic: "a", payloadBytes: 1 }]);
+    },
+  );
+});
+
+it("unacknowledged MQTT 3.1.1 messages take no place in the server's window", async () => {
+  const client = await open(4);
+  for (let id = 1; id <= 2 * limits.publishesInFlightMax; id += 1)
+    client.send(publishPacket(4, 1 + (id % 2), id, { topic: "$SYS/x", payload: "x" }));
+  client.send(publishPacket(4, 1, 0x7000, { topic: "a", payload: "next" }));
+  await client.expect("40 02 70 00");
+  expect(lines).toMatchObject([{ code: "invalid_topic", unacknowledged: 1 }]);
 });
 
 it("a topic alias is set even by a message that is too large (MQTT 5.0, 3.3.2.3.4)", async () => {

@@ -228,7 +228,8 @@ describe("a publish to $SYS", () => {
     await client.subscribeAsync("$SYS/broker/version");
     await until(() => packets.length === 1);
     const other = await open({ protocolVersion: 4 });
-    await other.client.publishAsync("$SYS/broker/version", "mine", { qos: 1, retain: true });
+    other.client.publish("$SYS/broker/version", "mine", { qos: 1, retain: true });
+    await other.client.publishAsync("afterwards", "", { qos: 1 });
     const late = await open();
     await late.client.subscribeAsync("$SYS/broker/version");
     await until(() => late.packets.length === 1);

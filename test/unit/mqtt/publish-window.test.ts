@@ -37,7 +37,7 @@ function create(
     },
     onFailed: ({ packetId }, { code }) => {
       refused.push([packetId, code]);
-      return typeof answer === "function" ? answer() : answer;
+      return typeof answer === "function" ? answer() : (answer ?? "refused");
     },
   });
   return { window, refused, asked: () => asked };
@@ -103,11 +103,23 @@ describe("with QoS 2", () => {
     expect([messages, bytes]).toEqual([2, 6]);
   });
 
+  it.each([
+    ["no PUBREC", null, undefined],
+    ["the same error", { reason: 0x90, reasonString: "" } as const, "5003000290".repeat(3)],
+  ])("the repeats of a QoS 2 publish that then fails get %s", (_what, answer, acknowledgements) => {
+    const { window } = create(10, 1_000, answer);
+    const first = window.open(Pubrec, 2, 3, "a");
+    window.ackRepeat(2);
+    window.ackRepeat(2);
+    first({ kind: "failed", code: "topic_not_found" });
+    expect(window.flush().acknowledgements?.toString("hex")).toBe(acknowledgements);
+  });
+
   it("a duplicate publish is acknowledged but not counted", () => {
     const { window } = create();
     window.open(Pubrec, 1, 3)({ ...PUBLISHED, replayed: true });
     const first = window.open(Pubrec, 2, 3);
-    window.ack(Pubrec, 2);
+    window.ackRepeat(2);
     expect(window.flush()).toMatchObject({ acknowledgements: Buffer.from([0x50, 2, 0, 1]), messages: 0 });
     first(PUBLISHED);
     expect(window.flush().acknowledgements?.toString("hex")).toBe("50020002" + "50020002");

@@ -37,6 +37,6 @@ export function* droppedProblems(node: string, history: Pick<History, "events">)
     node,
     cause: `In the last minute node ${node} dropped MQTT messages: ${drops.join(", ")}.`,
     remedy:
-      "Search the node's log for the reason, to find the clients. They may not know: QoS 0 and MQTT 3.1.1 cannot report a refused message.",
+      "Search the node's log for the reason, to find the clients. QoS 0 and MQTT 3.1.1 cannot report a refused message, and an MQTT 3.1.1 client may stall without its acknowledgements.",
   });
 }
