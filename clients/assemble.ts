@@ -38,6 +38,7 @@ const FILES: readonly (readonly [from: string, to: string])[] = [
     "publisher-text.js",
     "raster.js",
     "reading-order.js",
+    "removals.js",
     "units.js",
   ].map((file) => [join(built, "common", file), `assets/common/${file}`] as const),
   [join(built, "clients", "js", "src"), "assets/js/src"],

@@ -135,6 +135,39 @@ function warningOfMinutes(text: string, mostMs: number): string | undefined {
   return `is read with M as minutes; write ${Math.round(months * 30)}d if you mean ${meant}, or ${months}m to keep it`;
 }
 
+/**
+ * Rewrites the months in a retention age as days, so that `readDuration` accepts it: `6 months` becomes `183d`.
+ * A month is a twelfth of a year, and the result is rounded up. Other durations have no months, because a
+ * schedule or a chart would drift away from the calendar.
+ */
+export function monthsAsDays(age: string): string {
+  return age.replace(
+    /(\d+(?:\.\d+)?)\s*(?:months?|mos?)(?![a-z])/gi,
+    (_, months: string) => `${Math.ceil((Number(months) * 365) / 12)}d`,
+  );
+}
+
+const SPELLED_UNITS = [
+  ["year", 365 * DAY_MS],
+  ["day", DAY_MS],
+  ["hour", 3_600_000],
+  ["minute", 60_000],
+  ["second", 1_000],
+  ["millisecond", 1],
+] as const;
+
+/** Spells a duration out exactly, such as `6 minutes` or `1 year 183 days`. */
+export function spellDuration(ms: number): string {
+  const parts: string[] = [];
+  let rest = ms;
+  for (const [unit, size] of SPELLED_UNITS) {
+    const count = Math.floor(rest / size);
+    rest -= count * size;
+    if (count > 0) parts.push(`${count} ${unit}${count === 1 ? "" : "s"}`);
+  }
+  return parts.join(" ");
+}
+
 function inLargestUnit(value: number, units: readonly (readonly [string, number])[]): string {
   for (const [unit, factor] of units) {
     if (value >= factor && value % factor === 0) return `${value / factor}${unit}`;

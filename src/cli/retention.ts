@@ -1,6 +1,5 @@
 /** `jangada retention`: manages the rules for how long the topics that match a filter keep their messages. */
 
-import { createInterface } from "node:readline/promises";
 import * as z from "zod";
 import { historyText } from "../../clients/history-text.js";
 import type {
@@ -11,15 +10,16 @@ import type {
 } from "../../clients/js/src/administration/retention.js";
 import type * as Wire from "../../clients/js/src/wire.js";
 import { formatSpan, quoted } from "../../common/format.js";
+import { type Removals, removalsText, removesAny } from "../../common/removals.js";
 import { approximateBytes, formatDurationMs, formatExactBytes } from "../../common/units.js";
 import { ConfigError } from "../base/errors.js";
 import { bytes, count, oneOf, printable, type SettingKind, toggle } from "../config/kinds.js";
 import { postponedText } from "../services/retention/rule-advice.js";
 import { type CliCommand, type Given, jsonOption } from "./base/command.js";
-import { ClientFailure } from "./base/failure.js";
 import { counted, note, noteWarning, oneLine, print, report, table } from "./base/output.js";
 import { verbCommand } from "./base/verbs.js";
 import { call, clientOf } from "./remote/api.js";
+import { ask, confirmLoss, hasTerminal } from "./remote/confirmation.js";
 import { nodeOptions, selectNode } from "./remote/select-node.js";
 
 /**
@@ -51,7 +51,7 @@ const options = {
     help: "set: whether to drop the oldest messages (the default) or reject new ones when the budget is full",
   },
   "dry-run": { kind: toggle(), help: "set, rm, apply: change nothing, and show what would be removed" },
-  yes: { kind: toggle(), help: "set, rm, apply: do not ask for confirmation before removing many messages" },
+  yes: { kind: toggle(), help: "set, rm, apply: remove messages without asking for confirmation" },
   json: jsonOption,
   ...nodeOptions,
 };
@@ -79,8 +79,8 @@ export const retention: CliCommand = verbCommand({
                          jump, and remove the affected messages now
 
 A topic's own retention takes precedence, then the most specific rule, then the node's limits. A
-limit that a rule leaves out does not apply. Both set and rm can remove messages permanently. In a
-terminal, they ask before removing most of the messages; in a script, try --dry-run first.
+limit that a rule leaves out does not apply. If set or rm would remove messages, it asks first, or
+needs --yes without a terminal.
 
   jangada retention set 'dev/+/telemetry' --age 30d --bytes 20GiB`,
   advice: [
@@ -117,43 +117,28 @@ async function reportChange(given: RetentionOptions, change: RuleChange): Promis
   if (rule && previous) lines.push(`in place of ${ruleWords(previous)}`);
   else if (previous) lines.push(`${dryRun ? "would remove" : "removed"} ${ruleWords(previous)} ${ruled}`);
   lines.push(
-    `this ${dryRun ? "would remove" : "removes"} ${removes.messages === 0 ? "no messages now" : lostWords(removes)}`,
+    `this ${dryRun ? "would remove" : "removes"} ${removesAny(removes) ? lostWords(removes) : "no messages now"}`,
   );
   await report(given, change, lines);
   for (const warning of warnings) noteWarning(warning);
 }
 
-function lostWords({ messages, bytes, topics }: RuleChange["removes"]): string {
-  return `${counted(messages, "message")} (${approximateBytes(bytes)}) of ${counted(topics, "topic")}`;
+function lostWords(removes: Removals): string {
+  if (removes.messages === 0) return removalsText(removes);
+  return `${removalsText(removes)} (${approximateBytes(removes.bytes)}) of ${counted(removes.topics, "topic")}`;
 }
 
-/**
- * Returns whether the CLI may ask the user to confirm a retention change. The question is written to standard
- * error and the answer is read from standard input, so both must be terminals.
- */
-function mayAsk(given: RetentionOptions): boolean {
-  return given.yes !== true && given["dry-run"] !== true && process.stdin.isTTY && process.stderr.isTTY;
-}
-
-/** Asks a yes/no question on the terminal, and throws `ClientFailure` unless the user confirms. */
-async function confirm(question: string): Promise<void> {
-  const terminal = createInterface({ input: process.stdin, output: process.stderr, terminal: false });
-  const ended = new Promise<string>((resolve) => terminal.once("close", () => resolve("")));
-  const response = await Promise.race([terminal.question(`${question} [y/N] `), ended]);
-  terminal.close();
-  if (!/^y(es)?$/i.test(response.trim())) throw new ClientFailure("cancelled", "nothing was changed");
+function needsConsent(given: RetentionOptions): boolean {
+  return given.yes !== true && given["dry-run"] !== true;
 }
 
 async function carryOut(
   given: RetentionOptions,
-  change: (options: { readonly dryRun: boolean | undefined }) => Promise<RuleChange & { messages?: number }>,
+  change: (options: { readonly dryRun: boolean | undefined }) => Promise<RuleChange>,
 ): Promise<void> {
-  if (mayAsk(given)) {
-    // Do a dry run, so that the user can be asked to confirm a retention change that removes more than half
-    // of the `messages`. An older node does not report that total, and then any removal needs confirmation.
-    const { removes, messages = 0 } = await change({ dryRun: true });
-    if (2 * removes.messages > messages)
-      await confirm(`This removes ${lostWords(removes)} for good. Go ahead?`);
+  if (needsConsent(given)) {
+    const { removes } = await change({ dryRun: true });
+    if (removesAny(removes)) await confirmLoss(lostWords(removes));
   }
   await reportChange(given, await change({ dryRun: given["dry-run"] }));
 }
@@ -168,7 +153,7 @@ function remove(base: URL, [filter = ""]: readonly string[], given: RetentionOpt
 }
 
 async function apply(base: URL, _args: readonly string[], given: RetentionOptions): Promise<void> {
-  const ask = (dryRun: boolean): Promise<Wire.PostponedRemovals> =>
+  const send = (dryRun: boolean): Promise<Wire.PostponedRemovals> =>
     call(
       base,
       "POST retention/apply",
@@ -177,10 +162,11 @@ async function apply(base: URL, _args: readonly string[], given: RetentionOption
     );
   const pending = ({ members }: Wire.PostponedRemovals): string[] =>
     members.map((member) => oneLine(postponedText(`Node ${member.node}`, member)));
-  const asked = mayAsk(given) ? pending(await ask(true)) : [];
-  if (asked.length > 0) await confirm([...asked, "Remove them now, for good?"].join("\n"));
+  // Removing these messages is all that the command does, so a script needs no `--yes`.
+  const asked = needsConsent(given) && hasTerminal() ? pending(await send(true)) : [];
+  if (asked.length > 0) await ask([...asked, "Remove them now, for good?"].join("\n"));
   const isDryRun = given["dry-run"] === true;
-  const response = await ask(isDryRun);
+  const response = await send(isDryRun);
   const lines = isDryRun
     ? pending(response)
     : response.members.map(

@@ -3,16 +3,19 @@
 import { setTimeout as wait } from "node:timers/promises";
 import type { Topic } from "../../clients/js/src/administration/topics.js";
 import type * as Wire from "../../clients/js/src/wire.js";
+import { removalsText, removesAny } from "../../common/removals.js";
 import { approximateBytes } from "../../common/units.js";
 import { ConfigError } from "../base/errors.js";
 import { bytes, duration, oneOf, text, toggle } from "../config/kinds.js";
 import type { CliCommand, Given } from "./base/command.js";
 import { formatFields } from "./base/describe.js";
 import { ClientFailure } from "./base/failure.js";
-import { counted, note, oneLine, print, report } from "./base/output.js";
+import { counted, oneLine, print, report } from "./base/output.js";
 import { verbCommand } from "./base/verbs.js";
-import { recordLine, recordsOf } from "./pub/records.js";
+import { exportOf } from "./pub/export.js";
+import { recordLine } from "./pub/records.js";
 import { call, clientOf, consistencyOf, rowsOf } from "./remote/api.js";
+import { confirmLoss, countRemovals } from "./remote/confirmation.js";
 import { topicPath } from "./remote/http.js";
 import { nodeOptions, selectNode } from "./remote/select-node.js";
 import { FEW_BYTES, inForceLines } from "./retention.js";
@@ -27,7 +30,10 @@ const options = {
     kind: { ...oneOf(["name", "messagesIn", "bytesIn", "messages", "bytes"]), placeholder: "FIGURE" },
     help: "ls: sort by messagesIn, bytesIn, messages or bytes, highest first",
   },
-  yes: { kind: toggle(), help: "delete --prefix: really delete the topics, instead of only counting them" },
+  yes: {
+    kind: toggle(),
+    help: "delete: do not ask before removing imported readings or dead letters; with --prefix, really delete the topics, instead of only counting them",
+  },
   erase: { kind: toggle(), help: "delete: also erase the payloads from all members' files now" },
   local: {
     kind: toggle(),
@@ -73,10 +79,11 @@ export const topics: CliCommand = verbCommand({
   topics ls                       list the topics
   topics create NAME              create a topic, optionally with its own retention
   topics show NAME                show a topic's size and retention
-  topics delete NAME              delete a topic with its messages
+  topics delete NAME              delete a topic with its messages; if imported readings or dead
+                                  letters would go too, it asks first, or needs --yes
   topics delete --prefix PREFIX   count the topics that begin with PREFIX; --yes deletes them
   topics erase                    erase the payloads of deleted topics from all members' files
-  topics export NAME              print all its messages as JSON lines, which pub --records reads`,
+  topics export NAME              print all that delete removes, as JSON lines for pub --records`,
   check(verb, args, given) {
     if (verb === "delete" && (args.length === 0) === (given.prefix === undefined))
       throw new ConfigError("topics delete needs NAME or --prefix PREFIX, but not both");
@@ -116,9 +123,10 @@ async function show(base: URL, [name = ""]: readonly string[], given: TopicOptio
 
 async function removeByPrefix(base: URL, prefix: string, given: TopicOptions): Promise<void> {
   const response = await clientOf(base).topics.deleteByPrefix(prefix, { preview: !given.yes });
-  const { topics: count, messages, bytes, first } = response;
-  const all = `${counted(count, "topic")} with ${counted(messages, "message")} (${approximateBytes(bytes)})`;
-  if (count === 0) return report(given, response, [`no topic begins with ${prefix}`]);
+  const { topics: count, bytes, first } = response;
+  const all = `${counted(count, "topic")} with ${removalsText(response) || "0 messages"} (${approximateBytes(bytes)})`;
+  if (count === 0 && !removesAny(response))
+    return report(given, response, [`no topic begins with ${prefix}`]);
   if (given.yes) return report(given, response, [`deleted ${all}`]);
   const names = first.length === count ? first : [...first, "..."];
   await report(given, response, [...names, `nothing deleted: --yes deletes ${all}`]);
@@ -126,6 +134,12 @@ async function removeByPrefix(base: URL, prefix: string, given: TopicOptions): P
 
 async function remove(base: URL, [name = ""]: readonly string[], given: TopicOptions): Promise<void> {
   if (given.prefix === undefined) {
+    if (given.yes !== true) {
+      // The command names the topic's own messages, so it asks only if something else goes with them.
+      const removes = await countRemovals(base, { topic: name });
+      if (removes.imported || removes.deadLetters || removes.incomplete)
+        await confirmLoss(removalsText(removes));
+    }
     await call(base, `DELETE ${topicPath(name)}`);
     await print(`deleted ${oneLine(name)}\n`);
   } else await removeByPrefix(base, given.prefix, given);
@@ -164,8 +178,5 @@ async function erase(base: URL, _args: readonly string[], { json }: TopicOptions
 }
 
 async function exportTopic(base: URL, [name = ""]: readonly string[]): Promise<void> {
-  for await (const record of recordsOf(base, name)) await print(recordLine(JSON.stringify(record)));
-  const { imported } = await call<Wire.Topic>(base, `GET ${topicPath(name)}`, {});
-  if (imported !== undefined)
-    note(`this export omits the topic's ${counted(imported, "imported reading")}: use jangada import export`);
+  for await (const line of exportOf(base, name)) await print(recordLine(JSON.stringify(line)));
 }

@@ -9,6 +9,8 @@ import { buildMessageProperties, readMessageProperties } from "../state-machine/
 /** The text that replaces a dead letter's failure reason once the original message's topic is deleted. */
 const ERASED = "its topic was deleted, so its payload is erased";
 
+type UserProperties = readonly (readonly [name: string, value: string])[];
+
 /**
  * The deleted topics whose messages must also be erased from dead letters. Maps each topic name to the newest
  * stream position at the time of deletion. Later messages belong to a new topic with the same name, and are
@@ -25,20 +27,45 @@ export type DeletedNames = ReadonlyMap<string, number>;
  * reason is replaced too, because it may quote the payload.
  */
 export function eraseDeadLetterIfDeleted(letter: StoredMessage, deleted: DeletedNames): StoredMessage {
-  if (!letter.topic.name.startsWith(DEAD_PREFIX)) return letter;
-  const all = readMessageProperties(letter.properties).userProperties;
-  for (let at = all.length - ORIGIN.length; at >= 0; at -= ORIGIN.length) {
-    const [topic = "", id = ""] = all.slice(at, at + 2).map(([, value]) => value);
-    if (Number.parseInt(id, 10) <= deletedThrough(topic, deleted)) {
-      const properties = buildMessageProperties({
-        ...readMessageProperties(new Uint8Array()),
-        userProperties: [[EXPIRY, "1"], ...all.slice(-ORIGIN.length, -1), ["jangada-reason", ERASED]],
-      });
-      return copyMessage(letter, { payload: new Uint8Array(), contentType: "", properties, publisher: null });
-    }
-    if (!topic.startsWith(DEAD_PREFIX)) break;
+  const origin = originIfDeleted(letter, deleted);
+  if (origin === null) return letter;
+  const properties = buildMessageProperties({
+    ...readMessageProperties(new Uint8Array()),
+    userProperties: [[EXPIRY, "1"], ...origin.slice(0, -1), ["jangada-reason", ERASED]],
+  });
+  return copyMessage(letter, { payload: new Uint8Array(), contentType: "", properties, publisher: null });
+}
+
+/** Returns whether the deletion of these topics erases a dead letter that has not been erased before. */
+export function losesPayload(letter: StoredMessage, deleted: DeletedNames): boolean {
+  const origin = originIfDeleted(letter, deleted);
+  return origin !== null && !isErasedLetter(origin);
+}
+
+/** Returns whether these user properties are those of a dead letter whose payload has been erased. */
+export function isErasedLetter(userProperties: UserProperties): boolean {
+  return userProperties.at(-1)?.[1] === ERASED;
+}
+
+/**
+ * Yields the topic and event id of the message that a dead letter copies, given the letter's user properties.
+ * If that message was a dead letter too, its own origin follows.
+ */
+export function* originsOfLetter(userProperties: UserProperties): Iterable<readonly [string, string]> {
+  for (let at = userProperties.length - ORIGIN.length; at >= 0; at -= ORIGIN.length) {
+    const [topic = "", id = ""] = userProperties.slice(at, at + 2).map(([, value]) => value);
+    yield [topic, id];
+    if (!topic.startsWith(DEAD_PREFIX)) return;
   }
-  return letter;
+}
+
+/** Returns the user properties that describe a dead letter's origin, or `null` unless that was deleted. */
+function originIfDeleted(letter: StoredMessage, deleted: DeletedNames): UserProperties | null {
+  if (!letter.topic.name.startsWith(DEAD_PREFIX)) return null;
+  const all = readMessageProperties(letter.properties).userProperties;
+  for (const [topic, id] of originsOfLetter(all))
+    if (Number.parseInt(id, 10) <= deletedThrough(topic, deleted)) return all.slice(-ORIGIN.length);
+  return null;
 }
 
 /** Returns the newest position at which the topic was deleted, by name or by prefix, or 0 if it never was. */

@@ -15,6 +15,26 @@ export function valuesOf(form: HTMLFormElement): Values {
   return (name) => String(given.get(name) ?? "");
 }
 
+/** The error that makes a form show its reasons with a checkbox, instead of carrying out a change. */
+class NeedsConfirmation extends Error {
+  readonly change: string;
+
+  constructor(reasons: readonly string[], change: string) {
+    super(`${reasons.join(" ")} Nothing was changed yet.`);
+    this.change = change;
+  }
+}
+
+/**
+ * Throws if any of `reasons` is not empty, unless the user has ticked the checkbox that the form then shows.
+ * The tick holds only for this `change`, so that it does not also confirm a later edit.
+ */
+export function assertConfirmed(value: Values, change: unknown, reasons: readonly string[]): void {
+  const given = reasons.filter((reason) => reason !== "");
+  const json = JSON.stringify(change);
+  if (given.length > 0 && value("sure") !== json) throw new NeedsConfirmation(given, json);
+}
+
 export interface FormProps {
   /** The label of the submit button. */
   readonly action: string;
@@ -38,6 +58,7 @@ export function Form({
   const form = useRef<HTMLFormElement>(null);
   const [isBusy, setIsBusy] = useState(false);
   const [failure, setFailure] = useState<string | null>(null);
+  const [unconfirmed, setUnconfirmed] = useState<string | null>(null);
   useLayoutEffect(() => {
     if (takesFocus) form.current?.querySelector("input")?.focus();
   }, [takesFocus]);
@@ -51,6 +72,7 @@ export function Form({
       await onSubmit(values);
     } catch (error) {
       setFailure(messageOf(error));
+      if (error instanceof NeedsConfirmation) setUnconfirmed(error.change);
     }
     setIsBusy(false);
   };
@@ -61,6 +83,14 @@ export function Form({
         <p class="failure" role="alert">
           <Prose text={failure} />
         </p>
+      )}
+      {unconfirmed !== null && (
+        <div class="row">
+          <label class="check" key={unconfirmed}>
+            <input type="checkbox" name="sure" value={unconfirmed} />
+            Go ahead all the same
+          </label>
+        </div>
       )}
       <div class="row">
         <button type="submit" class={isDangerous ? "danger" : undefined}>
@@ -87,13 +117,15 @@ export interface FieldProps {
   /** The id of a `datalist` with suggestions. */
   readonly list?: string;
   readonly autocomplete?: "username" | "current-password" | "new-password";
+  /** Receives the field's text after each edit. */
+  readonly onText?: (text: string) => void;
 }
 
 /**
  * A labelled input for names and filters. Automatic capitalization and spell checking are off, so that phones
  * do not alter the text.
  */
-export function Field({ label, hint, type = "text", ...input }: FieldProps): VNode {
+export function Field({ label, hint, type = "text", onText, ...input }: FieldProps): VNode {
   const id = useId();
   return (
     <div class="field">
@@ -104,6 +136,7 @@ export function Field({ label, hint, type = "text", ...input }: FieldProps): VNo
           autocapitalize="none"
           spellcheck={false}
           aria-describedby={hint === undefined ? undefined : id}
+          onInput={({ currentTarget }) => onText?.(currentTarget.value)}
           {...input}
           // The cast is needed because Preact declares separate prop types for each input type.
           type={type as "text"}

@@ -3,6 +3,7 @@
  */
 
 import type * as Wire from "../../../clients/js/src/wire.js";
+import { NO_REMOVALS, removalsText } from "../../../common/removals.js";
 import { ANONYMOUS, EVERYONE } from "../../base/access/model.js";
 import { ConfigError } from "../../base/errors.js";
 import { path, text, toggle } from "../../config/kinds.js";
@@ -12,6 +13,7 @@ import { counted, note, noteWarning, oneLine, print, report } from "../base/outp
 import { warnUnlessNfc } from "../base/unicode-form.js";
 import { verbCommand } from "../base/verbs.js";
 import { call, clientOf } from "../remote/api.js";
+import { confirmRemovals } from "../remote/confirmation.js";
 import { nodeOptions, selectNode } from "../remote/select-node.js";
 import { formatGrant, formatImported, formatSuggestedGrant, importAccess } from "./api.js";
 import { groupOf, parsePermissions, splitCommaList } from "./names.js";
@@ -26,6 +28,7 @@ const options = {
     help: "export: leave out the password hashes; apply then keeps the stored ones",
   },
   "dry-run": { kind: toggle(), help: "apply, import: change nothing, and print what would change" },
+  yes: { kind: toggle(), help: "apply: do not ask before removing users' delayed messages and backlogs" },
   passwords: { kind: path("FILE"), help: "import: mosquitto's password_file" },
   acl: { kind: path("FILE"), help: "import: mosquitto's acl_file" },
   anonymous: { kind: toggle(), help: "import: set this if mosquitto ran with allow_anonymous true" },
@@ -43,7 +46,7 @@ export const access: CliCommand = verbCommand({
   verbs: {
     why: { takes: ["USER", "read|write", "TOPIC"], flags: ["client-id", "groups"], run: why },
     export: { takes: [], flags: ["no-hashes"], run: exportRules },
-    apply: { takes: ["FILE"], flags: ["dry-run"], run: apply },
+    apply: { takes: ["FILE"], flags: ["dry-run", "yes"], run: apply },
     import: { takes: [], flags: ["dry-run", "passwords", "acl", "anonymous"], run: fromMosquitto },
   },
   help: `Subcommands:
@@ -101,19 +104,22 @@ async function apply(base: URL, [file = ""]: readonly string[], given: AccessOpt
   );
   await warn(warnings);
   const isDry = given["dry-run"] === true;
-  const asked = { query: { dryRun: isDry }, body };
   const shape = { changes: "array", closed: "boolean" } as const;
-  const response = await call<Wire.AccessChanges>(base, "PUT access", shape, asked).catch(
-    (failure: unknown) => {
-      const isOfFile = failure instanceof ClientFailure && failure.code === "invalid_request";
-      throw isOfFile ? new ClientFailure(failure.code, located(failure.message)) : failure;
-    },
-  );
+  const send = (dryRun: boolean): Promise<Wire.AccessChanges> =>
+    call<Wire.AccessChanges>(base, "PUT access", shape, { query: { dryRun }, body }).catch(
+      (failure: unknown) => {
+        const isOfFile = failure instanceof ClientFailure && failure.code === "invalid_request";
+        throw isOfFile ? new ClientFailure(failure.code, located(failure.message)) : failure;
+      },
+    );
+  if (!isDry) await confirmRemovals(given, async () => (await send(true)).removes ?? NO_REMOVALS);
+  const response = await send(isDry);
   const { changes } = response;
   await noteClosed(base, response);
   const sum = `${counted(changes.length, "change")} ${isDry ? "would be made" : "made"}`;
   await report(given, response, [...changes, changes.length === 0 ? "nothing to change" : sum]);
   await warn(response.warnings ?? []);
+  if (response.removes) await warn([`this would remove ${removalsText(response.removes)}`]);
   if (!isDry && !response.closed && changes.length > 0)
     await warn(openNodeWarnings(base), stoppedDelayWarnings(base));
 }

@@ -10,6 +10,7 @@ import { ClientFailure } from "../base/failure.js";
 import { note, oneLine, report } from "../base/output.js";
 import { type Verb, verbCommand } from "../base/verbs.js";
 import { call, clientOf } from "../remote/api.js";
+import { confirmRemovals, countRemovals } from "../remote/confirmation.js";
 import { nodeOptions, selectNode } from "../remote/select-node.js";
 import { addUser, denyRulesTo, findUser, formatGrant, grantsTo, usersOf } from "./api.js";
 import { groupOf, splitCommaList, subjectsOf } from "./names.js";
@@ -46,6 +47,7 @@ const options = {
     help: "limit: the maximum number of messages published per second",
   },
   "bytes-per-second": { kind: bytes(0), help: "limit: the maximum number of bytes published per second" },
+  yes: { kind: toggle(), help: "rm: do not ask before removing the user's delayed messages and backlogs" },
   json: jsonOption,
   ...nodeOptions,
 };
@@ -73,7 +75,7 @@ export const user: CliCommand = verbCommand({
     add: { takes: ["NEW-USER"], flags: ["ask", "no-password", "groups"], run: add, tooMany: ONE_NAME },
     ls: { takes: [], flags: ["prefix"], run: list },
     show: { takes: ["USER"], run: show },
-    rm: { takes: ["USER"], run: remove },
+    rm: { takes: ["USER"], flags: ["yes"], run: remove },
     passwd: { takes: ["USER"], flags: ["ask", "no-password"], run: passwd, tooMany: ONE_NAME },
     block: { takes: ["USER"], run: blocking(true) },
     unblock: { takes: ["USER"], run: blocking(false) },
@@ -87,7 +89,8 @@ export const user: CliCommand = verbCommand({
                                 login service, joining @admins needs --groups @admins
   user ls                       list the users
   user show USER                show a user with all grants, deny rules and limits that apply
-  user rm USER                  remove a user with the user's grants, limits and sessions
+  user rm USER                  remove a user with the user's grants, limits and sessions; if
+                                messages would go too, it asks first, or needs --yes
   user passwd USER              set a new password, and log out clients that used the old one
   user block|unblock USER       disconnect a user and deny all access, even with a token, or allow
                                 access again
@@ -198,6 +201,7 @@ async function show(base: URL, [name = ""]: readonly string[], given: UserOption
 
 async function remove(base: URL, [name = ""]: readonly string[], given: UserOptions): Promise<void> {
   const { hasPassword } = await existing(base, name);
+  await confirmRemovals(given, () => countRemovals(base, { user: name }));
   await call(base, "DELETE access/users", {}, { query: { name } });
   await report(given, { name }, [`removed ${name}`]);
   await warn(stoppedDelayWarnings(base), keptDenyRuleWarnings(base, name));

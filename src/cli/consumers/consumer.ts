@@ -19,6 +19,7 @@ import { note, print, report } from "../base/output.js";
 import { looksShellExpanded, QUOTING_HINT } from "../base/quoting-hint.js";
 import { type Verb, verbCommand } from "../base/verbs.js";
 import { call, clientOf, rowsOf } from "../remote/api.js";
+import { confirmRemovals, countRemovals } from "../remote/confirmation.js";
 import { jsonOf, open, withRetryAfter } from "../remote/http.js";
 import { nodeOptions, selectNode } from "../remote/select-node.js";
 import { BRIDGE_FLAG_FIELDS, isBridgeAddress } from "./bridge-flags.js";
@@ -59,6 +60,10 @@ const options = {
     help: "rotate: how long webhook requests are also signed with the old secret; 0 revokes it immediately (default: 1d)",
   },
   all: { kind: toggle(), help: "discard: all dead letters, instead of the jobs with the given ids" },
+  yes: {
+    kind: toggle(),
+    help: "add, set, seek, rm: do not ask before removing messages that are past their retention and kept only for this consumer",
+  },
   json: jsonOption,
   ...nodeOptions,
 };
@@ -116,13 +121,13 @@ export const consumer: CliCommand = verbCommand({
   summary: "manage consumers: work queues, webhooks and MQTT bridges",
   options,
   verbs: {
-    add: { takes: ["CONSUMER", "[FILTER...]"], flags: [...flagsOf(settings), "from"], run: add },
-    set: { takes: ["CONSUMER", "[FILTER...]"], flags: [...flagsOf(settings), "unset"], run: set },
+    add: { takes: ["CONSUMER", "[FILTER...]"], flags: [...flagsOf(settings), "from", "yes"], run: add },
+    set: { takes: ["CONSUMER", "[FILTER...]"], flags: [...flagsOf(settings), "unset", "yes"], run: set },
     ls: { takes: [], run: list },
     show: { takes: ["CONSUMER"], run: show },
     pause: { takes: ["CONSUMER"], run: pausing(true) },
     resume: { takes: ["CONSUMER"], run: pausing(false) },
-    seek: { takes: ["CONSUMER", "earliest|latest|ID"], run: seek },
+    seek: { takes: ["CONSUMER", "earliest|latest|ID"], flags: ["yes"], run: seek },
     failing: { takes: ["CONSUMER"], run: listJobs("failing") },
     dead: { takes: ["CONSUMER"], run: listJobs("dead") },
     job: { takes: ["CONSUMER", "ID"], run: showJob },
@@ -134,7 +139,7 @@ export const consumer: CliCommand = verbCommand({
       run: test,
     },
     rotate: { takes: ["CONSUMER"], flags: ["grace"], run: rotate },
-    rm: { takes: ["CONSUMER"], run: remove },
+    rm: { takes: ["CONSUMER"], flags: ["yes"], run: remove },
   },
   help: USAGE,
   advice: ADVICE,
@@ -183,7 +188,9 @@ async function add(
   given: ConsumerOptions,
 ): Promise<void> {
   if (filters.some(looksShellExpanded)) note(`warning: ${QUOTING_HINT}`);
-  const content = json({ filters, from: given.from, ...(await consumerBodyOf(given)) });
+  const put = { filters, from: given.from, ...(await consumerBodyOf(given)) };
+  await confirmRemovals(given, () => countRemovals(base, { consumer: name, put }));
+  const content = json(put);
   // Use the low-level `open`, because only the HTTP status says whether the consumer was created or replaced.
   const { head, body } = await withRetryAfter(() =>
     open(base, { method: "PUT", path: consumerPath(name), ...content }),
@@ -212,6 +219,7 @@ async function set(
   }
   if (Object.values(change).every((value) => value === undefined))
     throw new ConfigError("consumer set needs filters or a flag to change, such as --max-attempts 10");
+  await confirmRemovals(given, () => countRemovals(base, { consumer: name, patch: change }));
   await reportSettings(base, given, await clientOf(base).consumers.change(name, change), `changed ${name}`);
 }
 
@@ -243,7 +251,9 @@ async function seek(
   [name = "", place = ""]: readonly string[],
   given: ConsumerOptions,
 ): Promise<void> {
-  const response = await clientOf(base).consumers.change(name, { seek: place });
+  const patch = { seek: place };
+  await confirmRemovals(given, () => countRemovals(base, { consumer: name, patch }));
+  const response = await clientOf(base).consumers.change(name, patch);
   await report(given, response, [`moved ${name} to ${place}`]);
 }
 
@@ -264,6 +274,7 @@ async function rotate(base: URL, [name = ""]: readonly string[], given: Consumer
 }
 
 async function remove(base: URL, [name = ""]: readonly string[], given: ConsumerOptions): Promise<void> {
+  await confirmRemovals(given, () => countRemovals(base, { consumer: name }));
   await clientOf(base).consumers.delete(name);
   await report(given, { name }, [`removed ${name}`]);
 }

@@ -45,7 +45,7 @@ export const importOptions = {
   },
   yes: {
     kind: toggle(),
-    help: "rm with wildcards: really remove the readings, instead of only counting them",
+    help: "rm with wildcards: remove the readings without asking for confirmation",
   },
   ...readingOptions,
   ...csvOptions,

@@ -167,7 +167,7 @@ export async function publishLines(
       const output = step.responses.map((response) =>
         json ? JSON.stringify(response) : kind.output(response),
       );
-      await progress.printAbove(`${output.join("\n")}\n`);
+      if (output.length > 0) await progress.printAbove(`${output.join("\n")}\n`);
       done.lines += step.lines;
     }
   } catch (failure) {

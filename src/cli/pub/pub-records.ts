@@ -8,14 +8,24 @@
  * node rejects this, because the body differs. The rerun then sends lines 1-4, which the node recognizes as
  * already published.
  */
+import type { ImportedReading } from "../../../clients/js/src/administration/imports.js";
 import { shaped } from "../../../clients/js/src/base/shape.js";
 import type * as Wire from "../../../clients/js/src/wire.js";
 import { limits } from "../../base/limits/limits.js";
 import { ClientFailure } from "../base/failure.js";
 import type { LineBatch } from "../base/input.js";
+import { note } from "../base/output.js";
 import type { PublishStep, TopicPublisher } from "./publisher.js";
 import { RecordWarnings } from "./record-warnings.js";
-import { type Post, postOf, timestampIn, type Unpublishable, withOwnTime } from "./records.js";
+import {
+  type OtherLine,
+  otherLineIn,
+  type Post,
+  postOf,
+  timestampIn,
+  type Unpublishable,
+  withOwnTime,
+} from "./records.js";
 
 export const RECORDS_MAX = 2_048;
 /** The batch sizes to try: the powers of two from `RECORDS_MAX` down to 1. */
@@ -33,6 +43,8 @@ const CONTENT_ERRORS = [CONFLICT, "invalid_request", "payload_too_large", "retai
  */
 const ROUTE_ERRORS = ["not_found", "http_403", "http_404", "http_405"];
 const LINE_FEED = 0x0a;
+const LETTERS_SKIPPED =
+  "the export's dead letters are copies of messages, and are not published; jq -c '.deadLetter // empty' turns them into records";
 
 interface Line {
   readonly bytes: Uint8Array;
@@ -41,7 +53,7 @@ interface Line {
    * is skipped. A `ClientFailure` means that the line is invalid, and is thrown once the preceding lines have
    * been published.
    */
-  readonly post: Post | Unpublishable | ClientFailure;
+  readonly post: Post | OtherLine | Unpublishable | ClientFailure;
 }
 
 export class RecordRequests {
@@ -57,6 +69,7 @@ export class RecordRequests {
    * a repeated request only if it is identical.
    */
   #singles = 0;
+  #hasSkippedLetters = false;
 
   constructor(publisher: TopicPublisher, nextKey: () => string) {
     this.#publisher = publisher;
@@ -96,11 +109,30 @@ export class RecordRequests {
       this.#waiting.shift();
       return post;
     }
+    if ("reading" in post) return this.#importReadings();
+    if ("isDeadLetter" in post) {
+      if (!this.#hasSkippedLetters) note(LETTERS_SKIPPED);
+      this.#hasSkippedLetters = true;
+      this.#waiting.shift();
+      return { lines: 1, responses: [] };
+    }
     const responses = await this.#postMost(post);
     const sent = this.#waiting.splice(0, responses.length);
     for (const { bytes } of sent) this.#warnings.check(timestampIn(bytes));
     const wasRetained = sent.some((line) => "body" in line.post && line.post.wasRetained);
     return { lines: responses.length, responses, wasRetained };
+  }
+
+  /** Imports the readings with which the unsent lines begin. That is safe to repeat, so it needs no key. */
+  async #importReadings(): Promise<PublishStep> {
+    const readings: ImportedReading[] = [];
+    for (const { post } of this.#waiting) {
+      if (!("reading" in post)) break;
+      readings.push(post.reading);
+    }
+    await this.#publisher.import(readings);
+    this.#waiting.splice(0, readings.length);
+    return { lines: readings.length, responses: [] };
   }
 
   /**
@@ -152,6 +184,11 @@ function* linesOf(body: Uint8Array): Generator<Line> {
     const bytes = body.subarray(start, body.indexOf(LINE_FEED, start) + 1);
     start += bytes.length;
     try {
+      const other = otherLineIn(bytes);
+      if (other !== null) {
+        yield { bytes, post: other };
+        continue;
+      }
       const timed = withOwnTime(bytes);
       const post = postOf(timed);
       // If the message cannot be sent over HTTP with its original timestamp attached, try it without. The

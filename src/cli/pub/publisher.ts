@@ -3,6 +3,7 @@
  * idempotency key.
  */
 
+import { type ImportedReading, Imports } from "../../../clients/js/src/administration/imports.js";
 import { retrying } from "../../../clients/js/src/base/retry.js";
 import { shaped } from "../../../clients/js/src/base/shape.js";
 import type { Ask } from "../../../clients/js/src/publishing/transactions.js";
@@ -45,6 +46,12 @@ export class TopicPublisher {
     const headers = headersOf({ ...texts, "idempotency-key": key });
     const request = { method: "POST", path, query: this.#query, headers, body } as const;
     return shaped(await this.#retries.run(() => requestOnce(this.#base, request)), {});
+  }
+
+  /** Adds exported readings to the topic's history, including those that overlap its messages in time. */
+  async import(readings: readonly ImportedReading[]): Promise<void> {
+    const imports = new Imports((request) => this.#retries.run(() => requestOnce(this.#base, request)));
+    await imports.add(this.#topic, readings, { overlap: "keep" });
   }
 }
 

@@ -23,7 +23,7 @@ export class RecordWarnings {
     } else if (timeMs !== null && timeMs < Date.now() - DAY_MS && !this.#hasOld) {
       this.#hasOld = true;
       note(
-        "records older than a day are published as new messages: they reach subscribers, consumers and alarms, and retention removes them, by default after a day. To store old readings as history, use jangada import",
+        "records older than a day are published as new messages: they reach subscribers, consumers and alarms, and retention applies to them. To store old readings as history, use jangada import",
       );
     }
   }

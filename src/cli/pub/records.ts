@@ -1,34 +1,20 @@
-/**
- * Handles message records, which are one line of JSON each: fetches them for `jangada topics export`, and
- * converts them back to publish requests.
- */
+/** Converts the JSON lines of `jangada topics export` back to requests, for `jangada pub --records`. */
 
+import type { ImportedReading } from "../../../clients/js/src/administration/imports.js";
 import type * as Wire from "../../../clients/js/src/wire.js";
 import { limits } from "../../base/limits/limits.js";
 import { isPrintable } from "../../base/topic-names/topic-name.js";
 import { TIME_PROPERTY } from "../../state-machine/message-properties.js";
 import { ClientFailure } from "../base/failure.js";
-import { note, oneLine } from "../base/output.js";
-import { rowsOf } from "../remote/api.js";
-import { jsonOf, topicPath } from "../remote/http.js";
+import { oneLine } from "../base/output.js";
+import { jsonOf } from "../remote/http.js";
 import { isUtf8Text } from "./normalize-lines.js";
-
-/**
- * Yields a topic's stored messages, oldest first. Prints a note if retention removes messages during the
- * export. Throws `ClientFailure` if a request fails.
- */
-export function recordsOf(base: URL, topic: string): AsyncIterable<Wire.Envelope> {
-  const onGap = (gap: Wire.Gap): void =>
-    note(`gap: retention removed messages before they could be exported: ${oneLine(JSON.stringify(gap))}`);
-  const list = { field: "messages", cursorName: "after", limit: limits.historyLimitMax, onGap };
-  return rowsOf<Wire.Envelope>(base, { path: topicPath(topic, "/messages"), ...list }, { id: "string" });
-}
 
 /**
  * One message from the JSON input of `jangada pub --records`. It has not been validated, so its fields may
  * have any type.
  */
-type InputRecord = { readonly [Name in keyof Wire.Envelope]?: unknown };
+type InputRecord = { readonly [Name in keyof Wire.Envelope | "time" | "value" | "deadLetter"]?: unknown };
 
 /** Matches the control characters (DEL and C1) that `JSON.stringify` does not escape. */
 const BARE_CONTROLS = /[\u007f-\u009f]/g;
@@ -60,6 +46,22 @@ export interface Post {
 export interface Unpublishable {
   readonly unfit: string;
 }
+
+/** A line of an export that is not one of the topic's messages. A dead letter is a copy of one. */
+export type OtherLine = { readonly reading: ImportedReading } | { readonly isDeadLetter: true };
+
+/** Returns what a line holds if it is an imported reading or a dead letter, and otherwise `null`. */
+export function otherLineIn(line: Uint8Array): OtherLine | null {
+  if (!isUtf8Text(line)) return null;
+  const { payload, payloadBase64, time, value, deadLetter } = recordIn(Buffer.from(line).toString());
+  if ((payload ?? payloadBase64) !== undefined) return null;
+  if (deadLetter !== undefined) return { isDeadLetter: true };
+  const timeMs = typeof time === "string" && UTC_TIME.test(time) ? Date.parse(time) : Number.NaN;
+  return Number.isNaN(timeMs) || value === undefined ? null : { reading: { time: timeMs, value } };
+}
+
+/** Matches a time as an export writes it. `Date.parse` would read other formats in the local time zone. */
+const UTC_TIME = /^\d{4}-\d\d-\d\dT[\d:.]+Z$/;
 
 /**
  * How many bytes of HTTP headers a publish request can use for a message's MQTT properties. The rest of the

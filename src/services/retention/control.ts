@@ -1,6 +1,8 @@
 /** The interface through which operators query a member about retention. */
 
+import type { Removals } from "../../../common/removals.js";
 import type { Retention, RetentionChange, RetentionRule } from "../../state-machine/command.js";
+import type { Session } from "../../state-machine/sessions/session-view.js";
 import type { RULE_STATES } from "../overview/base/report.js";
 
 /** The effective retention settings for a topic name. The topic does not have to exist. */
@@ -83,7 +85,7 @@ export interface RetentionPreview {
    * `bytes` is the payload size. Messages that a session or consumer has yet to receive are not removed at
    * once.
    */
-  readonly removes: { readonly topics: number; readonly messages: number; readonly bytes: number };
+  readonly removes: Removals;
   /** Warnings about the change, as complete sentences that each include a remedy. */
   readonly warnings: readonly string[];
 }
@@ -107,6 +109,19 @@ export interface PostponedRemovals {
   readonly unanswered: readonly string[];
 }
 
+/** A proposed change that may shorten backlogs. */
+export interface BacklogRelease {
+  /** Returns whether the change removes a session. */
+  readonly endsSession?: (session: Session) => boolean;
+  readonly consumer?: {
+    readonly name: string;
+    /** The consumer's filters after the change, or `null` if it is removed. */
+    readonly filters: readonly string[] | null;
+    /** The position after which it continues, if the change moves it. */
+    readonly seek?: number | undefined;
+  };
+}
+
 export interface RetentionControl {
   /**
    * This member's limits for topics without a rule. `ageMs` may be Infinity. `isAutomatic` says that `bytes`
@@ -128,7 +143,9 @@ export interface RetentionControl {
    */
   preview(change: RetentionChange): Promise<RetentionPreview>;
   /** Returns what would be removed from `topic` if its own retention were set to `own`. */
-  previewOwn(topic: string, own: Retention): Promise<RetentionPreview["removes"]>;
+  previewOwn(topic: string, own: Retention): Promise<Removals>;
+  /** Returns the messages that are past their retention, and that no backlog would keep after `release`. */
+  previewRelease(release: BacklogRelease): Promise<Removals>;
   /**
    * Lists the members that are postponing a large removal of messages, after their retention settings were
    * lowered or the clock jumped. If `goAhead` is true, they remove those messages now.

@@ -6,6 +6,7 @@
  * which does the rejecting.
  */
 
+import { NO_REMOVALS, type Removals } from "../../../common/removals.js";
 import { JangadaError } from "../../base/errors.js";
 import { AUTOMATIC, FOREVER, limits as usualLimits } from "../../base/limits/limits.js";
 import type { Clock } from "../../base/runtime/clock.js";
@@ -31,7 +32,10 @@ import type {
   TopicLimits,
 } from "../../store/retention-store.js";
 import { writableFormats } from "../../store/writable-formats.js";
+import { type BacklogSources, removedWithBacklogs } from "../removals/released-backlogs.js";
+import { removedBeyond } from "../removals/removals.js";
 import type {
+  BacklogRelease,
   HistoryView,
   PostponedRemovals,
   RetentionControl,
@@ -328,10 +332,11 @@ export class RuleKeeper implements RetentionControl {
       ...this.overbooked(next).map(diskWarning),
     ];
     const { ruled: topics, messages } = matched;
-    return { previous, topics, messages, removes: removedBeyond(changed, unchanged), warnings };
+    const removes = isIdle ? NO_REMOVALS : removedBeyond(changed, unchanged);
+    return { previous, topics, messages, removes, warnings };
   }
 
-  async previewOwn(name: string, own: Retention): Promise<RetentionPreview["removes"]> {
+  async previewOwn(name: string, own: Retention): Promise<Removals> {
     const { machine, store, terms } = this.#options;
     const topic = machine().topics.byName(name);
     if (topic === undefined) throw new JangadaError("topic_not_found");
@@ -344,6 +349,15 @@ export class RuleKeeper implements RetentionControl {
     ]);
     if (after === undefined) throw new JangadaError("not_ready", UNCOUNTED);
     return removedBeyond(after, before);
+  }
+
+  previewRelease(release: BacklogRelease): Promise<Removals> {
+    const { machine, store, clock } = this.#options;
+    const { current } = machine().retention;
+    // Lift the size limit of backlogs, so that the dry runs differ only in who needs the messages.
+    const limits = { ...this.#limits((topic) => current.of(topic)), heldBytesMax: Number.POSITIVE_INFINITY };
+    const survey: BacklogSources["survey"] = async (holds) => (await store.survey([limits], holds))[0];
+    return removedWithBacklogs({ machine, scheduler: clock.scheduler, survey }, release);
   }
 
   postponed(goAhead: boolean): Promise<PostponedRemovals> {
@@ -496,28 +510,4 @@ function finiteOrInfinity(ageMs: number): number {
 
 function isOwn({ ageMs, bytes }: Retention): boolean {
   return ageMs !== undefined || bytes !== undefined;
-}
-
-/**
- * Returns how much more data retention would remove after a proposed change to its settings. `changed` and
- * `unchanged` are the results of dry runs with and without the change.
- *
- * `onTopic` receives the id of each affected topic, and the number of messages that it would lose even
- * without the change.
- */
-function removedBeyond(
-  changed?: RetentionSurvey,
-  unchanged?: RetentionSurvey,
-  onTopic?: (id: number, due: number) => void,
-): RetentionPreview["removes"] {
-  const removes = { topics: 0, messages: 0, bytes: 0 };
-  for (const [id, { messages, bytes }] of changed?.trims ?? []) {
-    const due = unchanged?.trims.get(id) ?? { messages: 0, bytes: 0 };
-    if (messages <= due.messages) continue;
-    onTopic?.(id, due.messages);
-    removes.topics += 1;
-    removes.messages += messages - due.messages;
-    removes.bytes += bytes - due.bytes;
-  }
-  return removes;
 }

@@ -27,6 +27,8 @@ export interface DelayedView {
   readonly count: number;
   readonly payloadBytes: number;
   readonly schedule?: Schedule | undefined;
+  /** Returns whether removing its user cancels it, which is so if the user had logged in with a password. */
+  endsWithUser(): boolean;
   /**
    * Returns why this delayed publish would be dropped if it were due now. `hasTopic` says whether its topic
    * exists. Returns `null` if it would succeed or is no longer pending.

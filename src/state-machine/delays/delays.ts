@@ -19,6 +19,7 @@ import {
   decodeNextNumber,
   encodeDelay,
   encodeNextNumber,
+  identityIn,
   identityLengthIn,
   tokenIdIn,
 } from "./delay-records.js";
@@ -135,6 +136,10 @@ export class PendingPublish implements DelayedView {
     // A will message that waits for disk space is not a delayed message of its client.
     const mayWait = permissions.mayDelay || this.key === willKeyOf(clientId);
     return mayWait && permissions.mayWrite(this.topic, clientId) && !access.isRevoked(identity);
+  }
+
+  endsWithUser(): boolean {
+    return identityIn(this.body).by === "password";
   }
 
   stopReason(access: AccessRules, hasTopic: boolean): StopReason | null {

@@ -134,7 +134,7 @@ it("retention rules can be added, edited and removed, and a change that deletes 
   await press("Save");
   await expect
     .poll(() => textOf("dialog [role=alert]"))
-    .toMatch(/^This removes up to \d+ of \d+ messages for good/);
+    .toMatch(/^Messages are kept for 1 day\. This removes \d+ of \d+ messages for good/);
   expect([await row(), await brokenRules(page)]).toEqual(["", []]);
   await page.getByLabel("Age", { exact: true }).fill("25d");
   await page.getByLabel("Budget", { exact: true }).fill("1536KiB");

@@ -219,12 +219,13 @@ it("on a topic's page, a user can publish, clear the retained message, set the r
   await click("Retention of lamp");
   await page.getByRole("textbox", { name: "Age", exact: true }).fill("1ms");
   await click("Save");
-  await shows("dialog .failure", "of the topic's 4 messages for good");
-  await page.getByLabel("Remove most of its messages").waitFor();
+  await shows("dialog .failure", "of 4 messages for good");
+  await page.getByLabel("Go ahead all the same").waitFor();
   expect((await client.topics.get("lamp")).retention.ageMs).toBe(7_200_000);
   await click("Cancel");
 
-  await click(/^Delete: Delete lamp with its 4 messages/);
+  await click(/^Delete: Delete lamp/);
+  await shows("dialog", "This removes 4 messages for good.");
   await click("Delete");
   await shows(".absent", "This topic was deleted.");
   await lists(LINES, []);
@@ -260,6 +261,7 @@ it("a topic can be created, given a retention and deleted with the keyboard alon
   await page.keyboard.type("10y\n");
   await shows(".retention", "Retention: 10 years");
   await openDialog("Delete: Delete typed/topic");
+  await shows("dialog", "No stored message is removed.");
   await focus("Delete");
   await page.keyboard.press("Enter");
   await told("deleted typed/topic");

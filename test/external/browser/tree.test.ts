@@ -214,6 +214,7 @@ it("the topic list can be sorted by size, and a topic can be created and deleted
   await page.setViewportSize(PHONE);
   expect([await brokenRules(page), await wrappedCells(page), await pixelsTooWide(page)]).toEqual([[], [], 0]);
   await page.getByRole("button", { name: "Delete typed/topic" }).press("Enter");
+  await page.getByText("This removes 1 message for good.").waitFor();
   await page.getByRole("dialog").getByRole("button", { name: "Delete" }).press("Enter");
   await expect.poll(status, PATIENCE).toBe("deleted typed/topic");
   await page.getByText("No topic was found").waitFor();

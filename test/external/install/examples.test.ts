@@ -172,7 +172,7 @@ describe("the streamed LLM response example", () => {
       ["--last 2", `${topic}\n${topic}`],
       ["--age 1s", ""],
     ]) {
-      await manage(`retention set answers/+ ${limit}`);
+      await manage(`retention set answers/+ ${limit} --yes`);
       await poll(() => manage(`history ${topic} --since 1h --format %t`)).toBe(left);
       await page.reload();
       await status(page).toBe("This answer is no longer kept.");

@@ -157,7 +157,7 @@ it("a command that gets a 429 prints a note and retries", async () => {
   const { url } = await node((_, response, number) =>
     number === 1
       ? problem(response, 429, "rate_limited", "slower", { "retry-after": "0" })
-      : json(response, 200, {}),
+      : json(response, 200, { messages: 0 }),
   );
   expect(await jangada("topics delete a", { JANGADA_URL: url })).toEqual({
     out: "deleted a\n",

@@ -63,9 +63,11 @@ describe("a topic that is exported and published again", () => {
 describe("export", () => {
   it("fetches every page, and reports messages that retention removed meanwhile", async () => {
     const gap = { after: "2-0-x", resumedAt: "5-0-x" };
-    const { url, seen } = await node((_request, response, number) => {
-      if (number === 1) json(response, 200, { messages: [{ id: "1" }, { id: "2" }], next: "2-0-x" });
-      else json(response, 200, { messages: [{ id: "5" }], next: null, gap });
+    const { url, seen } = await node((request, response) => {
+      if (!request.url.includes("/messages")) json(response, 200, { messages: [], topics: [], next: null });
+      else if (request.url.includes("after="))
+        json(response, 200, { messages: [{ id: "5" }], next: null, gap });
+      else json(response, 200, { messages: [{ id: "1" }, { id: "2" }], next: "2-0-x" });
     });
     const { code, stdout, stderr } = await run(["topics", "export", "t", "--url", url]);
     expect({ code, stdout: stdout.toString() }).toEqual({
@@ -75,10 +77,9 @@ describe("export", () => {
     expect(stderr).toContain(
       `gap: retention removed messages before they could be exported: ${JSON.stringify(gap)}`,
     );
-    expect(seen.map((request) => request.url)).toEqual([
+    expect(seen.map((request) => request.url).filter((path) => path.includes("/messages"))).toEqual([
       "/topics/t/messages?limit=1000",
       "/topics/t/messages?limit=1000&after=2-0-x",
-      "/topics/t",
     ]);
   });
 });

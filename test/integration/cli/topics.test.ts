@@ -118,7 +118,7 @@ describe("show and delete", () => {
 
   it("delete sends a DELETE request, and confirms the deletion", async () => {
     const { url, seen } = await node((_request, response) => response.writeHead(204).end());
-    const { stdout } = await run(["topics", "delete", "a/b", "--url", url]);
+    const { stdout } = await run(["topics", "delete", "a/b", "--yes", "--url", url]);
     expect(stdout.toString()).toBe("deleted a/b\n");
     expect(seen[0]).toMatchObject({ method: "DELETE", url: "/topics/a%2Fb?topic=a%2Fb" });
   });

@@ -87,10 +87,10 @@ it("importing a file again with another time zone gives a warning, but importing
   expect(stderr).toMatch(/Stand for the same period.*twice.*import rm zones/);
 });
 
-it("`topics export` warns that it omits imported readings", async () => {
+it("`topics export` includes imported readings", async () => {
   await clientOf(node).imports.add("moved", minutes(0, 2));
-  const { stderr } = await run(["topics", "export", "moved", "--url", node.url]);
-  expect(stderr).toContain("omits the topic's 2 imported readings");
+  const { stdout } = await run(["topics", "export", "moved", "--url", node.url]);
+  expect(String(stdout).match(/"value":/g)).toHaveLength(2);
 });
 
 it("readings saved by `import export` can be imported again after they were removed", async () => {

@@ -1,4 +1,4 @@
-/** Tests that the CLI asks for confirmation, or refuses, when a retention change looks like a mistake that would remove many messages. */
+/** Tests that the CLI asks for confirmation, or refuses, when a retention change would remove messages. */
 import { expect, it } from "vitest";
 import { autoClose } from "../../support/cleanup.js";
 import { startTestNode } from "../../support/test-node.js";
@@ -13,7 +13,7 @@ async function nodeWithTen(): Promise<string> {
   return node.url;
 }
 
-it("`retention set` refuses a small --bytes without a unit, and does not prompt in a script", async () => {
+it("`retention set` refuses a small --bytes without a unit", async () => {
   const url = await nodeWithTen();
   const set = (...flags: string[]) => run(["retention", "set", "heat", ...flags, "--url", url]);
   expect(await set("--bytes", "20")).toMatchObject({
@@ -22,11 +22,11 @@ it("`retention set` refuses a small --bytes without a unit, and does not prompt 
   });
   expect((await ruleRows(url))["heat"]?.bytes).toBeNull();
   expect(String((await set("--bytes", "20B", "--dry-run")).stdout)).toContain("--bytes 20B");
-  expect(await set("--bytes", "1000000", "--last", "1")).toMatchObject({ code: 0 });
+  expect(await set("--bytes", "1000000", "--last", "1", "--yes")).toMatchObject({ code: 0 });
   await expect.poll(() => payloadsOf(url, "heat")).toEqual(["9"]);
 });
 
-it("in a terminal, `retention set` asks for confirmation only if most messages would be removed", async (context) => {
+it("in a terminal, `retention set` asks for confirmation if any message would be removed", async (context) => {
   needs(context, "script");
   const url = await nodeWithTen();
   const set = (...flags: string[]) =>
@@ -45,7 +45,8 @@ it("in a terminal, `retention set` asks for confirmation only if most messages w
     expect([await terminal.exitCode, (await ruleRows(url))["heat"]?.last]).toEqual([code, last]);
   }
   await expect.poll(() => payloadsOf(url, "heat")).toHaveLength(4);
-  expect(await set("--last", "3").exitCode).toBe(0);
+  expect(await set("--last", "4").exitCode).toBe(0);
+  expect(await set("--last", "3").shows("[y/N]")).toContain("removes 1 message ");
   expect(await set("--last", "1", "--yes").exitCode).toBe(0);
 });
 

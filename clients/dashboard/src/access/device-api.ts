@@ -1,5 +1,7 @@
 /** The requests that add a device: its retention rules, its grants and its user. */
-import { formatBytes, formatNumber } from "../../../../common/format.js";
+
+import { formatBytes } from "../../../../common/format.js";
+import { removalsText, removesAny } from "../../../../common/removals.js";
 import type * as Api from "../../../js/src/wire.js";
 import { HOME, node, read, request } from "../api.js";
 import { mqttAddressOf } from "../command-lines.js";
@@ -70,9 +72,9 @@ async function keepReadings({ name, keep }: NewDevice, readings: ReadingsRule): 
   const set = async (dryRun: boolean): Promise<Api.RetentionChange> =>
     (await request("PUT", `retention?dryRun=${dryRun}&${new URLSearchParams({ filter })}`, limits)).json();
   const { removes } = await set(true);
-  if (removes.messages > 0)
+  if (removesAny(removes))
     throw new Error(
-      `a rule for ${filter} would remove ${formatNumber(removes.messages)} stored messages; leave the retention unchanged here, and set it on the Retention tab`,
+      `a rule for ${filter} would remove ${removalsText(removes)}; leave the retention unchanged here, and set it on the Retention tab`,
     );
   const change = await set(false);
   return { notes: describe(change.rule), warnings: change.warnings };

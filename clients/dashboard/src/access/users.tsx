@@ -158,6 +158,7 @@ function Actions({
       <ConfirmButton
         label="Remove"
         question={`Remove ${name}, with grants, limits and sessions?${warning}`}
+        removing={{ user: name }}
         onConfirm={() => act(() => access.removeUser(name), `removed ${name}`)}
       />
     </div>

@@ -102,6 +102,7 @@ export function Forget({ client: { id }, onDone }: ActionProps): VNode {
     <ConfirmButton
       label="Forget"
       question={`Forget ${id}? Its subscriptions, and the messages that wait for it, are lost.`}
+      removing={{ session: id }}
       onConfirm={async () => (await runAction(() => forget(id), `forgot ${id}`)) && onDone()}
     />
   );

@@ -3,8 +3,9 @@ import type { VNode } from "preact";
 import { useState } from "preact/hooks";
 import { ConfirmButton } from "../confirm-button.js";
 import { CopyDialog, FormButton } from "../dialog.js";
-import type { Values } from "../form.js";
+import { assertConfirmed, type Values } from "../form.js";
 import { useRunAction } from "../notice.js";
+import { countRemovals, lossText } from "../removals.js";
 import { type Consumer, work } from "./api.js";
 import { type ActionProps, PauseButton } from "./parts.js";
 import { WebhookFields } from "./webhook-fields.js";
@@ -54,7 +55,9 @@ export function WebhookActions({
     await runAction(() => work.test(name, {}, true), `sent a test to ${name}`);
   };
   const save = async (value: Values): Promise<void> => {
-    await work.change(name, webhookOf(value, consumer.preset));
+    const patch = webhookOf(value, consumer.preset);
+    assertConfirmed(value, patch.filters, [lossText(await countRemovals({ consumer: name, patch }))]);
+    await work.change(name, patch);
     await runAction(async () => onChanged(), `saved ${name}`);
   };
   return (
@@ -69,6 +72,7 @@ export function WebhookActions({
       <ConfirmButton
         label="Remove"
         question={`Remove ${name}? Its waiting messages will not be sent.`}
+        removing={{ consumer: name }}
         onConfirm={() => runAction(() => work.remove(name).then(onRemoved), `removed ${name}`)}
       />
     </div>

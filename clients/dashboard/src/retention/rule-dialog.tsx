@@ -4,13 +4,14 @@
  */
 import type { VNode } from "preact";
 import { useState } from "preact/hooks";
-import { formatNumber } from "../../../../common/format.js";
 import type * as Api from "../../../js/src/wire.js";
 import { read, request } from "../api.js";
 import { Dialog } from "../dialog.js";
-import { Field, Form, type Values } from "../form.js";
+import { assertConfirmed, Field, Form, type Values } from "../form.js";
 import { useRunAction } from "../notice.js";
+import { lossText } from "../removals.js";
 import { TopicField } from "../topic-field.js";
+import { AgeField, keptText } from "./age-field.js";
 import { ruleWarningText, sizeText } from "./limit-texts.js";
 
 type Rule = Api.RetentionRules["rules"][number];
@@ -81,27 +82,23 @@ interface RuleFormProps {
 
 function RuleForm({ rule, newFilter, removes, close, onChanged }: RuleFormProps): VNode {
   const runAction = useRunAction();
-  // A risky retention change is saved only after the user ticks a confirmation checkbox. `doubted` is the
-  // change that the checkbox confirms, as JSON. It is compared with the submitted form, so that the tick does
-  // not also confirm a later edit.
-  const [doubted, setDoubted] = useState<string | null>(null);
   const save = async (value: Values): Promise<void> => {
     const filter = rule?.filter ?? value("filter").trim();
     const [method, limits] = removes ? ["DELETE"] : ["PUT", limitsOf(value)];
     const trial: Api.RetentionChange = await (
       await request(method, addressOf(filter, { dryRun: true }), limits)
     ).json();
-    const doubts = [
-      trial.removes.messages > 0 &&
-        `This removes up to ${formatNumber(trial.removes.messages)} of ${formatNumber(trial.messages)} messages for good.`,
-      rule === undefined && trial.previous !== null && "This replaces the rule that the filter has.",
-      ...trial.warnings.map(ruleWarningText),
-    ].filter(Boolean);
-    const change = JSON.stringify([filter, limits]);
-    if (doubts.length > 0 && value("sure") !== change) {
-      setDoubted(change);
-      throw new Error(`${doubts.join(" ")} Nothing was changed yet.`);
-    }
+    const loss = lossText(trial.removes, trial.messages);
+    assertConfirmed(
+      value,
+      [filter, limits],
+      [
+        loss && keptText(value("age")),
+        loss,
+        rule === undefined && trial.previous !== null ? "This replaces the rule that the filter has." : "",
+        ...trial.warnings.map(ruleWarningText),
+      ],
+    );
     await request(method, addressOf(filter), limits);
     close();
     await runAction(async () => onChanged(), `${removes ? "removed" : "set"} the rule ${filter}`);
@@ -112,12 +109,6 @@ function RuleForm({ rule, newFilter, removes, close, onChanged }: RuleFormProps)
         <p class="hint">Its topics fall to the next rule, or to the node's limits.</p>
       ) : (
         <Limits rule={rule} newFilter={newFilter} />
-      )}
-      {doubted !== null && (
-        <label class="check" key={doubted}>
-          <input type="checkbox" name="sure" value={doubted} />
-          Go ahead all the same
-        </label>
       )}
     </Form>
   );
@@ -135,7 +126,7 @@ function Limits({ rule, newFilter }: Pick<RuleFormProps, "rule" | "newFilter">):
           required
         />
       )}
-      <Field label="Age" name="age" hint="Such as 30d, 10y or forever" defaultValue={rule?.age ?? ""} />
+      <AgeField hint="Such as 30d, 6 months, 10y or forever" saved={rule?.age ?? ""} />
       <Field
         label="Budget"
         name="bytes"

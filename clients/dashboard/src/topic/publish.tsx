@@ -4,6 +4,7 @@ import { useState } from "preact/hooks";
 import { HOME, jangada } from "../api.js";
 import { type Draft, type MqttEndpoint, publishLines } from "../command-lines.js";
 import { Commands } from "../commands.js";
+import { ConfirmDialog } from "../confirm-button.js";
 import { useRunAction } from "../notice.js";
 
 /**
@@ -43,11 +44,17 @@ function PublishForm({
   const runAction = useRunAction();
   const [draft, setDraft] = useState<Draft>({ topic, payload: "", retain: false, qos: 1 });
   const change = (part: Partial<Draft>): void => setDraft((before) => ({ ...before, ...part }));
-  const publish = async (event: Event): Promise<void> => {
-    event.preventDefault();
+  const [isAsking, setIsAsking] = useState(false);
+  const clears = draft.retain && draft.payload === "";
+  const send = async (): Promise<void> => {
     const { payload, retain, qos } = draft;
     const task = (): Promise<unknown> => jangada.publish(draft.topic, payload, { retain, qos });
     if (await runAction(task, `published to ${draft.topic}`)) onPublished?.();
+  };
+  const publish = async (event: Event): Promise<void> => {
+    event.preventDefault();
+    if (clears) setIsAsking(true);
+    else await send();
   };
   return (
     <>
@@ -84,10 +91,16 @@ function PublishForm({
           )}
           <button type="submit">Publish</button>
         </div>
-        {draft.retain && draft.payload === "" && (
-          <p class="hint">An empty payload clears the retained message.</p>
-        )}
+        {clears && <p class="hint">An empty payload clears the retained message.</p>}
       </form>
+      {isAsking && (
+        <ConfirmDialog
+          label="Clear retained"
+          question={`Clear the retained message of ${draft.topic}? Its subscribers get an empty message.`}
+          onConfirm={send}
+          onClose={() => setIsAsking(false)}
+        />
+      )}
       <Commands lines={publishLines(HOME, draft, place, user)} />
     </>
   );

@@ -2,6 +2,7 @@
 import type { VNode } from "preact";
 import { useCallback, useState } from "preact/hooks";
 import { formatBytes, formatNumber } from "../../../../common/format.js";
+import { removalsText } from "../../../../common/removals.js";
 import { jangada } from "../api.js";
 import { Dialog } from "../dialog.js";
 import { Field, Form, type Values } from "../form.js";
@@ -54,7 +55,7 @@ function Preview({ prefix, onDeleted, close }: DeleteProps & { readonly close: (
     close();
     onDeleted(`deleted ${counted(topics, "topic")}`);
   };
-  const { topics, messages, bytes, first } = result;
+  const { topics, bytes, first } = result;
   return (
     <Form
       action={`Delete ${counted(topics, "topic")}`}
@@ -70,7 +71,7 @@ function Preview({ prefix, onDeleted, close }: DeleteProps & { readonly close: (
         </code>{" "}
         will be deleted for good:{" "}
         <strong>
-          {counted(topics, "topic")} with {counted(messages, "message")}
+          {counted(topics, "topic")} with {removalsText(result) || "0 messages"}
         </strong>{" "}
         ({formatBytes(bytes)}).
       </p>

@@ -42,13 +42,14 @@ export function TopicList({ route, identity }: ViewProps): VNode {
     ...COLUMNS,
     {
       name: "Actions",
-      cell: ({ name, messages }) => (
+      cell: ({ name }) => (
         <div class="line">
           <a href={hashOf("topics", { topic: name, from: "earliest" })}>History</a>
           {mayAct && (
             <ConfirmButton
               label="Delete"
-              question={`Delete ${name} with its ${formatNumber(messages)} messages?`}
+              question={`Delete ${name}?`}
+              removing={{ topic: name }}
               onConfirm={() => act(() => jangada.topics.delete(name), `deleted ${name}`)}
             />
           )}

@@ -1,10 +1,11 @@
 /** `jangada import ls`, `export` and `rm`, which act on readings that have been imported. */
 import { Imports } from "../../../../clients/js/src/administration/imports.js";
 import { formatBytes, formatCount } from "../../../../common/format.js";
-import { ConfigError } from "../../../base/errors.js";
+import { removalsText } from "../../../../common/removals.js";
 import { isWildcard } from "../../../base/topic-names/topic-name.js";
 import { deferOutputErrors, note, print, report } from "../../base/output.js";
 import { sendTo } from "../../remote/api.js";
+import { type Consent, confirmLoss, countRemovals } from "../../remote/confirmation.js";
 import { selectNode } from "../../remote/select-node.js";
 import type { ReadingOptions } from "./options.js";
 
@@ -28,12 +29,10 @@ export async function exportImported(filter: string, given: ReadingOptions): Pro
   if (isEmpty) noteNoMatch(filter);
 }
 
-export async function removeImported(
-  filter: string,
-  given: ReadingOptions & { readonly yes?: boolean },
-): Promise<void> {
-  const imports = await importsOf(given);
-  const topics = isWildcard(filter) ? await confirmedTopics(imports, filter, given.yes === true) : [filter];
+export async function removeImported(filter: string, given: ReadingOptions & Consent): Promise<void> {
+  const base = await selectNode(given);
+  const imports = new Imports(sendTo(base));
+  const topics = isWildcard(filter) ? await confirmedTopics(base, imports, filter, given) : [filter];
   deferOutputErrors();
   for (const topic of topics) {
     await imports.delete(topic);
@@ -42,18 +41,19 @@ export async function removeImported(
 }
 
 /** Returns the matching topics that have imported readings. Throws unless their removal is confirmed. */
-async function confirmedTopics(imports: Imports, filter: string, isConfirmed: boolean): Promise<string[]> {
+async function confirmedTopics(
+  base: URL,
+  imports: Imports,
+  filter: string,
+  { yes }: Consent,
+): Promise<string[]> {
   const topics: string[] = [];
-  let readings = 0;
-  for await (const row of imports.list(filter)) {
-    topics.push(row.topic);
-    readings += row.readings;
-  }
+  for await (const { topic } of imports.list(filter)) topics.push(topic);
   if (topics.length === 0) noteNoMatch(filter);
-  else if (!isConfirmed)
-    throw new ConfigError(
-      `this would remove ${formatCount(readings, "imported reading")} of ${formatCount(topics.length, "topic")}; add --yes to do it`,
-    );
+  else if (yes !== true) {
+    const removes = await countRemovals(base, { imported: filter });
+    await confirmLoss(`${removalsText(removes)} of ${formatCount(topics.length, "topic")}`);
+  }
   return topics;
 }
 

@@ -5,11 +5,13 @@
 
 import type { IncomingMessage } from "node:http";
 import * as z from "zod";
+import { removesAny } from "../../../../common/removals.js";
 import { systemScheduler } from "../../../../common/scheduler.js";
 import { type AccessChange, type AccessGrant, PERMISSIONS } from "../../../base/access/model.js";
 import { JangadaError } from "../../../base/errors.js";
 import { documentEntriesMax, limits } from "../../../base/limits/limits.js";
 import { givenMemory } from "../../../base/runtime/given-memory.js";
+import { removedWithUsers } from "../../../services/removals/removals.js";
 import { newSigningKey } from "../../../services/security/cookies.js";
 import { denyTargetOf } from "../../../services/security/mosquitto-acl-deny.js";
 import { importOfMosquitto } from "../../../services/security/mosquitto-files.js";
@@ -37,6 +39,7 @@ import { explain } from "../access/explain.js";
 import { type HttpContext, submitAsAdmin } from "../context.js";
 import { entryLimit } from "../request/json-body.js";
 import { flag } from "../request/query.js";
+import { removalsSchema } from "./removals.js";
 import { countSchema, NO_CONTENT, type Route, route, WRITE_ERRORS } from "./route.js";
 
 /**
@@ -135,7 +138,16 @@ const documentRoutes: readonly Route[] = [
       status: 200,
       description: "A human-readable list of the changes.",
       body: z
-        .object({ changes: z.array(z.string()), closed: closedFlag, warnings: warningList })
+        .object({
+          changes: z.array(z.string()),
+          closed: closedFlag,
+          warnings: warningList,
+          removes: removalsSchema
+            .optional()
+            .describe(
+              "The messages that would go with the removed users. Present only in a dry run that finds some.",
+            ),
+        })
         .meta({ id: "AccessChanges" }),
     },
     errors: ["upgrade_pending", ...WRITE_ERRORS],
@@ -146,7 +158,11 @@ const documentRoutes: readonly Route[] = [
       const { closed } = await commitAccessChanges(context, request, dryRun ? [] : changes);
       const { access } = context.broker.state;
       const warnings = warningsOf(access, changes, documentWarnings(access, body));
-      return { changes: changes.map(describeAccessChange), closed, ...warnings };
+      const response = { changes: changes.map(describeAccessChange), closed, ...warnings };
+      if (!dryRun) return response;
+      const users = new Set(changes.flatMap((change) => (change.op === "remove-user" ? [change.name] : [])));
+      const removes = await removedWithUsers(context.broker, context.ofMember().retention, users);
+      return removesAny(removes) ? { ...response, removes } : response;
     },
   }),
 

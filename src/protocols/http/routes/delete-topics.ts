@@ -5,19 +5,17 @@
 
 import { setTimeout as wait } from "node:timers/promises";
 import * as z from "zod";
-import { systemScheduler } from "../../../../common/scheduler.js";
 import type { Identity } from "../../../base/access/model.js";
 import { JangadaError } from "../../../base/errors.js";
-import { importedTopicOf } from "../../../base/topic-names/imported-topic.js";
-import type { NodeBroker, TopicView } from "../../../replica/broker.js";
+import { removedWithPrefix, topicsWith } from "../../../services/removals/removals.js";
 import { ENDED_TOPIC_ERASURE_SINCE } from "../../../state-machine/cluster-version.js";
 import type { Command } from "../../../state-machine/command.js";
 import { assertMet } from "../access/requirement.js";
 import { type HttpContext, submitted } from "../context.js";
 import { flag } from "../request/query.js";
-import { countSchema, type Route, route, WRITE_ERRORS } from "./route.js";
+import { removalsShape } from "./removals.js";
+import { type Route, route, WRITE_ERRORS } from "./route.js";
 
-const LISTED_PER_STEP = 1_000;
 const DELETED_PER_STEP = 500;
 /**
  * The pause between batches when topics are deleted in bulk. The node periodically saves its state to disk,
@@ -54,9 +52,7 @@ export const deleteTopicsRoute: Route = route({
     description: "A summary of the matching topics.",
     body: z
       .object({
-        topics: countSchema,
-        messages: countSchema,
-        bytes: countSchema,
+        ...removalsShape,
         first: z.array(z.string()).describe("The names of the first ten topics."),
       })
       .meta({ id: "DeletedTopics" }),
@@ -68,9 +64,7 @@ export const deleteTopicsRoute: Route = route({
     const topics = await topicsWith(broker, prefix);
     const all = `${topics.length} topics with the prefix ${JSON.stringify(prefix)}`;
     audit.note(request, [`${preview ? "preview" : "delete"} ${all}`]);
-    const stored = topics.concat(
-      topics.flatMap(({ name }) => broker.topics.get(importedTopicOf(name)) ?? []),
-    );
+    const removes = await removedWithPrefix(broker, prefix, topics);
     const commands = topics.map(({ name }): Command => ({ kind: "delete-topic", topic: name }));
     // Matching topics that no longer exist may have left copies of their messages as dead letters.
     if (broker.state.clusterVersion >= ENDED_TOPIC_ERASURE_SINCE)
@@ -90,24 +84,9 @@ export const deleteTopicsRoute: Route = route({
         throw new JangadaError(error.code, `${error.message}; ${outcome}: repeat the request for the rest`);
       }
     }
-    return {
-      topics: topics.length,
-      messages: stored.reduce((sum, { messages }) => sum + messages, 0),
-      bytes: stored.reduce((sum, { bytes }) => sum + bytes, 0),
-      first: topics.slice(0, NAMES_SHOWN).map(({ name }) => name),
-    };
+    return { ...removes, first: topics.slice(0, NAMES_SHOWN).map(({ name }) => name) };
   },
 });
-
-async function topicsWith(broker: NodeBroker, prefix: string): Promise<readonly TopicView[]> {
-  const topics: TopicView[] = [];
-  for (;;) {
-    const page = broker.topics.page(prefix, topics.at(-1)?.name ?? null, LISTED_PER_STEP);
-    topics.push(...page);
-    if (page.length < LISTED_PER_STEP) return topics;
-    await systemScheduler.nextTurn();
-  }
-}
 
 async function remove(context: HttpContext, command: Command, identity: Identity): Promise<void> {
   try {

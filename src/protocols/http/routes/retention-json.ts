@@ -1,7 +1,7 @@
 /** Schemas and conversions for retention rules in HTTP requests and responses. */
 
 import * as z from "zod";
-import { formatDurationMs, parseBytes, readDuration } from "../../../../common/units.js";
+import { formatDurationMs, monthsAsDays, parseBytes, readDuration } from "../../../../common/units.js";
 import { invalid } from "../../../base/errors.js";
 import type { TopicRetention } from "../../../services/retention/control.js";
 import type { RetentionRule } from "../../../state-machine/command.js";
@@ -42,7 +42,7 @@ export const ruleBody = z
  */
 function ageMsOf(age: string): number {
   if (/^for ?ever$/i.test(age)) return Number.POSITIVE_INFINITY;
-  const ageMs = readDuration(age, {}, refuseAmbiguous(`age: ${age}`));
+  const ageMs = readDuration(monthsAsDays(age), {}, refuseAmbiguous(`age: ${age}`));
   if (ageMs === undefined) throw invalid(`age: expected ${AGE_RULE}`);
   return ageMs;
 }

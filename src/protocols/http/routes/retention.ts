@@ -12,6 +12,7 @@ import { type HttpContext, requestPermissionsOf, submitAsAdmin } from "../contex
 import { flag } from "../request/query.js";
 import { assertStored } from "../request/topic-path.js";
 import { historyJson, historySchema } from "./history-json.js";
+import { removalsSchema } from "./removals.js";
 import { inForceJson, inForceSchema, ruleBody, ruleJson, ruleOf, ruleSchema } from "./retention-json.js";
 import { type Call, countSchema, type Json, positive, type Route, route, WRITE_ERRORS } from "./route.js";
 
@@ -23,15 +24,6 @@ const changeQuery = {
   dryRun: flag.describe("Reports the effect of the change without applying it."),
 };
 
-const removesSchema = z
-  .object({
-    topics: countSchema,
-    messages: countSchema,
-    bytes: countSchema.describe("The total payload size in bytes."),
-  })
-  .meta({ id: "Removals" })
-  .describe("The stored messages that this change deletes.");
-
 const changeSchema = z
   .object({
     dryRun: z.boolean(),
@@ -41,7 +33,7 @@ const changeSchema = z
       "The number of existing topics to which the rule applies, or applied before its removal.",
     ),
     messages: countSchema.describe("The number of messages in the rule's topics before the change."),
-    removes: removesSchema,
+    removes: removalsSchema,
     warnings: z.array(z.string()),
   })
   .meta({ id: "RetentionChange" });
@@ -196,7 +188,7 @@ export const retentionRoutes: readonly Route[] = [
     response: {
       status: 200,
       description: "The messages that would be deleted, as counted by this member.",
-      body: z.object({ removes: removesSchema }).meta({ id: "RetentionPreview" }),
+      body: z.object({ removes: removalsSchema }).meta({ id: "RetentionPreview" }),
     },
     errors: ["invalid_topic", "topic_not_found", "not_ready", "no_leader"],
     async handle({ query: { topic, ageMs, bytes } }, { ofMember, cluster }) {

@@ -53,6 +53,7 @@ import { addPageRoutes } from "../routes/pages.js";
 import { presenceRoutes } from "../routes/presence.js";
 import { pullRoutes } from "../routes/pull.js";
 import { Ranking } from "../routes/ranking.js";
+import { countRemovalsRoute } from "../routes/removals.js";
 import { retentionRoutes } from "../routes/retention.js";
 import { revocationRoutes } from "../routes/revocations.js";
 import { type Operation, type Route, type RouteContext, UNLIMITED } from "../routes/route.js";
@@ -93,6 +94,7 @@ const ROUTES: readonly Route[] = [
   ...topicRoutes,
   ...treeRoutes,
   deleteTopicsRoute,
+  countRemovalsRoute,
   ...retentionRoutes,
   ...alarmRoutes,
   ...historyRoutes.map(atEdgesToo),

@@ -20,7 +20,7 @@ import { checkCapacity } from "../../topics/rules/capacity.js";
 import { chargedUser } from "../../topics/rules/charged-user.js";
 import { acceptInOrder, applyPublish, type Publishing, withReceipt } from "../../topics/rules/publish.js";
 import { type CancelDelayCommand, DELAY_CORRECTION_MS_MAX, type DelayCommand } from "../commands.js";
-import { decodeBody, encodeBody, identityIn } from "../delay-records.js";
+import { decodeBody, encodeBody } from "../delay-records.js";
 import { type PendingPublish, RepeatingPublish } from "../delays.js";
 import { continues, isLate, isSameRule, nextOnGrid, UNTIMED } from "../schedule-times.js";
 import { checkDelay, type DelayWithActor, delayBodyOf, originalDelayResult } from "./growth.js";
@@ -193,7 +193,7 @@ export function publishWaiting(
 export function dropDelaysOf({ delays }: State, users: ReadonlySet<string>): void {
   if (users.size === 0) return;
   for (const waiting of delays.all()) {
-    if (!users.has(waiting.user) || identityIn(waiting.body).by !== "password") continue;
+    if (!users.has(waiting.user) || !waiting.endsWithUser()) continue;
     delays.tally.unauthorized += waiting.count;
     delays.remove(waiting);
   }

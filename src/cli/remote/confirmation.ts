@@ -1,0 +1,60 @@
+/**
+ * Obtains the user's consent before a command removes messages that it does not name: a question in a
+ * terminal, and `--yes` elsewhere.
+ */
+
+import { createInterface } from "node:readline/promises";
+import { hasCode } from "../../../clients/js/src/base/errors.js";
+import { shaped } from "../../../clients/js/src/base/shape.js";
+import { json } from "../../../clients/js/src/requests/managing.js";
+import type * as Wire from "../../../clients/js/src/wire.js";
+import { NO_REMOVALS, type Removals, removalsText, removesAny } from "../../../common/removals.js";
+import { ConfigError } from "../../base/errors.js";
+import { ClientFailure } from "../base/failure.js";
+import { sendTo } from "./api.js";
+
+export interface Consent {
+  readonly yes?: boolean;
+}
+
+/** The response timeout for a count. It is long because the node may scan all its files. */
+const COUNT_MS_MAX = 120_000;
+
+/** Asks the node what an action would remove. Throws `JangadaError` on failure. */
+export async function countRemovals(base: URL, action: object): Promise<Removals> {
+  const request = { method: "POST", path: "removals/count", ...json(action) } as const;
+  try {
+    const response = await sendTo(base)({ ...request, responseMsMax: COUNT_MS_MAX });
+    return shaped<Wire.Removals>(response, { messages: "number" });
+  } catch (failure) {
+    if (hasCode(failure, "not_found")) return { ...NO_REMOVALS, incomplete: true };
+    throw failure;
+  }
+}
+
+/** Returns whether the user can be asked: the question goes to standard error, and standard input answers. */
+export function hasTerminal(): boolean {
+  return process.stdin.isTTY && process.stderr.isTTY;
+}
+
+/** Asks a yes/no question on the terminal, and throws `ClientFailure` unless the user confirms. */
+export async function ask(question: string): Promise<void> {
+  const terminal = createInterface({ input: process.stdin, output: process.stderr, terminal: false });
+  const ended = new Promise<string>((resolve) => terminal.once("close", () => resolve("")));
+  const response = await Promise.race([terminal.question(`${question} [y/N] `), ended]);
+  terminal.close();
+  if (!/^y(es)?$/i.test(response.trim())) throw new ClientFailure("cancelled", "nothing was changed");
+}
+
+/** Returns only if the user agrees to lose `lost`, such as "3 messages". Throws `ConfigError` without a terminal. */
+export async function confirmLoss(lost: string): Promise<void> {
+  if (!hasTerminal()) throw new ConfigError(`this would remove ${lost}; add --yes to do it`);
+  await ask(`This removes ${lost} for good. Go ahead?`);
+}
+
+/** Returns only if `--yes` is given, the `count` finds nothing to remove, or the user agrees. */
+export async function confirmRemovals({ yes }: Consent, count: () => Promise<Removals>): Promise<void> {
+  if (yes === true) return;
+  const removes = await count();
+  if (removesAny(removes)) await confirmLoss(removalsText(removes));
+}

@@ -1,0 +1,124 @@
+/** POST /removals/count counts what an action would remove, so that a client can ask its user first. */
+
+import * as z from "zod";
+import { NO_REMOVALS, type Removals } from "../../../../common/removals.js";
+import { invalid, JangadaError } from "../../../base/errors.js";
+import { limits } from "../../../base/limits/limits.js";
+import { isTopicFilter } from "../../../base/topic-names/topic-name.js";
+import {
+  removedWithImports,
+  removedWithTopic,
+  removedWithUsers,
+} from "../../../services/removals/removals.js";
+import {
+  patchConsumerSettings,
+  patchSchema,
+  positionOf,
+  putSchema,
+  replaceConsumerSettings,
+} from "../consumers/consumer-settings.js";
+import type { HttpContext } from "../context.js";
+import { assertStored } from "../request/topic-path.js";
+import { countSchema, positive, type Route, route } from "./route.js";
+
+export const removalsShape = {
+  topics: countSchema.describe("The number of topics that are deleted or lose messages."),
+  messages: countSchema.describe("The number of stored messages, including imported readings."),
+  bytes: countSchema.describe("The total payload size of `messages` in bytes."),
+  imported: positive.optional().describe("How many of `messages` are imported readings, if any."),
+  retained: positive
+    .optional()
+    .describe("The number of retained messages, if any. Each may also be one of `messages`."),
+  deadLetters: positive
+    .optional()
+    .describe(
+      "The number of dead letters that lose their payload with the topic that they came from, if any.",
+    ),
+  delayed: positive.optional().describe("The number of delayed messages that are cancelled, if any."),
+  incomplete: z
+    .boolean()
+    .optional()
+    .describe("True if more may be removed, because the member could not read its stored messages."),
+};
+
+export const removalsSchema = z
+  .object(removalsShape)
+  .meta({ id: "Removals" })
+  .describe("What an action removes for good.");
+
+const SUBJECTS = ["topic", "imported", "user", "session", "consumer"] as const;
+
+const actionSchema = z
+  .strictObject({
+    topic: z.string().optional().describe("Counts for deleting this topic."),
+    imported: z.string().optional().describe("Counts for removing the imported readings of this filter."),
+    user: z.string().optional().describe("Counts for removing this user."),
+    session: z.string().optional().describe("Counts for deleting the session with this client id."),
+    consumer: z
+      .string()
+      .optional()
+      .describe("Counts for deleting this consumer, or for changing it if `patch` or `put` is given."),
+    patch: patchSchema.optional(),
+    put: putSchema.optional(),
+  })
+  .meta({ id: "RemovingAction" });
+
+type Action = z.output<typeof actionSchema>;
+
+export const countRemovalsRoute: Route = route({
+  operationId: "countRemovals",
+  method: "POST",
+  path: "/removals/count",
+  // Limit concurrency, because a request may scan all topics, sessions or dead letters.
+  atOnce: 2,
+  tag: "topics",
+  summary:
+    "Counts the messages that would go with a topic, imported readings, a user, a session or a consumer; changes nothing",
+  requires: "admin",
+  body: actionSchema,
+  bodyBytesMax: limits.consumerBodyBytesMax,
+  response: {
+    status: 200,
+    description:
+      "What the action would remove, as counted by this member. A session or consumer takes along the messages that are past their retention and are kept only for it.",
+    body: removalsSchema,
+  },
+  errors: ["invalid_topic", "invalid_filter", "invalid_cursor", "no_leader"],
+  async handle({ body }, context) {
+    if (SUBJECTS.filter((subject) => body[subject] !== undefined).length !== 1)
+      throw invalid(`give exactly one of ${SUBJECTS.join(", ")}`);
+    const changes = [body.patch, body.put].filter((change) => change !== undefined);
+    if (changes.length > (body.consumer === undefined ? 0 : 1))
+      throw invalid("give at most one of patch and put, and only with consumer");
+    await context.cluster.readBarrier();
+    return count(context, body);
+  },
+});
+
+async function count(context: HttpContext, action: Action): Promise<Removals> {
+  const { broker } = context;
+  const { retention } = context.ofMember();
+  const { topic, imported, user, session, consumer: name = "", patch, put } = action;
+  if (topic !== undefined) {
+    assertStored(topic);
+    return removedWithTopic(broker, topic);
+  }
+  if (imported !== undefined) {
+    if (!isTopicFilter(imported)) throw new JangadaError("invalid_filter");
+    return removedWithImports(broker, imported);
+  }
+  if (user !== undefined) return removedWithUsers(broker, retention, new Set([user]));
+  if (session !== undefined)
+    return retention.previewRelease({ endsSession: ({ clientId }) => clientId === session });
+
+  const before = context.consumers.byName(name)?.settings;
+  if (before === undefined) return NO_REMOVALS;
+  const after = patch
+    ? patchConsumerSettings(name, before, patch)
+    : put && replaceConsumerSettings(name, before, put);
+  const filters = after?.settings.filters ?? null;
+  const seek = patch?.seek === undefined ? undefined : positionOf(broker, "seek", patch.seek);
+  if (seek === undefined && filters !== null && before.filters.every((filter) => filters.includes(filter)))
+    return NO_REMOVALS;
+  return retention.previewRelease({ consumer: { name, filters, seek } });
+}
