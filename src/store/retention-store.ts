@@ -137,6 +137,11 @@ export interface RetentionLimits {
    */
   readonly topicIds?: readonly number[] | undefined;
   /**
+   * Makes a dry run count every message that exceeds a limit. Retention itself may keep such a message until
+   * the rest of its block exceeds the limit too.
+   */
+  readonly isExact?: boolean;
+  /**
    * The extra disk space for messages that retention would remove, but that sessions, shared subscriptions or
    * consumers still need. It is in addition to `bytesMax`, and defaults to 0.
    */

@@ -310,7 +310,7 @@ export class RuleKeeper implements RetentionControl {
     const after: RuleOf = (topic) =>
       filterMatches(filter, topic.name) ? next.matching(topic.name)[0] : before(topic);
     const matched = await this.#matched(filter, rule !== undefined, before, after);
-    const limits = this.#limits(before);
+    const limits = { ...this.#limits(before), isExact: true };
     const isIdle = matched.ruled === 0;
     const [changed, unchanged] = isIdle
       ? []
@@ -341,7 +341,7 @@ export class RuleKeeper implements RetentionControl {
     const topic = machine().topics.byName(name);
     if (topic === undefined) throw new JangadaError("topic_not_found");
     const { current } = machine().retention;
-    const limits = this.#limits((it) => current.of(it));
+    const limits = { ...this.#limits((it) => current.of(it)), isExact: true };
     const changed = this.#limitsOf(own, current.of(topic), terms());
     const [after, before] = await store.survey([
       { ...limits, topic: (id) => (id === topic.id ? changed : limits.topic(id)) },
@@ -355,7 +355,11 @@ export class RuleKeeper implements RetentionControl {
     const { machine, store, clock } = this.#options;
     const { current } = machine().retention;
     // Lift the size limit of backlogs, so that the dry runs differ only in who needs the messages.
-    const limits = { ...this.#limits((topic) => current.of(topic)), heldBytesMax: Number.POSITIVE_INFINITY };
+    const limits = {
+      ...this.#limits((topic) => current.of(topic)),
+      heldBytesMax: Number.POSITIVE_INFINITY,
+      isExact: true,
+    };
     const survey: BacklogSources["survey"] = async (holds) => (await store.survey([limits], holds))[0];
     return removedWithBacklogs({ machine, scheduler: clock.scheduler, survey }, release);
   }

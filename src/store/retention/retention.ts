@@ -81,7 +81,7 @@ export class RetentionRound implements RetentionOutcome {
     this.#segments = segments;
     this.#policy = policy;
     this.#scheduler = segments.catalog.scheduler;
-    this.plan = new TrimPlan(segments.catalog, segments.usage);
+    this.plan = new TrimPlan(segments.catalog, segments.usage, policy.isExact);
   }
 
   /**
@@ -124,7 +124,7 @@ export class RetentionRound implements RetentionOutcome {
     const { catalog, usage } = this.#segments;
     const proposal = this.plan;
     const heldTopics = new Set<StoredTopicState>();
-    this.plan = new TrimPlan(catalog, usage);
+    this.plan = new TrimPlan(catalog, usage, this.#policy.isExact);
     const states = [...proposal.trims.values()].map(({ state }) => state);
     await this.plan.advance(states, ({ lastPosition }, { state }) => {
       if (lastPosition > proposal.floorOf(state)) return false;

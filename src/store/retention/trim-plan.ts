@@ -79,9 +79,12 @@ export class TrimPlan {
    * segments that lose messages are listed. `null` means that the usage still has to be measured.
    */
   readonly #touched = new Map<number, SegmentDiskUsage | null>();
+  readonly #isExact: boolean;
   #inferred = 0;
 
-  constructor(catalog: SegmentCatalog, usage: SegmentUsage) {
+  /** With `isExact`, removal can stop in the middle of any block. */
+  constructor(catalog: SegmentCatalog, usage: SegmentUsage, isExact = false) {
+    this.#isExact = isExact;
     this.#catalog = catalog;
     this.#usage = usage;
   }
@@ -196,7 +199,7 @@ export class TrimPlan {
   ): Promise<boolean> {
     const { id } = trim.state.ref;
     const { rule } = trim.state.account;
-    const isExact = handle.index.isCompressed || (rule?.last ?? rule?.bytes) !== undefined;
+    const isExact = this.#isExact || handle.index.isCompressed || (rule?.last ?? rule?.bytes) !== undefined;
     const summary = handle.index.summary(id);
     if (summary === undefined || summary.lastPosition <= trim.floor) return false;
     // Shortcut: try to remove all of the topic's messages in this file at once, using the totals in `summary`

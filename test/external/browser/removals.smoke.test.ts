@@ -27,7 +27,6 @@ it("a topic's Retention dialog spells the age out, takes months, and asks before
   const { url } = ui.node;
   const retention = async (): Promise<unknown> =>
     ((await (await fetch(`${url}/topics/heat`)).json()) as { retention: object }).retention;
-  await putRule(url, "heat", { bytes: "1GiB" });
   for (let nth = 0; nth < 5; nth += 1) await publishMessage(url, "heat", `${nth}`.repeat(100));
   await ui.visit("topics?topic=heat");
   await ui.tap("Retention of heat");

@@ -156,6 +156,7 @@ export const ROUTES: Readonly<Record<string, RouteRow>> = {
   "GET /retention": ["metrics", 200],
   "GET /retention/why": ["metrics", 200, "topic=TOPIC"],
   "GET /retention/preview": ["manage", 404, "topic=none"],
+  "POST /removals/count": ["manage", 400],
   "POST /retention/apply": ["manage", 200],
   "PUT /retention": ["manage", 200, "filter=ruled/%23", { age: "1h" }],
   "DELETE /retention": ["manage", 404, "filter=none/%23"],

@@ -115,6 +115,7 @@ export const CHANGES: Readonly<Record<string, Row>> = {
     return { given: { filter: name } };
   },
   setShare: ({ name }) => ({ given: { name }, body: { order: "topic" } }),
+  countRemovals: ({ name }) => ({ body: { topic: name }, leavesNoTrace: true }),
   applyRetention: () => ({ leavesNoTrace: true }),
   setAlarm: ({ name }) => ({ given: { name }, body: { filter: name, when: "> 1" } }),
   removeAlarm: onAlarm(),

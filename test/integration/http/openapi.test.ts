@@ -67,7 +67,7 @@ it("the OpenAPI document lists every route of the API", () => {
     [
       ...["GET /overview", "DELETE /topics"],
       ...["GET /retention", "PUT /retention", "DELETE /retention", "GET /retention/why"],
-      ...["GET /retention/preview", "POST /retention/apply"],
+      ...["GET /retention/preview", "POST /retention/apply", "POST /removals/count"],
       ...["GET /delayed", "DELETE /delayed", "DELETE /delayed/all"],
       ...["GET /presence/clients", "PUT /presence/clients"],
       ...["GET /alarms", "POST /alarms/{name}/mute", "POST /alarms/{name}/forget"],

@@ -81,6 +81,14 @@ it("`retention set` needs --yes for a single message, and not if it removes none
   expect(await cli("retention", "rm", "heat")).toMatchObject({ code: 0 });
 });
 
+it("a preview counts the messages beyond a limit, even if they are stored in one block with newer ones", async () => {
+  const { url } = await start();
+  const batch = "0123456789\n".repeat(250);
+  await sendJson(url, "POST /topics/heat/messages", batch, { "content-type": "application/x-ndjson" });
+  const preview = await fetch(`${url}/retention/preview?topic=heat&bytes=1500`);
+  expect(await preview.json()).toEqual({ removes: { topics: 1, messages: 100, bytes: 1_000 } });
+});
+
 it("a change of retention whose effect the node cannot count needs --yes", async () => {
   const { url, cli, publish } = await start();
   await putRule(url, "heat", { age: "30d" });
