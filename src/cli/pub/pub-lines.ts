@@ -127,7 +127,8 @@ export async function publishLines(
   const batches = lineBatches(plain.bytes, {
     linesMax: kind.linesMax,
     bytesMax: BATCH_BYTES_MAX,
-    lineBytesMax: limits.batchBytesMax,
+    // A record holds its payload as JSON, in which a control character takes six bytes.
+    lineBytesMax: kind === RECORDS ? 7 * limits.payloadBytesMax : limits.batchBytesMax,
     idleMs: (!isAgain || kind === RECORDS) && input.length === null ? BATCH_IDLE_MS : null,
     linesSkipped: skip,
   });
