@@ -164,7 +164,17 @@ export const REQUEST_ERRORS = {
   job_not_found: {
     status: 404,
     text: "the consumer has no failing job and no dead letter with that id; `jangada consumer failing` and `jangada consumer dead` list them",
-    manual: "The job may be done, redriven or discarded.",
+    manual: "The job may be done or discarded.",
+  },
+  job_queued: {
+    status: 409,
+    text: "the job waits for its turn and will be delivered, so it was not discarded; discard it if it fails",
+  },
+  job_undeliverable: {
+    status: 409,
+    text: "the consumer cannot deliver the job, so it was not redriven",
+    manual:
+      "`detail` names the cause. A dead letter [is kept](backends/background-work.md#retrying-redrive). A redrive of all dead letters still offers those that can be delivered.",
   },
   too_many_consumers: {
     status: 507,

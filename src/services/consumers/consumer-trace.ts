@@ -67,7 +67,7 @@ export function traceConsumer(source: TraceSource, message: StoredMessage, consu
 }
 
 /** Returns "pending" if the message has a job, or if the consumer has yet to read it from the store. */
-function traceUnfinished({ position, topic }: StoredMessage, consumer: Consumer): Verdict | undefined {
+export function traceUnfinished({ position, topic }: StoredMessage, consumer: Consumer): Verdict | undefined {
   const { backlog, bookmarks, isPaused, isUnauthorized } = consumer;
   const job = consumer.jobAt(position);
   const isInBacklog = backlog !== null && position > backlog.after && position <= backlog.through;

@@ -11,10 +11,13 @@ import { type Consumer, type ConsumerJob, deadTopicOf } from "../../state-machin
 import { bodyBytes, type StoredMessage } from "../../state-machine/message.js";
 import { readMessageProperties } from "../../state-machine/message-properties.js";
 import { FilterSet } from "../../topics/filter-set.js";
+import { messageAt } from "../trace/find-message.js";
+import { traceUnfinished } from "./consumer-trace.js";
 import { type Original, originalOf } from "./dead-letter.js";
+import { obstacleTo } from "./obstacles.js";
 
 export interface FailedJobSearch {
-  readonly broker: Pick<NodeBroker, "topics" | "messages" | "eventId" | "positionOf" | "state">;
+  readonly broker: Pick<NodeBroker, "topics" | "messages" | "eventId" | "positionOf" | "state" | "nowMs">;
   /**
    * Returns the current consumer, or throws if it was deleted. A function, because the state changes between
    * reads.
@@ -29,11 +32,11 @@ export interface FailedJobSearch {
 /**
  * A message that a consumer has failed to process. While it is still being retried, `job` is its delivery
  * state. Once it has become a dead letter, `job` is `null` and `letter` is set. Both are set for a dead
- * letter that was sent back for another try.
+ * letter that was sent back for another try. Until such a letter has a job, `isRedriven` marks it.
  */
 export type FailedJob = Original & { readonly attempts: number; readonly reason: string } & (
     | { readonly job: ConsumerJob; readonly letter: StoredMessage | null }
-    | { readonly job: null; readonly letter: StoredMessage }
+    | { readonly job: null; readonly letter: StoredMessage; readonly isRedriven: boolean }
   );
 
 export interface FailedPage<Row> {
@@ -60,13 +63,13 @@ const LETTERS_AT_ONCE = 1_000;
  */
 const READS_MAX = 50;
 
-function ofLetter({ broker }: FailedJobSearch, letter: StoredMessage): FailedJob {
+function ofLetter({ broker }: FailedJobSearch, letter: StoredMessage, isRedriven = false): FailedJob {
   // Let the last value of each property win. The node appends its properties last, so a publisher cannot
   // spoof them.
   const origin = new Map(readMessageProperties(letter.properties).userProperties);
   const attempts = Number(origin.get("jangada-attempts"));
   const reason = origin.get("jangada-reason") ?? "";
-  return { ...originalOf(letter, broker.state.calendar), job: null, letter, attempts, reason };
+  return { ...originalOf(letter, broker.state.calendar), job: null, letter, isRedriven, attempts, reason };
 }
 
 function ofJob({ broker }: FailedJobSearch, job: ConsumerJob, message: StoredMessage): FailedJob {
@@ -155,6 +158,48 @@ export async function deadPage<Row>(
   return { rows, next: null };
 }
 
+/** What a redrive of all dead letters would achieve. */
+export interface RedriveForecast {
+  /** The number of dead letters that the consumer can deliver. */
+  readonly deliverable: number;
+  /** The number of those that it cannot deliver. `obstacle` says why, for the oldest of them. */
+  readonly undeliverable: number;
+  readonly obstacle: string | null;
+  /** The number of dead letters that the consumer still counts, although retention has removed them. */
+  readonly removed: number;
+}
+
+/** Reads all of a consumer's dead letters, to find out which of them a redrive would deliver. */
+export async function forecastRedrive(search: FailedJobSearch): Promise<RedriveForecast> {
+  const { broker } = search;
+  const buriedBefore = search.consumer().counts.buried;
+  let deliverable = 0;
+  let undeliverable = 0;
+  let obstacle: string | null = null;
+  for await (const { letters } of lettersAfter(search, search.consumer().lettersAfter, LETTERS_AT_ONCE)) {
+    const consumer = search.consumer();
+    for (const letter of letters.filter(({ position }) => consumer.isDead(position))) {
+      const { message } = originalOf(letter, broker.state.calendar);
+      const found = obstacleTo(consumer, message, true, broker.nowMs());
+      if (found === null) deliverable += 1;
+      else undeliverable += 1;
+      obstacle ??= found;
+    }
+  }
+  // The dead letters that were written during the search have not been read, and are not missing either.
+  const { dead, buried } = search.consumer().counts;
+  const removed = Math.max(0, dead - (buried - buriedBefore) - deliverable - undeliverable);
+  return { deliverable, undeliverable, obstacle, removed };
+}
+
+/** Returns whether the message with event id `id` waits in the consumer's queue or backlog. */
+export async function isQueued(search: FailedJobSearch, id: string): Promise<boolean> {
+  const position = positionOf(search, id);
+  const isExact = search.broker.eventId(position) === id;
+  const message = isExact ? await messageAt(search.broker, position) : undefined;
+  return message !== undefined && traceUnfinished(message, search.consumer()) !== undefined;
+}
+
 async function jobAt(search: FailedJobSearch, position: number): Promise<ConsumerJob | undefined> {
   const isIt = (job: ConsumerJob): boolean => job.position === position;
   return [...search.consumer().open].find(isIt) ?? (await failingJobs(search, 1, isIt))[0];
@@ -165,12 +210,14 @@ async function jobAt(search: FailedJobSearch, position: number): Promise<Consume
  * retried or discarded it.
  *
  * - If it has been neither retried nor discarded, the result is the dead letter.
- * - If its retry is being delivered or is failing, the result also has that delivery's state.
+ * - If its retry is unfinished, the result also has that delivery's state.
  * - Otherwise the result is `null`.
  */
-async function fateOf(search: FailedJobSearch, letter: StoredMessage): Promise<FailedJob | null> {
-  if (search.consumer().isDead(letter.position)) return ofLetter(search, letter);
-  const job = await jobAt(search, letter.position);
+function fateOf(search: FailedJobSearch, letter: StoredMessage): FailedJob | null {
+  const consumer = search.consumer();
+  if (consumer.isDead(letter.position)) return ofLetter(search, letter);
+  if (consumer.awaitsRedrive(letter.position)) return ofLetter(search, letter, true);
+  const job = consumer.jobAt(letter.position);
   return job === undefined ? null : ofJob(search, job, letter);
 }
 
@@ -209,7 +256,7 @@ export async function findJob(search: FailedJobSearch, id: string): Promise<Fail
   for await (const { letters } of lettersAfter(search, Math.max(0, position - 1), 1))
     for (const letter of letters) {
       const isOwn = isExact && letter.position === position;
-      const found = isOwn || isOfId(letter) ? await fateOf(search, letter) : null;
+      const found = isOwn || isOfId(letter) ? fateOf(search, letter) : null;
       if (found !== null) return found;
       if (isOwn) throw new JangadaError("job_not_found");
     }

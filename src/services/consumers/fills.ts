@@ -139,10 +139,12 @@ function jobOf(
   isRedrive: boolean,
 ): JobSource | null {
   const { position, topic } = message;
-  const original = isRedrive ? originalOf(message, parts.broker.state.calendar).message : message;
-  const { name } = original.topic;
-  if (hasExpired(parts, original) || !consumer.reads(name)) return null;
-  if (message.sessionNumber === sessionNumberOf(consumer)) return null;
-  const lane = isRedrive ? (parts.machine().topics.byName(name) ?? topic).id : topic.id;
-  return { position, topicId: topic.id, lane, bytes: bodyBytes(message) };
+  const job = { position, topicId: topic.id, lane: topic.id, bytes: bodyBytes(message) };
+  // Every redriven dead letter gets a job. If it cannot be delivered, the job makes it a dead letter again.
+  if (isRedrive) {
+    const { name } = originalOf(message, parts.broker.state.calendar).message.topic;
+    return { ...job, lane: (parts.machine().topics.byName(name) ?? topic).id };
+  }
+  if (hasExpired(parts, message) || !consumer.reads(topic.name)) return null;
+  return message.sessionNumber === sessionNumberOf(consumer) ? null : job;
 }

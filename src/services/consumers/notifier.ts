@@ -187,8 +187,11 @@ export class Notifier {
     for (const lease of leases) {
       const verdict = evaluateLease(parts, consumer, lease, stored.get(lease.position));
       if (verdict === null) continue;
-      acks.push(ackOf(lease, typeof verdict === "string" ? verdict : "done"));
-      if (typeof verdict === "string") continue;
+      if ("outcome" in verdict) {
+        acks.push(ackOf(lease, verdict.outcome, verdict.reason));
+        continue;
+      }
+      acks.push(ackOf(lease, "done"));
       originals.push(verdict);
       told.states.set(lease.lane, rule !== "" && isRaising(Buffer.from(verdict.message.payload).toString()));
     }

@@ -261,12 +261,14 @@ export class Pulls implements ConsumerPort {
     const deliveries: JobDelivery[] = [];
     const acks: JobAcknowledgement[] = [];
     for (const lease of leases) {
-      const verdict =
-        running.isCancelled || deliveries.length === running.max
-          ? "release"
-          : evaluateLease(parts, consumer, lease, messages.get(lease.position));
-      if (typeof verdict === "string") acks.push(ackOf(lease, verdict));
-      else if (verdict !== null) {
+      if (running.isCancelled || deliveries.length === running.max) {
+        acks.push(ackOf(lease, "release"));
+        continue;
+      }
+      const verdict = evaluateLease(parts, consumer, lease, messages.get(lease.position));
+      if (verdict === null) continue;
+      if ("outcome" in verdict) acks.push(ackOf(lease, verdict.outcome, verdict.reason));
+      else {
         const receipt = formatReceipt(streamTag, consumer.number, lease);
         const delivery = { message: verdict.message, id: verdict.id, receipt, attempt: lease.attempt };
         deliveries.push(consumer.job(lease.number)?.isAlone ? { ...delivery, isAlone: true } : delivery);

@@ -16,7 +16,7 @@ import {
 } from "../../state-machine/consumers/consumer-view.js";
 import { type Lease, leaseOf } from "../../state-machine/effects.js";
 import { copyMessage } from "../../state-machine/message.js";
-import { evaluateLease, hasExpired, readJobs } from "./job-reader.js";
+import { evaluateLease, hasExpired, readJobs, type Undelivered } from "./job-reader.js";
 import { ackOf, beforeRetry, type ConsumerParts, pushReportOf, sanitizeReason, submit } from "./parts.js";
 import { RefusalRatio } from "./refusal-ratio.js";
 import type { PushOutcome, PushSender } from "./sender.js";
@@ -267,13 +267,14 @@ export class PushRun {
     const outcome = await this.#send(lease).catch((error: unknown): Verdict => {
       return { kind: "down", reason: `this node cannot read the message: ${(error as Error).message}` };
     });
-    const isResponse = outcome !== null && typeof outcome !== "string";
+    const isResponse = outcome !== null && "kind" in outcome;
     // Use the response to mark the webhook endpoint as up or down. Skip that if the consumer's settings
     // changed during the request, since the response may then come from a URL that is no longer in use.
     const reported =
       isResponse && revision === this.#revision ? this.#updateHealth(lease, outcome, round) : undefined;
     this.#count(bytes, -1);
-    if (typeof outcome === "string") await this.#ack(this.#sent.ackOf(lease, outcome));
+    if (outcome !== null && "outcome" in outcome)
+      await this.#ack(this.#sent.ackOf(lease, outcome.outcome, outcome.reason));
     else if (outcome?.kind === "down" || outcome?.kind === "gone") this.#bounced.add(lease.number);
     else if (outcome !== null)
       await this.#ack({
@@ -283,13 +284,14 @@ export class PushRun {
     if (isResponse && outcome.kind === "gone") await reported;
   }
 
-  async #send(lease: Lease): Promise<Verdict | "release" | "skip" | "lost" | null> {
+  async #send(lease: Lease): Promise<Verdict | Undelivered | null> {
     const { parts, sender } = this.#shared;
     const messages = await readJobs(parts, [lease]);
     const consumer = this.#consumer();
     if (consumer === undefined) return null;
-    const verdict = evaluateLease(parts, consumer, lease, messages.get(lease.position));
-    if (verdict === null || typeof verdict === "string") return verdict;
+    const evaluate = () => evaluateLease(parts, consumer, lease, messages.get(lease.position));
+    const verdict = evaluate();
+    if (verdict === null || "outcome" in verdict) return verdict;
     const { destination, ackWaitMs: timeoutMs } = consumer.settings;
     const isHidden = !consumer.maySeePublisher(verdict.message.topic.name);
     const message = isHidden ? copyMessage(verdict.message, { publisher: null }) : verdict.message;
@@ -307,7 +309,8 @@ export class PushRun {
       const onConnected = (): void => {
         if (!hasExpired(parts, verdict.message)) return;
         cancel();
-        resolve("skip");
+        const now = evaluate();
+        resolve(now !== null && "outcome" in now ? now : null);
       };
       const cancel = sender.send({ ...push, dates: parts.broker.state.calendar, onConnected }, (outcome) =>
         resolve(this.#verdictOn(consumer, outcome)),

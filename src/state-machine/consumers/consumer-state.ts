@@ -280,6 +280,11 @@ export class ConsumerState implements Consumer {
     return this.letters.isDead(position);
   }
 
+  awaitsRedrive(position: number): boolean {
+    const { letters } = this;
+    return position > letters.cursor && position <= letters.redrivenThrough && !letters.isSettled(position);
+  }
+
   stretched(durationMs: number): number {
     return this.#others.stretched(durationMs);
   }

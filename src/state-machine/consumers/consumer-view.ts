@@ -207,6 +207,8 @@ export interface Consumer {
    * asked for its redelivery.
    */
   isDead(position: number): boolean;
+  /** Returns whether the dead letter at this stream position was redriven, and has no job yet. */
+  awaitsRedrive(position: number): boolean;
 
   /** Whether a filter matches the topic, and the consumer's user may read it. */
   reads(topic: string): boolean;

@@ -98,6 +98,21 @@ it("a message that the remote broker refuses becomes a dead letter, and can be s
   expect(other.got("publish").map(({ topic }) => topic)).toEqual([no, yes, no, no, no]);
 });
 
+it("a redriven dead letter is kept if the bridge stops forwarding its topic before it is sent", async () => {
+  const other = await PlayedBroker.start({ answer: ({ topic }) => (topic === "edited/no" ? 0x87 : 0) });
+  await connectBridge(api, "edited", { to: other.url, maxAttempts: 1 });
+  await api.publish("edited/no", "1");
+  await api.publish("edited/yes", "2");
+  await api.shows("edited", { done: 1, dead: 1 });
+  await api.do("PATCH /consumers/edited", { paused: true });
+  await api.do("POST /consumers/edited/redrive");
+  await api.do("PATCH /consumers/edited", { filters: ["edited/yes"], paused: false });
+  await api.shows("edited", { done: 1, dead: 1, lag: 0 });
+  expect((await api.do("GET /consumers/edited/dead")).jobs).toMatchObject([
+    { preview: "1", reason: expect.stringContaining("filters no longer match") },
+  ]);
+});
+
 it("the bridge treats a Quota Exceeded PUBACK as an outage, and resends the message", async () => {
   const codes = [0x97];
   const other = await PlayedBroker.start({ answer: () => codes.shift() ?? 0 });

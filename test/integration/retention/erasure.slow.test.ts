@@ -193,7 +193,7 @@ it("wiping a deleted topic's dead letters after a restart spares those of a new 
 
   expect(await stage.cli("topics", "delete", "scrap", "--erase")).toContain("node 1: erased\n");
   expect([stage.places("1"), await stage.backup("1")]).toEqual([[], null]);
-  await stage.ask("POST /consumers/bill/redrive");
+  await expect(stage.ask("POST /consumers/bill/redrive")).rejects.toThrow("its payload was erased");
   const again = await stage.ask("POST /consumers/bill/pull?max=10&wait=5");
   expect(again.messages.map(({ payload }: { payload: string }) => payload)).toEqual([
     "bob's order",

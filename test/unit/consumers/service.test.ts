@@ -167,7 +167,7 @@ describe("a dead letter that is queued for redelivery", () => {
     expect(await node.pull()).toMatchObject([{ id: "id-1", message: { expiresAtMs: 0 } }]);
   });
 
-  it.each(["before", "after"])("is not delivered if its request expires %s the redrive", async (when) => {
+  it.each(["before", "after"])("is kept if its request expires %s the redrive", async (when) => {
     const properties = buildMessageProperties(ofRequest);
     const node = await buried(
       ...[50, 60_000].map((ms) => publish("jobs/a", { properties, expiresAtMs: START_MS + ms })),
@@ -176,7 +176,9 @@ describe("a dead letter that is queued for redelivery", () => {
     await node.put({}, { redrives: true });
     await node.pass(50);
     expect(await node.pull()).toMatchObject([{ id: "id-2", message: { expiresAtMs: START_MS + 60_000 } }]);
-    expect(node.store.messages.slice(2).map(({ expiresAtMs }) => expiresAtMs)).toEqual([0, 0]);
+    await node.pass(1);
+    expect(node.consumer.counts.dead).toBe(1);
+    expect(node.store.messages.slice(2).map(({ expiresAtMs }) => expiresAtMs)).toEqual([0, 0, 0]);
   });
 
   it.each([0, START_MS + 60_000])(

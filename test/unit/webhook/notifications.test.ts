@@ -120,7 +120,11 @@ it("a rejected notification becomes a dead letter that can be sent again, and do
   }
   expect(node.consumer.counts.dead).toBe(1);
   faults.of = () => null;
-  await node.put({}, { redrives: true });
+  const { filters } = node.consumer.settings;
+  await node.put({ filters: ["other"] }, { redrives: true });
+  await pass(2);
+  expect(node.consumer.counts).toMatchObject({ dead: 1, buried: 2 });
+  await node.put({ filters }, { redrives: true });
   await pass(2);
   expect(texts.at(-1)).toBe("door: door/a is 1. This was 30 minutes ago.");
 });

@@ -139,19 +139,22 @@ export class Consumers {
     return { ...job, message: new TopicMessage(checkedRecord(job.message)) };
   }
 
-  /** Requeues a dead letter, or retries a failing job immediately. Throws `job_not_found`. */
+  /** Requeues a dead letter, or retries a failing job immediately. Throws `job_not_found` or `job_undeliverable`. */
   async redrive(name: string, id: string, options: Cancellable = {}): Promise<void> {
     const signal = signalOf("consumers.redrive", options, "removes");
     await awaitRemoval(this.#post(jobPath(name, id, "/redrive"), signal), "job_not_found");
   }
 
-  /** Permanently discards a failing job or a dead letter. Throws `job_not_found`. */
+  /** Permanently discards a failing job or a dead letter. Throws `job_not_found` or `job_queued`. */
   async discard(name: string, id: string, options: Cancellable = {}): Promise<void> {
     const signal = signalOf("consumers.discard", options, "removes");
     await awaitRemoval(this.#post(jobPath(name, id, "/discard"), signal), "job_not_found");
   }
 
-  /** Requeues all dead letters of a consumer, and resolves with their count. */
+  /**
+   * Requeues all dead letters of a consumer, and resolves with their count. If it cannot deliver some, it keeps
+   * those, requeues the others, and throws `job_undeliverable`.
+   */
   async redriveAll(name: string, options: Cancellable = {}): Promise<number> {
     const signal = signalOf("consumers.redriveAll", options, "takes many");
     const response = await this.#post(consumerPath(name, "/redrive"), signal);

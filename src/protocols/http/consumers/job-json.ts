@@ -51,8 +51,10 @@ function previewOf(payload: Uint8Array): string | null {
   }
 }
 
-function stateOf({ job }: FailedJob): JobJson["state"] {
-  if (job === null || job.state === "dying") return "dead";
+function stateOf(found: FailedJob): JobJson["state"] {
+  if (found.job === null) return found.isRedriven ? "waiting" : "dead";
+  const { job } = found;
+  if (job.state === "dying") return "dead";
   if (job.state === "leased") return "open";
   return job.state === "held" ? "held" : "waiting";
 }
@@ -71,7 +73,8 @@ export function jobJson(
     attempts,
     reason,
     nextAttemptAt: job?.state === "resting" ? broker.state.calendar.dateOf(job.dueMs) : null,
-    diedAt: found.job === null ? broker.state.calendar.dateOf(found.letter.timestampMs) : null,
+    diedAt:
+      found.job === null && !found.isRedriven ? broker.state.calendar.dateOf(found.letter.timestampMs) : null,
     bytes: message.payload.length,
     preview: previewOf(message.payload),
     ...(withPublisher && { publisher: publisherFields(message.publisher) }),

@@ -6,6 +6,7 @@ import type { IncomingMessage } from "node:http";
 import * as z from "zod";
 import { invalid, JangadaError } from "../../../base/errors.js";
 import { limits } from "../../../base/limits/limits.js";
+import { forecastRedrive } from "../../../services/consumers/failed-jobs.js";
 import type { PutConsumerCommand } from "../../../state-machine/command.js";
 import { type Consumer, isBridgeDestination } from "../../../state-machine/consumers/consumer-view.js";
 import { assertClusterSupportsBridge } from "../../bridge/destination.js";
@@ -32,6 +33,7 @@ import {
   testDestination,
   testSchema,
 } from "../consumers/consumer-settings.js";
+import { redriveFailure, searchOf } from "../consumers/job-search.js";
 import { type HttpContext, identityOf, isExposed, submitAsAdmin } from "../context.js";
 import { keyOfCursor, nextCursor, pageOf, pageQuery } from "../request/query.js";
 import { countSchema, NO_CONTENT, type Route, route, WRITE_ERRORS } from "./route.js";
@@ -286,18 +288,24 @@ export const consumerRoutes: readonly Route[] = [
     tag: "consumers",
     summary: "Redrives a consumer's dead letters, so that they are delivered again",
     requires: "admin",
+    atOnce: limits.httpReadsAtOnce,
     params: consumerParams,
     response: {
       status: 200,
-      description: "The number of dead letters since the last redrive.",
+      description: "The number of redriven dead letters. The consumer can deliver all of them.",
       body: z.object({ redriven: countSchema }).meta({ id: "Redriven" }),
     },
-    errors: CHANGE_ERRORS,
-    async handle({ params: { name }, request }, context) {
-      const { redriven } = await change(context, request, name, (before) => {
+    errors: ["job_undeliverable", ...CHANGE_ERRORS],
+    async handle(call, context) {
+      const { name } = call.params;
+      const forecast = await forecastRedrive(searchOf(context, call));
+      const failure = redriveFailure(forecast);
+      if (failure !== null && forecast.deliverable === 0) throw failure;
+      const { redriven } = await change(context, call.request, name, (before) => {
         const { settings, counts } = existing(before, name);
         return { settings, secret: null, redrives: true, redriven: counts.dead };
       });
+      if (failure !== null) throw failure;
       return { redriven };
     },
   }),

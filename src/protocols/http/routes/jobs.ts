@@ -4,7 +4,6 @@
  */
 
 import * as z from "zod";
-import { systemScheduler } from "../../../../common/scheduler.js";
 import { JangadaError } from "../../../base/errors.js";
 import { limits } from "../../../base/limits/limits.js";
 import {
@@ -13,18 +12,21 @@ import {
   type FailedJobSearch,
   failingPage,
   findJob,
+  isQueued,
   steerTargetOf,
 } from "../../../services/consumers/failed-jobs.js";
-import { type Consumer, deadTopicOf } from "../../../state-machine/consumers/consumer-view.js";
+import { obstacleTo } from "../../../services/consumers/obstacles.js";
+import { deadTopicOf } from "../../../state-machine/consumers/consumer-view.js";
 import { assertMaySeePublishers, publisherQuery } from "../access/publisher-permission.js";
 import { assertMet } from "../access/requirement.js";
 import { awaitConsistency, consistency } from "../consistency.js";
-import { consumerParams, notFound } from "../consumers/consumer-access.js";
+import { consumerParams } from "../consumers/consumer-access.js";
 import { type JobJson, jobJson, jobSchema } from "../consumers/job-json.js";
+import { type Named, searchOf } from "../consumers/job-search.js";
 import { type HttpContext, identityOf, submitAsAdmin } from "../context.js";
 import { envelopeJson, envelopeSchema } from "../message/envelope.js";
 import { cursorOfKey, keyOfCursor, nextCursor, type PageRequest, pageQuery } from "../request/query.js";
-import { type Call, countSchema, type Route, route, WRITE_ERRORS } from "./route.js";
+import { countSchema, type Route, route, WRITE_ERRORS } from "./route.js";
 
 const NUMBER = /^(?:0|[1-9]\d{0,14})$/;
 /**
@@ -45,27 +47,6 @@ const pageResponse = {
   body: z.object({ jobs: z.array(jobSchema), next: nextCursor }).meta({ id: "FailedJobPage" }),
 };
 
-type Named = Pick<Call<typeof consumerParams>, "params" | "reply">;
-
-function searchOf({ broker, consumers }: HttpContext, { params: { name }, reply }: Named): FailedJobSearch {
-  const number = consumers.byName(name)?.number;
-  const consumer = (): Consumer => {
-    const found = consumers.byName(name);
-    if (found === undefined || found.number !== number) throw notFound(name);
-    return found;
-  };
-  consumer();
-  return {
-    broker,
-    consumer,
-    isDue: () => systemScheduler.isDue(),
-    async nextTurn() {
-      await systemScheduler.nextTurn();
-      if (reply.raw.destroyed) throw new JangadaError("overloaded", "the client left during the search");
-    },
-  };
-}
-
 async function listed(
   context: HttpContext,
   call: Named & { readonly query: PageRequest & { readonly publisher: boolean | undefined } },
@@ -81,6 +62,16 @@ async function listed(
   return { jobs: rows, next: next === null ? null : cursorOfKey(String(next)) };
 }
 
+function isNotFound(error: unknown): boolean {
+  return error instanceof JangadaError && error.code === "job_not_found";
+}
+
+function assertDeliverable({ broker, consumer }: FailedJobSearch, { id, message, letter }: FailedJob): void {
+  const obstacle = obstacleTo(consumer(), message, letter !== null, broker.nowMs());
+  if (obstacle !== null)
+    throw new JangadaError("job_undeliverable", `${id} was not redriven, because ${obstacle}`);
+}
+
 function jobActionRoute(action: "redrive" | "discard", summary: string): Route {
   return route({
     operationId: `${action}Job`,
@@ -94,27 +85,37 @@ function jobActionRoute(action: "redrive" | "discard", summary: string): Route {
     atOnce: limits.httpReadsAtOnce,
     params: jobParams,
     response: { status: 200, description: "The job as it was before this request.", body: jobSchema },
-    errors: ["job_not_found", ...ACT_ERRORS],
+    errors: ["job_not_found", action === "redrive" ? "job_undeliverable" : "job_queued", ...ACT_ERRORS],
     async handle(call, context) {
       const search = searchOf(context, call);
-      const found = await findJob(search, call.params.id);
-      const steer = async (it: FailedJob): Promise<JobJson> => {
-        const json = jobJson(context.broker, it);
+      const { id } = call.params;
+      const find = (): Promise<FailedJob> =>
+        findJob(search, id).catch(async (error: unknown) => {
+          // A client may take `job_not_found` to mean that the job is gone, as a discard intends.
+          const isWaiting = action === "discard" && isNotFound(error) && (await isQueued(search, id));
+          throw isWaiting ? new JangadaError("job_queued") : error;
+        });
+      const steer = async (found: FailedJob): Promise<JobJson> => {
+        const json = jobJson(context.broker, found);
+        if (action === "redrive") assertDeliverable(search, found);
+        if (found.job === null && found.isRedriven) {
+          if (action === "discard") throw new JangadaError("job_queued");
+          return json;
+        }
         const consumer = search.consumer().number;
-        const target = await steerTargetOf(search, it);
+        const target = await steerTargetOf(search, found);
         await submitAsAdmin(context, call.request, { kind: "steer-job", consumer, action, target });
         return json;
       };
+      const found = await find();
       try {
         return await steer(found);
       } catch (error) {
-        if (found.job === null || !(error instanceof JangadaError && error.code === "job_not_found"))
-          throw error;
+        if (!isNotFound(error)) throw error;
       }
-      // The operator's command to retry or discard the message failed with `job_not_found`. The message may
-      // have just moved from the consumer's queue to its dead letters. Look it up again, and repeat the
-      // command once.
-      return steer(await findJob(search, call.params.id));
+      // The message may have just moved from the consumer's queue to its dead letters, or back because of
+      // another redrive. Look it up again, and repeat the command once.
+      return steer(await find());
     },
   });
 }

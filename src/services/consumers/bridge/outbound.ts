@@ -324,9 +324,9 @@ export class Outbound {
   #toSend(consumer: Consumer, taken: ActiveJob): StoredMessage | null {
     const { lease } = taken;
     const verdict = evaluateLease(this.#parts.parts, consumer, lease, taken.message);
-    if (verdict === null || typeof verdict === "string") {
+    if (verdict === null || "outcome" in verdict) {
       if (taken === this.#probe) this.#endProbe(taken);
-      else this.#finish(taken, verdict);
+      else this.#finish(taken, verdict?.outcome ?? null, verdict?.reason);
       return null;
     }
     const isStale = !lease.isRedriven && this.#isStale(verdict.message);

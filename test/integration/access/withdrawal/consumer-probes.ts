@@ -72,6 +72,13 @@ interface Job {
 const leased = async (visit: Visit, consumer: string): Promise<Job[]> =>
   (await visit.admin(`POST ${consumer}/pull?max=10&wait=60`)).messages;
 
+/** Redrives all dead letters. The request fails if one is of a denied topic, but it still offers the others. */
+async function redrive(visit: Visit, consumer: string): Promise<void> {
+  await visit.admin(`POST ${consumer}/redrive`).catch((error: unknown) => {
+    if (!String(error).includes("job_undeliverable")) throw error;
+  });
+}
+
 /** Pulls jobs that the administrator has already leased and given back, or declared dead and then redriven. */
 export const pullsAgain =
   (outcome: "release" | "dead"): Probe =>
@@ -83,7 +90,7 @@ export const pullsAgain =
       await visit.admin(`POST ${consumer}/ack`, { [outcome]: receipts });
     }
     await visit.meanwhile();
-    if (outcome === "dead") for (const consumer of consumers) await visit.admin(`POST ${consumer}/redrive`);
+    if (outcome === "dead") for (const consumer of consumers) await redrive(visit, consumer);
     return (await Promise.all(consumers.map((it) => pull(visit, it)))).join();
   };
 
@@ -179,7 +186,7 @@ export const pushesAgain: Probe = async (visit) => {
   }, 50);
   await visit.meanwhile();
   isUp = true;
-  await visit.admin(`POST ${consumer}/redrive`);
+  await redrive(visit, consumer);
   return visit.received(destination);
 };
 

@@ -1,0 +1,52 @@
+/** Searches a consumer's failed jobs for an HTTP request, and reports those that a redrive cannot deliver. */
+import type { FastifyReply } from "fastify";
+import { formatCount } from "../../../../common/format.js";
+import { systemScheduler } from "../../../../common/scheduler.js";
+import { JangadaError } from "../../../base/errors.js";
+import type { FailedJobSearch, RedriveForecast } from "../../../services/consumers/failed-jobs.js";
+import type { Consumer } from "../../../state-machine/consumers/consumer-view.js";
+import type { HttpContext } from "../context.js";
+import { notFound } from "./consumer-access.js";
+
+/** A request to a route below /consumers/NAME. */
+export interface Named {
+  readonly params: { readonly name: string };
+  readonly reply: Pick<FastifyReply, "raw">;
+}
+
+export function searchOf(
+  { broker, consumers }: HttpContext,
+  { params: { name }, reply }: Named,
+): FailedJobSearch {
+  const number = consumers.byName(name)?.number;
+  const consumer = (): Consumer => {
+    const found = consumers.byName(name);
+    if (found === undefined || found.number !== number) throw notFound(name);
+    return found;
+  };
+  consumer();
+  return {
+    broker,
+    consumer,
+    isDue: () => systemScheduler.isDue(),
+    async nextTurn() {
+      await systemScheduler.nextTurn();
+      if (reply.raw.destroyed) throw new JangadaError("overloaded", "the client left during the search");
+    },
+  };
+}
+
+/** Returns the error for a redrive of all dead letters that cannot deliver each of them, or else `null`. */
+export function redriveFailure(forecast: RedriveForecast): JangadaError | null {
+  const { deliverable, undeliverable, obstacle, removed } = forecast;
+  if (undeliverable + removed === 0) return null;
+  const letters = (count: number): string => formatCount(count, "dead letter");
+  const parts = [deliverable === 0 ? "nothing was redriven" : `offered only ${letters(deliverable)} again`];
+  if (undeliverable > 0) {
+    const which = undeliverable === 1 ? "it" : "the first";
+    parts.push(`kept ${letters(undeliverable)}: ${which} cannot be delivered, because ${obstacle}`);
+  }
+  if (removed > 0) parts.push(`retention has removed ${letters(removed)}`);
+  if (deliverable === 0 && undeliverable === 0) parts.push("discarding all dead letters resets the count");
+  return new JangadaError("job_undeliverable", parts.join("; "));
+}

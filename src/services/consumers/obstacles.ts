@@ -1,0 +1,43 @@
+/** Tells why a consumer cannot deliver a message that it had accepted, in words for an operator. */
+import { filterMatches } from "../../base/topic-names/topic-name.js";
+import type { Consumer } from "../../state-machine/consumers/consumer-view.js";
+import type { StoredMessage } from "../../state-machine/message.js";
+import { readMessageProperties } from "../../state-machine/message-properties.js";
+
+/** The length at which a topic's name is cut, so that a dead letter's reason has space for its failure too. */
+const TOPIC_LENGTH_MAX = 100;
+const NOT_REDRIVEN = "not redriven, because ";
+const FAILURE = "; its last failure: ";
+
+/**
+ * Returns why `consumer` cannot deliver `message` at `nowMs`, or `null` if it can. `isFromLetter` says whether
+ * the message was reconstructed from a dead letter.
+ */
+export function obstacleTo(
+  consumer: Consumer,
+  message: StoredMessage,
+  isFromLetter: boolean,
+  nowMs: number,
+): string | null {
+  const { topic, expiresAtMs, properties } = message;
+  const hasExpired = expiresAtMs !== 0 && expiresAtMs <= nowMs;
+  if (!hasExpired && consumer.reads(topic.name)) return null;
+  const name = JSON.stringify(topic.name.slice(0, TOPIC_LENGTH_MAX));
+  // Only two kinds of dead letter expire: a request, and one whose content was erased with its topic.
+  if (hasExpired && isFromLetter && readMessageProperties(properties).responseTopic === "")
+    return `its payload was erased when the topic ${name} was deleted`;
+  if (hasExpired) return "the message has expired";
+  return consumer.settings.filters.some((filter) => filterMatches(filter, topic.name))
+    ? `the consumer may not read the topic ${name}`
+    : `the consumer's filters no longer match the topic ${name}`;
+}
+
+/**
+ * Returns the reason with which `letter` becomes a dead letter again, because `obstacle` prevents its redrive.
+ * It repeats why the job had failed, but not the obstacle of an earlier redrive.
+ */
+export function keptReasonOf(letter: StoredMessage, obstacle: string): string {
+  const before = readMessageProperties(letter.properties).userProperties.at(-1)?.[1] ?? "";
+  const end = before.startsWith(NOT_REDRIVEN) ? before.indexOf(FAILURE) : -1;
+  return NOT_REDRIVEN + obstacle + (end === -1 ? FAILURE + before : before.slice(end));
+}
