@@ -312,7 +312,16 @@ export class MemberChanges {
     }
     const known = roster.members[id];
     if (known !== undefined || membership.includes(id)) {
-      if (known !== undefined && isSameNode(known, member)) return {};
+      if (known !== undefined && isSameNode(known, member)) {
+        // A joining node, which has a tag, takes the role that it was given. An operator asks for a role.
+        if (member.tag !== "" || member.wantsVote === known.wantsVote) return {};
+        throw new ClusterError(
+          "member_exists",
+          known.wantsVote
+            ? `node ${id} is already a member that votes, and cannot become a learner`
+            : `node ${id} is already a learner: promote it to make it a voter`,
+        );
+      }
       throw new ClusterError(
         "member_exists",
         `node ${id} is already a member, with another address or another data directory: choose a new id (and remove the member if its disk is lost)`,

@@ -39,6 +39,13 @@ describe.each([
     expect(leader.proposed).toHaveLength(1);
   });
 
+  test("to add a member again with the other role fails, unless the node itself is joining", async () => {
+    await outcome(changes.add("4", member("4", "", false)));
+    expect(await outcome(changes.add("4", member("4", "", true)))).toBe("member_exists");
+    expect(await outcome(changes.add("3", member("3", "", false)))).toBe("member_exists");
+    expect(await outcome(changes.add("4", member("4", "t4", true)))).toBeUndefined();
+  });
+
   test("to add a node fails if its id was removed or belongs to another data directory", async () => {
     await outcome(changes.add("4", member("4", "")));
     expect(await outcome(changes.add("4", member("4", "t4")))).toBeUndefined();
