@@ -5,6 +5,7 @@
 import { type ComponentChildren, createContext, type VNode } from "preact";
 import { useCallback, useContext, useEffect, useLayoutEffect, useRef, useState } from "preact/hooks";
 import { Prose } from "./prose.js";
+import { Unchanged } from "./unchanged.js";
 import { messageOf, untilVisible } from "./use-polled.js";
 
 interface StatusMessage {
@@ -17,7 +18,8 @@ const SHOWN_MS = { success: 5_000, failure: 30_000, perCharacter: 60 } as const;
 
 /**
  * Runs `task` and shows its outcome in the status line: the text `done` on success, and the error otherwise.
- * Resolves with whether the task succeeded.
+ * A task that had nothing to do resolves with an `Unchanged`, whose text is shown. Resolves with whether
+ * the task succeeded.
  */
 export type RunAction = (task: () => Promise<unknown>, done: string) => Promise<boolean>;
 
@@ -49,8 +51,9 @@ export function Notice({ user, children }: NoticeProps): VNode {
   const close = useCallback(() => setWord(null), []);
   const runAction = useCallback<RunAction>(async (task, done) => {
     try {
-      await task();
-      setWord(done === "" ? null : { text: done, isFailure: false });
+      const result = await task();
+      const text = result instanceof Unchanged ? result.text : done;
+      setWord(text === "" ? null : { text, isFailure: false });
       return true;
     } catch (error) {
       setWord({ text: messageOf(error), isFailure: true });

@@ -1,8 +1,10 @@
 /** `jangada grant` and `jangada revoke`: add and remove a user's or group's permissions on a topic filter. */
 
+import { JangadaError } from "../../../clients/js/src/base/errors.js";
 import type { NewGrant } from "../../../clients/js/src/wire.js";
 import { type CliCommand, jsonOption, optionsHelp, readArguments } from "../base/command.js";
 import { report } from "../base/output.js";
+import { reportUnchanged } from "../base/repeats.js";
 import { checkCount } from "../base/verbs.js";
 import { clientOf } from "../remote/api.js";
 import { nodeOptions, selectNode } from "../remote/select-node.js";
@@ -70,14 +72,22 @@ export const revoke: CliCommand = {
   takes: RULE_ARGUMENTS,
   details:
     () => `Use the same arguments as for jangada grant. The command warns you if another grant still allows the
-same access.
+same access. If there is no such grant, it fails only if another one allows that access.
 
 ${optionsHelp(options)}`,
   async run(argv) {
     const { options: given, positionals } = readArguments(argv, options);
     const asked = grantOf("revoke", positionals);
     const base = await selectNode(given);
-    await clientOf(base).grants.delete(asked.to, asked.rights, asked.filter);
+    try {
+      await clientOf(base).grants.delete(asked.to, asked.rights, asked.filter);
+    } catch (failure) {
+      if (!(failure instanceof JangadaError && failure.code === "grant_not_found")) throw failure;
+      // The result holds only if no other grant, such as one with a wider filter, allows the same access.
+      for await (const _remaining of remainingGrantWarnings(base, asked)) throw failure;
+      await reportUnchanged(given, failure.message);
+      return 0;
+    }
     await report(given, asked, [`revoked ${formatPermissions(asked)}`]);
     await warn(openNodeWarnings(base), remainingGrantWarnings(base, asked), stoppedDelayWarnings(base));
     return 0;

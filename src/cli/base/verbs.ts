@@ -7,6 +7,7 @@ import { ConfigError } from "../../base/errors.js";
 import type { FlagHints } from "../../config/flags.js";
 import { suggestion } from "../../config/nearest.js";
 import { type CliCommand, type Given, type Options, optionsHelp, readArguments } from "./command.js";
+import { rethrowUnlessGone } from "./repeats.js";
 
 /**
  * A CLI subcommand, such as `add` in `jangada user add`. `Target` is the type of what it acts on: a node's
@@ -89,7 +90,12 @@ export function verbCommand<Table extends Options, Target>(command: VerbCommand<
     }
     checkCount(`${name} ${word}`, verb.takes, args);
     command.check?.(word, args, given);
-    return (await verb.run(await command.target(given), args, given)) ?? 0;
+    try {
+      return (await verb.run(await command.target(given), args, given)) ?? 0;
+    } catch (failure) {
+      await rethrowUnlessGone(failure, `${name} ${word}`, args, given);
+      return 0;
+    }
   }
 
   const details = (): string => `${help}\n\n${optionsHelp(options)}`;

@@ -4,8 +4,10 @@
 
 import { generateKeyPairSync, type KeyObject, X509Certificate } from "node:crypto";
 import { join } from "node:path";
+import { isDeepStrictEqual } from "node:util";
 import type { CliCommand, Given } from "../base/command.js";
 import { note, oneLine, print } from "../base/output.js";
+import { reportUnchanged } from "../base/repeats.js";
 import { verbCommand } from "../base/verbs.js";
 // Work around a Node.js loading problem. If `X509Certificate.toLegacyObject` runs before `node:tls` is
 // imported, `node:tls` lacks `createSecureContext` for the rest of the process.
@@ -24,6 +26,7 @@ import {
 import type { Holder } from "./issue.js";
 import { checkUser, clientGroups, fileNameOf, namesIn, serverNames } from "./names.js";
 
+const DAY_MS = 86_400_000;
 const DEFAULTS = { dir: "certs", names: "localhost,127.0.0.1,::1", days: 365 } as const;
 /**
  * The maximum validity of a server certificate. Apple systems reject more than 825 days. Two are subtracted
@@ -93,6 +96,8 @@ async function init(directory: string, _args: readonly string[], given: CertsOpt
   const names = serverNames(given.names ?? DEFAULTS.names);
   const ca = join(directory, "ca");
   const server = stemOf(directory);
+  if (isIssued(directory, { names }, given))
+    return reportUnchanged({}, `${ca}.pem and ${server}.pem exist, for ${names.join(", ")}`);
   refuseExisting(ca, "jangada certs renew [--names A,B] keeps this CA, and another --dir starts a new one");
   refuseExisting(server, "choose another --dir");
   const { issueAuthority } = await import("./issue.js");
@@ -108,7 +113,10 @@ async function init(directory: string, _args: readonly string[], given: CertsOpt
 
 async function client(directory: string, [user = ""]: readonly string[], given: CertsOptions): Promise<void> {
   const groups = clientGroups(given.groups ?? "");
-  refuseExisting(stemOf(directory, user), "jangada certs renew CLIENT renews it");
+  const stem = stemOf(directory, user);
+  if (isIssued(directory, { user, groups }, given))
+    return reportUnchanged({}, `${stem}.pem exists, for ${user}`);
+  refuseExisting(stem, "jangada certs renew CLIENT renews it");
   await write(directory, { user, groups }, given);
   if (/[+#/]/.test(user)) note("warning: grants with %u match nothing for a name with +, # or /");
 }
@@ -134,6 +142,30 @@ async function renew(directory: string, [user]: readonly string[], given: CertsO
     );
   const groups = given.groups === undefined ? [subject.O ?? []].flat() : clientGroups(given.groups);
   await write(directory, { user, groups }, given);
+}
+
+/** Returns whether the folder has a valid certificate and key for `holder`, made with the same flags. */
+function isIssued(directory: string, holder: Holder, given: CertsOptions): boolean {
+  const stem = stemOf(directory, "user" in holder ? holder.user : undefined);
+  const ca = readCertificate(join(directory, "ca"));
+  const certificate = readCertificate(stem);
+  const key = readKey(stem);
+  if (ca === undefined || certificate === undefined || key === undefined) return false;
+  const endsMs = Date.parse(certificate.validTo);
+  if (endsMs < Date.now() || !certificate.verify(ca.publicKey) || !certificate.checkPrivateKey(key))
+    return false;
+  // A certificate is backdated by a day, and ends with its CA at the latest.
+  const days = Math.round((endsMs - Date.parse(certificate.validFrom)) / DAY_MS) - 1;
+  const askedDays = given.days ?? DEFAULTS.days;
+  if (certificate.validTo === ca.validTo ? days > askedDays : days !== askedDays) return false;
+  const isSame = (one: readonly string[], other: readonly string[]): boolean =>
+    isDeepStrictEqual(new Set(one), new Set(other));
+  if ("names" in holder)
+    return (
+      isSame(namesIn(certificate), holder.names) && (key.asymmetricKeyType === "rsa") === (given.rsa ?? false)
+    );
+  const { subject } = certificate.toLegacyObject();
+  return subject.CN === holder.user && isSame([subject.O ?? []].flat(), holder.groups);
 }
 
 function stemOf(directory: string, user?: string): string {

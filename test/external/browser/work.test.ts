@@ -168,6 +168,24 @@ it("a failing job can be retried at once, and a single dead letter can be sent a
   expect(said).toEqual([]);
 });
 
+it("a redrive that cannot deliver a dead letter says why, and discarding one that is gone says so", async () => {
+  await bury("edited", "edited/old", { n: 1 }, "no such user");
+  await ask("PATCH", "/consumers/edited", { filters: ["edited/new"] });
+  await visit("?consumer=edited");
+  await button("Redrive it").click();
+  await shows(page.locator(".notice.failure"), "filters no longer match");
+  await shows(page.locator(".letters"), "no such user");
+
+  // Another administrator discards the dead letter while this one's request is on its way.
+  await page.route("**/jobs/*/discard", async (route) => {
+    await ask("POST", "/consumers/edited/discard");
+    await route.continue();
+  });
+  await page.locator(".letters").getByRole("button", { name: "Discard" }).click();
+  await page.getByRole("dialog").getByRole("button", { name: "Discard" }).click();
+  await shows(page.locator(".notice:not(.failure)"), "is already done or discarded");
+});
+
 it("adding a webhook rejects a taken name, and shows the signing secret only once", async () => {
   const { url, calls } = await receiver();
   await ask("PUT", "/consumers/taken", { filters: ["taken"] });

@@ -84,6 +84,23 @@ it.each([
   },
 );
 
+it("repeating init or client succeeds and keeps the files, unless the certificate would differ", async () => {
+  const files = (): string[] => ["ca.pem", "server.pem", "server.key", "clients/dev-1.pem"].map(textOf);
+  const before = files();
+  const init = `init --names '${NAMES}' --days 823`;
+  for (const line of [init, "client dev-1 --groups site,devices"])
+    expect((await certs(line)).notes, line).toContain("nothing was changed");
+  for (const line of [
+    `${init} --rsa`,
+    `init --names '${NAMES}'`,
+    "client dev-1 --groups devices,site --days 9",
+  ])
+    await expect(certs(line), line).rejects.toThrow("is not overwritten");
+  expect(files()).toEqual(before);
+  copyFileSync(join(folder, "server.key"), join(folder, "clients/dev-1.key"));
+  await expect(certs("client dev-1 --groups site,devices")).rejects.toThrow("is not overwritten");
+});
+
 it("an invalid command fails with the cause and remedy, and changes no file", async () => {
   const files = (): string[] =>
     ["ca", "server", "clients/dev-1"].map((stem) => textOf(`${stem}.pem`) + textOf(`${stem}.key`));

@@ -89,7 +89,7 @@ it("the CLI lists dead letters and requeues or discards them by id, and needs --
   expect(await out(`consumer job post ${b}`)).toMatch(/^reason: full$.*^payload: b$/ms);
   expect(await out(`consumer redrive post ${a}`)).toBe(`offered ${a} again\n`);
   expect(await out(`consumer discard post ${b} ${c}`)).toBe(`discarded ${b}\ndiscarded ${c}\n`);
-  await expect(say(`consumer discard post ${b}`)).rejects.toMatchObject({ code: "job_not_found" });
+  await expect(say(`consumer redrive post ${b}`)).rejects.toMatchObject({ code: "job_not_found" });
   await expect(say("consumer discard post")).rejects.toThrow("either ids, or --all");
   await expect(say("consumer discard post ..")).rejects.toThrow("is not an id");
   expect(await out("consumer discard post --all")).toBe("discarded 1 dead letter\n");
@@ -106,7 +106,7 @@ it("repeating a delayed pub restarts the delay, unless it has an idempotency key
   expect(await out(`${line} --at ${at}`)).toBe(`hall\t${at}\n`);
   expect(await out("delayed ls lamp/#")).toMatch(new RegExp(`^lamp/off\thall\t${at}\t3 ?B?.*\n$`));
   expect(await out("delayed rm lamp/off hall")).toBe("cancelled hall of lamp/off\n");
-  await expect(say("delayed rm lamp/off hall")).rejects.toThrow("jangada delayed ls lists them");
+  expect(await out("delayed ls lamp/#")).toBe("");
   await expect(say(`${line} --at tomorrow`)).rejects.toThrow("--at is a time with its zone");
   await expect(say("topics show lamp/off")).rejects.toMatchObject({ code: "topic_not_found" });
 });

@@ -75,11 +75,11 @@ describe("sessions show and rm", () => {
     ]);
   });
 
-  test.each(["show", "rm"])("%s of an unknown session fails with session_not_found", async (word) => {
+  test("show of an unknown session fails with session_not_found", async () => {
     const { url } = await node((_request, response) =>
       problem(response, 404, "session_not_found", "there is none"),
     );
-    const { code, stderr } = await run(["sessions", word, "nobody", "--url", url]);
+    const { code, stderr } = await run(["sessions", "show", "nobody", "--url", url]);
     expect([code, stderr]).toEqual([1, expect.stringMatching(/^jangada: session_not_found: /)]);
   });
 });

@@ -1,6 +1,7 @@
 /** A typed client for the node's `/access` routes. */
 import type * as Api from "../../../js/src/wire.js";
 import { request } from "../api.js";
+import { unlessGone } from "../unchanged.js";
 
 export type User = Api.User;
 
@@ -45,7 +46,11 @@ export const access = {
   grant: (to: string, permissions: readonly string[], filter: string): Promise<Api.Granted> =>
     call("POST", "grants", {}, { to, rights: permissions, filter }),
   revoke: ({ to, right, filter }: Grant): Promise<unknown> =>
-    call("DELETE", "grants", { to, rights: right, filter }),
+    unlessGone(
+      call("DELETE", "grants", { to, rights: right, filter }),
+      "grant_not_found",
+      `${to} no longer has this grant`,
+    ),
   denyRules: (): Promise<Api.DenyRuleList> => call("GET", "deny"),
   deny: (to: string, permissions: readonly string[], filter: string): Promise<Api.AddedDenyRules> =>
     call("POST", "deny", {}, { to, rights: permissions, filter }),
@@ -56,6 +61,7 @@ export const access = {
   usage: (): Promise<Api.UsageList> => call("GET", "usage"),
   issuers: (): Promise<Api.IssuerList> => call("GET", "issuers"),
   setIssuer: (name: string, settings: object): Promise<unknown> => call("PUT", "issuers", { name }, settings),
-  removeIssuer: (name: string): Promise<unknown> => call("DELETE", "issuers", { name }),
+  removeIssuer: (name: string): Promise<unknown> =>
+    unlessGone(call("DELETE", "issuers", { name }), "issuer_not_found", `there is no issuer ${name}`),
   why: (question: Query): Promise<Decision> => call("GET", "why", question),
 };

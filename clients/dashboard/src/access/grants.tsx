@@ -27,7 +27,7 @@ export function Grants(): VNode {
       <ConfirmButton
         label="Revoke"
         question={`Revoke ${words}?`}
-        onConfirm={() => act(() => access.revoke(grant).then(() => setWarnings([])), `revoked ${words}`)}
+        onConfirm={() => act(() => access.revoke(grant).finally(() => setWarnings([])), `revoked ${words}`)}
       />
     );
   };

@@ -1,6 +1,7 @@
 /** A client for the alarm rule routes, which only administrators may use. */
 import type * as Api from "../../../js/src/wire.js";
 import { nullIfUnsupported, read, request } from "../api.js";
+import { unlessGone } from "../unchanged.js";
 
 /**
  * The timeout for saving an alarm rule. It is long because the node reads the last message of every matching
@@ -22,9 +23,14 @@ export const alarms = {
     (
       await request("PUT", `${pathOf(name)}?dryRun=${dryRun}`, settings, AbortSignal.timeout(SET_MS_MAX))
     ).json(),
-  remove: (name: string): Promise<unknown> => request("DELETE", pathOf(name)),
+  remove: (name: string): Promise<unknown> =>
+    unlessGone(request("DELETE", pathOf(name)), "alarm_not_found", `there is no rule ${name}`),
   mute: (name: string, time: string): Promise<unknown> =>
     request("POST", `${pathOf(name)}/mute`, { for: time }),
   forget: (name: string, topic: string): Promise<unknown> =>
-    request("POST", `${pathOf(name)}/forget`, { topic }),
+    unlessGone(
+      request("POST", `${pathOf(name)}/forget`, { topic }),
+      "topic_not_found",
+      `${name} does not watch ${topic}`,
+    ),
 };

@@ -1,6 +1,7 @@
 /** The API calls of the Clients tab, and the encoding of the selected client and the search in the URL. */
 import type * as Api from "../../../js/src/wire.js";
 import { type Client, read, request } from "../api.js";
+import { unlessGone } from "../unchanged.js";
 
 export const STATES = ["refused", "connected", "away", "left"] as const;
 export type State = (typeof STATES)[number];
@@ -71,10 +72,18 @@ export function traceOf(query: Readonly<Record<string, string | undefined>>): Pr
 }
 
 export const disconnect = ({ id, edge, node }: ClientName): Promise<unknown> =>
-  request(
-    "DELETE",
-    `client?${new URLSearchParams({ id, edge, ...(edge === "sse" && node !== null && { node }) })}`,
+  unlessGone(
+    request(
+      "DELETE",
+      `client?${new URLSearchParams({ id, edge, ...(edge === "sse" && node !== null && { node }) })}`,
+    ),
+    "not_found",
+    `${id} is not connected`,
   );
 
 export const forget = (id: string): Promise<unknown> =>
-  request("DELETE", `session?${new URLSearchParams({ id })}`);
+  unlessGone(
+    request("DELETE", `session?${new URLSearchParams({ id })}`),
+    "session_not_found",
+    `there is no session ${id}`,
+  );

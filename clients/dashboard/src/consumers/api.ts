@@ -4,6 +4,7 @@
  */
 import type * as Api from "../../../js/src/wire.js";
 import { nullIfUnsupported, ROWS_MAX, read, request } from "../api.js";
+import { unlessGone } from "../unchanged.js";
 
 export type Mapping = Api.BridgeMapping;
 export type Consumer = Api.Consumer;
@@ -44,6 +45,9 @@ function pathOf(name: string): string {
 
 export const deadTopicOf = (name: string): string => `$dead/${name}`;
 
+/** The timeout for a redrive of all dead letters. It is long because the node reads each of them first. */
+const REDRIVE_MS_MAX = 120_000;
+
 export const work = {
   consumers: (cursor: string): Promise<Page<Consumer>> => page("consumers", { cursor }),
   allConsumers: async (): Promise<readonly Consumer[]> => {
@@ -59,8 +63,10 @@ export const work = {
   consumer: async (name: string): Promise<Consumer> => read(pathOf(name)),
   change: (name: string, change: Api.ConsumerChange): Promise<unknown> =>
     request("PATCH", pathOf(name), change),
-  remove: (name: string): Promise<unknown> => request("DELETE", pathOf(name)),
-  redrive: (name: string): Promise<unknown> => request("POST", `${pathOf(name)}/redrive`),
+  remove: (name: string): Promise<unknown> =>
+    unlessGone(request("DELETE", pathOf(name)), "consumer_not_found", `there is no consumer ${name}`),
+  redrive: (name: string): Promise<unknown> =>
+    request("POST", `${pathOf(name)}/redrive`, undefined, AbortSignal.timeout(REDRIVE_MS_MAX)),
   discard: (name: string): Promise<unknown> => request("POST", `${pathOf(name)}/discard`),
   /** Fetches one page of a consumer's failing jobs or dead letters, oldest first. */
   failedJobs: async (
@@ -82,8 +88,12 @@ export const work = {
    * message, and `letterId` its copy in the dead-letter queue, if any. `letterId` is sent when available, so
    * that the node need not search that queue.
    */
-  steer: (name: string, { id, letterId }: FailedJob, verb: "redrive" | "discard"): Promise<unknown> =>
-    request("POST", `${pathOf(name)}/jobs/${encodeURIComponent(letterId ?? id)}/${verb}`),
+  steer: (name: string, { id, letterId }: FailedJob, verb: "redrive" | "discard"): Promise<unknown> => {
+    const sent = request("POST", `${pathOf(name)}/jobs/${encodeURIComponent(letterId ?? id)}/${verb}`);
+    return verb === "redrive"
+      ? sent
+      : unlessGone(sent, "job_not_found", `${id} is already done or discarded`);
+  },
   addWebhook: async (name: string, webhook: Api.ConsumerChange): Promise<Consumer> => {
     const made = await request("PUT", `${pathOf(name)}?replace=false`, webhook);
     return made.json();
@@ -106,5 +116,9 @@ export const work = {
     },
   delayed: (topic: string, cursor: string): Promise<Page<Delayed>> => page("delayed", { topic, cursor }),
   cancel: ({ topic, key }: Delayed): Promise<unknown> =>
-    request("DELETE", `delayed?${new URLSearchParams({ topic, key })}`),
+    unlessGone(
+      request("DELETE", `delayed?${new URLSearchParams({ topic, key })}`),
+      "delayed_not_found",
+      `the message to ${topic} was already published or cancelled`,
+    ),
 };

@@ -1,6 +1,7 @@
 /** Counts what an import has read and stored, and prints its preview and its result. */
 import type { ImportResult } from "../../../../clients/js/src/administration/imports.js";
 import { formatCount, formatSpan, quoted } from "../../../../common/format.js";
+import { ClientFailure } from "../../base/failure.js";
 import { noteWarning, report } from "../../base/output.js";
 import type { FileReading, ReadingBatch } from "./batches.js";
 import { type FileLines, placeText } from "./file-lines.js";
@@ -31,7 +32,7 @@ export class Summary {
   /** The readings from the first lines of the file. */
   #first: (FileReading & { readonly topic: string })[] = [];
   #repeated = 0;
-  #conflictWarning: string | undefined;
+  #conflict: string | undefined;
   #interleavingWarning: string | undefined;
   /** How long each topic keeps its live messages, for the topics that have an age limit. */
   readonly #liveRetentionMs = new Map<string, number>();
@@ -66,7 +67,7 @@ export class Summary {
       this.#stored[name] += result[name];
     const { firstConflict, firstInterleaved, liveRetentionMs } = result;
     if (firstConflict !== undefined)
-      this.#conflictWarning ??= `an earlier import has another value of ${firstConflict.field} for ${timeText(firstConflict.time)}; to replace it, ${startOver(topic)}`;
+      this.#conflict ??= `an earlier import has another value of ${firstConflict.field} for ${timeText(firstConflict.time)}; to replace it, ${startOver(topic)}`;
     if (firstInterleaved !== undefined)
       this.#interleavingWarning ??= `an earlier import has ${firstInterleaved.field} for the same period at other times, such as ${timeText(firstInterleaved.time)}, so sums may count that period twice; if one import was wrong, ${startOver(topic)}`;
     if (liveRetentionMs !== undefined) this.#liveRetentionMs.set(topic, liveRetentionMs);
@@ -84,6 +85,7 @@ export class Summary {
     ]);
   }
 
+  /** Prints what was stored. Throws if a value was not, because an earlier import has another for its time. */
   async printResult(): Promise<void> {
     const { added, duplicates, conflicts, overlapping } = this.#stored;
     await this.#print(this.#stored, [
@@ -92,8 +94,13 @@ export class Summary {
       ...skipped(conflicts, "value", "different from an earlier import"),
       ...skipped(overlapping, "value", "live readings cover that period (see --overlap)"),
     ]);
-    for (const warning of [this.#conflictWarning, this.#interleavingWarning, this.#retentionWarning()])
+    for (const warning of [this.#interleavingWarning, this.#retentionWarning()])
       if (warning) noteWarning(warning);
+    if (this.#conflict !== undefined)
+      throw new ClientFailure(
+        "input_failed",
+        `did not import ${formatCount(conflicts, "value")}: ${this.#conflict}`,
+      );
   }
 
   #retentionWarning(): string | undefined {
