@@ -16,7 +16,8 @@ import { ConfigError } from "../base/errors.js";
 import { bytes, count, oneOf, printable, type SettingKind, toggle } from "../config/kinds.js";
 import { postponedText } from "../services/retention/rule-advice.js";
 import { type CliCommand, type Given, jsonOption } from "./base/command.js";
-import { counted, note, noteWarning, oneLine, print, report, table } from "./base/output.js";
+import { ClientFailure } from "./base/failure.js";
+import { counted, noteWarning, oneLine, print, report, table } from "./base/output.js";
 import { verbCommand } from "./base/verbs.js";
 import { call, clientOf } from "./remote/api.js";
 import { ask, confirmLoss, hasTerminal } from "./remote/confirmation.js";
@@ -173,10 +174,10 @@ async function apply(base: URL, _args: readonly string[], given: RetentionOption
         ({ node, messages }) => `node ${node} removes ${counted(messages, "message")} now`,
       );
   await report(given, response, lines.length > 0 ? lines : ["no removal is postponed"]);
-  for (const node of response.unanswered)
-    note(
-      `warning: node ${oneLine(node)} did not respond; if it postpones a removal, run this again when it is back`,
-    );
+  if (response.unanswered.length === 0) return;
+  const silent = `node ${oneLine(response.unanswered.join(", "))} did not respond`;
+  if (isDryRun) noteWarning(`${silent}, and may postpone a removal too`);
+  else throw new ClientFailure("no_answer", `${silent}; run this again when it is back`);
 }
 
 const COLUMNS: Readonly<Record<string, (rule: ListedRule) => string | number | null>> = {

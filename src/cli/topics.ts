@@ -2,6 +2,7 @@
 
 import { setTimeout as wait } from "node:timers/promises";
 import type { Topic } from "../../clients/js/src/administration/topics.js";
+import { hasCode } from "../../clients/js/src/base/errors.js";
 import type * as Wire from "../../clients/js/src/wire.js";
 import { removalsText, removesAny } from "../../common/removals.js";
 import { approximateBytes } from "../../common/units.js";
@@ -11,6 +12,7 @@ import type { CliCommand, Given } from "./base/command.js";
 import { formatFields } from "./base/describe.js";
 import { ClientFailure } from "./base/failure.js";
 import { counted, oneLine, print, report } from "./base/output.js";
+import { reportUnchanged } from "./base/repeats.js";
 import { verbCommand } from "./base/verbs.js";
 import { exportOf } from "./pub/export.js";
 import { recordLine } from "./pub/records.js";
@@ -109,7 +111,15 @@ async function create(base: URL, [name = ""]: readonly string[], given: TopicOpt
   const retention = { ageMs: given["retention-age"], bytes: given["retention-bytes"] };
   const isSet = retention.ageMs !== undefined || retention.bytes !== undefined;
   const body = isSet ? { name, retention } : { name };
-  await report(given, await call<Topic>(base, "POST topics", {}, { body }), [`created ${name}`]);
+  try {
+    await report(given, await call<Topic>(base, "POST topics", {}, { body }), [`created ${name}`]);
+  } catch (failure) {
+    if (!hasCode(failure, "topic_exists")) throw failure;
+    const { retention: own } = await call<Topic>(base, `GET ${topicPath(name)}`, TOPIC);
+    if ((own.ageMs ?? undefined) !== retention.ageMs || (own.bytes ?? undefined) !== retention.bytes)
+      throw failure;
+    await reportUnchanged(given, `the topic ${name} exists, with this retention`);
+  }
 }
 
 async function show(base: URL, [name = ""]: readonly string[], given: TopicOptions): Promise<void> {
@@ -140,8 +150,14 @@ async function remove(base: URL, [name = ""]: readonly string[], given: TopicOpt
       if (removes.imported || removes.deadLetters || removes.incomplete)
         await confirmLoss(removalsText(removes));
     }
-    await call(base, `DELETE ${topicPath(name)}`);
-    await print(`deleted ${oneLine(name)}\n`);
+    try {
+      await call(base, `DELETE ${topicPath(name)}`);
+      await print(`deleted ${oneLine(name)}\n`);
+    } catch (failure) {
+      // Go on to `--erase`, which may be what an interrupted command has left to do.
+      if (!hasCode(failure, "topic_not_found")) throw failure;
+      await reportUnchanged(given, `there is no topic ${name}`);
+    }
   } else await removeByPrefix(base, given.prefix, given);
   if (given.erase && (given.prefix === undefined || given.yes)) await erase(base, [], given);
 }

@@ -1,5 +1,7 @@
 /** `jangada user`: manages users and their passwords, groups and limits. */
 
+import { isDeepStrictEqual } from "node:util";
+import { hasCode } from "../../../clients/js/src/base/errors.js";
 import type * as Wire from "../../../clients/js/src/wire.js";
 import { problemOfChange } from "../../base/access/check.js";
 import { ADMINS, LIMIT_NAMES, NO_LIMITS } from "../../base/access/model.js";
@@ -8,6 +10,7 @@ import { bytes, count, text, toggle } from "../../config/kinds.js";
 import { type CliCommand, type Given, jsonOption } from "../base/command.js";
 import { ClientFailure } from "../base/failure.js";
 import { note, oneLine, report } from "../base/output.js";
+import { reportUnchanged } from "../base/repeats.js";
 import { type Verb, verbCommand } from "../base/verbs.js";
 import { call, clientOf } from "../remote/api.js";
 import { confirmRemovals, countRemovals } from "../remote/confirmation.js";
@@ -141,7 +144,18 @@ async function add(base: URL, [name = ""]: readonly string[], given: UserOptions
   const groups = splitCommaList(given.groups ?? "").map(groupOf);
   const problem = problemOfChange({ op: "set-user", name, groups });
   if (problem !== null) throw new ConfigError(oneLine(problem));
-  const response = await addUser(base, { name, groups, password: await passwordOf(name, given) });
+  const password = await passwordOf(name, given);
+  let response: Wire.AddedUser;
+  try {
+    response = await addUser(base, { name, groups, password });
+  } catch (failure) {
+    // Only a user without a password can be found identical, because a node stores just a password's hash.
+    const found =
+      password === null && hasCode(failure, "user_exists") ? await findUser(base, name) : undefined;
+    if (found === undefined || found.hasPassword || found.blocked) throw failure;
+    if (!isDeepStrictEqual(new Set(found.groups), new Set(groups))) throw failure;
+    return reportUnchanged(given, `the user ${name} exists, with these groups and no password`);
+  }
   await noteClosed(base, response);
   await reportPassword(
     given,
@@ -241,13 +255,12 @@ async function leave(
 ): Promise<void> {
   const group = groupOf(word);
   const { groups } = await existing(base, name);
-  // Fail if the user is not in the group, so that a typo does not look like a successful removal of
-  // permissions.
-  if (!groups.includes(group))
-    throw new ClientFailure(
-      "invalid_request",
-      oneLine(`${name} has not joined ${group}; the user's groups: ${groups.join(", ") || "none"}`),
-    );
+  if (!groups.includes(group)) {
+    const why = `${name} has not joined ${group}; the user's groups: ${groups.join(", ") || "none"}`;
+    // A user is in some built-in groups without having joined them, and cannot leave those.
+    if (subjectsOf(name, groups).includes(group)) throw new ClientFailure("invalid_request", oneLine(why));
+    return reportUnchanged(given, why);
+  }
   const response = await change(base, name, { groups: groups.filter((one) => one !== group) });
   await report(given, response, [`${name} has left ${group}`]);
   await warn(stoppedDelayWarnings(base));

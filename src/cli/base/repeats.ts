@@ -32,7 +32,6 @@ const REMOVALS: Readonly<Record<string, Removal>> = {
     missing: (filter) => `no retention rule has exactly the filter ${filter}`,
   },
   "sessions rm": { code: "session_not_found", missing: (id) => `there is no session ${id}` },
-  "topics delete": { code: "topic_not_found", missing: (name) => `there is no topic ${name}` },
 };
 
 /**
@@ -49,10 +48,9 @@ export async function rethrowUnlessGone(
   failure: unknown,
   command: string,
   [first = "", second = ""]: readonly string[],
-  given: Output & { readonly erase?: boolean },
+  given: Output,
 ): Promise<void> {
   const removal = REMOVALS[command];
-  // With `--erase`, the command has more to do than the removal.
-  if (removal === undefined || !hasCode(failure, removal.code) || given.erase === true) throw failure;
+  if (removal === undefined || !hasCode(failure, removal.code)) throw failure;
   await reportUnchanged(given, removal.missing(quoted(first), quoted(second)));
 }

@@ -97,7 +97,7 @@ it.each([
   ["user ls --user a:hunter2", /^(?!.*hunter2).*JANGADA_PASSWORD/],
   ["user add a --ask --no-password", "not together"],
   ["user show ali", "there is no user ali"],
-  ["user leave joão @device", "groups: @devices"],
+  ["user leave joão @users", "groups: @devices"],
   ["grant read joão a", "after the user or group comes read"],
   ["grant joão read", "grant needs"],
   ["revoke @devices read d/#", "read d/%u/#"],

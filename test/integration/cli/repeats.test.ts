@@ -78,3 +78,21 @@ it("an import can be repeated, but fails if an earlier import keeps it from stor
   expect([code, stderr]).toEqual([1, expect.stringContaining("did not import 1 value: an earlier import")]);
   expect((await say("import export meter")).out).toMatch(/"power":1\b.*\n.*"power":2\b/);
 });
+
+it("repeating topics create succeeds only with the same retention, and a repeated delete still erases", async () => {
+  await say("topics create twice --retention-age 1h");
+  expect((await say("topics create twice --retention-age 1h")).notes).toContain("nothing was changed");
+  await expect(say("topics create twice")).rejects.toMatchObject({ code: "topic_exists" });
+  await say("topics delete twice");
+  expect((await say("topics delete twice --erase")).out).toContain("all members have erased");
+});
+
+// This test comes last, because the first user turns on authentication.
+it("repeating user add or user leave succeeds, unless the user would differ", async () => {
+  await say("user add root");
+  await say("user add dev --no-password --groups @a");
+  for (const line of ["user add dev --no-password --groups @a", "user leave dev @b"])
+    expect((await say(line)).notes, line).toContain("nothing was changed");
+  for (const line of ["user add root", "user add root --no-password", "user add dev --no-password"])
+    await expect(say(line), line).rejects.toMatchObject({ code: "user_exists" });
+});

@@ -73,7 +73,7 @@ export function WebhookActions({
         label="Remove"
         question={`Remove ${name}? Its waiting messages will not be sent.`}
         removing={{ consumer: name }}
-        onConfirm={() => runAction(() => work.remove(name).then(onRemoved), `removed ${name}`)}
+        onConfirm={async () => (await runAction(() => work.remove(name), `removed ${name}`)) && onRemoved()}
       />
     </div>
   );

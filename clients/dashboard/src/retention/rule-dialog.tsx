@@ -11,6 +11,7 @@ import { assertConfirmed, Field, Form, type Values } from "../form.js";
 import { useRunAction } from "../notice.js";
 import { lossText } from "../removals.js";
 import { TopicField } from "../topic-field.js";
+import { unlessGone } from "../unchanged.js";
 import { AgeField, keptText } from "./age-field.js";
 import { ruleWarningText, sizeText } from "./limit-texts.js";
 
@@ -85,9 +86,14 @@ function RuleForm({ rule, newFilter, removes, close, onChanged }: RuleFormProps)
   const save = async (value: Values): Promise<void> => {
     const filter = rule?.filter ?? value("filter").trim();
     const [method, limits] = removes ? ["DELETE"] : ["PUT", limitsOf(value)];
-    const trial: Api.RetentionChange = await (
-      await request(method, addressOf(filter, { dryRun: true }), limits)
-    ).json();
+    const tried = request(method, addressOf(filter, { dryRun: true }), limits);
+    const gone = await unlessGone(tried, "rule_not_found", `there is no rule ${filter}`);
+    if (gone !== undefined) {
+      close();
+      await runAction(async () => gone, "");
+      return onChanged();
+    }
+    const trial: Api.RetentionChange = await (await tried).json();
     const loss = lossText(trial.removes, trial.messages);
     assertConfirmed(
       value,

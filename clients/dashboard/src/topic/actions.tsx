@@ -11,6 +11,7 @@ import { useRunAction } from "../notice.js";
 import { lossText } from "../removals.js";
 import { AgeField, keptText } from "../retention/age-field.js";
 import { ownAgeMsOf, ownBytesOf, sizeText } from "../retention/limit-texts.js";
+import { unlessGone } from "../unchanged.js";
 
 export const counted = (count: number): string => `${formatNumber(count)} message${count === 1 ? "" : "s"}`;
 
@@ -69,7 +70,12 @@ export function Actions({ info, mayClear, mayManage, onDone }: ActionsProps): VN
             label="Delete"
             question={`Delete ${name}?`}
             removing={{ topic: name }}
-            onConfirm={() => act(() => jangada.topics.delete(name), `deleted ${name}`)}
+            onConfirm={() =>
+              act(
+                () => unlessGone(jangada.topics.delete(name), "topic_not_found", `there is no topic ${name}`),
+                `deleted ${name}`,
+              )
+            }
           />
         </>
       )}

@@ -11,6 +11,7 @@ import { useRunAction } from "../notice.js";
 import { mayManage } from "../permissions.js";
 import { limitsOf } from "../retention.js";
 import { hashOf } from "../route.js";
+import { unlessGone } from "../unchanged.js";
 import { usePolled } from "../use-polled.js";
 import type { ViewProps } from "../view.js";
 import { DeleteByPrefix } from "./delete-by-prefix.js";
@@ -50,7 +51,13 @@ export function TopicList({ route, identity }: ViewProps): VNode {
               label="Delete"
               question={`Delete ${name}?`}
               removing={{ topic: name }}
-              onConfirm={() => act(() => jangada.topics.delete(name), `deleted ${name}`)}
+              onConfirm={() =>
+                act(
+                  () =>
+                    unlessGone(jangada.topics.delete(name), "topic_not_found", `there is no topic ${name}`),
+                  `deleted ${name}`,
+                )
+              }
             />
           )}
         </div>
