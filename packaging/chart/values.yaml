@@ -23,7 +23,8 @@ joinAs: {}
 autoReplace: true
 
 # The highest cluster version to adopt. Set it to the current version when you change the image, so that you can roll
-# back, and remove it afterwards. Release 1.0.0 has version 8, 1.1.0 has 9, 1.2.0 has 10, and 1.3.0 has 11.
+# back, and remove it afterwards. Release 1.0.0 has version 8, 1.1.0 has 9, 1.2.0 has 10, 1.3.0 has 11, and
+# 2.0.0 has 12.
 maxClusterVersion: null
 
 # If true, a Job runs before each upgrade and rollback, and refuses a change that would cost the quorum. It needs a Role
@@ -37,10 +38,8 @@ pauseUpdates: false
 # Pods that are already serving keep running.
 maintenance: false
 
-# Settings of `jangada serve` for members and edges, named like its flags. By default, messages are kept for
-# 24 hours and up to 1 GiB, however large the volume is. To keep more, set for example:
-#   retention-age: 30d
-#   retention-bytes: 10GiB
+# Settings of `jangada serve` for members and edges, named like its flags. By default, history has no age limit, and may
+# take a fifth of the volume. Example: {retention-age: 30d}.
 settings: {}
 
 # Persistent volume for each member. It survives `helm uninstall`, and a new release with the same name reuses it.
@@ -72,12 +71,13 @@ admin:
 # A CronJob that writes and verifies a backup, as the administrator helm-backup.
 backup:
   enabled: false
-  # Required. Name of a PersistentVolumeClaim with free space for one more backup than `keep`.
+  # Required. Name of a PersistentVolumeClaim with space for one more backup than `keep`. With the default retention and
+  # `keep`, that is 2.5 times persistence.size.
   existingClaim: ""
   schedule: "17 3 * * *"
   # Defaults to the time zone of the Kubernetes controllers. Example: Europe/Lisbon.
   timeZone: ""
-  # Number of backups to keep.
+  # Number of backups to keep. The oldest are deleted sooner if the claim is too small.
   keep: 7
   # Name of an existing Secret with the key `password`. If empty, the chart generates NAME-backup once.
   existingSecret: ""

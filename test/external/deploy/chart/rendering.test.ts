@@ -6,6 +6,7 @@ import { afterAll, describe, expect, it, onTestFinished } from "vitest";
 import { parse, parseAllDocuments } from "yaml";
 import { repositoryRoot } from "../../../../load/lib/paths.js";
 import { removeDirectory, temporaryDirectory } from "../../../../load/lib/support.js";
+import { diskBounds } from "../../../../src/base/limits/limits.js";
 import { loadConfig } from "../../../../src/config/config.js";
 import { SETTINGS } from "../../../../src/config/settings.js";
 import { encodeIdentity, newIdentity } from "../../../../src/replica/directory/node-identity.js";
@@ -234,6 +235,14 @@ it("the chart renders the same objects each time if the user supplies the Secret
 
 it("the chart creates no Role, Job or ServiceAccount when the upgrade check is off", () => {
   expect(render({ upgradeCheck: false }).filter(({ kind }) => /Role|Job|Account/.test(kind))).toEqual([]);
+});
+
+it("the manual's claim for backups fits the default history and backlogs, and one more backup than is kept", () => {
+  const { persistence, backup } = parse(readText(`${CHART}/values.yaml`));
+  const bytesOf = (size = ""): number => Number(/^(\d+)Gi$/.exec(size)?.[1]) * 2 ** 30;
+  const claimBytes = bytesOf(/storage: (\w+)/.exec(readText("docs/operations/kubernetes.md"))?.[1]);
+  const backupBytes = 1.5 * (bytesOf(persistence.size) / 5);
+  expect(claimBytes - (backup.keep + 1) * backupBytes).toBeGreaterThan(diskBounds(claimBytes).tight);
 });
 
 it("the chart omits user and group ids that are set to null, as OpenShift requires", () => {
