@@ -7,13 +7,16 @@ import { runCommand, UndoList } from "./commands.js";
 import { findProgram, repositoryRoot } from "./paths.js";
 import { temporaryDirectory } from "./support.js";
 
-/** The commit of each 1.x release, oldest first. */
+/** The commit of each release, oldest first. */
 export const RELEASES: ReadonlyMap<string, string> = new Map([
   ["1.0.0", "33484220"],
   ["1.1.0", "25900700"],
   ["1.2.0", "c60308c5"],
   ["1.3.0", "c3ca9f62"],
 ]);
+
+/** The release from which this build has to upgrade, and whose programs it has to keep working. */
+export const LAST_RELEASE = "1.3.0";
 
 /** Returns the file that Node runs to start a node of a built checkout. */
 export function programOf(checkout: string): string {

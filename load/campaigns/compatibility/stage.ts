@@ -16,6 +16,8 @@ export type Program = (stage: Stage) => Promise<readonly Count[]>;
 
 /** How long a program waits for an event that normally takes milliseconds. After that, the event counts as missing. */
 export const TIMEOUT_MS = 8_000;
+/** A little longer than the interval at which a node applies retention. */
+export const RETENTION_PASS_MS = 11_000;
 
 export interface Build {
   readonly version: string;

@@ -4,10 +4,11 @@
  * must still expire.
  */
 
-import { existsSync, readdirSync, writeFileSync } from "node:fs";
+import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import type { ClusterNode } from "../../lib/cluster-node.js";
 import { askOnce, topicPath } from "../../lib/http-client.js";
+import { faketimeLibrary } from "../../lib/shifted-clock.js";
 import { delay, temporaryDirectory } from "../../lib/support.js";
 import { pick, until } from "../harness/campaign.js";
 import { countInLogs } from "../harness/edges.js";
@@ -21,22 +22,15 @@ const EXPIRED_WITHIN_MS = 15_000;
 const TOLD_WITHIN_MS = 5_000;
 const TOPIC = "clock/keys";
 const TOLD = "wall clock was set";
-const LIBRARIES = "/usr/lib";
-
-function library(): string | null {
-  const found = existsSync(LIBRARIES) ? readdirSync(LIBRARIES) : [];
-  const paths = found.map((name) => join(LIBRARIES, name, "faketime", "libfaketimeMT.so.1"));
-  return paths.find((path) => existsSync(path)) ?? null;
-}
 
 export function clocksUnavailable(): string | null {
-  return library() === null ? "not installed: libfaketime (package faketime)" : null;
+  return faketimeLibrary() === null ? "not installed: libfaketime (package faketime)" : null;
 }
 
 /** Returns the environment variables that make a node read its wall clock's offset from the file. The monotonic clock is unaffected. */
 function variables(file: string): Readonly<Record<string, string>> {
   return {
-    LD_PRELOAD: library() ?? "",
+    LD_PRELOAD: faketimeLibrary() ?? "",
     DONT_FAKE_MONOTONIC: "1",
     FAKETIME_NO_CACHE: "1",
     FAKETIME_TIMESTAMP_FILE: file,

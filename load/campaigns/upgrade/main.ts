@@ -8,7 +8,7 @@
 import { runCommand } from "../../lib/commands.js";
 import { Options } from "../../lib/options.js";
 import { builtFile } from "../../lib/paths.js";
-import { builtCheckout, programOf } from "../../lib/releases.js";
+import { builtCheckout, LAST_RELEASE, programOf } from "../../lib/releases.js";
 import { runMain, seededRandom, setDeadline } from "../../lib/support.js";
 import { formatMs, formatNumber, renderText } from "../../lib/table.js";
 import { inDirectory } from "../harness/campaign.js";
@@ -16,8 +16,6 @@ import { hasEdges, ORDERS, type RoundReport, runRound } from "./round.js";
 
 const { log } = console;
 
-/** The last release with an older cluster version than this build. */
-const LAST_RELEASE = "1.2.0";
 const ROUND_SECONDS_MAX = 900;
 const BUILD_SECONDS_MAX = 600;
 

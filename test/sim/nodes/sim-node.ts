@@ -20,8 +20,8 @@ import { Crashed } from "../world/world.js";
 import { MemberLife } from "./member-life.js";
 import type { Arrival, Host, Setting } from "./setting.js";
 
-/** The cluster versions of releases 1.0.0, 1.1.0 and 1.2.0. */
-const RELEASED_CLUSTER_VERSIONS = [8, 9, 10];
+/** The cluster versions of releases 1.0.0 to 1.3.0. */
+const RELEASED_CLUSTER_VERSIONS = [8, 9, 10, 11];
 
 /** The error codes with which a node reports corrupt data. */
 const DAMAGED = /^(log|snapshot|store)_corrupt$/;

@@ -1,17 +1,20 @@
-/** Ordinary programs that could be affected by the small changes of defaults and behaviour in 1.1.0. */
+/** Ordinary programs that could be affected by changes of defaults and behaviour. */
 
 import { randomBytes } from "node:crypto";
 import { join } from "node:path";
 import { isDeepStrictEqual } from "node:util";
 import type { JangadaError } from "../../../../clients/js/src/index.js";
 import { askOnce } from "../../../lib/http-client.js";
+import { ShiftedClock } from "../../../lib/shifted-clock.js";
 import { freePort, waitUntil } from "../../../lib/support.js";
 import { stored, succeeded, times } from "../counting.js";
-import { type Program, type Stage, TIMEOUT_MS, urlOf } from "../stage.js";
+import { type Program, RETENTION_PASS_MS, type Stage, TIMEOUT_MS, urlOf } from "../stage.js";
 import { bad, type Count, good } from "../verdict.js";
 
 export const DEFAULTS: Readonly<Record<string, Program>> = {
   "large-payloads": largePayloads,
+  "lasting-history": lastingHistory,
+  "expiring-history": expiringHistory,
   "joining-member": joiningMember,
   "filtered-chart": filteredChart,
   "forwarded-json": forwardedJson,
@@ -32,6 +35,31 @@ async function largePayloads(stage: Stage): Promise<Count[]> {
   const accepted = await succeeded(sizes.map((bytes) => client.publish("files", randomBytes(bytes))));
   await waitUntil(() => delivered >= accepted, TIMEOUT_MS);
   return [good("delivered, of 5", delivered)];
+}
+
+/** A meter's readings are still wanted on the next day. */
+async function lastingHistory(stage: Stage): Promise<Count[]> {
+  return [good("readings kept, of 48", await keptAfterADay(stage), { required: 48 })];
+}
+
+/** A tracker relies on the deletion of its positions after a day, so it applies the upgrade step of 2.0. */
+async function expiringHistory(stage: Stage): Promise<Count[]> {
+  return [
+    bad("positions kept, of 48", await keptAfterADay(stage, "--retention-age", "24h"), { required: 0 }),
+  ];
+}
+
+/** Stores 48 messages, and counts those that the node has when it starts again 26 hours later. */
+async function keptAfterADay(stage: Stage, ...flags: string[]): Promise<number> {
+  const clock = new ShiftedClock(stage.directory);
+  const options = { flags, launcher: clock.launcher };
+  const { http, child } = await stage.node(options);
+  await stage.client(http).publishBatch("readings", times(48, String));
+  await child.stop("SIGTERM");
+  clock.advance(26);
+  const client = stage.client((await stage.node(options)).http);
+  await waitUntil(async () => (await stored(client, "readings")) === 0, 2 * RETENTION_PASS_MS, 200);
+  return await stored(client, "readings");
 }
 
 /** Two members join a node with a short retention, in order to keep a longer history. */

@@ -6,7 +6,7 @@ import type { Jangada } from "../../../../clients/js/src/index.js";
 import { delay, inParallel, seededRandom } from "../../../lib/support.js";
 import { until } from "../../harness/campaign.js";
 import { stored, times } from "../counting.js";
-import type { Program, Stage } from "../stage.js";
+import { type Program, RETENTION_PASS_MS, type Stage } from "../stage.js";
 import { bad, type Count, good } from "../verdict.js";
 
 export const EVICTION: Readonly<Record<string, Program>> = {
@@ -16,8 +16,6 @@ export const EVICTION: Readonly<Record<string, Program>> = {
   "zipf-topics": zipfTopics,
 };
 
-/** A little longer than the interval at which a node applies retention. */
-const RETENTION_PASS_MS = 11_000;
 /** The counts may vary by 15%, because what a node keeps depends on its file boundaries and on the progress of compression. */
 const ROUGHLY = { tolerance: 0.15 };
 
