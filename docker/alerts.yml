@@ -300,12 +300,12 @@ groups:
       - alert: JangadaBackupOverdue
         # A cluster that has never had a backup lists no problem, and its timestamp is 0.
         expr: >
-          max by (job, namespace) (jangada:problems{kind="backup_overdue"})
+          max by (job, namespace) (jangada:problems{kind=~"backup_overdue|backup_failed"})
           or max by (job, namespace) (last_over_time(jangada_backup_last_success_timestamp_seconds[3m])) == 0
         for: 1h
         labels: { severity: ticket }
         annotations:
-          summary: "{{ $labels.job }}{{ with $labels.namespace }} in {{ . }}{{ end }} has no recent good backup"
+          summary: "{{ $labels.job }}{{ with $labels.namespace }} in {{ . }}{{ end }} has no recent good backup, or the last one failed"
 
       - alert: JangadaCertificateExpiry
         expr: max without (kind, severity) (jangada:node_problems{kind="certificate"})

@@ -18,7 +18,7 @@ import { feedSocketOf } from "../replica/feed/net/feed-socket.js";
 import { registerGauges } from "../replica/gauges.js";
 import { createStorage, diskNotice, type FileStorage } from "../replica/storage.js";
 import { LastBackup } from "../services/backup/last-backup.js";
-import { takeBackup } from "../services/backup/take-backup.js";
+import { MemberBackups } from "../services/backup/member-backups.js";
 import { isCertified } from "../services/security/certificate-files.js";
 import { LocalSecretFile } from "../services/security/local-secret.js";
 import { EDGES_SINCE, FIRST_CLUSTER_VERSION } from "../state-machine/cluster-version.js";
@@ -154,6 +154,21 @@ function createLastBackup({ member, serving, ports }: Core, { storeDir }: DataDi
   });
 }
 
+function createBackups({ member, ports }: Core, storage: FileStorage, lastBackup: LastBackup): MemberBackups {
+  return new MemberBackups({
+    nodeId: ports.config.nodeId,
+    directoryTag: ports.directory.tag,
+    replica: member.replica,
+    stateView: () => storage.state.view(),
+    messageBytes: () => storage.store.bytes(),
+    assertIntactMessages: () => member.maintenance.repair.assertIntactMessages(),
+    measureDisk: () => storage.disk.look().then(() => storage.disk.space),
+    memberDisks: () => member.raft.diskPressure.disks().values(),
+    lastBackup,
+    clock: systemClock,
+  });
+}
+
 function wireMember(
   front: Front,
   core: Core,
@@ -175,11 +190,7 @@ function wireMember(
     damage: repair,
     eraser,
     allEdges: async () => (sources.links.nodes().some(isEdge) ? member.edges.all() : []),
-    async backup(eventId, send) {
-      await repair.assertIntactMessages();
-      const directoryTag = core.ports.directory.tag;
-      await takeBackup(member.replica, { nodeId: config.nodeId, eventId, directoryTag }, send);
-    },
+    backups: createBackups(core, storage, lastBackup),
   };
   const memberFacts = (): MemberFacts => ({
     durability: config.durability,

@@ -111,7 +111,11 @@ export async function startHttpHost(
     ofMember: () => ({
       retention: broker.retention,
       allEdges: async () => [],
-      backup: async () => undefined,
+      backups: {
+        estimate: async () => ({ bytes: 0, streamTag: "0", directoryTag: "0", disks: [] }),
+        send: async () => undefined,
+        recordFailure: async () => undefined,
+      },
       eraser: { askAll: async () => ({ through: 1, done: true, members: [], unanswered: [] }) },
       damage: overrides.damage ?? {
         damagedFiles: 0,

@@ -25,7 +25,7 @@ const directoryOptions = {
 const backupOptions = {
   keep: {
     kind: count(1, 100_000),
-    help: "keep only the cluster's newest N backups in DIR, including the new one (default: all)",
+    help: "keep the cluster's newest N backups in DIR, including the new one, or fewer if space is short (default: all)",
   },
   ...nodeOptions,
 };

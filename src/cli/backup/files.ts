@@ -19,8 +19,9 @@ import {
 } from "../../services/backup/backup-file.js";
 import { ClientFailure } from "../base/failure.js";
 import { note, noteWarning, print } from "../base/output.js";
-import { open, requestOnce, withRetryAfter } from "../remote/http.js";
-import { isOnSameDisk, type SpaceCheck, thresholdCheck } from "./free-space.js";
+import { open, withRetryAfter } from "../remote/http.js";
+import { destinationOf, doesNotFit, fileReserve, type SpaceCheck, spaceCheck } from "./free-space.js";
+import { confirm, estimateAt, reportFailure } from "./reports.js";
 
 const SIGNALS = ["SIGINT", "SIGTERM", "SIGHUP"] as const;
 /**
@@ -48,6 +49,14 @@ export async function verify(file: string): Promise<void> {
   await print(`intact: ${(await checked(readBackupInput(file))).description}\n`);
 }
 
+/** Reads a whole backup file, and returns whether it is undamaged. */
+export function isIntact(path: string): Promise<boolean> {
+  return checked(readBackupInput(path)).then(
+    () => true,
+    () => false,
+  );
+}
+
 /**
  * Saves a backup as `file`, or writes it to standard output if that is `-`. `dataDir` is the data directory
  * of a node on this machine, and need not exist.
@@ -55,8 +64,22 @@ export async function verify(file: string): Promise<void> {
 export async function save(base: URL, file: string, dataDir: string): Promise<void> {
   if (file === "-") return await saveToOutput(base);
   const directory = dirname(await realpath(file).catch(() => file));
-  const check = (await isOnSameDisk(directory, dataDir)) ? thresholdCheck(directory) : undefined;
-  await print(`saved ${(await saveToFile(base, file, check)).description}\n`);
+  try {
+    const estimate = await estimateAt(base);
+    const destination = await destinationOf(directory, dataDir, estimate?.disks);
+    if (estimate !== null && destination !== null) {
+      const reservedBytes = fileReserve(destination, estimate.bytes);
+      if (destination.freeBytes - estimate.bytes < reservedBytes)
+        throw doesNotFit(destination, estimate.bytes, reservedBytes);
+    }
+    await print(
+      `saved ${(await saveToFile(base, file, spaceCheck(destination, fileReserve))).description}\n`,
+    );
+  } catch (failure) {
+    // Other failures, such as a mistyped name, are no problem of the cluster.
+    if (systemCode(failure) === "disk_full") await reportFailure(base, failure);
+    throw failure;
+  }
 }
 
 /** Writes a backup to a pipe. It is not confirmed, because the receiving program may yet fail to store it. */
@@ -72,11 +95,11 @@ async function saveToOutput(base: URL): Promise<void> {
 }
 
 /** Downloads a backup to `file`, verifies the file, and tells the cluster that it has a good backup. */
-export async function saveToFile(base: URL, file: string, checkSpace?: SpaceCheck): Promise<VerifiedBackup> {
+export async function saveToFile(base: URL, file: string, checkSpace: SpaceCheck): Promise<VerifiedBackup> {
   const take = (write: WriteBytes): Promise<VerifiedBackup> =>
     checked(
       download(base, async (bytes) => {
-        await checkSpace?.(bytes.length);
+        await checkSpace(bytes.length);
         await write(bytes);
       }),
     );
@@ -86,15 +109,6 @@ export async function saveToFile(base: URL, file: string, checkSpace?: SpaceChec
   });
   await confirm(base);
   return backup;
-}
-
-/** Has the cluster record the time of the backup. A failure is only a warning, because the backup is good. */
-async function confirm(base: URL): Promise<void> {
-  try {
-    await withRetryAfter(() => requestOnce(base, { method: "POST", path: "backup/confirm" }));
-  } catch (failure) {
-    noteWarning(`the backup is good, but the node has not recorded its time: ${asError(failure).message}`);
-  }
 }
 
 interface VerifiedBackup {
@@ -130,7 +144,7 @@ async function* download(base: URL, write: WriteBytes): AsyncIterable<Uint8Array
     if (systemCode(failure) !== "connection_lost") throw failure;
     throw new ClientFailure(
       "connection_lost",
-      "the backup was interrupted: see the node's log, then try again or ask another node",
+      "the backup was interrupted: see jangada doctor and the node's log, then try again or ask another node",
     );
   }
 }
@@ -194,16 +208,19 @@ async function keepIfOfOtherCluster(path: string, fresh: BackupHeader): Promise<
   );
 }
 
+/** The fields that tell which cluster a backup comes from, and how recent it is. */
+export type BackupOrigin = Pick<BackupHeader, "eventId" | "streamTag" | "directoryTag">;
+
 /** Returns whether `fresh` comes from the same cluster as `old`, and is at least as recent. */
-export function supersedes(fresh: BackupHeader, old: BackupHeader): boolean {
+export function supersedes(fresh: BackupOrigin, old: BackupOrigin): boolean {
   const isSameDirectory = old.directoryTag !== undefined && old.directoryTag === fresh.directoryTag;
   return (isSameDirectory || streamOf(old) === streamOf(fresh)) && positionOf(old) <= positionOf(fresh);
 }
 
 /** Returns the tag that identifies a backup's cluster. Release 1.0.0 writes it only in the event id. */
-const streamOf = ({ streamTag, eventId }: BackupHeader): string =>
+const streamOf = ({ streamTag, eventId }: BackupOrigin): string =>
   streamTag ?? eventId.slice(eventId.lastIndexOf("-") + 1);
-export const positionOf = ({ eventId }: BackupHeader): number => Number.parseInt(eventId, 10);
+export const positionOf = ({ eventId }: BackupOrigin): number => Number.parseInt(eventId, 10);
 
 export async function readHeader(path: string): Promise<BackupHeader> {
   const file = createReadStream(path);

@@ -1,63 +1,90 @@
-/** Stops a backup before it fills a disk that a node needs. */
+/** Stops a backup before it fills a disk, or takes the space that a node needs. */
 
 import { stat } from "node:fs/promises";
 import { formatBytes } from "../../../common/format.js";
 import { diskBounds } from "../../base/limits/limits.js";
-import { diskSpace } from "../../store/file-system.js";
+import { backupFloor } from "../../services/backup/free-space.js";
+import { type DiskSpace, diskSpace } from "../../store/file-system.js";
 import { ClientFailure } from "../base/failure.js";
 
-const GROWTH_BYTES_MAX = 4 * 2 ** 30;
+/** How far two measurements of one disk's free space may differ, as a fraction of its size. */
+const SAME_DISK_TOLERANCE = 1 / 100;
 
 /** Rejects with `disk_full` if a backup may not grow by `bytes`. Call it before each write. */
 export type SpaceCheck = (bytes: number) => Promise<void>;
 
-/** Returns whether both paths exist and are on the same file system. */
-export async function isOnSameDisk(one: string, other: string): Promise<boolean> {
+/** The disk to which a backup is written, as it was before the backup began. */
+export interface Destination extends DiskSpace {
+  readonly directory: string;
+  /** Whether a member has its data on this disk too. */
+  readonly isShared: boolean;
+}
+
+/**
+ * Measures the disk of `directory`. Resolves with `null` if the system does not report its size. `dataDir` is
+ * the data directory of a node on this machine, and need not exist.
+ *
+ * A pod cannot see a member's volume, and subvolumes of one file system have different device numbers. So a disk
+ * also counts as shared if it has the size and the free space of one of `memberDisks`.
+ */
+export async function destinationOf(
+  directory: string,
+  dataDir: string,
+  memberDisks: readonly DiskSpace[] = [],
+): Promise<Destination | null> {
+  const space = await diskSpace(directory);
+  if (space === null) return null;
+  const { freeBytes, totalBytes } = space;
+  const looksAlike = (disk: DiskSpace): boolean =>
+    disk.totalBytes === totalBytes &&
+    Math.abs(disk.freeBytes - freeBytes) <= SAME_DISK_TOLERANCE * totalBytes;
+  const isShared = memberDisks.some(looksAlike) || (await isOnSameDevice(directory, dataDir));
+  return { directory, freeBytes, totalBytes, isShared };
+}
+
+async function isOnSameDevice(one: string, other: string): Promise<boolean> {
   return await Promise.all([stat(one), stat(other)]).then(
     ([first, second]) => first.dev === second.dev,
     () => false,
   );
 }
 
+/** Returns how many bytes must remain free once a backup of `backupBytes` has been written. */
+export type Reserve = (destination: Destination, backupBytes: number) => number;
+
 /**
- * Creates a check that keeps a disk's free space above the level at which a node begins to save space, which
- * is well before it rejects writes. With `leavesSpaceToGrow`, a quarter of the disk (at most
- * `GROWTH_BYTES_MAX`) and the backup's size must remain free, so that a series of backups leaves the node
- * space to grow or to receive a snapshot.
+ * The reserve for a directory of backups. It is at least the level at which a node begins to save space, on any
+ * disk, because a node may use that disk unnoticed. On a member's disk, it is also the level at which history
+ * stops growing: a tenth of the disk, or the size of the history if that is less.
  */
-export function freeSpaceCheck(directory: string, { leavesSpaceToGrow = false } = {}): SpaceCheck {
+export const directoryReserve: Reserve = ({ totalBytes, isShared }, backupBytes) =>
+  Math.max(diskBounds(totalBytes).tight, isShared ? Math.min(totalBytes / 10, backupBytes) : 0);
+
+/** The reserve for a single file, which only must not make a node reject writes. */
+export const fileReserve: Reserve = (destination) => (destination.isShared ? backupFloor(destination) : 0);
+
+/**
+ * Creates the check for a backup that is being written. It is needed even if the estimated size fits, because
+ * the node and other programs keep writing, and because releases before 2.0 give no estimate.
+ */
+export function spaceCheck(destination: Destination | null, reserve: Reserve): SpaceCheck {
   let backupBytes = 0;
   return async (bytes) => {
+    if (destination === null) return;
     backupBytes += bytes;
-    const space = await diskSpace(directory);
-    if (space === null) return;
-    const reservedBytes = leavesSpaceToGrow
-      ? Math.min(space.totalBytes / 4, GROWTH_BYTES_MAX) + backupBytes
-      : diskBounds(space.totalBytes).tight;
-    assertFree(directory, space.freeBytes - bytes, reservedBytes);
+    const space = await diskSpace(destination.directory);
+    const reservedBytes = reserve(destination, backupBytes);
+    if (space !== null && space.freeBytes - bytes < reservedBytes)
+      throw doesNotFit(destination, backupBytes, reservedBytes);
   };
 }
 
-/**
- * Creates a check for a single backup file, which only must not take the node across a threshold at which it
- * rejects more writes. An operator can thus save a backup that fits before deleting topics from a full disk.
- */
-export function thresholdCheck(directory: string, spaceOf: typeof diskSpace = diskSpace): SpaceCheck {
-  let reservedBytes: number | undefined;
-  return async (bytes) => {
-    const space = await spaceOf(directory);
-    if (space === null) return;
-    const { full, shared, pause, last } = diskBounds(space.totalBytes);
-    reservedBytes ??= [full + shared, full, pause].find((threshold) => threshold <= space.freeBytes) ?? last;
-    assertFree(directory, space.freeBytes - bytes, reservedBytes);
-  };
-}
-
-function assertFree(directory: string, freeBytes: number, reservedBytes: number): void {
-  if (freeBytes >= reservedBytes) return;
-  throw new ClientFailure(
+export function doesNotFit(destination: Destination, bytes: number, reservedBytes: number): ClientFailure {
+  const { directory, freeBytes, isShared } = destination;
+  const reserve = `, of which ${formatBytes(reservedBytes)} must stay free${isShared ? " for the node" : ""}`;
+  return new ClientFailure(
     "disk_full",
-    `the backup would leave less than ${formatBytes(reservedBytes)} free in ${directory}, so it was not saved: ` +
-      "delete old backups and keep fewer, or use another disk",
+    `the backup needs at least ${formatBytes(bytes)}, but ${directory} has ${formatBytes(freeBytes)} free` +
+      `${reservedBytes > 0 ? reserve : ""}: free some space, or use another disk`,
   );
 }

@@ -12,6 +12,7 @@ import type { Metrics, ProtocolMetrics } from "../../base/runtime/metrics.js";
 import type { ClusterSecret } from "../../config/secret-file.js";
 import type { DiskNotice, EdgeView, NodeBroker } from "../../replica/broker.js";
 import type { ClusterControl } from "../../replica/cluster-control.js";
+import type { MemberBackups } from "../../services/backup/member-backups.js";
 import type { ConsumerPort } from "../../services/consumers/consumers.js";
 import type { ClientEvents } from "../../services/overview/clients/events.js";
 import type { ClientFinder } from "../../services/overview/clients/finder.js";
@@ -124,11 +125,7 @@ export interface MemberServices {
    * members' worker processes.
    */
   allEdges(): Promise<readonly EdgeView[]>;
-  /**
-   * Streams a backup of this node's applied state by calling `send` for each chunk. `eventId` identifies the
-   * newest message in that state. The backup's contents are fixed before the first chunk is sent.
-   */
-  backup(eventId: string, send: (bytes: Uint8Array) => Promise<void>): Promise<void>;
+  readonly backups: Pick<MemberBackups, "estimate" | "send" | "recordFailure">;
 }
 
 /** The dependencies that the node provides to the HTTP server. */

@@ -18,6 +18,8 @@ export const BACKUP_VERSION = 1;
 export const BACKUP_MAGIC: Buffer = Buffer.from("jangada backup\n");
 /** The maximum payload size of a frame. Hashing it blocks the event loop for less than a millisecond. */
 export const PAYLOAD_BYTES_MAX = 256 * 1024;
+/** The maximum length of the cause that a client reports for a failed backup. */
+export const BACKUP_CAUSE_LENGTH_MAX = 500;
 
 const Kind = { header: 1, name: 2, data: 3, end: 4 } as const;
 const HEAD_BYTES = 5;

@@ -1,10 +1,11 @@
 /**
- * Tracks the time of the cluster's last good backup, for the overview and the metrics.
+ * Tracks the time of the cluster's last good backup, and any failure since, for the overview and the metrics.
  *
  * Only the client knows whether it has stored a backup, so it sends a confirmation to any member. Each member
  * keeps the time in a file, and exchanges it with the others. The time is not part of the replicated state,
  * so it works at every cluster version, and a restored cluster does not inherit it.
  */
+import { isDeepStrictEqual } from "node:util";
 import * as z from "zod";
 import type { RaftNode } from "../../../cluster/node.js";
 import { type Disk, readWhole, writeAtomically } from "../../../common/disk.js";
@@ -15,7 +16,7 @@ import type { Metrics } from "../../base/runtime/metrics.js";
 import { NodeQuery } from "../../replica/peers/node-query.js";
 import { peerLinks } from "../../replica/peers/peer-links.js";
 import type { OverviewSection } from "../overview/base/report.js";
-import { backupProblems } from "../overview/health/storage.js";
+import { backupFailureProblem, backupProblems } from "../overview/health/storage.js";
 import type { MemberService } from "../service.js";
 
 export interface LastBackupOptions {
@@ -33,14 +34,26 @@ const FILE = "last-backup.json";
 const EXCHANGE_PERIOD_MS = 60_000;
 /** A time further in the future than this came from a wrong clock, and would hide failing backups. */
 const FUTURE_MS_MAX = 60_000;
-/** The contents of the file, and of both messages of an exchange. 0 means that no backup is known. */
-const shape = z.object({ atMs: z.number() });
+/**
+ * A failure this soon after another is taken for its consequence. When a member aborts a backup, for example,
+ * the client then reports only a lost connection.
+ */
+const SAME_FAILURE_MS = 10_000;
+/**
+ * The contents of the file, and of both messages of an exchange. An `atMs` of 0 means that no backup is known.
+ * Releases before 2.0 ignore `failure`.
+ */
+const shape = z.object({
+  atMs: z.number(),
+  failure: z.object({ atMs: z.number(), cause: z.string() }).optional(),
+});
+type Outcomes = z.infer<typeof shape>;
 
 export class LastBackup implements MemberService {
   readonly #options: LastBackupOptions;
   readonly #query;
-  #latestMs = 0;
-  #storedMs = 0;
+  #latest: Outcomes = { atMs: 0 };
+  #stored = this.#latest;
   /** The last file operation. Each one waits for the previous one, and none rejects. */
   #fileAccess: Promise<void> = Promise.resolve();
   #cancel: Cancel | null = null;
@@ -50,18 +63,18 @@ export class LastBackup implements MemberService {
     this.#query = new NodeQuery(
       peerLinks(options),
       { name: "last-backup", question: shape, answer: shape },
-      async ({ atMs }) => {
-        await this.#merge(atMs);
-        return { atMs: this.#atMs };
+      async (outcomes) => {
+        await this.#merge(outcomes);
+        return this.#outcomes;
       },
     );
   }
 
   async start(): Promise<void> {
-    this.#cancel = this.#options.clock.every(EXCHANGE_PERIOD_MS, () => void this.#exchange(this.#atMs));
+    this.#cancel = this.#options.clock.every(EXCHANGE_PERIOD_MS, () => void this.#exchange(this.#outcomes));
     this.#fileAccess = this.#load();
     await this.#fileAccess;
-    void this.#exchange(this.#atMs);
+    void this.#exchange(this.#outcomes);
   }
 
   stop(): Promise<void> {
@@ -72,40 +85,63 @@ export class LastBackup implements MemberService {
 
   /** Records on all reachable members that a backup has just been stored. */
   confirm(): Promise<void> {
-    return this.#exchange(Math.floor(this.#options.calendarMs()));
+    return this.#exchange({ atMs: Math.floor(this.#options.calendarMs()) });
+  }
+
+  /** Records on all reachable members that a backup has just failed. */
+  async recordFailure(cause: string): Promise<void> {
+    const { atMs, failure } = this.#outcomes;
+    const nowMs = Math.max(atMs + 1, Math.floor(this.#options.calendarMs()));
+    if (failure === undefined || nowMs - failure.atMs > SAME_FAILURE_MS)
+      await this.#exchange({ atMs, failure: { atMs: nowMs, cause } });
   }
 
   metrics(metrics: Metrics): void {
     metrics.gauge(
       "backup_last_success_timestamp_seconds",
       "When the cluster's last good backup was completed, or 0 if none is known",
-      () => this.#atMs / 1_000,
+      () => this.#outcomes.atMs / 1_000,
     );
   }
 
   overview(): OverviewSection {
-    const lastBackupAt = this.#atMs || null;
-    return { problems: [...backupProblems(lastBackupAt, this.#options.calendarMs())], lastBackupAt };
+    const { atMs, failure } = this.#outcomes;
+    const lastBackupAt = atMs || null;
+    const nowMs = this.#options.calendarMs();
+    const problems = [...backupProblems(lastBackupAt, nowMs)];
+    if (failure !== undefined) problems.unshift(backupFailureProblem(failure.cause, nowMs - failure.atMs));
+    return { problems, lastBackupAt };
   }
 
-  get #atMs(): number {
-    return this.#isInFuture(this.#latestMs) ? 0 : this.#latestMs;
+  get #outcomes(): Outcomes {
+    return this.#newestOf([this.#latest]);
+  }
+
+  /** Returns the latest success in `all`, and the latest failure if it came afterwards. */
+  #newestOf(all: readonly Outcomes[]): Outcomes {
+    const atMs = Math.max(0, ...all.map((it) => it.atMs).filter((ms) => !this.#isInFuture(ms)));
+    const [failure] = all
+      .flatMap((it) => it.failure ?? [])
+      .filter((it) => it.atMs > atMs && !this.#isInFuture(it.atMs))
+      .sort((one, other) => other.atMs - one.atMs);
+    return { atMs, ...(failure && { failure }) };
   }
 
   #isInFuture(atMs: number): boolean {
     return atMs > this.#options.calendarMs() + FUTURE_MS_MAX;
   }
 
-  async #exchange(atMs: number): Promise<void> {
-    const { responses } = await this.#query.atAll({ atMs });
-    for (const member of responses.values()) await this.#merge(member.atMs);
+  async #exchange(outcomes: Outcomes): Promise<void> {
+    const { responses } = await this.#query.atAll(outcomes);
+    for (const member of responses.values()) await this.#merge(member);
   }
 
-  #merge(atMs: number): Promise<void> {
+  #merge(outcomes: Outcomes): Promise<void> {
     if (this.#cancel !== null)
       this.#fileAccess = this.#fileAccess.then(async () => {
-        if (atMs > this.#atMs && !this.#isInFuture(atMs)) this.#latestMs = atMs;
-        if (this.#latestMs !== this.#storedMs) await this.#store();
+        const newest = this.#newestOf([this.#latest, outcomes]);
+        if (!isDeepStrictEqual(newest, this.#outcomes)) this.#latest = newest;
+        if (this.#latest !== this.#stored) await this.#store();
       });
     return this.#fileAccess;
   }
@@ -113,8 +149,8 @@ export class LastBackup implements MemberService {
   async #load(): Promise<void> {
     const { disk, directory } = this.#options;
     try {
-      this.#storedMs = shape.parse(JSON.parse(String(await readWhole(disk, `${directory}/${FILE}`)))).atMs;
-      this.#latestMs = this.#storedMs;
+      this.#stored = shape.parse(JSON.parse(String(await readWhole(disk, `${directory}/${FILE}`))));
+      this.#latest = this.#stored;
     } catch {
       // A missing or damaged file means that this member knows of no backup.
     }
@@ -124,8 +160,8 @@ export class LastBackup implements MemberService {
   async #store(): Promise<void> {
     const { disk, directory, logger } = this.#options;
     try {
-      await writeAtomically(disk, directory, FILE, Buffer.from(JSON.stringify({ atMs: this.#latestMs })));
-      this.#storedMs = this.#latestMs;
+      await writeAtomically(disk, directory, FILE, Buffer.from(JSON.stringify(this.#latest)));
+      this.#stored = this.#latest;
     } catch (error) {
       logger.warn({ reason: asError(error).message }, "the time of the last backup could not be saved");
     }

@@ -144,6 +144,7 @@ const CASES: readonly Case[] = [
   ["MemberPaused", "the gauge says so", withFirst({ jangada_disk_paused: 1 })],
   ["SharedClientId", "the problem is listed", withClusterProblem("warning shared_client_id")],
   ["LeaderChanges", "the problem is listed", withClusterProblem("warning leader_changes")],
+  ["BackupOverdue", "the last one failed", withClusterProblem("warning backup_failed"), MINUTES_MAX],
   ["BackupOverdue", "the problem is listed", withClusterProblem("warning backup_overdue"), MINUTES_MAX],
   [
     "BackupOverdue",

@@ -189,6 +189,8 @@ export const ROUTES: Readonly<Record<string, RouteRow>> = {
   "POST /cluster/members/{id}/promote": ["manage", 404],
   "POST /cluster/leader": ["manage", 404, "", { id: "9" }],
   "POST /backup": ["manage", 200],
+  "GET /backup/estimate": ["manage", 200],
+  "POST /backup/failure": ["manage", 204, "", { cause: "a test" }],
   "POST /backup/confirm": ["manage", 204],
   "POST /erasure": ["manage", 400, "through=999999999"],
   "GET /damage": ["manage", 200],

@@ -15,6 +15,8 @@ const namesIn = (folder: string): string[] => readdirSync(folder).sort();
 const backUp = (folder: string, url: string, keep = 1) =>
   run(["backup", folder, "--keep", String(keep), "--url", url]);
 
+const overviewText = async ({ url }: TestNode): Promise<string> => (await fetch(`${url}/overview`)).text();
+
 /** Returns the time in the overview, after checking that the metric agrees. */
 async function lastBackupAt({ url }: TestNode): Promise<number | null> {
   const { lastBackupAt: atMs } = (await (await fetch(`${url}/overview`)).json()) as {
@@ -98,7 +100,8 @@ it("backup --keep deletes no older backup when the download is truncated", async
     code: 1,
     stderr: expect.stringContaining("cut off"),
   });
-  expect([namesIn(folder), old.seen.length]).toEqual([before, 1]);
+  expect(namesIn(folder)).toEqual(before);
+  expect(old.seen.map(({ url }) => url)).toEqual(["/backup/estimate", "/backup", "/backup/failure"]);
   sent = whole;
   expect(await backUp(folder, old.url)).toMatchObject({
     code: 0,
@@ -117,8 +120,15 @@ it("backup rejects --keep without a directory, and --keep 0", async () => {
       stderr: expect.stringContaining("needs a directory"),
     });
   expect((await backUp(folder, url, 0)).code).toBe(2);
-  expect((await backUp(join(folder, "unmounted/backups"), url)).code).toBe(1);
   expect(seen).toEqual([]);
+});
+
+it("a backup to a volume that is not mounted fails, and stays a problem across a restart", async () => {
+  const dataDir = testDirectory("data");
+  const node = await nodeIn(dataDir);
+  expect((await backUp(join(testDirectory("backups"), "unmounted/backups"), node.url)).code).toBe(1);
+  await node.stop();
+  expect(await overviewText(await nodeIn(dataDir))).toMatch(/backup_failed.*ENOENT.*unmounted/);
 });
 
 it("a node remembers the time of its last backup across a restart, unless the stored time is damaged or in the future", async () => {
@@ -147,7 +157,10 @@ it("after a backup through an edge, every member reports the backup's time, even
   const [first, second, third] = await Promise.all(members.map(start));
   const edge = await nodeIn(testDirectory("edge"), { edgeOf: [first!.url] });
   await third!.stop();
+  expect((await backUp(join(testDirectory("backups"), "unmounted/backups"), edge.url)).code).toBe(1);
+  expect(await overviewText(second!)).toContain("backup_failed");
   expect((await backUp(testDirectory("backups"), edge.url)).code).toBe(0);
+  expect(await overviewText(second!)).not.toContain("backup_failed");
   await edge.stop();
   const atMs = await lastBackupAt(first!);
   expect(atMs).not.toBeNull();

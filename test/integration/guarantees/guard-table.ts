@@ -155,6 +155,7 @@ export const CHANGES: Readonly<Record<string, Row>> = {
   transferLeadership: () => ({}),
   checkCluster: () => ({ body: {}, leavesNoTrace: true }),
   backup: () => ({ leavesNoTrace: true }),
+  reportBackupFailure: () => ({ body: { cause: "a test" }, leavesNoTrace: true }),
   confirmBackup: () => ({ leavesNoTrace: true }),
   erase: () => ({ leavesNoTrace: true }),
   setPins: ({ name }) => ({ body: { pins: [name] } }),

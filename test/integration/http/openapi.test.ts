@@ -84,6 +84,7 @@ it("the OpenAPI document lists every route of the API", () => {
       ),
       ...["failing", "dead", "jobs/{id}"].map((part) => `GET /consumers/{name}/${part}`),
       ...["redrive", "discard"].map((act) => `POST /consumers/{name}/jobs/{id}/${act}`),
+      ...["GET /backup/estimate", "POST /backup/failure"],
       ...["POST /backup", "POST /backup/confirm", "POST /erasure"],
       ...["GET /damage", "POST /damage/check", "POST /damage/give-up"],
       ...["POST /topics/{topic}/records", "POST /topic/records"],

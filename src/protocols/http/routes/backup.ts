@@ -7,11 +7,13 @@
  */
 import type { IncomingMessage, ServerResponse } from "node:http";
 import type { FastifyReply } from "fastify";
+import * as z from "zod";
 import { asError } from "../../../../common/errors.js";
 import { JangadaError } from "../../../base/errors.js";
 import { limits } from "../../../base/limits/limits.js";
+import { BACKUP_CAUSE_LENGTH_MAX } from "../../../services/backup/backup-file.js";
 import { type HttpContext, isExposed, isFromOwnPage, isFromPage } from "../context.js";
-import { binary, type Route, route } from "./route.js";
+import { binary, countSchema, type Route, route } from "./route.js";
 
 const TYPE = "application/octet-stream";
 const HEADERS = { "Content-Type": TYPE, "Cache-Control": "no-store", "X-Accel-Buffering": "no" };
@@ -37,7 +39,7 @@ export const backupRoute: Route = route({
       "The backup, which includes every write acknowledged before the request. If it fails partway, the connection is aborted.",
     body: { [TYPE]: binary },
   },
-  errors: ["forbidden", "no_leader", "not_ready", "overloaded"],
+  errors: ["disk_full", "forbidden", "no_leader", "not_ready", "overloaded"],
   async handle({ request, reply }, context) {
     const { backups, guard } = context;
     // A page needs an administrator's credentials even on an open node. With DNS rebinding, another site's
@@ -72,6 +74,51 @@ export const confirmBackupRoute: Route = route({
   },
 });
 
+export const backupEstimateRoute: Route = route({
+  operationId: "estimateBackup",
+  method: "GET",
+  path: "/backup/estimate",
+  tag: "cluster",
+  summary: "Estimates the size of a backup, so that a client can make room for it first",
+  requires: "admin",
+  response: {
+    status: 200,
+    description: "What a backup would be like if it began now.",
+    body: z
+      .object({
+        bytes: countSchema.describe("The approximate size of the backup."),
+        eventId: z.string().describe("The newest event id that it would have."),
+        streamTag: z.string().describe("The tag that would identify its cluster."),
+        directoryTag: z.string().describe("The tag that would identify the member's data directory."),
+        disks: z
+          .array(z.object({ freeBytes: countSchema, totalBytes: countSchema }))
+          .describe("The disks of the members that are up. Both sizes are 0 if they are unknown."),
+      })
+      .meta({ id: "BackupEstimate" }),
+  },
+  errors: ["no_leader", "not_ready"],
+  async handle(_input, { broker, ofMember }) {
+    return { ...(await ofMember().backups.estimate()), eventId: broker.eventId(broker.head) };
+  },
+});
+
+export const backupFailureRoute: Route = route({
+  operationId: "reportBackupFailure",
+  method: "POST",
+  path: "/backup/failure",
+  tag: "cluster",
+  summary: "Records that a backup has just failed, which is a problem in the overview until one succeeds",
+  requires: "admin",
+  body: z
+    .strictObject({ cause: z.string().max(BACKUP_CAUSE_LENGTH_MAX).describe("Why the backup failed.") })
+    .meta({ id: "BackupFailure" }),
+  response: { status: 204, description: "The overview now lists the problem `backup_failed`." },
+  errors: ["no_leader"],
+  async handle({ body }, { ofMember }) {
+    await ofMember().backups.recordFailure(body.cause);
+  },
+});
+
 /**
  * Streams a backup to the client. This node has already caught up with the leader while authorizing the
  * request, so the backup includes every write that was acknowledged before it.
@@ -84,7 +131,7 @@ async function sendBackup(
   const { broker, guard, logger } = context;
   const isUnauthenticated = guard.isOpenTo(request) && !(await guard.hasLocalSecret(request));
   try {
-    await context.ofMember().backup(broker.eventId(broker.head), async (bytes) => {
+    await context.ofMember().backups.send(broker.eventId(broker.head), async (bytes) => {
       if (!reply.sent) {
         // An unauthenticated client must not get a backup that contains secrets, such as the key that signs
         // login cookies. Check this just before the first chunk, when the backup's contents can no longer

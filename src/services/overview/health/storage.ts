@@ -1,5 +1,5 @@
 /** Reports an overdue backup, and backlogs that threaten to fill a disk. */
-import { formatBytes, formatSpan } from "../../../../common/format.js";
+import { escaped, formatBytes, formatSpan } from "../../../../common/format.js";
 import type { OverviewProblem } from "../base/report.js";
 import { type DiskUse, HOUR_MS, problem } from "./problems.js";
 
@@ -12,6 +12,13 @@ export function* backupProblems(lastBackupAtMs: number | null, dateMs: number): 
   yield problem("backup_overdue", false, {
     cause: `The last good backup was completed ${formatSpan(dateMs - lastBackupAtMs)} ago.`,
     remedy: "Read the log of the scheduled backup, or schedule `jangada backup` to run every day.",
+  });
+}
+
+export function backupFailureProblem(cause: string, ageMs: number): OverviewProblem {
+  return problem("backup_failed", false, {
+    cause: `The last backup failed ${formatSpan(Math.max(1_000, ageMs))} ago: ${escaped(cause)}.`,
+    remedy: "Correct the cause, and run `jangada backup` again.",
   });
 }
 
