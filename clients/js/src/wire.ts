@@ -1,6 +1,6 @@
 /**
  * The named schemas of /openapi.json, by openapi-typescript. `npm run suite snippets -- wire --update` writes this file.
- * Hash of the schemas and these types: 764abb6e5ed1a6b970a68737f6fbc4dc1d8a6620302ddfb360be67a78799e9b1
+ * Hash of the schemas and these types: d690068676f6d773a0b6b65ecdd01a5dfe4ddf538a795cbc4eabebb48a6ed082
  */
 export interface components {
     schemas: {
@@ -1927,6 +1927,25 @@ export interface components {
             /** The member's id. Ids are never reused. */
             readonly leaderId: string;
         };
+        readonly BackupEstimate: {
+            /** The approximate size of the backup. */
+            readonly bytes: number;
+            /** The newest event id that it would have. */
+            readonly eventId: string;
+            /** The tag that would identify its cluster. */
+            readonly streamTag: string;
+            /** The tag that would identify the member's data directory. */
+            readonly directoryTag: string;
+            /** The disks of the members that are up. Both sizes are 0 if they are unknown. */
+            readonly disks: readonly {
+                readonly freeBytes: number;
+                readonly totalBytes: number;
+            }[];
+        };
+        readonly BackupFailure: {
+            /** Why the backup failed. */
+            readonly cause: string;
+        };
         readonly DamageReport: {
             readonly nodeId: string;
             readonly files: readonly {
@@ -2449,6 +2468,8 @@ export type JoinTicket = components['schemas']['JoinTicket'];
 export type MemberId = components['schemas']['MemberId'];
 export type NewLeader = components['schemas']['NewLeader'];
 export type LeaderId = components['schemas']['LeaderId'];
+export type BackupEstimate = components['schemas']['BackupEstimate'];
+export type BackupFailure = components['schemas']['BackupFailure'];
 export type DamageReport = components['schemas']['DamageReport'];
 export type GiveUp = components['schemas']['GiveUp'];
 export type GivenUp = components['schemas']['GivenUp'];
