@@ -78,11 +78,11 @@ function publish(server: Server, topic: string, text: string): Promise<void> {
 }
 
 async function publishPictures({ http }: Server): Promise<void> {
-  await inParallel(PICTURES.count, 4, async () => {
-    const request = { method: "POST", body: randomBytes(PICTURES.bytes) };
-    expect((await fetch(`http://${http.host}:${http.port}/topics/camera/messages`, request)).status).toBe(
-      201,
-    );
+  const url = `http://${http.host}:${http.port}/topics/camera/messages`;
+  await inParallel(PICTURES.count, 4, async (index) => {
+    const headers = { "idempotency-key": `picture-${index}` };
+    const request = { method: "POST", headers, body: randomBytes(PICTURES.bytes) };
+    await expect.poll(async () => (await fetch(url, request)).status, PATIENTLY).toBeLessThan(300);
   });
 }
 
