@@ -9,7 +9,6 @@ import { retentionSettingsShape } from "../../../replica/cluster-control.js";
 import { toleranceSchema } from "../../../services/overview/members/tolerance.js";
 import { consistency } from "../consistency.js";
 import { timestamp } from "../message/envelope.js";
-import { backupEstimateRoute, backupFailureRoute } from "./backup.js";
 import { countSchema, type Route, route, UNLIMITED } from "./route.js";
 
 const MEMBER_ID = /^[1-9][0-9]{0,14}$/;
@@ -262,6 +261,4 @@ export const clusterRoutes: readonly Route[] = [
       return { leaderId: await cluster.transferLeadership(id) };
     },
   }),
-  backupEstimateRoute,
-  backupFailureRoute,
 ];
