@@ -3,10 +3,10 @@ import mqtt from "mqtt";
 import { expect, it, onTestFinished } from "vitest";
 import { adminPages } from "./admin-page.js";
 
-const FIVE_YEARS_MS = 1_827 * 86_400_000;
+const DAY_MS = 86_400_000;
 const start = adminPages();
 
-it("a device added with the keyboard can connect with the settings shown, and its readings are kept for five years", async () => {
+it("a device added with the keyboard can connect with the settings shown, and no rule limits its readings", async () => {
   const ui = await start();
   const { page } = ui;
   const admin = await ui.logIn();
@@ -15,7 +15,6 @@ it("a device added with the keyboard can connect with the settings shown, and it
   await ui.dialog.waitFor();
   await page.keyboard.type("kettle ");
   for (const key of ["Tab", "ArrowDown", "Shift+Tab", "Enter"]) await page.keyboard.press(key);
-  await ui.shows("dialog", "tele/kettle/# keeps its readings for at least 5 years");
   await ui.shows("dialog .warning", "127.0.0.1 works only on the node's machine");
   await ui.judge("device-settings");
   const [host, port, username = "", password = "", topic] = await page
@@ -30,14 +29,8 @@ it("a device added with the keyboard can connect with the settings shown, and it
   onTestFinished(() => device.endAsync(true));
   await device.publishAsync(`tele/${topic}/SENSOR`, "1", { qos: 1 });
   await expect(device.publishAsync("tele/other/SENSOR", "1", { qos: 1 })).rejects.toThrow("Not authorized");
-  expect(await admin.ask("GET", "/retention/why?topic=tele/kettle/SENSOR")).toMatchObject({
-    ageMs: FIVE_YEARS_MS,
-    rule: { bytes: 500 * 2 ** 20 },
-  });
-  expect(await admin.ask("GET", "/retention/why?topic=stat/kettle/POWER")).toMatchObject({
-    ageMs: FIVE_YEARS_MS,
-    rule: { bytes: 50 * 2 ** 20 },
-  });
+  expect(await admin.ask("GET", "/retention")).toMatchObject({ rules: [], defaults: { ageMs: null } });
+  expect(await page.locator(".device-retention").count()).toBe(0);
   await page.keyboard.press("Escape");
   await expect.poll(() => page.content()).not.toContain(password);
   await ui.shows("button:focus", "Add a device");
@@ -47,7 +40,7 @@ it("adding a device under a reserved, taken or invalid name changes nothing, and
   const ui = await start({ mqttAdvertise: "pi.example:21883" });
   const admin = await ui.logIn();
   await admin.addUser("ana");
-  const state = () => Promise.all(["/access", "/retention"].map((path) => admin.ask("GET", path)));
+  const state = () => admin.ask("GET", "/access");
   const before = await state();
   await ui.visit("access");
   await ui.tap("Add a device");
@@ -80,27 +73,44 @@ it("adding a device under a reserved, taken or invalid name changes nothing, and
 });
 
 it.each([
-  ["#", { age: "30d", bytes: "2GiB" }, FIVE_YEARS_MS, "devices/küche/#"],
-  ["#", { last: 10 }, FIVE_YEARS_MS, "devices/küche/#"],
-  ["devices/+/heat", { age: "forever" }, null, "devices/küche/#"],
-  ["#", { age: "forever", bytes: "2GiB" }, null, "#"],
+  ["3 d", { retentionAgeMs: 3 * DAY_MS }, {}],
+  ["30 d", {}, { "#": { age: "30d", bytes: "2GiB" } }],
+  ["the last 10", {}, { "devices/küche/#": { last: 10 } }],
 ])(
-  "with a retention rule for %s of %j, adding a device extends its retention and never shortens it",
-  async (existing, limits, ageMs, filter) => {
-    const ui = await start();
+  "where a new device's retention is %s, its settings say so, and change it only on request",
+  async (shown, config, rules) => {
+    const ui = await start(config);
     const admin = await ui.logIn();
-    await admin.ask("PUT", `/retention?filter=${encodeURIComponent(existing)}`, limits);
+    for (const [filter, limits] of Object.entries(rules))
+      await admin.ask("PUT", `/retention?filter=${encodeURIComponent(filter)}`, limits);
+    const retention = () => admin.ask("GET", "/retention/why?topic=devices/küche/heat");
     await ui.visit("clients");
     await ui.tap("Add a device");
     await ui.fill({ Name: "küche" });
     await ui.tap("Add");
-    await ui.tap("Done");
-    const retention = await admin.ask("GET", "/retention/why?topic=devices/küche/heat");
-    expect(retention).toMatchObject({ ageMs, last: null, rule: { filter, bytes: expect.any(Number) } });
+    await ui.shows(
+      ".device-retention",
+      `Retention of devices/küche/#: ${shown}. Older readings are removed.`,
+    );
+    expect(await admin.ask("GET", "/retention")).toMatchObject({
+      rules: Object.keys(rules).map((filter) => ({ filter })),
+    });
+    if (shown === "3 d") await ui.judge("device-retention");
+    await ui.tap("Change the retention of devices/küche/#");
+    await ui.dialog.getByLabel("Last messages").fill("");
+    await ui.fill({ Age: "forever" });
+    await ui.tap("Save");
+    await ui.shows(".device-retention strong", "forever");
+    await ui.shows(".device-settings", "devices/küche");
+    expect(await retention()).toMatchObject({
+      ageMs: null,
+      last: null,
+      rule: { filter: "devices/küche/#", bytes: null },
+    });
   },
 );
 
-it("adding a Shelly device grants access to RPC replies only if that box is ticked, and can leave retention unchanged", async () => {
+it("adding a Shelly device grants access to RPC replies only if that box is ticked", async () => {
   const ui = await start();
   const admin = await ui.logIn();
   await ui.visit("clients");
@@ -108,7 +118,6 @@ it("adding a Shelly device grants access to RPC replies only if that box is tick
     await ui.tap("Add a device");
     await ui.fill({ Name: `boiler-${hasRpc}` });
     await ui.choose("Type", "Shelly");
-    await ui.choose("Keep", "Leave the retention unchanged");
     await ui.dialog.getByRole("checkbox").setChecked(hasRpc);
     await ui.dialog.getByText("Its grants").tap();
     if (hasRpc) await ui.judge("device-form");
@@ -116,7 +125,6 @@ it("adding a Shelly device grants access to RPC replies only if that box is tick
     await ui.tap("Done");
     expect(JSON.stringify(await admin.ask("GET", "/access/grants")).includes("+/rpc")).toBe(hasRpc);
   }
-  expect(await admin.ask("GET", "/retention")).toMatchObject({ rules: [] });
 });
 
 it("adding a device gives grants to that device alone, and leaves an existing user group's grants unchanged", async () => {

@@ -51,7 +51,7 @@ it("a user can go from adding a meter to downloading last March's consumption wi
 
   await follow("Topics");
   await page.getByRole("treeitem", { name: "water" }).tap();
-  await ui.shows(".retention strong", "5 years");
+  await ui.shows(".retention strong", "forever");
   await page.getByRole("combobox", { name: "Field" }).selectOption("leak");
   await ui.tap(/^Tell me when.* leak$/);
   await ui.fill({ Value: "true" });

@@ -7,7 +7,8 @@ import { Field, type Values } from "../form.js";
 import { Prose } from "../prose.js";
 import { hashOf } from "../route.js";
 import { messageOf } from "../use-polled.js";
-import { type AddedDevice, addDevice, RETENTION_DAYS } from "./device-api.js";
+import { type AddedDevice, addDevice } from "./device-api.js";
+import { DeviceRetention } from "./device-retention.js";
 import { DEVICE_TYPES, type DeviceType, grantsOf } from "./device-types.js";
 import { Tags } from "./parts.js";
 
@@ -22,16 +23,19 @@ interface AddDeviceProps {
 }
 
 export function AddDevice({ isOpenNode, onAdded }: AddDeviceProps): VNode {
-  const [added, setAdded] = useState<AddedDevice | null>(null);
+  const [added, setAdded] = useState<{ readonly device: AddedDevice; readonly type: DeviceType } | null>(
+    null,
+  );
   const add = async (value: Values): Promise<void> => {
+    const type = typeOf(value("type"));
     const device = await addDevice({
       name: value("name").trim(),
-      type: typeOf(value("type")),
+      type,
       hasOptionalGrant: value("optional") !== "",
-      keep: value("keep"),
+      keep: "",
     });
     // Wait for the form's dialog to close, so that the focus returns to the button after both dialogs.
-    setTimeout(() => setAdded(device));
+    setTimeout(() => setAdded({ device, type }));
     onAdded?.();
   };
   if (isOpenNode) {
@@ -53,7 +57,7 @@ export function AddDevice({ isOpenNode, onAdded }: AddDeviceProps): VNode {
       <FormButton label={TITLE} action="Add" onSubmit={add}>
         <DeviceFields />
       </FormButton>
-      {added !== null && <DeviceSettings device={added} onClose={() => setAdded(null)} />}
+      {added !== null && <DeviceSettings {...added} onClose={() => setAdded(null)} />}
     </>
   );
 }
@@ -62,7 +66,7 @@ function DeviceFields(): VNode {
   const [key, setKey] = useState("generic");
   const [hasOptional, setHasOptional] = useState(false);
   const type = typeOf(key);
-  const { optional, readings } = type;
+  const { optional } = type;
   return (
     <>
       <Field label="Name" name="name" hint="Its user name, such as porch" required />
@@ -76,19 +80,6 @@ function DeviceFields(): VNode {
           ))}
         </select>
       </label>
-      {readings !== undefined && (
-        <label>
-          Keep its readings
-          <select name="keep">
-            {Object.keys(RETENTION_DAYS).map((span) => (
-              <option key={span} value={span}>
-                For {span}
-              </option>
-            ))}
-            <option value="">Leave the retention unchanged</option>
-          </select>
-        </label>
-      )}
       {optional !== undefined && (
         <label class="device-option">
           <input
@@ -113,12 +104,14 @@ function DeviceFields(): VNode {
 
 function DeviceSettings({
   device,
+  type,
   onClose,
 }: {
   readonly device: AddedDevice;
+  readonly type: DeviceType;
   readonly onClose: () => void;
 }): VNode {
-  const { name, instructions, settings, notes, warnings } = device;
+  const { name, instructions, settings, warnings } = device;
   const [outcome, setOutcome] = useState("");
   const copySetting = (label: string, text: string): Promise<void> =>
     copy(text)
@@ -142,10 +135,13 @@ function DeviceSettings({
               </li>
             ))}
           </ul>
-          {[...warnings, ...notes].map((text) => (
-            <p key={text} class={warnings.includes(text) ? "warning" : "hint"}>
+          {warnings.map((text) => (
+            <p key={text} class="warning">
               <Prose text={text} />
             </p>
+          ))}
+          {type.readings?.map(({ filter }) => (
+            <DeviceRetention key={filter} filter={filter.replace("%u", name)} />
           ))}
           <div class="row">
             <button type="button" class="primary" onClick={close}>
