@@ -27,7 +27,7 @@ const MERGED = {
   notifications: "devices/alarms",
   operations: "operations/monitoring",
   packaging: "../CONTRIBUTING",
-  packing: "storage/retention",
+  packing: "storage/storage",
   recovery: "storage/backup",
   "scheduled-backups": "storage/backup",
   summaries: "devices/history",

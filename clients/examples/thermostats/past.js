@@ -6,11 +6,9 @@
 import { fork } from "node:child_process";
 import { once } from "node:events";
 import { createInterface } from "node:readline";
-import { Jangada } from "jangada";
 import mqtt from "mqtt";
 import { THERMOSTATS } from "./accounts.js";
 import { topicOf } from "./model.js";
-import { keepReadings } from "./service.js";
 
 const HOUR_MS = 3_600_000;
 const MONTH_MS = 30 * 24 * HOUR_MS;
@@ -28,7 +26,6 @@ export async function writeHistory(dataDir) {
   const ended = once(node, "exit");
   try {
     const ready = await readyLineOf(node);
-    await keepReadings(new Jangada(`http://${ready.http}`));
     // Disable the MQTT keep-alive, because each jump of the fake clock would make it time out.
     const sender = await mqtt.connectAsync(`mqtt://${ready.mqtt}`, { keepalive: 0, reconnectPeriod: 0 });
     for (let agoMs = MONTH_MS - STEP_MS; agoMs > 0; agoMs -= STEP_MS) {

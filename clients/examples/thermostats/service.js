@@ -9,17 +9,13 @@ import { thermostatOf, topicOf } from "./model.js";
 
 export const NIGHTLY = "jobs/nightly";
 
-/** @param {Jangada} jangada */
-export const keepReadings = (jangada) => jangada.retention.set(topicOf("+/+", "reading"), { age: "31d" });
-
 /**
- * Creates the service's rules, consumer and schedule, which is idempotent. Then starts the report worker,
+ * Creates the service's alarm rule, consumer and schedule, which is idempotent. Then starts the report worker,
  * which runs until the client closes.
  * @param {Jangada} jangada An administrator's client.
  * @param {{ alarmAfter?: string }} options
  */
 export async function startService(jangada, { alarmAfter = "10s" } = {}) {
-  await keepReadings(jangada);
   await jangada.alarms.set("offline", {
     filter: topicOf("+/+", "status"),
     when: "= offline",

@@ -19,7 +19,7 @@ const isLimit = ({ integer }: ConfLine): boolean => integer > 0;
 
 // biome-ignore format: a table, with one row for each verdict.
 const ROWS: readonly Row[] = [
-  ["persistence retained_persistence", "differs", "a node always keeps sessions, retained messages and a day of history on disk; retention-age shortens the history", isOff],
+  ["persistence retained_persistence", "differs", "a node always keeps sessions, retained messages and a history on disk; retention-age and retention-bytes limit the history", isOff],
   ["persistence retained_persistence autosave_interval autosave_on_changes store_clean_interval", "unneeded", "a node has every message on disk before it acknowledges it"],
   ["persistence_location persistence_file", "differs", "a node has its own data-dir and does not read mosquitto's database; --from brings the retained messages, and clients begin new sessions"],
   ["pid_file user", "unneeded", "the service manager or the container starts the node and chooses its account"],
@@ -30,7 +30,7 @@ const ROWS: readonly Row[] = [
   ["connection_messages", "differs", "a node logs connections at log-level info; set log-level: warn to leave them out", isOff],
   ["connection_messages", "unneeded", "a node logs connections at log-level info, and not at warn"],
   ["max_inflight_messages max_inflight_bytes", "unneeded", "a node follows each client's Receive Maximum and the speed of its link, and keeps the order"],
-  ["max_queued_messages max_queued_bytes", "differs", "a client or a bridge that returns gets all that it missed, and not only this much; session-backlog-bytes and retention-age bound that", isLimit],
+  ["max_queued_messages max_queued_bytes", "differs", "a client or a bridge that returns gets all that it missed, and not only this much; retention-bytes and session-backlog-bytes bound that", isLimit],
   ["max_queued_messages max_queued_bytes queue_qos0_messages", "unneeded", "a session has no queue, and reads what it missed from the disk; session-backlog-bytes bounds that"],
   ["memory_limit", "differs", "a node sizes itself by the memory of its machine or container; limit that, for example with MemoryMax of systemd", isLimit],
   ["memory_limit", "unneeded", "a node sizes itself by the memory of its machine or container, and refuses growth before that is full"],
