@@ -17,7 +17,7 @@ import { temporaryDirectory, waitUntil } from "../lib/support.js";
 import { fill } from "./history/fill.js";
 
 const MIB = 2 ** 20;
-/** The default of `--retention-bytes`. */
+/** The retention limit of the published results. It is explicit, because the default depends on the disk. */
 export const STORE_MIB = 1_024;
 /**
  * The MiB of readings to put into the newest 64 MiB segment. A minute of the benchmark's load fills the rest. During
@@ -84,9 +84,9 @@ export async function copyFullStore(
   copyDirectory(await source, to);
 }
 
-/** Returns the flags that set a retention limit, or none for the default limit. */
+/** Returns the flags that set a retention limit. */
 export function limitFlags(limitMib: number): NonNullable<ServerOptions["flags"]> {
-  return limitMib === STORE_MIB ? [] : ["--retention-bytes", `${limitMib}MiB`];
+  return ["--retention-bytes", `${limitMib}MiB`];
 }
 
 /** Call this before the load. The returned check passes if the store was full and retention removed messages. */

@@ -158,6 +158,9 @@ export function smallDisksUnavailable(): string | null {
   return isRoot() ? null : "mounting a file system needs root";
 }
 
+/** The default size limit would evict messages before a small disk is full. This one is larger than the disk. */
+const FIXED_LIMIT = ["--retention-bytes", "1GiB"];
+
 /** Gives each node its own small tmpfs. */
 export class SmallDiskTestbed extends ToolTestbed {
   readonly #directory: string;
@@ -171,7 +174,7 @@ export class SmallDiskTestbed extends ToolTestbed {
         mkdirSync(mountedAt);
         await runCommand("mount", "-t", "tmpfs", "-o", `size=${mibOf(id)}m`, "jangada-small", mountedAt);
         undo.push("umount", "-l", mountedAt);
-        return { dataDir: join(mountedAt, "data"), flags };
+        return { dataDir: join(mountedAt, "data"), flags: [...FIXED_LIMIT, ...flags] };
       },
       async () => {
         await undo.run();

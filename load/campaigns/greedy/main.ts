@@ -85,7 +85,7 @@ async function runTry(
   const testbed = new ConfinedTestbed(directory, confines);
   const flags = [
     ...["--login-url", loginUrl],
-    // Lower the retention limit, because the default is larger than the disk.
+    // Set a retention limit that leaves part of the disk for what retention cannot remove.
     ...["--retention-bytes", "130MiB"],
     // Use long timeouts, because the load generator shares the processors with the nodes.
     ...["--election-timeout", "4s", "--login-timeout", "20s"],

@@ -65,7 +65,7 @@ const currentTab = (): Promise<string | null> => page.locator("header nav [aria-
 const LOADED = {
   topics: "room",
   alarms: "Alarms are not sent to anyone yet",
-  retention: "kept for 24 hours",
+  retention: "History on this node",
   clients: "thermometer",
   work: "No message is waiting",
   cluster: "Busiest",

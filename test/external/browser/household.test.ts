@@ -52,7 +52,7 @@ it.each([
     const user = new User(ui, keys);
 
     await user.use("link", "Retention");
-    await ui.shows(".default-retention", "kept for 24 hours");
+    await ui.shows(".default-retention", "kept forever");
     await user.use("button", "Add a rule");
     await ui.shows("dialog h2", "Add a rule");
     await ui.page.locator('datalist [value="home/meter"]').waitFor({ state: "attached" });
@@ -111,6 +111,20 @@ it("editing a rule keeps its other settings, its muting and its one notification
     alarms: [{ ...settings, name: "warm", when: "t >= 9", mutedUntil: expect.anything() }],
   });
   expect(await admin.ask("GET", "/consumers")).toMatchObject({ consumers: [{ name: "phone" }] });
+});
+
+it("the Retention tab says how much history the node has", async () => {
+  const ui = await start();
+  await new Jangada(ui.node.url).publish("home/meter", "1");
+  await ui.visit("retention");
+  const card = ui.page.getByRole("region", { name: "History on this node" });
+  await expect
+    .poll(() => card.textContent(), PATIENCE)
+    .toMatch(
+      /The history takes [1-9].* Topics without a rule use .* of [\d.,]+ [MGT]iB.* oldest message is /,
+    );
+  await ui.shows(".default-retention", "kept forever");
+  await ui.judge("retention-history");
 });
 
 it("the Retention tab shows the node's own default, and offers a rule for the topic in its URL", async () => {

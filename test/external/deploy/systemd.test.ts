@@ -180,7 +180,7 @@ describe("a minimal Debian, without Node, systemd or a network", () => {
     await type(
       "sed -E 's/^#([a-z-]+: ([a-z][a-z,]*|[0-9]+[A-Za-z]*))$/\\1/' /etc/jangada.yaml > defaults.yaml",
     );
-    expect(await type("cat defaults.yaml")).toContain("\nretention-bytes: 1GiB\n");
+    expect(await type("cat defaults.yaml")).toContain("\nretention-bytes: auto\n");
     const ports =
       "--config defaults.yaml --host 127.0.0.1 --mqtt-port 0 --http-port 0 --mqtts-port 0 --https-port 8443";
     await type(

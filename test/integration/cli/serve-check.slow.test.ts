@@ -16,7 +16,8 @@ import { ask } from "../http/access/closed-host.js";
 import { certify, server } from "../tls/certificates.js";
 import { outcomeOf, run, saying, start } from "./support.js";
 
-const SMALL = { messageSegmentBytes: 64 * 1024, logSegmentBytes: 256 * 1024 };
+/** Small files, and an age limit, so that retention has something to remove. */
+const SMALL = { messageSegmentBytes: 64 * 1024, logSegmentBytes: 256 * 1024, retentionAgeMs: 86_400_000 };
 const noise = (): string => crypto.getRandomValues(Buffer.alloc(6_000)).toString("base64");
 
 /** Lists every file with its hash, inode and timestamps, so that any write, new link or temporary file shows as a change. */
@@ -114,7 +115,7 @@ describe("serve --check fails like a real start", () => {
   });
 
   it("when a cluster member is checked without its peer port", async () => {
-    const members = await threeMembers();
+    const members = await threeMembers({ retentionAgeMs: SMALL.retentionAgeMs });
     await post(members[0]!, "a", "1");
     const { dataDir } = members[0]!;
     const initialCluster = members.map(({ node }) => ({ id: node.nodeId, peer: node.peer! }));
@@ -240,6 +241,7 @@ describe("serve --check", () => {
     const dataDir = testDirectory("check");
     const port = await freePort();
     const flags = ["--data-dir", dataDir, "--http-port", String(port), "--mqtt-port", "0"];
+    flags.push("--retention-age", "1d");
     const child = start(["serve", ...flags]);
     onTestFinished(() => void child.kill("SIGKILL"));
     await saying(child.stdout, '"ready"');

@@ -13,6 +13,7 @@ import { overviewAt, payloadsOf, publishTo } from "./support.js";
 
 const DAY_MS = 86_400_000;
 const DAYS_AGO = [9, 6, 3, 0];
+const ONE_DAY = "retention-age: 1d\n";
 
 const said = async (url: string, ...words: string[]): Promise<string> =>
   String((await run([...words, "--url", url])).stdout);
@@ -51,12 +52,12 @@ async function home() {
 }
 
 it.each(["this", "an older"])(
-  "starting with an empty settings file logs a warning, and keeps the history written by %s release",
+  "starting with a shorter age limit logs a warning, and keeps the history written by %s release",
   async (release) => {
     const { dataDir, runWith } = await home();
     if (release === "an older") rmSync(join(dataDir, "groups/0/retention.json"), { force: true });
     for (let starts = 0; starts < 2; starts += 1) {
-      const log = await runWith("", async (url) => {
+      const log = await runWith(ONE_DAY, async (url) => {
         expect(await payloadsOf(url, "heat")).toEqual(DAYS_AGO.map(String));
         expect(await postponedAt(url)).toEqual(["1"]);
         expect(await said(url, "doctor")).toMatch(/^bad .*jangada retention apply/m);
@@ -73,15 +74,21 @@ it.each(["this", "an older"])(
   },
 );
 
-it("a restore without the settings file keeps the history", async () => {
+it("a restore with a shorter age limit, or without the settings file, keeps the history", async () => {
   const { folder, runWith } = await home();
   const [backup, restored] = [join(folder, "backup"), join(folder, "restored")];
   await runWith("retention-age: 30d\n", async (url) => void (await said(url, "backup", backup)));
   expect(await run(["restore", backup, "--data-dir", restored])).toMatchObject({ code: 0 });
-  const check = async (url: string): Promise<void> => {
-    expect([await payloadsOf(url, "heat"), await postponedAt(url)]).toEqual([DAYS_AGO.map(String), ["1"]]);
-  };
-  await runWith("", check, restored);
+  for (const [settings, postponed] of [
+    [ONE_DAY, ["1"]],
+    ["", []],
+  ] as const) {
+    const check = async (url: string): Promise<void> => {
+      expect(await payloadsOf(url, "heat")).toEqual(DAYS_AGO.map(String));
+      expect(await postponedAt(url)).toEqual(postponed);
+    };
+    await runWith(settings, check, restored);
+  }
 });
 
 it("`retention apply` makes all members enforce stricter settings at once, and deleting a topic never has to wait", async () => {
