@@ -54,10 +54,15 @@ export interface SnapshotKeeperOptions {
 
 /**
  * Limits how long log compaction waits for a lagging follower. The Raft log may grow to this many times its
- * usual growth between two snapshots, or to the size of the newest snapshot if that is larger. Then the log
- * is compacted anyway, and the follower has to catch up from a snapshot.
+ * usual growth between two snapshots, or further if the snapshot is large; see `#heldBackMaxBytes`. Then the
+ * log is compacted anyway, and the follower has to catch up from a snapshot.
  */
 const HELD_BACK_FACTOR = 8;
+/**
+ * The most that a large snapshot lets the log grow. Every entry costs memory and startup time, and every log file
+ * a descriptor, so the log must not grow with the history.
+ */
+const HELD_BACK_FOR_SNAPSHOT_BYTES_MAX = 1024 * 1024 * 1024;
 /**
  * How long to wait before trying again after taking a snapshot has failed. The wait is counted in rounds,
  * where a round is one Raft timer tick or one processed Raft Ready. In an idle cluster, this is about ten
@@ -77,6 +82,8 @@ const PARTIAL_CUTS = 8;
  */
 const CHECK_ROUNDS = 64;
 const LOW_SPACE_CHECK_ROUNDS = 4;
+/** That check looks at every file, so its interval is repeated for each this many files of the snapshot. */
+const FILES_PER_CHECK = 512;
 
 export class SnapshotKeeper {
   readonly #options: SnapshotKeeperOptions;
@@ -197,7 +204,8 @@ export class SnapshotKeeper {
     if (this.#isRunning || this.#isStopping || this.#options.isReceiving()) return;
     this.#rounds += rounds;
     const tightBytes = this.#tightLogBytes();
-    const checkRounds = tightBytes === null ? CHECK_ROUNDS : LOW_SPACE_CHECK_ROUNDS;
+    const intervals = 1 + Math.floor((snapshots.latest()?.files.length ?? 0) / FILES_PER_CHECK);
+    const checkRounds = intervals * (tightBytes === null ? CHECK_ROUNDS : LOW_SPACE_CHECK_ROUNDS);
     if (this.#rounds % checkRounds < rounds) this.#isOutgrown = this.#hasOutgrown();
     const isBehind = (snapshots.latest()?.meta.index ?? 0) < this.#wantedIndex;
     const isTooLong = tightBytes !== null && log.bytes() > tightBytes && !this.hasCutAhead;
@@ -306,13 +314,21 @@ export class SnapshotKeeper {
    *
    * The limit is at least the size of the newest snapshot. Up to that size, sending a follower the entries
    * that it missed costs less than sending it a snapshot. This matters for a follower that has just
-   * downloaded one snapshot, and needs the entries written during the download.
+   * downloaded one snapshot, and needs the entries written during the download. If those exceed
+   * `HELD_BACK_FOR_SNAPSHOT_BYTES_MAX`, it downloads the files of a newer snapshot that it lacks.
    */
   #heldBackMaxBytes(): number {
     const { snapshots, snapshotLogBytes } = this.#options;
-    const files = snapshots.latest()?.files ?? [];
-    const snapshotBytes = files.reduce((sum, { bytes }) => sum + bytes, 0);
-    return Math.max(HELD_BACK_FACTOR * snapshotLogBytes, snapshotBytes);
+    let snapshotBytes = 0;
+    // Stop adding at the limit, because this runs after every Ready while a follower lags.
+    for (const { bytes } of snapshots.latest()?.files ?? []) {
+      snapshotBytes += bytes;
+      if (snapshotBytes >= HELD_BACK_FOR_SNAPSHOT_BYTES_MAX) break;
+    }
+    return Math.max(
+      HELD_BACK_FACTOR * snapshotLogBytes,
+      Math.min(snapshotBytes, HELD_BACK_FOR_SNAPSHOT_BYTES_MAX),
+    );
   }
 
   #failed(error: unknown): void {

@@ -2,6 +2,9 @@
  * Downloads the snapshot that a leader offers. It requests the files in chunks, resumes after a broken
  * connection, verifies every file, and stores the snapshot atomically. Only then is the offer passed to the
  * Raft core.
+ *
+ * Files that the node's own snapshot already has are not downloaded again. If the leader compacts its log during a
+ * long transfer, the next transfer therefore brings only what was written meanwhile.
  */
 
 import { crc32 } from "node:zlib";
@@ -63,6 +66,8 @@ export class SnapshotReceiver {
   #offer: PeerMessage | null = null;
   /** The timeout for the next chunk request of the current snapshot transfer. */
   #chunkTimeoutMs = CHUNK_TIMEOUT_MS;
+  /** The timeout for the list of a snapshot's files. It doubles when it expires, since the list can be megabytes. */
+  #listingTimeoutMs = CHUNK_TIMEOUT_MS;
   /**
    * The peers that this node has connected to since it started. On the first connection, a peer is told to
    * abandon any snapshot transfer that this node's restart interrupted.
@@ -132,8 +137,7 @@ export class SnapshotReceiver {
     // Download until this node has the latest snapshot that the leader has offered. That can take several
     // downloads, because the leader may offer a newer snapshot during a transfer.
     for (let received: SnapshotSource | null = null; !(await this.#hasOffered(from, received)); ) {
-      const { params } = await calls.call(from, SNAPSHOT_METHODS.open, {}, { timeoutMs });
-      const listing = listingOf(params);
+      const listing = await this.#fetchListing(from);
       if (listing.meta.index < this.#wanted(from)) {
         throw new ClusterError("call_failed", "the peer has only an older snapshot");
       }
@@ -230,8 +234,26 @@ export class SnapshotReceiver {
     void this.#reportFailed(offer.from, { isComplete: false, isDamaged: isSnapshotDamage(error) });
   }
 
+  async #fetchListing(from: NodeId): Promise<Listing> {
+    const timeoutMs = this.#listingTimeoutMs;
+    try {
+      const { params } = await this.#options.calls.call(from, SNAPSHOT_METHODS.open, {}, { timeoutMs });
+      this.#listingTimeoutMs = CHUNK_TIMEOUT_MS;
+      return listingOf(params);
+    } catch (error) {
+      if (error instanceof ClusterError && error.code === "call_timeout")
+        this.#listingTimeoutMs = Math.min(2 * timeoutMs, CHUNK_TIMEOUT_MAX_MS);
+      throw error;
+    }
+  }
+
   async #fetchAll(from: NodeId, { meta, files, pieceBytes }: Listing, sink: SnapshotSink): Promise<void> {
     for (const file of files) {
+      if (await sink.reuse?.(file)) {
+        // Request the empty chunk at the file's end. The sender thus sees progress, and keeps the transfer open.
+        await this.#fetchChunk(from, meta, file.name, file.bytes);
+        continue;
+      }
       await sink.write(file.name, new Uint8Array(0));
       let crc = 0;
       const ahead: Promise<Uint8Array>[] = [];

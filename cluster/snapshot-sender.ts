@@ -9,7 +9,7 @@ import { ClusterError } from "./base/errors.js";
 import type { LogIndex, NodeId } from "./base/types.js";
 import { type CallResponse, type Calls, pause } from "./calls.js";
 import { plainMeta } from "./log/snapshot-meta.js";
-import type { HeldSnapshot, SnapshotSource, SnapshotStore } from "./log/snapshot-store.js";
+import type { HeldSnapshot, SnapshotFile, SnapshotSource, SnapshotStore } from "./log/snapshot-store.js";
 import type { CallParams } from "./transport/transport.js";
 
 export const SNAPSHOT_METHODS = {
@@ -52,17 +52,24 @@ const OFFER_MS = 1_000;
 const IDLE_MS = 15_000;
 /** The time within which a peer must install a downloaded snapshot and report that it has done so. */
 const INSTALL_MS = 60_000;
+/** The further time for installing each file of a snapshot. The peer links it, and reads its index. */
+const INSTALL_MS_PER_FILE = 20;
 
 interface Transfer {
   held: HeldSnapshot | null;
   index: LogIndex;
   state: "offered" | "reading" | "installing";
   sinceMs: number;
+  /** The files of the snapshot by name, once the peer has begun to read it. */
+  readonly files?: ReadonlyMap<string, SnapshotFile>;
   /** The highest offset that the peer has read in each snapshot file, by file name. */
   readonly sent?: Map<string, number>;
 }
 
-const TIMEOUTS_MS = { offered: OFFER_MS, reading: IDLE_MS, installing: INSTALL_MS } as const;
+function timeoutMsOf({ state, files }: Transfer): number {
+  if (state === "installing") return INSTALL_MS + INSTALL_MS_PER_FILE * (files?.size ?? 0);
+  return state === "offered" ? OFFER_MS : IDLE_MS;
+}
 
 export class SnapshotSender {
   readonly #options: SnapshotSenderOptions;
@@ -135,7 +142,7 @@ export class SnapshotSender {
   settle(awaits: (peer: NodeId) => boolean): void {
     const nowMs = this.#options.monotonicMs();
     for (const [peer, transfer] of this.#transfers) {
-      const isLate = nowMs - transfer.sinceMs > TIMEOUTS_MS[transfer.state];
+      const isLate = nowMs - transfer.sinceMs > timeoutMsOf(transfer);
       const isDone = transfer.state !== "reading" && !awaits(peer);
       if (!isLate && !isDone) continue;
       this.#forget(peer);
@@ -172,7 +179,8 @@ export class SnapshotSender {
     if (held === null) throw new ClusterError("call_failed", "this node has no snapshot");
     const { meta, files } = held.source;
     const sinceMs = this.#options.monotonicMs();
-    this.#set(from, { held, index: meta.index, state: "reading", sinceMs, sent: new Map() });
+    const byName = new Map(files.map((file) => [file.name, file]));
+    this.#set(from, { held, index: meta.index, state: "reading", sinceMs, files: byName, sent: new Map() });
     return {
       params: {
         meta: plainMeta(meta),
@@ -188,7 +196,7 @@ export class SnapshotSender {
     if (transfer?.held === undefined || transfer.held === null || transfer.index !== index) {
       throw new ClusterError("call_failed", "that snapshot is not being read any more: begin again");
     }
-    const file = transfer.held.source.files.find((known) => known.name === name);
+    const file = transfer.files?.get(String(name));
     if (file === undefined || typeof offset !== "number" || !Number.isSafeInteger(offset) || offset < 0) {
       throw new ClusterError("call_failed", "the snapshot has no such piece");
     }

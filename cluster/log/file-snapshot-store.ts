@@ -15,7 +15,7 @@ import {
   unlessMissing,
   writeFully,
 } from "../../common/disk.js";
-import { assertInvariant, systemCode } from "../../common/errors.js";
+import { assertInvariant, systemCode, unlessDamaged } from "../../common/errors.js";
 import { nodeDisk } from "../../common/node-disk.js";
 import { ClusterError, isSnapshotDamage, toDiskError } from "../base/errors.js";
 import type { GroupId, SnapshotMeta } from "../base/types.js";
@@ -39,7 +39,14 @@ export interface FileSnapshotStoreOptions {
   readonly dir: string;
   readonly group: GroupId;
   readonly disk?: Disk;
+  /**
+   * Returns whether a snapshot's file can no longer grow, so that `SnapshotSink.reuse` may share it. `has` tells
+   * which other files that snapshot has. By default no file is shared.
+   */
+  readonly isFinished?: IsFinished;
 }
+
+type IsFinished = (name: string, has: (name: string) => boolean) => boolean;
 
 const TEMPORARY = /^tmp-\d+$/;
 const FINISHED = /^snapshot-(\d{10})$/;
@@ -52,6 +59,7 @@ export class FileSnapshotStore implements SnapshotStore {
   readonly #dir: string;
   readonly #group: GroupId;
   readonly #disk: Disk;
+  readonly #isFinished: IsFinished;
   #serial = 0;
   /** The serial number of the newest completed snapshot. */
   #finished = 0;
@@ -69,6 +77,7 @@ export class FileSnapshotStore implements SnapshotStore {
     this.#dir = options.dir;
     this.#group = options.group;
     this.#disk = options.disk ?? nodeDisk;
+    this.#isFinished = options.isFinished ?? (() => false);
   }
 
   tolerateDamage(onDamaged: () => void): void {
@@ -159,7 +168,7 @@ export class FileSnapshotStore implements SnapshotStore {
     this.#serial += 1;
     const aside = `tmp-${this.#serial}`;
     const previous = this.#isDistrusted ? null : this.#latest;
-    const writer = new SnapshotWriter(this.#disk, join(this.#dir, aside), previous);
+    const writer = new SnapshotWriter(this.#disk, join(this.#dir, aside), previous, this.#isFinished);
     const failed = (error: unknown): never => {
       throw toDiskError(error, `writing a snapshot in ${this.#dir}`);
     };
@@ -231,6 +240,8 @@ class FileSnapshot implements SnapshotSource {
   readonly #group: GroupId;
   readonly meta: SnapshotMeta;
   readonly files: readonly SnapshotFile[];
+  /** The files by name. A large history has tens of thousands. */
+  readonly byName: ReadonlyMap<string, SnapshotFile>;
   readonly directory: string;
   readonly #disk: Disk;
 
@@ -240,10 +251,11 @@ class FileSnapshot implements SnapshotSource {
     this.#group = manifest.group;
     this.meta = manifest.meta;
     this.files = manifest.files;
+    this.byName = new Map(manifest.files.map((file) => [file.name, file]));
   }
 
   async read(name: string, offset: number, length: number): Promise<Uint8Array> {
-    const known = this.files.find((file) => file.name === name);
+    const known = this.byName.get(name);
     assertInvariant(known !== undefined, `the snapshot has no file ${name}`);
     const bytes = Buffer.allocUnsafeSlow(Math.max(0, Math.min(length, known.bytes - offset)));
     if (bytes.byteLength === 0) return bytes;
@@ -253,7 +265,7 @@ class FileSnapshot implements SnapshotSource {
   }
 
   async linkTo(name: string, path: string): Promise<boolean> {
-    const known = this.files.find((file) => file.name === name);
+    const known = this.byName.get(name);
     assertInvariant(known !== undefined, `the snapshot has no file ${name}`);
     // Refuse to hard-link a snapshot file that has grown, because the link would include data from after the
     // snapshot. A snapshot file can grow because it may itself be a hard link to a data file that the node
@@ -334,10 +346,11 @@ const CANNOT_LINK = new Set([
 /** The previous snapshot, whose checksums are reused for the files that a new snapshot shares with it. */
 interface PreviousSnapshot {
   readonly directory: string;
-  readonly files: readonly SnapshotFile[];
+  readonly byName: ReadonlyMap<string, SnapshotFile>;
 }
 
 interface Growing {
+  readonly name: string;
   readonly file: DiskFile;
   bytes: number;
   crc: number;
@@ -373,17 +386,23 @@ async function checksumOf(
  *
  * Successive snapshots share append-only files through hard links. For such a file, the checksum continues
  * from the previous snapshot's value, so only the bytes appended since then are read.
+ *
+ * Only the file that was last written to is open, because a snapshot can have more files than a process may open.
  */
 class SnapshotWriter implements SnapshotSink {
   readonly #disk: Disk;
   readonly #directory: string;
   readonly #previous: PreviousSnapshot | null;
-  readonly #growing = new Map<string, Growing>();
+  readonly #isFinished: IsFinished;
+  #growing: Growing | null = null;
+  /** The files that were written, synced and closed. */
+  readonly #written = new Map<string, SnapshotFile>();
   readonly #linked = new Map<string, SnapshotFile>();
   /** The last queued file operation. Each new operation waits for it, so that they run one at a time. */
   #turn: Promise<void> = Promise.resolve();
 
-  constructor(disk: Disk, directory: string, previous: PreviousSnapshot | null) {
+  constructor(disk: Disk, directory: string, previous: PreviousSnapshot | null, isFinished: IsFinished) {
+    this.#isFinished = isFinished;
     this.#disk = disk;
     this.#directory = directory;
     this.#previous = previous;
@@ -392,7 +411,7 @@ class SnapshotWriter implements SnapshotSink {
   write(name: string, bytes: Uint8Array): Promise<void> {
     return this.#exclusive(name, async (path) => {
       assertInvariant(!this.#linked.has(name), `file ${name} of the snapshot is a link`);
-      const growing = this.#growing.get(name) ?? (await this.#create(name, path));
+      const growing = this.#growing?.name === name ? this.#growing : await this.#open(name, path);
       for (let at = 0; at < bytes.byteLength; at += CHUNK_BYTES) {
         const chunk = bytes.subarray(at, at + CHUNK_BYTES);
         growing.crc = crc32(chunk, growing.crc);
@@ -416,10 +435,7 @@ class SnapshotWriter implements SnapshotSink {
 
   #link(name: string, sourcePath: string, bytes: number, onKnown: (bytes: number) => void): Promise<void> {
     return this.#exclusive(name, async (path) => {
-      assertInvariant(
-        !this.#linked.has(name) && !this.#growing.has(name),
-        `file ${name} is in the snapshot twice`,
-      );
+      this.#assertNew(name);
       if (await tryLink(this.#disk, sourcePath, path)) {
         const known = await this.#knownPart(name, path, bytes);
         onKnown(known?.bytes ?? 0);
@@ -430,22 +446,37 @@ class SnapshotWriter implements SnapshotSink {
     });
   }
 
-  /** Syncs and closes the written files; returns all files, sorted by name. */
+  async reuse({ name, bytes, crc }: SnapshotFile): Promise<boolean> {
+    const previous = this.#previous;
+    const known = previous?.byName.get(name);
+    if (previous === null || known?.bytes !== bytes || known.crc !== crc) return false;
+    if (!this.#isFinished(name, (other) => previous.byName.has(other))) return false;
+    await this.#exclusive(name, async (path) => {
+      this.#assertNew(name);
+      if (!(await unlessMissing(tryLink(this.#disk, join(previous.directory, name), path)))) return;
+      // Read the file, because it may have been damaged since its checksum was recorded.
+      if ((await unlessDamaged(this.#checksumOfLink(path, bytes, undefined))) === crc)
+        this.#linked.set(name, known);
+      else await this.#disk.unlink(path);
+    });
+    return this.#linked.has(name);
+  }
+
+  /** Syncs and closes the last written file; returns all files, sorted by name. */
   async finish(): Promise<SnapshotFile[]> {
     await this.#turn;
-    const files = [...this.#linked.values()];
-    for (const [name, { file, bytes, crc }] of this.#growing) {
-      await file.sync();
-      files.push({ name, bytes, crc });
-    }
-    await this.close();
-    return files.sort((a, b) => (a.name < b.name ? -1 : 1));
+    await this.#finishGrowing();
+    return [...this.#linked.values(), ...this.#written.values()].sort((a, b) => (a.name < b.name ? -1 : 1));
   }
 
   async close(): Promise<void> {
     await this.#turn;
-    for (const { file } of this.#growing.values()) await file.close().catch(() => undefined);
-    this.#growing.clear();
+    await this.#closeGrowing();
+  }
+
+  #assertNew(name: string): void {
+    const isKnown = this.#linked.has(name) || this.#written.has(name) || this.#growing?.name === name;
+    assertInvariant(!isKnown, `file ${name} is in the snapshot twice`);
   }
 
   #exclusive(name: string, task: (path: string) => Promise<void>): Promise<void> {
@@ -460,16 +491,33 @@ class SnapshotWriter implements SnapshotSink {
     return done;
   }
 
-  async #create(name: string, path: string): Promise<Growing> {
-    const growing = { file: await this.#disk.open(path, "create"), bytes: 0, crc: 0, unsyncedBytes: 0 };
-    this.#growing.set(name, growing);
-    return growing;
+  /** Opens a file for appending, in place of the one that was open. */
+  async #open(name: string, path: string): Promise<Growing> {
+    await this.#finishGrowing();
+    const written = this.#written.get(name);
+    const file = await this.#disk.open(path, written === undefined ? "create" : "update");
+    this.#growing = { name, bytes: 0, crc: 0, ...written, file, unsyncedBytes: 0 };
+    return this.#growing;
+  }
+
+  async #finishGrowing(): Promise<void> {
+    if (this.#growing === null) return;
+    const { name, file, bytes, crc } = this.#growing;
+    await file.sync();
+    this.#written.set(name, { name, bytes, crc });
+    await this.#closeGrowing();
+  }
+
+  async #closeGrowing(): Promise<void> {
+    const growing = this.#growing;
+    this.#growing = null;
+    await growing?.file.close().catch(() => undefined);
   }
 
   async #copy(name: string, path: string, sourcePath: string, bytes: number): Promise<void> {
     const source = await this.#disk.open(sourcePath, "read");
     try {
-      const growing = await this.#create(name, path);
+      const growing = await this.#open(name, path);
       growing.crc = await checksumOf(source, { from: 0, to: bytes, crc: 0 }, (chunk, position) =>
         writeFully(growing.file, [chunk], position),
       );
@@ -495,7 +543,7 @@ class SnapshotWriter implements SnapshotSink {
    * the caller can continue from that checksum and read just the new bytes.
    */
   async #knownPart(name: string, path: string, bytes: number): Promise<SnapshotFile | undefined> {
-    const known = this.#previous?.files.find((file) => file.name === name);
+    const known = this.#previous?.byName.get(name);
     if (this.#previous === null || known === undefined || known.bytes > bytes) return undefined;
     const before = await this.#disk.identity(join(this.#previous.directory, name)).catch(() => "");
     return before === (await this.#disk.identity(path)) ? known : undefined;

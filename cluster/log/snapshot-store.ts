@@ -23,6 +23,11 @@ export interface SnapshotSink {
    * many of those bytes were already part of the previous snapshot.
    */
   link(name: string, sourcePath: string, bytes: number): Promise<number>;
+  /**
+   * Adds the previous snapshot's copy of `file`, if that is intact and has the same name, size and checksum.
+   * Returns whether it did.
+   */
+  reuse?(file: SnapshotFile): Promise<boolean>;
 }
 
 /** One file of a completed snapshot, with its size and the CRC-32 of its contents. */

@@ -1,6 +1,7 @@
 /** The message store's interface for snapshots and backups, which copy its files whole. */
 
 import type { StoreMark } from "./message-store.js";
+import { parseStoreFileName, storeFileName } from "./messages/format/segment-format.js";
 
 export interface StoreFile {
   readonly name: string;
@@ -41,4 +42,13 @@ export interface SnapshotFiles {
     read: (name: string, offset: number, length: number) => Promise<Uint8Array>,
     link?: (name: string, path: string) => Promise<boolean>,
   ): Promise<void>;
+}
+
+/**
+ * Returns whether a snapshot's file is a sealed segment or its index, which never change. `has` tells which other
+ * files the snapshot has. The segment that was still being written has no index there.
+ */
+export function isSealedFile(name: string, has: (name: string) => boolean): boolean {
+  const parsed = parseStoreFileName(name);
+  return parsed !== null && parsed.kind !== "trims" && has(storeFileName(parsed.number, "idx"));
 }

@@ -10,6 +10,8 @@ import { STATE_FILE } from "./state-file.js";
  * taken too often.
  */
 const FREED_RATIO_MIN = 1 / 4;
+/** A gain that is worthwhile however large the history is, if the new snapshot writes less than that. */
+const FREED_BYTES_ENOUGH = 256 * 1024 * 1024;
 /**
  * A Raft snapshot keeps old message files on disk until a new snapshot replaces it. If more than this
  * fraction of its bytes is obsolete, the new snapshot will be small and cheap. It is then worth taking to
@@ -48,5 +50,6 @@ export function isOutgrown(
   // must also leave half of the free space for the Raft log and checkpoints.
   if (leftBytes !== null) return freedBytes > stateBytes && stateBytes < leftBytes / 2;
   if (freedBytes > Math.max(segmentBytes / 16, bytes * FREED_RATIO_HIGH)) return true;
+  if (freedBytes > Math.max(segmentBytes, stateBytes, FREED_BYTES_ENOUGH)) return true;
   return freedBytes > Math.max(segmentBytes, bytes * FREED_RATIO_MIN);
 }

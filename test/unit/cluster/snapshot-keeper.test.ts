@@ -1,5 +1,5 @@
 /** Tests when snapshots are taken, and how far the log is then compacted. */
-import { beforeEach, describe, expect, test } from "vitest";
+import { beforeEach, describe, expect, test, vi } from "vitest";
 import { ClusterError } from "../../../cluster/base/errors.js";
 import { EMPTY_CONF_STATE, EntryKind, type SnapshotMeta } from "../../../cluster/base/types.js";
 import { RaftMembership } from "../../../cluster/membership.js";
@@ -257,6 +257,20 @@ describe("the log", () => {
     expect(log.firstIndex()).toBe(61);
     await write(900);
     expect(log.firstIndex()).toBeGreaterThan(1_000);
+  });
+
+  test("is kept for a lagging member up to 1 GiB at most, however large the snapshot is", async () => {
+    neededFrom = 61;
+    await write(300);
+    const { meta } = snapshots.latest()!;
+    const files = [{ name: "history", bytes: 200 * 2 ** 30, crc: 0 }];
+    vi.spyOn(snapshots, "latest").mockReturnValue(Object.assign(snapshots.latest()!, { meta, files }));
+    const logBytes = vi.spyOn(log, "bytes").mockReturnValue(2 ** 30 - 1);
+    await keeper.compactWhenDue();
+    expect(log.firstIndex()).toBe(61);
+    logBytes.mockReturnValue(2 ** 30);
+    await keeper.compactWhenDue();
+    expect(log.firstIndex()).toBeGreaterThan(100);
   });
 
   test("is compacted as usual if members need only entries after the snapshot", async () => {

@@ -93,6 +93,22 @@ test("the sender waits for a slow snapshot installation, but reports failure if 
   expect([failed, made.neededFrom()]).toEqual([["2"], null]);
 });
 
+test("the sender waits longer for the installation of a snapshot with many files", async () => {
+  const { sender: made, snapshots, failed, clock, ask } = await sender();
+  await snapshots.create({ index: 6, term: 1, confState: EMPTY_CONF_STATE }, async (sink) => {
+    for (let file = 0; file < 5_000; file += 1) await sink.write(`file-${file}`, Uint8Array.of(1));
+  });
+  made.offered("2", 6);
+  await ask(SNAPSHOT_METHODS.open, {});
+  await ask(SNAPSHOT_METHODS.close, { isComplete: true });
+  clock.nowMs = 150_000;
+  made.settle(() => true);
+  expect(failed).toEqual([]);
+  clock.nowMs = 170_000;
+  made.settle(() => true);
+  expect(failed).toEqual(["2"]);
+});
+
 test('the sender accepts a peer\'s "snapshot installed" report even if the "download complete" report was lost', async () => {
   const { sender: made, snapshots, installed, ask } = await sender();
   made.offered("2", 5);
