@@ -47,6 +47,10 @@ await launch("bench", {
   workers: here("edges/workers", "a node with workers beside one without, and the cost of a message"),
   path: here("message-path", "the function calls for one QoS 1 message, beside --old BUILT_CHECKOUT"),
   "catch-up": here("catch-up", "elections and a publisher's waits while a member returns 400 MiB behind"),
+  "large-history": here(
+    "large-history/main",
+    "20 GiB of history in 256 MiB: restarts, reads and a new member",
+  ),
   publishing: here("publishing", "the publish rate of the JavaScript client, beside --old BUILT_CHECKOUT"),
   hour: here("hour/main", "an hour of mixed load on a full store: nothing is lost, and nothing grows"),
   stalled: here("stalled/main", "2,000 subscribers, where stalled ones must not slow the others"),
