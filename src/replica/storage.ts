@@ -14,6 +14,7 @@ import { systemScheduler } from "../../common/scheduler.js";
 import { diskBounds, limits, type MemoryBounds } from "../base/limits/limits.js";
 import type { Clock } from "../base/runtime/clock.js";
 import type { Logger } from "../base/runtime/logger.js";
+import { cachedSegmentsWithin, openFilesMax } from "../base/runtime/open-files.js";
 import { threadProgram } from "../base/runtime/package.js";
 import type { ServeConfig } from "../config/config.js";
 import type { Command } from "../state-machine/command.js";
@@ -24,6 +25,7 @@ import type { MemberStore } from "../store/member-store.js";
 import { COMPRESSION_SIZES } from "../store/retention/compressor.js";
 import type { HeldBytes } from "../store/retention-store.js";
 import { SegmentStore } from "../store/segment-store.js";
+import { isSealedFile } from "../store/snapshot-files.js";
 import { LmdbStateStore } from "../store/state/lmdb-state-store.js";
 import type { StateStore } from "../store/state/state-store.js";
 import type { DiskStatus } from "./admission/check.js";
@@ -134,6 +136,7 @@ export async function createStorage(
     segmentBytes: sized("messageSegmentBytes"),
     recentBytesMax: memory.recentMessageBytes,
     cacheBytesMax: memory.readCacheBytes,
+    openSegmentsMax: cachedSegmentsWithin(openFilesMax()),
     compressionSizes: { ...COMPRESSION_SIZES, groupBytesMax: memory.compressionGroupBytes },
     disk,
     syncLog: () => log.deferred.sync(),
@@ -150,7 +153,12 @@ export async function createStorage(
             ),
         }).run,
   });
-  const snapshots = new FileSnapshotStore({ dir: directory.snapshotDir, group, disk });
+  const snapshots = new FileSnapshotStore({
+    dir: directory.snapshotDir,
+    group,
+    disk,
+    isFinished: isSealedFile,
+  });
   return {
     disk: watch,
     space: watchedSpace(watch, store, snapshots),

@@ -177,6 +177,9 @@ export interface MessageStore extends ReadableStore {
    */
   sync(): Promise<StoreMark>;
 
+  /** Notifies the store that a checkpoint with `mark` is durable, so that no restart will go back before it. */
+  checkpointed?(mark: StoreMark): void;
+
   /** Notifies the store that a topic was deleted, so that reads no longer return its messages. */
   forget(topicId: number): void;
 

@@ -4,6 +4,8 @@
 
 import type { Disk } from "../../common/disk.js";
 import type { Scheduler } from "../../common/scheduler.js";
+import type { LoadedCache } from "./catalog-cache/loading.js";
+import { CatalogCache } from "./catalog-cache/saving.js";
 import type { MaintenanceRunner } from "./maintenance.js";
 import type { ReadableStore, StoreMark } from "./message-store.js";
 import { ROW_BYTES } from "./messages/format/block.js";
@@ -19,6 +21,7 @@ import { SegmentRepairs } from "./repair/segment-repairs.js";
 import type { RepairableStore, Repairs } from "./repairs.js";
 import type { CompressionSizes } from "./retention/compressor.js";
 import { Reclaimer, type ReclaimerParts } from "./retention/reclaimer.js";
+import { SegmentUsage } from "./retention/segment-usage.js";
 import type { SummaryFiles } from "./summaries/files.js";
 import { Summaries, type SummarySizes } from "./summaries/summaries.js";
 
@@ -40,6 +43,10 @@ export interface SegmentStoreOptions {
    * `MemoryBounds.readCacheBytes`.
    */
   readonly cacheBytesMax?: number;
+  /** How many sealed segments may stay open after they were read. Each takes two file descriptors. */
+  readonly openSegmentsMax?: number;
+  /** See `CACHED_SEGMENTS_MIN`. */
+  readonly cachedSegmentsMin?: number;
   readonly compressionSizes?: CompressionSizes;
   readonly summarySizes?: SummarySizes;
   readonly disk?: Disk;
@@ -71,15 +78,17 @@ export interface SegmentParts {
   readonly reclaimer: Reclaimer;
   readonly repairs: Repairs;
   readonly summaries: Summaries;
+  readonly cache: CatalogCache;
 }
 
 /** What crash recovery found in the store's directory, which now ends at `mark`. */
-interface Recovered {
+export interface Recovered {
   readonly catalog: SegmentCatalog;
   readonly table: TopicTable;
   readonly trimsFile: TrimsFile;
   readonly files: SummaryFiles;
   readonly mark: StoreMark;
+  readonly loaded: LoadedCache | null;
 }
 
 /** What the components need from the store, which outlives them. */
@@ -91,7 +100,7 @@ interface Owner extends Pick<ReclaimerParts, "isHeld" | "remove"> {
 
 export function assembleParts(
   options: Required<SegmentStoreOptions>,
-  { catalog, table, trimsFile, files, mark }: Recovered,
+  { catalog, table, trimsFile, files, mark, loaded }: Recovered,
   { store, isHeld, remove, alone }: Owner,
 ): SegmentParts {
   const { recentBytesMax, segmentBytes, compressionSizes, runMaintenance, cacheBytesMax, syncLog } = options;
@@ -107,9 +116,17 @@ export function assembleParts(
   );
   const reader = new SegmentReader(catalog, table, recent, scan);
   const parts = { catalog, table, recent, writer, compressionSizes };
+  const usage = new SegmentUsage(catalog, table, recent);
+  const cache = new CatalogCache(
+    { ...parts, usage, cachedSegmentsMin: options.cachedSegmentsMin },
+    mark,
+    loaded,
+  );
   const reclaimer = new Reclaimer(
     {
       ...parts,
+      usage,
+      cache,
       segmentBytes,
       isHeld,
       remove,
@@ -132,6 +149,7 @@ export function assembleParts(
     history: new HistorySearch({ ...parts, reader }),
     reclaimer,
     repairs,
+    cache,
     summaries: new Summaries({
       ...parts,
       store,

@@ -14,6 +14,7 @@ import { assertInvariant, FatalError } from "../base/errors.js";
 import { limits, memoryBounds } from "../base/limits/limits.js";
 import { DEAD_PREFIX, isCacheable } from "../base/topic-names/topic-name.js";
 import type { StoredMessage, TopicRef } from "../state-machine/message.js";
+import { CACHED_SEGMENTS_MIN } from "./catalog-cache/saving.js";
 import type { Erasure, ErasureStep } from "./erasable-store.js";
 import { type DeletedNames, eraseDeadLetterIfDeleted } from "./erased-dead-letters.js";
 import { inlineMaintenanceRunner } from "./maintenance.js";
@@ -30,13 +31,12 @@ import { BLOCK_HEADER_BYTES } from "./messages/format/block.js";
 import { diskError, parseStoreFileName, storeFileName } from "./messages/format/segment-format.js";
 import { holesFor, holesIn, withGaps } from "./messages/memory/holes.js";
 import { withSkipped } from "./messages/memory/qos0-runs.js";
-import { TopicTable } from "./messages/memory/topic-table.js";
 import { nextBlocks } from "./messages/reading/series-scan.js";
 import { type CheckedFile, checkStoreFile } from "./messages/recovery/file-check.js";
-import { SegmentRecovery } from "./messages/recovery/recovery.js";
 import { CURRENT, settleReplacement, stageReplacement } from "./messages/recovery/replacement.js";
-import { diskBytes, SegmentCatalog } from "./messages/segments/segment-catalog.js";
-import { SuspectSegments, TRIMS } from "./messages/segments/suspects.js";
+import { diskBytes, OPEN_SEGMENTS_MAX } from "./messages/segments/segment-catalog.js";
+import { TRIMS } from "./messages/segments/suspects.js";
+import { recoverStore } from "./recover-store.js";
 import { type DamageListener, messagesDamaged, type Repairs } from "./repairs.js";
 import { COMPRESSION_SIZES } from "./retention/compressor.js";
 import { NO_HELD_BYTES, type Reclaimer } from "./retention/reclaimer.js";
@@ -61,7 +61,6 @@ import type { PositionRange, ScanPlan, ScanResult } from "./series/scan.js";
 import type { TopicIndex } from "./series/source.js";
 import type { SummaryIndex } from "./series-store.js";
 import type { StoreFile } from "./snapshot-files.js";
-import { SummaryFiles } from "./summaries/files.js";
 import { SUMMARY_SIZES } from "./summaries/summaries.js";
 
 /** The upper bound on a segment's size, because its byte offsets are stored in 32 bits. */
@@ -103,6 +102,8 @@ export class SegmentStore implements MemberStore {
       segmentBytes: limits.messageSegmentBytes,
       recentBytesMax: bounds.recentMessageBytes,
       cacheBytesMax: bounds.readCacheBytes,
+      openSegmentsMax: OPEN_SEGMENTS_MAX,
+      cachedSegmentsMin: CACHED_SEGMENTS_MIN,
       compressionSizes: COMPRESSION_SIZES,
       summarySizes: SUMMARY_SIZES,
       syncLog: async () => undefined,
@@ -134,17 +135,9 @@ export class SegmentStore implements MemberStore {
   }
 
   async #open(mark: StoreMark, resolve: (topicId: number) => TopicRef | undefined): Promise<void> {
-    const { disk, dir, cacheBytesMax } = this.#options;
+    const { disk, dir } = this.#options;
     this.#openings += 1;
     await this.#closeOpened();
-    const suspects = new SuspectSegments(this.#listener && (() => this.#listener?.onSuspect()));
-    const catalog = new SegmentCatalog(
-      this.#directory,
-      disk,
-      suspects,
-      this.#options.scheduler,
-      cacheBytesMax,
-    );
     try {
       await settleReplacement(disk, dir, mark);
       await disk.makeDirectory(this.#directory);
@@ -155,16 +148,10 @@ export class SegmentStore implements MemberStore {
       // of their replacements may exist only in the OS cache. A power loss could then lose both the old and
       // the new files.
       await disk.syncDirectory(this.#directory);
-      const recovery = new SegmentRecovery(catalog, mark);
-      const trimsFile = await recovery.segments();
-      const table = new TopicTable(resolve, mark.position);
-      table.restoreFloors(trimsFile.trims.floors, mark.position, trimsFile.trims.backlogFloors);
-      await recovery.count(table);
-      const files = new SummaryFiles(disk, this.#directory);
-      await files.open(recovery.summaryNames, mark.position);
+      const onSuspect = this.#listener && (() => this.#listener?.onSuspect());
       this.#opened = assembleParts(
         this.#options,
-        { catalog, table, trimsFile, files, mark },
+        await recoverStore({ options: this.#options, directory: this.#directory, mark, resolve, onSuspect }),
         {
           store: this,
           isHeld: () => this.#holds > 0,
@@ -177,7 +164,6 @@ export class SegmentStore implements MemberStore {
       );
       if (!this.#opened.repairs.isIntact) this.#listener?.onSuspect();
     } catch (error) {
-      await catalog.close();
       throw diskError(error, `opening ${this.#directory}`);
     }
   }
@@ -209,6 +195,10 @@ export class SegmentStore implements MemberStore {
 
   sync(): Promise<StoreMark> {
     return this.#state.writer.sync();
+  }
+
+  checkpointed(mark: StoreMark): void {
+    this.#opened?.cache.checkpointed(mark);
   }
 
   get lastPosition(): number {
@@ -346,7 +336,11 @@ export class SegmentStore implements MemberStore {
     this.#opened?.catalog.sweep();
     this.#opened?.scan.cache.sweep();
     this.#opened?.recent.sweep(this.#opened.writer.writtenThrough);
-    return this.#round((reclaimer) => reclaimer.retain(policy));
+    return this.#round(async (reclaimer) => {
+      const outcome = await reclaimer.retain(policy);
+      await reclaimer.saveCache();
+      return outcome;
+    });
   }
 
   survey(
@@ -511,10 +505,11 @@ export class SegmentStore implements MemberStore {
 
   async close(): Promise<void> {
     if (this.#opened === null) return;
-    const { catalog, writer, summaries } = this.#opened;
+    const { catalog, writer, summaries, reclaimer } = this.#opened;
     await summaries.close();
     await this.#retaining;
     await writer.sync().catch(() => undefined);
+    await reclaimer.saveCache(true);
     await writer.close();
     this.#opened = null;
     await this.#removing;

@@ -9,11 +9,12 @@ const OWN_FILES = 64;
 /** Each message segment has a data file and an index file. */
 const FILES_PER_SEGMENT = 2;
 /**
- * The number of message segments, the files that store messages, for which file descriptors are reserved at
- * most. The message store keeps up to 48 open in a cache (src/store/messages/segments/segment-catalog.ts), and a few
- * more may be open for reads or writes.
+ * The number of message segments, the files that store messages, for which file descriptors are reserved. It is
+ * one for each `filesEach` of the open file limit, within these bounds, however much history the node has.
  */
-const SEGMENTS_OPEN_MAX = 64;
+const RESERVED_SEGMENTS = { min: 17, max: 64, filesEach: 256 } as const;
+/** The part of those that the message store may keep open in its cache. The rest is for reads and writes. */
+const CACHED_RATIO = 3 / 4;
 /**
  * File descriptors are reserved for a Raft log of this many times the size that triggers a snapshot. The log
  * keeps all its files open, and can grow that large while compaction waits for a lagging follower.
@@ -27,8 +28,8 @@ const SOCKETS_MIN = 16;
 
 /** The settings that determine how many files the node itself keeps open. */
 export interface FileNeeds {
-  readonly retentionBytes: number;
-  readonly messageSegmentBytes: number;
+  /** The size of a message segment, which has no effect on the result. */
+  readonly messageSegmentBytes?: number;
   readonly snapshotLogBytes: number;
   readonly logSegmentBytes: number;
 }
@@ -46,15 +47,24 @@ export function openFilesMax(readLimits = () => readFileSync("/proc/self/limits"
   }
 }
 
+function reservedSegments(filesMax: number): number {
+  const { min, max, filesEach } = RESERVED_SEGMENTS;
+  return Math.min(max, Math.max(min, Math.floor(filesMax / filesEach)));
+}
+
+/** Returns how many segments the message store may keep open after reading them. */
+export function cachedSegmentsWithin(filesMax: number): number {
+  return Math.floor(CACHED_RATIO * reservedSegments(filesMax));
+}
+
 /**
  * Returns how many sockets fit within the open file limit `filesMax`, after reserving descriptors for the
  * node's own files.
  */
 export function socketsWithin(filesMax: number, needs: FileNeeds): number {
-  const segments = Math.min(
-    SEGMENTS_OPEN_MAX,
-    Math.ceil(needs.retentionBytes / needs.messageSegmentBytes) + 1,
-  );
   const logFiles = LOG_SNAPSHOTS_MAX * Math.ceil(needs.snapshotLogBytes / needs.logSegmentBytes) + 2;
-  return Math.max(SOCKETS_MIN, filesMax - OWN_FILES - segments * FILES_PER_SEGMENT - logFiles);
+  return Math.max(
+    SOCKETS_MIN,
+    filesMax - OWN_FILES - reservedSegments(filesMax) * FILES_PER_SEGMENT - logFiles,
+  );
 }

@@ -137,6 +137,7 @@ export class Checkpointer {
     this.#committingBytes = 0;
     this.#mark = mark;
     this.#durableIndex = index;
+    messageStore.checkpointed?.(mark);
   }
 }
 

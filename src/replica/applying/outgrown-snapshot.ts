@@ -11,7 +11,7 @@ import { STATE_FILE } from "./state-file.js";
  */
 const FREED_RATIO_MIN = 1 / 4;
 /** A gain that is worthwhile however large the history is, if the new snapshot writes less than that. */
-const FREED_BYTES_ENOUGH = 256 * 1024 * 1024;
+const FREED_BYTES_ENOUGH = 1024 * 1024 * 1024;
 /**
  * A Raft snapshot keeps old message files on disk until a new snapshot replaces it. If more than this
  * fraction of its bytes is obsolete, the new snapshot will be small and cheap. It is then worth taking to

@@ -3,18 +3,13 @@
  * topics that exceed a size, and to protect a pool's newest messages.
  */
 import { type BlockEntry, diskBytesOf } from "../messages/format/block.js";
-import type { SegmentIndex } from "../messages/format/segment-index.js";
 import type { StoredTopicState } from "../messages/memory/topic-table.js";
 import { messagesAbove } from "../messages/reading/block-reader.js";
 import type { Segment, SegmentCatalog } from "../messages/segments/segment-catalog.js";
+import { largeTopicBytes, OVERHEAD_BYTES_MAX, topicBytes, topicBytesBound } from "./large-topics.js";
 import { diskBytesOfPart, PRELOAD_TOPICS_MIN } from "./segment-usage.js";
 import type { TrimPlan } from "./trim-plan.js";
 
-/**
- * The most that a message is assumed to take on disk beside its payload. Topics that are small even with this
- * overhead are not measured, so a pool of many small topics needs no index reads.
- */
-const OVERHEAD_BYTES_MAX = 256;
 /**
  * A block is read to get the size of each message only if it exceeds this fraction of the bytes sought.
  * Otherwise it is precise enough to assume that its bytes are spread evenly over its positions.
@@ -22,8 +17,8 @@ const OVERHEAD_BYTES_MAX = 256;
 const ESTIMATED_RATIO_MAX = 1 / 16;
 
 /**
- * The disk bytes of the topics measured so far in each segment, by topic id, including removed messages. An
- * entry is valid until its segment grows beyond `lastPosition`.
+ * The disk bytes of the topics measured so far in each segment, by topic id, including removed messages. It omits
+ * the segment's large topics. An entry is valid until its segment grows beyond `lastPosition`.
  */
 const TOPIC_BYTES = new WeakMap<Segment, { lastPosition: number; bytes: Map<number, number> }>();
 
@@ -47,8 +42,10 @@ export class NewestBytes {
     const { scheduler } = this.#catalog;
     const starts = new Map<StoredTopicState, number>();
     const newerBytes = new Map<StoredTopicState, number>();
+    const boundOf = topicBytesBound(this.#catalog.filled());
     await scheduler.each(topics, (state) => {
-      if (state.bytes + state.messages * OVERHEAD_BYTES_MAX > this.#bytes) newerBytes.set(state, 0);
+      const most = Math.min(state.bytes + state.messages * OVERHEAD_BYTES_MAX, boundOf(state.ref.id));
+      if (most > this.#bytes) newerBytes.set(state, 0);
     });
     for (const segment of this.#catalog.filled().reverse()) {
       for (const [state, newer] of newerBytes) {
@@ -108,6 +105,8 @@ export class NewestBytes {
 
   /** Returns a topic's disk bytes in a segment. An unreadable index counts as 0, as it does for the pool. */
   async #topicBytesIn(segment: Segment, { ref: { id } }: StoredTopicState): Promise<number> {
+    const largeBytes = largeTopicBytes(segment, id);
+    if (largeBytes !== undefined) return largeBytes;
     let known = TOPIC_BYTES.get(segment);
     if (known?.lastPosition !== segment.lastPosition) {
       known = { lastPosition: segment.lastPosition, bytes: new Map() };
@@ -151,13 +150,6 @@ export class NewestBytes {
   #isTooLargeToEstimate(block: BlockEntry): boolean {
     return block.messages > 1 && diskBytesOf(block) > this.#bytes * ESTIMATED_RATIO_MAX;
   }
-}
-
-async function topicBytes(index: SegmentIndex, topicId: number): Promise<number> {
-  const compressedBytes = index.summary(topicId)?.diskBytes;
-  if (compressedBytes !== undefined) return compressedBytes;
-  const blocks = await index.blocks(topicId, 0, Number.POSITIVE_INFINITY);
-  return blocks.reduce((sum, block) => sum + diskBytesOf(block), 0);
 }
 
 /** Ranges of positions with their disk bytes. They are stored in columns, to avoid an object for each. */

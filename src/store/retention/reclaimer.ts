@@ -5,6 +5,7 @@
 
 import { writeAtomically } from "../../../common/disk.js";
 import { FIRST_CLUSTER_VERSION } from "../../state-machine/cluster-version.js";
+import type { CatalogCache } from "../catalog-cache/saving.js";
 import type { Erasure, ErasureStep } from "../erasable-store.js";
 import { diskError, storeFileName } from "../messages/format/segment-format.js";
 import { encodeTrims, type Trims, trimsVersionFor, withDropped } from "../messages/format/trims.js";
@@ -29,7 +30,7 @@ import { surveyTopics } from "./partial-survey.js";
 import { Qos0Scans } from "./qos0-scan.js";
 import { RetentionRound } from "./retention.js";
 import { type RewriteParts, RewriteRound } from "./rewrite.js";
-import { SegmentUsage, type Spared } from "./segment-usage.js";
+import type { Spared } from "./segment-usage.js";
 import type { TopicTrim } from "./trim-plan.js";
 
 export const NO_HELD_BYTES: HeldBytes = { retention: 0, topic: 0, rule: 0, sessions: 0, dead: 0 };
@@ -41,7 +42,8 @@ const NO_HISTORY: HistoryStats = {
 const NOTHING_LOST: RetentionOutcome = { lostMessages: 0, lost: new Map() };
 
 export interface ReclaimerParts
-  extends Omit<RewriteParts, "usage" | "qos0Scans" | "record" | "drop" | "retentionFormats"> {
+  extends Omit<RewriteParts, "qos0Scans" | "record" | "drop" | "retentionFormats" | "saveCounts"> {
+  readonly cache: CatalogCache;
   /** Removes files once no snapshot needs them. */
   readonly remove: (paths: readonly string[]) => void;
   readonly syncLog: () => Promise<void>;
@@ -64,12 +66,11 @@ export class Reclaimer {
   #spared: Spared = { ordinary: 0, protected: 0, budgeted: 0 };
 
   constructor(parts: ReclaimerParts, trimsFile: TrimsFile) {
-    const usage = new SegmentUsage(parts.catalog, parts.table, parts.recent);
     const drop = async (numbers: ReadonlySet<number>): Promise<void> =>
       parts.remove(await this.#persist(new Map(), numbers));
     this.#parts = {
       ...parts,
-      usage,
+      saveCounts: () => parts.cache.saveCounts(this.trimsFile.number),
       qos0Scans: new Qos0Scans(parts.catalog.scheduler),
       drop,
       record: (holes, dropped) => this.record(holes, dropped),
@@ -87,6 +88,7 @@ export class Reclaimer {
     usage.outdate(state, state.lastPosition);
     this.hasWork ||= state.messages > 0;
     table.forget(topicId);
+    this.#parts.cache.forget(topicId);
   }
 
   /**
@@ -186,7 +188,13 @@ export class Reclaimer {
         throw diskError(error, "rewriting messages");
     }
     this.hasWork ||= round.isUnfinished;
+    await this.saveCache();
     return { freedBytes: round.freedBytes, writtenBytes: round.writtenBytes };
+  }
+
+  /** Brings the cache of the catalog up to date. Set `isLast` if the store is closing. */
+  saveCache(isLast = false): Promise<void> {
+    return this.#parts.cache.save(() => this.trimsFile.number, isLast);
   }
 
   async erase(erasure: Erasure, policy: RewritePolicy): Promise<ErasureStep> {
@@ -262,6 +270,7 @@ export class Reclaimer {
     const early = round.early();
     if (early.length > 0) onEarly?.(early);
     if (!isByTopicOnly) onMeasured?.(round.rules);
+    await this.#parts.saveCounts();
   }
 
   /**

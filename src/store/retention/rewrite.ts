@@ -17,8 +17,8 @@ import {
   type SealedSegment,
   type Segment,
   storeClosed,
-  TopicBitmap,
 } from "../messages/segments/segment-catalog.js";
+import { TopicBitmap } from "../messages/segments/topic-bitmap.js";
 import type { SegmentWriter } from "../messages/writing/segment-writer.js";
 import type { Hole } from "../repairs.js";
 import type { RewriteOutcome, RewritePolicy } from "../retention-store.js";
@@ -27,6 +27,7 @@ import { type CompressionSizes, isWorthCompressing } from "./compressor.js";
 import { removeCopy } from "./copy.js";
 import type { Copied, CopyJob } from "./copy-run.js";
 import type { Qos0Removal } from "./held-cuts.js";
+import { findLargeTopics } from "./large-topics.js";
 import type { Segments } from "./retention.js";
 import { chooseRuns, isIntactRun, isWasteful, runOf, type SegmentRun } from "./rewrite-choice.js";
 import { liveBytes, type SegmentDiskUsage } from "./segment-usage.js";
@@ -85,6 +86,8 @@ export interface RewriteParts extends Segments {
    * the store still knows after a restart.
    */
   readonly record: (holes: readonly Hole[], dropped: readonly number[]) => Promise<void>;
+  /** Saves the topics' message counts for the next startup, after segments have changed. */
+  readonly saveCounts: () => Promise<void>;
 }
 
 type Edits = Pick<CopyJob, "letters" | "qos0Through">;
@@ -143,7 +146,14 @@ export class RewriteRound implements RewriteOutcome {
     const isPressed = catalog.bytes() > bytesMax;
     await this.#sealIfWasteful(isPressed);
     const usages = new Map<SealedSegment, SegmentDiskUsage>();
-    for (const segment of [...catalog.sealed]) usages.set(segment, await usage.of(segment));
+    for (const segment of [...catalog.sealed]) {
+      // The first run after an upgrade or a snapshot reads every index, and must not delay a shutdown.
+      if (this.#policy.isWanted?.() === false) return;
+      usages.set(segment, await usage.of(segment));
+      if (segment.largeTopics === undefined && !segment.isDamaged)
+        segment.largeTopics =
+          (await catalog.suspects.unlessDamaged(findLargeTopics(catalog, segment))) ?? undefined;
+    }
     const spanMax = retentionFormats().sparseFiles ? SPAN_MAX : OLD_SPAN_MAX;
     const mayCompress = this.#policy.formats.compression && !this.#isFlooded;
     if (mayCompress) await this.#sample();
@@ -255,6 +265,7 @@ export class RewriteRound implements RewriteOutcome {
   async #sample(): Promise<void> {
     const { catalog } = this.#parts;
     for (const segment of catalog.sealed.filter((it) => !it.isCompressed && !it.isDamaged)) {
+      if (this.#policy.isWanted?.() === false) return;
       segment.isWorthCompressing ??=
         (await unlessDamaged(catalog.use(segment, (handle) => isWorthCompressing(segment, handle)))) ?? true;
     }
@@ -352,8 +363,8 @@ export class RewriteRound implements RewriteOutcome {
   }
 
   async #replace(run: SegmentRun, { segment, topicIds, removed }: Copied): Promise<void> {
-    const { catalog, table, usage, recent, drop, record } = this.#parts;
-    const copy = segment && { ...segment, marks: new TopicBitmap(topicIds, topicIds.length) };
+    const { catalog, table, usage, recent, drop, record, saveCounts } = this.#parts;
+    const copy = segment && { ...segment, marks: TopicBitmap.of(topicIds) };
     const numbers = run.segments.map(({ number }) => number);
     const holes = [...removed].flatMap(([id, it]) => (it.messages > 0 ? qos0Hole(id, it.lastPosition) : []));
     if (holes.length > 0) {
@@ -368,7 +379,8 @@ export class RewriteRound implements RewriteOutcome {
     this.writtenBytes += copyBytes;
     this.freedBytes += run.totalBytes - copyBytes;
     for (const [id, { bytes, messages }] of removed) table.shrink(id, bytes, messages);
-    if (removed.size > 0) usage.outdateAll();
+    if (removed.size > 0) usage.outdateParts();
     if (numbers.length > 1) await drop(new Set(numbers.slice(0, -1)));
+    await saveCounts();
   }
 }

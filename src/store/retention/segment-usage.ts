@@ -22,11 +22,13 @@ import type { StoredTopicState, TopicTable } from "../messages/memory/topic-tabl
 import { partAbove } from "../messages/reading/block-reader.js";
 import {
   diskBytes,
+  type SealedSegment,
   type Segment,
   type SegmentCatalog,
   type SegmentHandle,
 } from "../messages/segments/segment-catalog.js";
 import type { HeldBytes } from "../retention-store.js";
+import { type SavedUsages, validUsages } from "./saved-usage.js";
 
 /**
  * When at least this many topics are looked up in a segment, its whole index is loaded at once instead of
@@ -137,11 +139,19 @@ const UNREADABLE = {
   deleted: 0,
 };
 
+interface Measurement {
+  readonly total: number;
+  readonly result: Promise<SegmentDiskUsage>;
+}
+
 export class SegmentUsage {
   readonly #catalog: SegmentCatalog;
   readonly #table: TopicTable;
   readonly #recent: RecentMessages;
-  #known = new WeakMap<Segment, { readonly total: number; readonly usage: Promise<SegmentDiskUsage> }>();
+  /** The cached usage of each segment, or the measurement in progress. */
+  #known = new WeakMap<Segment, SegmentDiskUsage | Measurement>();
+  /** Adds the usages saved before the last restart to `#known`. It is `null` once it has run. */
+  #restore: (() => void) | null = null;
   /**
    * Caches, per topic, the number and size of the messages left in a block that retention has partly removed.
    * The index describes only whole blocks, so these figures are costly to compute. They are used to enforce a
@@ -160,14 +170,40 @@ export class SegmentUsage {
    * result is cached.
    */
   of(segment: Segment): Promise<SegmentDiskUsage> {
+    this.#restore?.();
     const known = this.#known.get(segment);
     const total = diskBytes(segment);
-    if (known?.total === total) return known.usage;
-    const usage = this.measure(segment, ({ floor }) => floor);
-    this.#known.set(segment, { total, usage });
-    const forget = (): boolean => this.#known.delete(segment);
-    usage.then(({ accounts }) => accounts === UNREADABLE.accounts && forget(), forget);
-    return usage;
+    if (known?.total === total) return "result" in known ? known.result : Promise.resolve(known);
+    const measurement = { total, result: this.measure(segment, ({ floor }) => floor) };
+    this.#known.set(segment, measurement);
+    const end = (usage?: SegmentDiskUsage): void => {
+      if (this.#known.get(segment) !== measurement) return;
+      if (usage === undefined || usage.accounts === UNREADABLE.accounts) this.#known.delete(segment);
+      else this.#known.set(segment, usage);
+    };
+    measurement.result.then(end, () => end());
+    return measurement.result;
+  }
+
+  /** Returns a segment's usage if it is cached. */
+  known(segment: SealedSegment): SegmentDiskUsage | undefined {
+    this.#restore?.();
+    const known = this.#known.get(segment);
+    return known === undefined || "result" in known ? undefined : known;
+  }
+
+  /**
+   * Takes over the usages that were saved before a restart, and calls `onValid` for each that still holds. That
+   * happens when one is first needed, because the topics have no accounts until retention has begun.
+   */
+  restore(saved: SavedUsages, onValid: (segment: SealedSegment, usage: SegmentDiskUsage) => void): void {
+    this.#restore = () => {
+      this.#restore = null;
+      for (const [segment, usage] of validUsages(saved, this.#catalog, this.#table)) {
+        this.#known.set(segment, usage);
+        onValid(segment, usage);
+      }
+    };
   }
 
   /**
@@ -221,6 +257,12 @@ export class SegmentUsage {
 
   outdateAll(): void {
     this.#known = new WeakMap();
+    this.#restore = null;
+    this.outdateParts();
+  }
+
+  /** Discards the cached sizes of partly removed blocks. Call it when a rewrite has dropped or shortened messages. */
+  outdateParts(): void {
     this.#parts = new WeakMap();
   }
 

@@ -11,6 +11,7 @@ import type {
   RewritePolicy,
 } from "../../../src/store/retention-store.js";
 import { SegmentStore } from "../../../src/store/segment-store.js";
+import { isSealedFile } from "../../../src/store/snapshot-files.js";
 import type { FilesProfile } from "../profile.js";
 import { type Mount, MountedDisk } from "./sim-file-ports.js";
 
@@ -45,7 +46,12 @@ export function fileLog({ mount, sizes }: FileBase, durability: Durability = "fs
 }
 
 export function fileSnapshots({ mount }: FileBase): FileSnapshotStore {
-  return new FileSnapshotStore({ dir: SNAPSHOT_DIRECTORY, group: GROUP, disk: new MountedDisk(mount) });
+  return new FileSnapshotStore({
+    dir: SNAPSHOT_DIRECTORY,
+    group: GROUP,
+    disk: new MountedDisk(mount),
+    isFinished: isSealedFile,
+  });
 }
 
 export class FileMessages extends SegmentStore {
@@ -60,6 +66,7 @@ export class FileMessages extends SegmentStore {
       dir: GROUP_DIRECTORY,
       segmentBytes,
       syncLog,
+      cachedSegmentsMin: 2,
       // Use small sizes, so that even a small segment is compressed in several independent parts.
       compressionSizes: { groupBytesMax: segmentBytes / 4, pieceBytes: segmentBytes / 20 },
       scheduler: new Scheduler({ monotonicMs: () => 0, soon: (task) => mount.sleep(1).then(task) }),

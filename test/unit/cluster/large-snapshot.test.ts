@@ -113,9 +113,9 @@ test("a file is downloaded again if it differs from the leader's, is damaged or 
   expect(downloaded.sort()).toEqual(["10.idx", "10.seg", "11.seg", "2.seg", "3.seg", "4.idx", "4.seg"]);
 });
 
-test("a snapshot of 200 GiB is replaced once it keeps more than 256 MiB of removed messages on disk", () => {
+test("a snapshot of 200 GiB is replaced once it keeps more than 1 GiB of removed messages on disk", () => {
   const bytes = 16 * 2 ** 20;
   const files = Array.from({ length: 12_800 }, (_, at) => ({ name: storeFileName(at + 1, "seg"), bytes }));
   const without = (count: number): Set<string> => new Set(files.slice(count).map(({ name }) => name));
-  expect([16, 17].map((count) => isOutgrown(files, without(count), null, bytes))).toEqual([false, true]);
+  expect([64, 65].map((count) => isOutgrown(files, without(count), null, bytes))).toEqual([false, true]);
 });

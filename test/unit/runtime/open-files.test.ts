@@ -1,6 +1,6 @@
 /** Tests how many sockets a process may open, after it has reserved file descriptors for its own files. */
 import { describe, expect, it } from "vitest";
-import { openFilesMax, socketsWithin } from "../../../src/base/runtime/open-files.js";
+import { cachedSegmentsWithin, openFilesMax, socketsWithin } from "../../../src/base/runtime/open-files.js";
 
 const LIMITS = `Limit                     Soft Limit           Hard Limit           Units
 Max cpu time              unlimited            unlimited            seconds
@@ -29,23 +29,16 @@ describe("the open files limit", () => {
 });
 
 describe("the socket limit", () => {
-  const needs = {
-    retentionBytes: 1_000,
-    messageSegmentBytes: 100,
-    snapshotLogBytes: 200,
-    logSegmentBytes: 100,
-  };
+  const needs = { snapshotLogBytes: 200, logSegmentBytes: 100 };
 
   it.each([
-    ["10 segments", 1_000, 22],
-    ["20 segments", 2_000, 42],
-    ["more segments than the store opens at once", 1e9, 128],
-  ])(
-    "reserves descriptors for segment and index files when %s are retained",
-    (_what, retentionBytes, files) => {
-      expect(socketsWithin(1_024, { ...needs, retentionBytes })).toBe(1_024 - 64 - files - 18);
-    },
-  );
+    [1_024, 34, 12],
+    [8_192, 64, 24],
+    [65_536, 128, 48],
+  ])("of %i files reserves %i for segments, of which %i segments stay open", (filesMax, files, cached) => {
+    expect(socketsWithin(filesMax, needs)).toBe(filesMax - 64 - files - 18);
+    expect(cachedSegmentsWithin(filesMax)).toBe(cached);
+  });
 
   it("is at least 16, and infinite without an open files limit", () => {
     expect(socketsWithin(60, needs)).toBe(16);

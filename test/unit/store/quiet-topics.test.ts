@@ -1,6 +1,6 @@
 /** Tests that reading a few quiet topics does not get more expensive as other topics fill the store. */
 import { describe, expect, test } from "vitest";
-import { TopicBitmap } from "../../../src/store/messages/segments/segment-catalog.js";
+import { TopicBitmap } from "../../../src/store/messages/segments/topic-bitmap.js";
 import { SimulatedDisk } from "../../support/simulated-disk.js";
 import { EMPTY_MARK, positions, query, Stream } from "../contracts/message-store.stream.js";
 import { opened, segmentsOf } from "./store-on-disk.js";
@@ -57,10 +57,7 @@ describe("a segment's topic bitmap", () => {
     [1_000, 17],
     [100_000, 4_294_000_000],
   ])("with %i topics from id %i contains all of them, and none of the following ids", (count, first) => {
-    const marks = new TopicBitmap(
-      Array.from({ length: count }, (_, at) => first + at),
-      count,
-    );
+    const marks = TopicBitmap.of(Array.from({ length: count }, (_, at) => first + at));
     const ids = Array.from({ length: 2 * count }, (_, at) => first + at);
     expect(ids.filter((id) => marks.mayHave(id))).toEqual(ids.slice(0, count));
     expect(marks.bytes).toBeLessThanOrEqual(2 * count);

@@ -64,6 +64,9 @@ export interface TrimsFile {
   readonly bytes: number;
 }
 
+/** How many segments startup adds to the catalog before it limits the memory of their topic bitmaps again. */
+const SEGMENTS_PER_FIT = 256;
+
 export class SegmentRecovery {
   /** The names of the summary files that `segments` found in the directory. */
   readonly summaryNames: string[] = [];
@@ -77,7 +80,15 @@ export class SegmentRecovery {
    */
   #floors: Float64Array = NO_TRIMS.floors;
 
-  constructor(catalog: SegmentCatalog, mark: StoreMark) {
+  readonly #cached: ReadonlyMap<number, SealedSegment>;
+
+  /** The segments in `cached` are known to be unchanged, so their files are not read. */
+  constructor(
+    catalog: SegmentCatalog,
+    mark: StoreMark,
+    cached: ReadonlyMap<number, SealedSegment> = new Map(),
+  ) {
+    this.#cached = cached;
     this.#catalog = catalog;
     this.#disk = catalog.disk;
     this.#mark = mark;
@@ -103,12 +114,14 @@ export class SegmentRecovery {
     const covered: number[] = [];
     for (let number = trimsFile.trims.droppedThrough + 1; number < segment; number += 1) {
       if (isDropped(trimsFile.trims, number)) continue;
-      const sealed = await this.#sealed(number).catch((error: unknown) =>
-        this.#salvagedSealed(number, trimsFile.trims, error),
-      );
+      const sealed =
+        this.#cached.get(number) ??
+        (await this.#sealed(number).catch((error: unknown) =>
+          this.#salvagedSealed(number, trimsFile.trims, error),
+        ));
       covered.push(...this.#takeCovered(sealed));
       this.#checkOrder(number, sealed.basePosition);
-      this.#catalog.sealed.push(sealed);
+      if (this.#catalog.sealed.push(sealed) % SEGMENTS_PER_FIT === 0) this.#catalog.fitBitmaps();
     }
     if (segment > 0 && !isDropped(trimsFile.trims, segment))
       await this.#active().catch((error: unknown) => this.#salvagedActive(error));
@@ -442,13 +455,18 @@ export class SegmentRecovery {
 
 /**
  * Counts each topic's messages on disk, except those that retention has removed. The counts are added to
- * `table`, in which they must start at zero.
+ * `table`, in which they must be those of the earlier segments. `topicIds` restricts the count to some topics.
  */
-export async function countMessages(catalog: SegmentCatalog, table: TopicTable): Promise<void> {
-  const { active, sealed, suspects } = catalog;
-  for (const segment of active === null ? sealed : [...sealed, active]) {
+export async function countMessages(
+  catalog: SegmentCatalog,
+  table: TopicTable,
+  segments: readonly Segment[] = catalog.all(),
+  topicIds?: Iterable<number>,
+): Promise<void> {
+  const { suspects } = catalog;
+  for (const segment of segments) {
     await catalog.use(segment, (handle) =>
-      countSegment(segment, handle, table, (block, floor) =>
+      countSegment(segment, handle, table, topicIds ?? handle.index.topicIds(), (block, floor) =>
         partAbove(handle, block, floor).catch((error: unknown) => {
           if (!suspects.note(segment.number, error)) throw error;
           suspects.miscounted.add(segment.number);
@@ -465,11 +483,12 @@ async function countSegment(
   segment: Segment,
   handle: SegmentHandle,
   table: TopicTable,
+  topicIds: Iterable<number>,
   above: (block: BlockEntry, floor: number) => Promise<BlockEntry>,
 ): Promise<void> {
   const { index } = handle;
   let isPreloaded = false;
-  for (const topicId of index.topicIds()) {
+  for (const topicId of topicIds) {
     const state = table.found(topicId);
     const summary = index.summary(topicId);
     if (state === undefined || summary === undefined) continue;

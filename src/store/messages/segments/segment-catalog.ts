@@ -17,10 +17,19 @@ import { ReadCache } from "./read-cache.js";
 import { SealedIndex } from "./sealed-index.js";
 import { SharedReads } from "./shared-reads.js";
 import type { SuspectSegments } from "./suspects.js";
+import { TopicBitmap } from "./topic-bitmap.js";
 
 export interface StorePorts {
   readonly disk: Disk;
   readonly scheduler: Scheduler;
+}
+
+/** The topics that take a large part of a segment. See retention/large-topics.ts. */
+export interface LargeTopics {
+  /** Their disk bytes in the segment, as `[topic id, bytes, ...]`. */
+  readonly sizes: readonly number[];
+  /** An upper bound on the disk bytes of any other topic. */
+  readonly othersMax: number;
 }
 
 /** A finished segment file, to which no more messages are appended. */
@@ -40,7 +49,9 @@ export interface SealedSegment {
   readonly blocks: number;
   readonly decompressedBytes: number;
   /** Whether compressing the segment would save enough space. Undefined until a rewrite has sampled it. */
-  isWorthCompressing?: boolean;
+  isWorthCompressing?: boolean | undefined;
+  /** Undefined until a rewrite has looked for them. */
+  largeTopics?: LargeTopics | undefined;
   readonly marks: TopicBitmap;
   /**
    * One topic that recently still had messages in this segment, with the position of the last of them. As
@@ -75,7 +86,7 @@ export function sealedSegment(
   index: SegmentIndex,
 ): SealedSegment {
   const { number, basePosition, lastPosition } = facts;
-  const marks = new TopicBitmap(index.topicIds(), index.topicCount);
+  const marks = TopicBitmap.of(index.topicIds());
   const totals = index.totals();
   const isDamaged = index.summary(UNKNOWN_TOPIC) !== undefined;
   return {
@@ -91,6 +102,8 @@ export function sealedSegment(
     marks,
     witness: null,
     isDamaged,
+    isWorthCompressing: undefined,
+    largeTopics: undefined,
   };
 }
 
@@ -100,6 +113,10 @@ type SealedName = Pick<SealedSegment, "kind" | "number">;
 /** Returns the size of a segment on disk, including its index file if it has one. */
 export function diskBytes(segment: Segment): number {
   return segment.bytes + (segment.kind === "sealed" ? segment.indexBytes : 0);
+}
+
+function isDamaged(segment: Segment, confirmed: SuspectSegments["confirmed"]): boolean {
+  return confirmed.has(segment.number) || (segment.kind === "sealed" && segment.isDamaged === true);
 }
 
 /**
@@ -115,7 +132,9 @@ export function storeClosed(): JangadaError {
   return new JangadaError("not_ready", "the messages are being replaced or closed; try again");
 }
 
-const OPEN_SEGMENTS_MAX = 48;
+export const OPEN_SEGMENTS_MAX = 48;
+/** The topic bitmaps of all segments may use as much memory as the open indexes, but at least this much. */
+const BITMAP_BYTES_MIN = 1024 * 1024;
 /**
  * The size of the cache of decompressed chunks of messages. It can be small, because a chunk only has to last
  * until the same reader asks for its next page or topic. Chunks kept for longer would reach V8's old
@@ -227,6 +246,7 @@ export class SegmentCatalog implements StorePorts {
   readonly #used = new Set<number>();
   readonly #pieces = new ReadCache<string, OpenPiece>(PIECE_CACHE_BYTES);
   readonly #indexBytesMax: number;
+  readonly #openMax: number;
   #openings = 0;
   #openIndexBytes = 0;
   #isClosed = false;
@@ -241,7 +261,9 @@ export class SegmentCatalog implements StorePorts {
     suspects: SuspectSegments,
     scheduler: Scheduler,
     indexBytesMax: number,
+    openMax = OPEN_SEGMENTS_MAX,
   ) {
+    this.#openMax = openMax;
     this.#indexBytesMax = indexBytesMax;
     this.scheduler = scheduler;
     this.suspects = suspects;
@@ -259,6 +281,38 @@ export class SegmentCatalog implements StorePorts {
    */
   temporaryPath(number: number, kind: "seg" | "idx"): string {
     return `${this.path(number, kind)}.tmp`;
+  }
+
+  /** Returns all segments, oldest first, including an active one that is still empty. */
+  all(): Segment[] {
+    return this.active === null ? [...this.sealed] : [...this.sealed, this.active];
+  }
+
+  /** Whether any file is damaged, or suspected to be. */
+  get hasDamage(): boolean {
+    const { numbers, miscounted, confirmed } = this.suspects;
+    return numbers.size + miscounted.size > 0 || this.all().some((it) => isDamaged(it, confirmed));
+  }
+
+  /**
+   * Keeps the memory of the topic bitmaps within its limit, however many segments there are. It halves the largest
+   * bitmaps, oldest first. Readers then open more of those segments in vain.
+   */
+  fitBitmaps(): void {
+    const bytesMax = Math.max(BITMAP_BYTES_MIN, this.#indexBytesMax);
+    let total = 0;
+    let largest = 0;
+    for (const { marks } of this.sealed) {
+      total += marks.bytes;
+      largest = Math.max(largest, marks.bytes);
+    }
+    for (; total > bytesMax && largest > 1; largest /= 2) {
+      for (const { marks } of this.sealed) {
+        if (total <= bytesMax || marks.bytes < largest) continue;
+        marks.halve();
+        total -= marks.bytes;
+      }
+    }
   }
 
   /** Returns the segments that contain messages, oldest first. */
@@ -386,6 +440,7 @@ export class SegmentCatalog implements StorePorts {
     this.#used.clear();
     this.#pieces.sweep();
     this.blocks.sweep();
+    this.fitBitmaps();
   }
 
   /**
@@ -442,7 +497,7 @@ export class SegmentCatalog implements StorePorts {
 
   #evict(): void {
     for (const [number, opened] of this.#open) {
-      if (this.#open.size <= OPEN_SEGMENTS_MAX && this.#openIndexBytes <= this.#indexBytesMax) return;
+      if (this.#open.size <= this.#openMax && this.#openIndexBytes <= this.#indexBytesMax) return;
       if (this.#open.size === 1) return;
       this.#retire(number, opened);
     }
@@ -455,53 +510,5 @@ export class SegmentCatalog implements StorePorts {
       handle.retire();
     };
     opened.then(retire, () => undefined);
-  }
-}
-
-/**
- * The number of bits per topic in the bitmap that tells which topics a segment may contain. Different topic
- * ids can map to the same bit. With at most one bit in eight set, such false positives are rare, for one to
- * two bytes per topic.
- */
-const BITS_PER_TOPIC = 8;
-
-/**
- * A bitmap of the topics in a sealed segment, so that readers can skip it unopened. It has false positives
- * but no false negatives.
- */
-export class TopicBitmap {
-  readonly #bits: Uint8Array;
-  readonly #lowest: number = Number.POSITIVE_INFINITY;
-  readonly #highest: number = 0;
-
-  constructor(topicIds: Iterable<number>, count: number) {
-    const ids = [...topicIds];
-    for (const id of ids) {
-      this.#lowest = Math.min(this.#lowest, id);
-      this.#highest = Math.max(this.#highest, id);
-    }
-    // If the topic ids lie in a narrow range, give each id in that range its own bit. That takes less memory
-    // and has no false positives.
-    const bits = Math.min(count * BITS_PER_TOPIC, this.#highest - this.#lowest + 1);
-    this.#bits = new Uint8Array(2 ** Math.ceil(Math.log2(Math.max(8, bits))) / 8);
-    for (const id of ids) this.#bits[this.#byteOf(id)] = this.#byte(id) | (1 << (id & 7));
-  }
-
-  /** The memory that the bitmap uses, in bytes. */
-  get bytes(): number {
-    return this.#bits.length;
-  }
-
-  mayHave(topicId: number): boolean {
-    if (topicId < this.#lowest || topicId > this.#highest) return false;
-    return (this.#byte(topicId) & (1 << (topicId & 7))) !== 0;
-  }
-
-  #byteOf(topicId: number): number {
-    return (topicId >>> 3) & (this.#bits.length - 1);
-  }
-
-  #byte(topicId: number): number {
-    return this.#bits[this.#byteOf(topicId)] ?? 0;
   }
 }

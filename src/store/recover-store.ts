@@ -1,0 +1,60 @@
+/** Loads the message files at startup: from the cache of the catalog if that is current, and else from every index. */
+import { unlessDamaged } from "../../common/errors.js";
+import type { TopicRef } from "../state-machine/message.js";
+import { countFromCache, type LoadedCache, loadCache, removeCache } from "./catalog-cache/loading.js";
+import type { StoreMark } from "./message-store.js";
+import { TopicTable } from "./messages/memory/topic-table.js";
+import { SegmentRecovery } from "./messages/recovery/recovery.js";
+import { SegmentCatalog } from "./messages/segments/segment-catalog.js";
+import { SuspectSegments } from "./messages/segments/suspects.js";
+import type { Recovered, SegmentStoreOptions } from "./segment-parts.js";
+import { SummaryFiles } from "./summaries/files.js";
+
+export interface RecoveryRequest {
+  readonly options: Required<SegmentStoreOptions>;
+  readonly directory: string;
+  readonly mark: StoreMark;
+  readonly resolve: (topicId: number) => TopicRef | undefined;
+  /** Called for each file that seems damaged. It is `null` for a store without repairs. */
+  readonly onSuspect: (() => void) | null;
+}
+
+/** Thrown when the cache turns out not to match the files. */
+class CacheOutdated extends Error {}
+
+export async function recoverStore(request: RecoveryRequest): Promise<Recovered> {
+  const { options, directory, mark, onSuspect } = request;
+  // A store without repairs has to find a damaged index now, because it cannot rebuild one later.
+  const loaded = onSuspect && (await loadCache(options.disk, directory, mark));
+  const recovered =
+    loaded &&
+    (await unlessDamaged(recover(request, loaded)).catch((error: unknown) => {
+      if (error instanceof CacheOutdated) return null;
+      throw error;
+    }));
+  if (recovered !== null) return recovered;
+  await removeCache(options.disk, directory);
+  return recover(request, null);
+}
+
+async function recover(request: RecoveryRequest, loaded: LoadedCache | null): Promise<Recovered> {
+  const { options, directory, mark, resolve, onSuspect } = request;
+  const { disk, scheduler, cacheBytesMax, openSegmentsMax } = options;
+  const suspects = new SuspectSegments(onSuspect);
+  const catalog = new SegmentCatalog(directory, disk, suspects, scheduler, cacheBytesMax, openSegmentsMax);
+  try {
+    const recovery = new SegmentRecovery(catalog, mark, loaded?.segments);
+    const trimsFile = await recovery.segments();
+    const table = new TopicTable(resolve, mark.position);
+    table.restoreFloors(trimsFile.trims.floors, mark.position, trimsFile.trims.backlogFloors);
+    if (loaded === null) await recovery.count(table);
+    else if (!(await countFromCache(loaded.counts, catalog, table, trimsFile.number)))
+      throw new CacheOutdated();
+    const files = new SummaryFiles(disk, directory);
+    await files.open(recovery.summaryNames, mark.position);
+    return { catalog, table, trimsFile, files, mark, loaded };
+  } catch (error) {
+    await catalog.close();
+    throw error;
+  }
+}
