@@ -33,6 +33,7 @@ const RESTARTS = 3;
 const ROUNDS_MS = 25_000;
 const STOP_MS = 60_000;
 const RESTART_RATIO_MAX = 2;
+const EVICTION_BATCHES_MAX = 20;
 const EVICTED = 'jangada_retention_early_messages_total{retention="node"}';
 
 interface Restart extends Work {
@@ -83,8 +84,11 @@ class Run {
       const evicted = (await node.metric(EVICTED)) || 0;
       const hasEvicted = async (): Promise<boolean> => (await node.metric(EVICTED)) > evicted;
       await fillWhile(node, async () => (await storedBytes(node)) < this.#plan.limitMib * MIB);
-      if (!(await waitUntil(hasEvicted, 4 * ROUNDS_MS, 500)))
-        throw new Error("nothing is evicted at the limit");
+      // Removed messages that await compaction count as stored, so the limit may still be some way off.
+      for (let batches = 0; !(await waitUntil(hasEvicted, ROUNDS_MS / 2, 500)); batches += 1) {
+        if (batches === EVICTION_BATCHES_MAX) throw new Error("nothing is evicted at the limit");
+        await this.#publish();
+      }
     };
     await overfill();
     await this.#restarts("restart at the limit, after kill -9", () => this.#killWhileWriting());
@@ -98,10 +102,14 @@ class Run {
     this.#note("replacing a member", `${seconds.toFixed(0)} s`);
   }
 
-  /** Publishes 32 MiB, and kills the node as soon as they are acknowledged. */
-  async #killWhileWriting(): Promise<void> {
+  /** Publishes 32 MiB. */
+  #publish(): Promise<void> {
     let checks = 0;
-    await fillWhile(this.#node, async () => checks++ === 0);
+    return fillWhile(this.#node, async () => checks++ === 0);
+  }
+
+  async #killWhileWriting(): Promise<void> {
+    await this.#publish();
     await this.#node.kill();
   }
 
