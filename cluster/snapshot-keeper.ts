@@ -58,6 +58,8 @@ export interface SnapshotKeeperOptions {
  * log is compacted anyway, and the follower has to catch up from a snapshot.
  */
 const HELD_BACK_FACTOR = 8;
+/** A log that is this many times its usual growth between two snapshots at startup is overdue for compaction. */
+const OVERDUE_FACTOR = 2;
 /**
  * The most that a large snapshot lets the log grow. Every entry costs memory and startup time, and every log file
  * a descriptor, so the log must not grow with the history.
@@ -136,12 +138,17 @@ export class SnapshotKeeper {
 
   constructor(options: SnapshotKeeperOptions) {
     this.#options = options;
-    this.#takeAtBytes = options.log.bytes() + options.snapshotLogBytes;
+    const { log, snapshotLogBytes } = options;
+    // The log's growth is counted from startup. A node that always restarts before the next snapshot or
+    // compaction is due would never get to either, so a log that is already long makes both due at once.
+    const isOverdue = log.bytes() >= OVERDUE_FACTOR * snapshotLogBytes;
+    this.#takeAtBytes = isOverdue ? 0 : log.bytes() + snapshotLogBytes;
     // At startup, plan to compact the Raft log up to the newest snapshot on disk, provided that the state
     // machine has reached that snapshot's index. It may not have, if the snapshot came from a peer and was
     // never installed. Compacting would then discard entries that have yet to be applied.
     const newest = options.snapshots.latest()?.meta.index ?? 0;
-    if (newest > 0 && newest <= options.machine.durableIndex) this.#cuts.push({ index: newest, atBytes: 0 });
+    if (newest > 0 && newest <= options.machine.durableIndex)
+      this.#cuts.push({ index: newest, atBytes: isOverdue ? -snapshotLogBytes : 0 });
   }
 
   /** Counts payload bytes appended to the log. */

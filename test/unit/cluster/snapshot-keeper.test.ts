@@ -291,6 +291,16 @@ describe("the log", () => {
     expect([log.firstIndex(), taken.length]).toEqual([501, 1]);
   });
 
+  test.each([true, false])("stays short on a node that restarts often (alone: %s)", async (alone) => {
+    isAlone = alone;
+    for (let start = 0; start < 50; start += 1) {
+      machine.durableIndex = machine.appliedIndex;
+      keeper = createKeeper();
+      await write(30);
+    }
+    expect(log.bytes()).toBeLessThan(3 * LOG_BYTES);
+  });
+
   test("is compacted to the snapshot at startup only if that snapshot is applied", async () => {
     isAlone = true;
     await write(60, { rounds: false });
