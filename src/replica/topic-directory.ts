@@ -27,13 +27,8 @@ export function topicsOf(machine: () => Machine): TopicDirectory {
     },
     endedThrough: ({ filters, except }) => {
       const now = machine();
-      return Math.max(
-        now.pastTopics.forgottenThrough,
-        now.pastThrough(
-          filters.map(({ filter }) => filter),
-          except,
-        ),
-      );
+      const texts = filters.map(({ filter }) => filter);
+      return Math.max(now.pastTopics.forgottenThroughOf(texts), now.pastThrough(texts, except));
     },
   };
 }

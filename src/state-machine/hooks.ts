@@ -7,6 +7,7 @@
 
 import type { Identity } from "../base/access/model.js";
 import type { EffectList } from "./effects.js";
+import type { BacklogCursor } from "./holdings.js";
 import type { StoredMessage } from "./message.js";
 import type { PublishCommand } from "./topics/commands.js";
 import type { MutableTopic } from "./topics/topics.js";
@@ -47,6 +48,8 @@ export interface Hooks<State> {
   readonly replacesTopic: (state: State, name: string) => boolean;
   /** Returns true to prevent the automatic removal of an empty topic. */
   readonly keepsTopic: (state: State, name: string) => boolean;
+  /** Yields the messages of any QoS that the feature has yet to deliver, which protect their topics from eviction. */
+  readonly backlogs: (state: State) => Iterable<BacklogCursor>;
   /** Runs when a client deletes a topic. Returns false if the feature will delete the topic later instead. */
   readonly prepareDeletion: (state: State, name: string) => boolean;
   /**
@@ -92,6 +95,7 @@ export function hookListsOf<State>(features: readonly Reacting<State>[]): HookLi
     allowsPublish: all("allowsPublish"),
     replacesTopic: all("replacesTopic"),
     keepsTopic: all("keepsTopic"),
+    backlogs: all("backlogs"),
     prepareDeletion: all("prepareDeletion"),
     topicRemoving: all("topicRemoving"),
     topicDeleted: all("topicDeleted"),

@@ -50,6 +50,8 @@ export class Machine {
   #appliedIndex = 0;
   /** The applied log index at the time of the last `takeChanges` call. */
   #takenIndex = 0;
+  /** The value of `changedCount` after the last `takeSomeChanges`, or Infinity if that took all changes. */
+  #leftCount = Number.POSITIVE_INFINITY;
   /** The time of the last batch, or 0 if an outage has begun since. See `State.resumedMs`. */
   #lastWorkingMs = 0;
 
@@ -282,6 +284,9 @@ export class Machine {
    * Works like `takeChanges`, but returns about `recordsMax` records per call. Entries may be applied between
    * calls, and a record that changes again is returned again. Store all parts up to the one with `isLast` in
    * one transaction, in order; the result is the state as of that last call.
+   *
+   * A call also takes twice as many records as have changed since the previous one. Otherwise a flood of new
+   * and evicted topics would outrun the checkpoint, and the changes would fill the memory.
    */
   takeSomeChanges(recordsMax: number): {
     readonly changes: readonly RecordChange[];
@@ -289,12 +294,15 @@ export class Machine {
   } {
     if (this.#takenIndex === this.#appliedIndex) return { changes: NOTHING, isLast: true };
     const out = new RecordBatch();
-    out.recordsMax = recordsMax;
+    out.recordsMax = recordsMax + 2 * Math.max(0, this.changedCount - this.#leftCount);
     this.#writeMeta(out, this.#appliedIndex);
     for (const part of this.#storedParts) {
       part.writeChanges(out);
-      if (out.isFull) return { changes: out.take(), isLast: false };
+      if (!out.isFull) continue;
+      this.#leftCount = this.changedCount;
+      return { changes: out.take(), isLast: false };
     }
+    this.#leftCount = Number.POSITIVE_INFINITY;
     this.#takenIndex = this.#appliedIndex;
     return { changes: out.take(), isLast: true };
   }

@@ -35,6 +35,7 @@ export const OUT_OF_REACH: readonly string[] = [
     "node-up",
     "admit-edge",
     "end-topics",
+    "evict-topics",
     "measure-budgets",
     "restart-silences",
   ],

@@ -10,7 +10,8 @@ import { filterMatches, isWildcard } from "../../base/topic-names/topic-name.js"
 import { TopicTrie } from "../../base/topic-names/topic-trie.js";
 import type { BacklogCursor } from "../../state-machine/holdings.js";
 import type { Machine } from "../../state-machine/machine.js";
-import type { RetainedPass, Session } from "../../state-machine/sessions/session-view.js";
+import { eachFilter, lowestCursor } from "../../state-machine/sessions/session-backlog.js";
+import type { Session } from "../../state-machine/sessions/session-view.js";
 import type { HeldTable, Holders } from "../../store/retention-store.js";
 import { BacklogRanks, type Need } from "./backlog-ranks.js";
 
@@ -318,37 +319,4 @@ export class NeededMessages {
   #cursorsOf(topicId: number, holders: Holders): Iterable<SessionCursors> {
     return this.#indexes[holders].matching(topicId, this.#machine().topics.byId(topicId)?.name);
   }
-}
-
-/**
- * Tells retention which messages to keep for an MQTT session. It calls `visit` for each topic filter of the
- * session's unshared QoS 1 and 2 subscriptions. The session still needs the matching messages after stream
- * position `above`, apart from those that match `except`.
- */
-function eachFilter(
-  { live, subscriptions, passes }: Session,
-  visit: (filter: string, above: number, except?: readonly string[]) => void,
-): void {
-  for (const { filter, share, qos, since, within = [filter], except } of subscriptions) {
-    if (share !== "" || qos === 0) continue;
-    for (const part of within) visit(part, Math.max(live.through, since), except);
-  }
-  for (const pass of passes) {
-    if (pass.historyAfter === undefined) continue;
-    for (const { filter, qos, within = [filter], except } of pass.subscriptions) {
-      if (qos > 0) for (const part of within) visit(part, historyCursor(pass), except);
-    }
-  }
-}
-
-function lowestCursor({ live, passes }: Session): number {
-  return passes.reduce((lowest, pass) => Math.min(lowest, historyCursor(pass)), live.through);
-}
-
-/**
- * A subscription can ask to receive past messages first. Returns the position up to which those have been
- * delivered, so that retention can keep the rest. Returns Infinity if the subscription asked for none.
- */
-function historyCursor({ historyAfter = Number.POSITIVE_INFINITY, through }: RetainedPass): number {
-  return Math.max(historyAfter, through);
 }

@@ -97,6 +97,8 @@ export const RECORD_VERSION_DROPS = 10;
 export const RECORD_VERSION_ORDER = 11;
 /** The start of recording with the fields that cluster version 11 added. */
 export const RECORD_VERSION_UNCONFIRMED = 11;
+/** The format version of the topic records that have data for eviction. Added in cluster version 12. */
+export const RECORD_VERSION_EVICTION = 12;
 
 export const META_KEY = "m";
 

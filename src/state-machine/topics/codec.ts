@@ -26,6 +26,7 @@ import type {
   CreateTopicCommand,
   DeleteTopicCommand,
   EndTopicsCommand,
+  EvictTopicsCommand,
   PublishCommand,
   UpdateTopicCommand,
 } from "./commands.js";
@@ -94,18 +95,27 @@ export const DELETE_TOPIC_CODEC: CommandCodec<DeleteTopicCommand> = {
 
 export const END_TOPICS_CODEC: CommandCodec<EndTopicsCommand> = {
   code: [0x17],
-  write(writer, { topics }) {
-    writer.varint(topics.length);
-    for (const { id, newestPosition } of topics) {
-      writer.varint(id);
-      writer.varint(newestPosition);
-    }
-  },
-  read: (reader) => ({
-    kind: "end-topics",
-    topics: reader.list(() => ({ id: reader.varint(), newestPosition: reader.varint() })),
-  }),
+  write: writeListedTopics,
+  read: (reader) => ({ kind: "end-topics", topics: readListedTopics(reader) }),
 };
+
+export const EVICT_TOPICS_CODEC: CommandCodec<EvictTopicsCommand> = {
+  code: [0xa8, 1],
+  write: writeListedTopics,
+  read: (reader) => ({ kind: "evict-topics", topics: readListedTopics(reader) }),
+};
+
+function writeListedTopics(writer: ByteWriter, { topics }: Pick<EndTopicsCommand, "topics">): void {
+  writer.varint(topics.length);
+  for (const { id, newestPosition } of topics) {
+    writer.varint(id);
+    writer.varint(newestPosition);
+  }
+}
+
+function readListedTopics(reader: ByteReader): EndTopicsCommand["topics"] {
+  return reader.list(() => ({ id: reader.varint(), newestPosition: reader.varint() }));
+}
 
 function encodePublish(writer: ByteWriter, command: PublishCommand, envelope: EnvelopeSoFar): void {
   const sameTopic = command.topic === envelope.lastTopic;

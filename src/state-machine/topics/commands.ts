@@ -72,7 +72,7 @@ export interface DeleteTopicCommand {
   readonly topic: string;
 }
 
-/** An auto-created topic with no stored messages left, and the position of the last message that it had. */
+/** An auto-created topic to remove, and the position of the last message that it had. */
 export interface EmptyTopic {
   readonly id: number;
   readonly newestPosition: number;
@@ -87,9 +87,19 @@ export interface EndTopicsCommand {
   readonly topics: readonly EmptyTopic[];
 }
 
+/**
+ * Removes idle auto-created topics together with their messages, because topics or memory have run short. A
+ * listed topic is kept if it is protected (rules/eviction.ts), or has received a message since the list was made.
+ */
+export interface EvictTopicsCommand {
+  readonly kind: "evict-topics";
+  readonly topics: readonly EmptyTopic[];
+}
+
 export type TopicCommand =
   | PublishCommand
   | CreateTopicCommand
   | UpdateTopicCommand
   | DeleteTopicCommand
-  | EndTopicsCommand;
+  | EndTopicsCommand
+  | EvictTopicsCommand;

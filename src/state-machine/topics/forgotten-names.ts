@@ -29,6 +29,8 @@ const NAMES_PER_BUCKET_MAX = 256;
 const HASH_BYTES = 4;
 const POSITION_BYTES = 6;
 const NAME_BYTES = HASH_BYTES + POSITION_BYTES;
+/** The room for further names that a growing bucket gets. */
+const SPARE_BYTES = 7 * NAME_BYTES;
 const EMPTY = Buffer.alloc(0);
 
 function placeOf(name: string): { readonly number: number; readonly hash: number } {
@@ -63,8 +65,12 @@ export class ForgottenNames {
 
   add(name: string, position: number): void {
     const { number, hash } = placeOf(name);
-    const kept = (this.#buckets.get(number) ?? EMPTY).subarray(-NAME_BYTES * (NAMES_PER_BUCKET_MAX - 1));
-    const bucket = Buffer.alloc(kept.length + NAME_BYTES);
+    const before = this.#buckets.get(number) ?? EMPTY;
+    const kept = before.subarray(-NAME_BYTES * (NAMES_PER_BUCKET_MAX - 1));
+    const length = kept.length + NAME_BYTES;
+    // Reuse the bucket's memory, because a new buffer for each name is much garbage in a flood of evictions.
+    const hasRoom = before.length > 0 && length <= before.buffer.byteLength;
+    const bucket = Buffer.from(hasRoom ? before.buffer : new ArrayBuffer(length + SPARE_BYTES), 0, length);
     bucket.set(kept);
     bucket.writeUInt32LE(hash, kept.length);
     bucket.writeUIntLE(position, kept.length + HASH_BYTES, POSITION_BYTES);

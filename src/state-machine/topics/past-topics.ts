@@ -1,9 +1,10 @@
 /**
- * Remembers the topics that were removed automatically when they became empty. A topic that is created again
+ * Remembers the topics that were removed automatically, because they were empty or were evicted. A topic that is created again
  * thus never reuses a message offset, and a resuming subscriber learns that it missed messages. To bound
  * memory, only recently removed topics are kept by name. For all older ones together, only the highest offset
- * and stream position are kept.
+ * and stream position are kept, and since cluster version 12 that position for a few patterns of names.
  */
+import { mayMatchPattern, patternOf } from "../../base/topic-names/name-pattern.js";
 import { COSTS, textCost } from "../footprint.js";
 import type { RecordBatch } from "../records/record-batch.js";
 import { recordKey, recordNumberOf, type StateRecord } from "../records/records.js";
@@ -21,6 +22,10 @@ export const PAST_TOPICS_MAX = 10_000;
  * each. For all the others, this one keeps just the highest message offset and stream position.
  */
 const FORGOTTEN = 0;
+/** The maximum number of name patterns for those topics. It affects replicated results too. */
+const PATTERNS_MAX = 64;
+/** The filter that stands for the topics whose pattern is not remembered. No name has it as its pattern. */
+const ANY_NAME = "#";
 const NOTHING: PastTopic = Object.freeze({ name: "", nextOffset: 0, newestPosition: 0 });
 
 export class PastTopics {
@@ -29,6 +34,10 @@ export class PastTopics {
   readonly #numbers = new Map<string, number>();
   readonly #tree = new TopicTree();
   #forgotten = NOTHING;
+  /** See `PastTopic.patterns`. It is `undefined` until a name is forgotten under cluster version 12. */
+  #patterns: Map<string, number> | undefined;
+  /** No topic has a lower number. Asking the map for its first key is slow after many deletions. */
+  #firstNumber = 0;
   #lastNumber = 0;
   #bytes = 0;
   readonly #changed = new Set<number>();
@@ -44,6 +53,19 @@ export class PastTopics {
   /** The highest message position of any removed topic whose name is no longer remembered. */
   get forgottenThrough(): number {
     return this.#forgotten.newestPosition;
+  }
+
+  /**
+   * Like `forgottenThrough`, but leaves out topics that `filters` cannot have matched. A flood of topics that
+   * are used once then causes no gaps for the subscribers of others.
+   */
+  forgottenThroughOf(filters: readonly string[]): number {
+    if (this.#patterns === undefined) return this.forgottenThrough;
+    let through = 0;
+    for (const [pattern, position] of this.#patterns)
+      if (position > through && (pattern === ANY_NAME || filters.some((it) => mayMatchPattern(it, pattern))))
+        through = position;
+    return through;
   }
 
   /**
@@ -73,9 +95,9 @@ export class PastTopics {
 
   /**
    * Remembers a removed topic. Returns the oldest topic if that was evicted to stay within the limit, and
-   * otherwise `null`.
+   * otherwise `null`. `keepsPatterns` says whether the cluster version allows storing its pattern.
    */
-  add({ name, nextOffset, newestPosition }: PastTopic): PastTopic | null {
+  add({ name, nextOffset, newestPosition }: PastTopic, keepsPatterns = false): PastTopic | null {
     const before = this.#numbers.get(name);
     const earlier = before === undefined ? NOTHING : this.#remove(before);
     // A topic that a feature created may never have had a message, so its position is 0. Keep the position
@@ -86,7 +108,7 @@ export class PastTopics {
       newestPosition: newestPosition || earlier.newestPosition,
     });
     this.#changed.add(this.#lastNumber);
-    return this.#byNumber.size > PAST_TOPICS_MAX ? this.#forgetOldest() : null;
+    return this.#byNumber.size > PAST_TOPICS_MAX ? this.#forgetOldest(keepsPatterns) : null;
   }
 
   writeChanges(out: RecordBatch): void {
@@ -102,11 +124,15 @@ export class PastTopics {
   /** Loads a record that `writeChanges` wrote. Records must be loaded in order of their numbers. */
   load({ key, value }: StateRecord): void {
     const number = recordNumberOf("e", key);
-    if (number === FORGOTTEN) this.#forgotten = decodePastTopic(value);
-    else this.#set(number, decodePastTopic(value));
+    const { patterns, ...past } = decodePastTopic(value);
+    if (number === FORGOTTEN) {
+      this.#forgotten = past;
+      this.#patterns = patterns && new Map(patterns);
+    } else this.#set(number, past);
   }
 
   #set(number: number, past: PastTopic): void {
+    if (this.#byNumber.size === 0) this.#firstNumber = number;
     this.#lastNumber = number;
     this.#byNumber.set(number, past);
     this.#numbers.set(past.name, number);
@@ -120,13 +146,15 @@ export class PastTopics {
     this.#numbers.delete(past.name);
     this.#tree.remove(past.name);
     this.#bytes -= COSTS.pastTopic + textCost(past.name);
-    this.#changed.add(number);
+    // A topic that has not been saved yet has no record to delete.
+    if (!this.#changed.delete(number)) this.#changed.add(number);
     return past;
   }
 
-  #forgetOldest(): PastTopic {
-    const [oldest = FORGOTTEN] = this.#byNumber.keys();
-    const past = this.#remove(oldest);
+  #forgetOldest(keepsPatterns: boolean): PastTopic {
+    while (!this.#byNumber.has(this.#firstNumber)) this.#firstNumber += 1;
+    const past = this.#remove(this.#firstNumber);
+    if (keepsPatterns) this.#notePattern(past);
     this.#forgotten = {
       name: "",
       nextOffset: Math.max(past.nextOffset, this.#forgotten.nextOffset),
@@ -136,8 +164,24 @@ export class PastTopics {
     return past;
   }
 
+  #notePattern({ name, newestPosition }: PastTopic): void {
+    const patterns = this.#patterns ?? new Map([[ANY_NAME, this.forgottenThrough]]);
+    this.#patterns = patterns;
+    const raise = (pattern: string, position: number): void => {
+      patterns.set(pattern, Math.max(position, patterns.get(pattern) ?? 0));
+    };
+    raise(patternOf(name), newestPosition);
+    if (patterns.size <= PATTERNS_MAX) return;
+    // Give up the pattern with the oldest position, because the fewest subscribers are that far behind.
+    const [, ...named] = patterns;
+    const [pattern, position] = named.reduce((oldest, it) => (it[1] < oldest[1] ? it : oldest));
+    patterns.delete(pattern);
+    raise(ANY_NAME, position);
+  }
+
   #write(out: RecordBatch, number: number): void {
-    const past = number === FORGOTTEN ? this.#forgotten : this.#byNumber.get(number);
+    const past =
+      number === FORGOTTEN ? { ...this.#forgotten, patterns: this.#patterns } : this.#byNumber.get(number);
     if (past === undefined) {
       out.remove(recordKey("e", number));
       return;

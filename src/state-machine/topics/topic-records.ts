@@ -4,6 +4,8 @@
  *
  * A topic:
  *     t/<id>               flags name createdAtMs nextOffset newestPosition [ageMs] [bytes] [user]
+ * A topic that has had a message since cluster version 12:
+ *     t/<id>               the same fields, always with `user`, and then writtenAtMs reliablePosition
  * A retained message:
  *     r/<topic id>         qos position offset timestampMs expiresAtMs contentType payload properties
  *                          sessionNumber [user [publisher]]
@@ -12,6 +14,7 @@
  *     u/<group>/<number>   the same fields, for a key that has a user (since cluster version 8)
  * A topic that was removed for being empty (e/0 stands for all that no longer have their own record):
  *     e/<number>           nextOffset newestPosition name
+ *     e/0                  since cluster version 12 also a list of (pattern position)
  *
  * `sessionNumber` is a hash of the client id. Earlier builds stored a session number there, which matches no
  * client. Format version 1, which had no `properties` and no `sessionNumber`, can still be read. A
@@ -29,6 +32,7 @@ import {
   openRecord,
   openUsersRecord,
   RECORD_VERSION,
+  RECORD_VERSION_EVICTION,
   RECORD_VERSION_NAMED,
   RECORD_VERSION_PUBLISHER,
   RECORD_VERSION_USERS,
@@ -45,6 +49,8 @@ export interface TopicRecord {
   readonly newestPosition: number;
   readonly isNamed: boolean;
   readonly user: string;
+  readonly writtenAtMs: number;
+  readonly reliablePosition: number | null;
 }
 
 /** The empty retention settings, shared by all topics that have none. */
@@ -62,7 +68,9 @@ const TOPIC_NAMED = 4;
 
 export function encodeTopic(writer: ByteWriter, topic: TopicRecord): void {
   const { ageMs, bytes } = topic.retention;
-  if (topic.user !== "") writer.byte(RECORD_VERSION_USERS);
+  const { reliablePosition } = topic;
+  if (reliablePosition !== null) writer.byte(RECORD_VERSION_EVICTION);
+  else if (topic.user !== "") writer.byte(RECORD_VERSION_USERS);
   else writer.byte(topic.isNamed ? RECORD_VERSION_NAMED : RECORD_VERSION);
   writer.byte(
     (ageMs === undefined ? 0 : TOPIC_AGE) |
@@ -75,14 +83,21 @@ export function encodeTopic(writer: ByteWriter, topic: TopicRecord): void {
   writer.varint(topic.newestPosition);
   if (ageMs !== undefined) writer.varint(ageMs);
   if (bytes !== undefined) writer.varint(bytes);
-  if (topic.user !== "") writer.text(topic.user);
+  if (topic.user !== "" || reliablePosition !== null) writer.text(topic.user);
+  if (reliablePosition === null) return;
+  writer.varint(topic.writtenAtMs);
+  writer.varint(reliablePosition);
 }
 
 export function decodeTopic(value: Uint8Array): TopicRecord {
-  const reader = openUsersRecord(value, RECORD_VERSION_NAMED);
+  const version = value[0] ?? 0;
+  const hasLastWrite = version >= RECORD_VERSION_EVICTION;
+  const reader = hasLastWrite
+    ? openRecord(value, RECORD_VERSION_EVICTION)
+    : openUsersRecord(value, RECORD_VERSION_NAMED);
   const flags = reader.byte();
   const isNamed =
-    value[0] === RECORD_VERSION_USERS ? (flags & TOPIC_NAMED) !== 0 : value[0] === RECORD_VERSION_NAMED;
+    version >= RECORD_VERSION_USERS ? (flags & TOPIC_NAMED) !== 0 : version === RECORD_VERSION_NAMED;
   if ((flags & ~(TOPIC_AGE | TOPIC_BYTES)) !== (isNamed ? TOPIC_NAMED : 0))
     throw reader.malformed("unknown flag");
   const name = reader.text();
@@ -91,10 +106,22 @@ export function decodeTopic(value: Uint8Array): TopicRecord {
   const newestPosition = reader.varint();
   const ageMs = (flags & TOPIC_AGE) !== 0 ? reader.varint() : undefined;
   const bytes = (flags & TOPIC_BYTES) !== 0 ? reader.varint() : undefined;
-  const user = readUser(reader, value);
+  const user = hasLastWrite ? reader.sharedText() : readUser(reader, value);
+  const writtenAtMs = hasLastWrite ? reader.varint() : 0;
+  const reliablePosition = hasLastWrite ? reader.varint() : null;
   reader.end();
   const retention = retentionOf(ageMs, bytes);
-  return { name, createdAtMs, retention, nextOffset, newestPosition, isNamed, user };
+  return {
+    name,
+    createdAtMs,
+    retention,
+    nextOffset,
+    newestPosition,
+    isNamed,
+    user,
+    writtenAtMs,
+    reliablePosition,
+  };
 }
 
 /** The stored fields of a retained message. Its topic's id is in the record key. */
@@ -236,20 +263,30 @@ export interface PastTopic {
   readonly nextOffset: number;
   /** The stream position of the removed topic's last message. */
   readonly newestPosition: number;
+  /** For the topics that no longer have their own record, the newest position by pattern of their names. */
+  readonly patterns?: ReadonlyMap<string, number> | undefined;
 }
 
 export function encodePastTopic(writer: ByteWriter, past: PastTopic): void {
-  writer.byte(RECORD_VERSION);
+  writer.byte(past.patterns === undefined ? RECORD_VERSION : RECORD_VERSION_EVICTION);
   writer.varint(past.nextOffset);
   writer.varint(past.newestPosition);
   writer.text(past.name);
+  if (past.patterns === undefined) return;
+  writer.varint(past.patterns.size);
+  for (const [pattern, position] of past.patterns) {
+    writer.text(pattern);
+    writer.varint(position);
+  }
 }
 
 export function decodePastTopic(value: Uint8Array): PastTopic {
-  const reader = openRecord(value);
+  const hasPatterns = (value[0] ?? 0) >= RECORD_VERSION_EVICTION;
+  const reader = hasPatterns ? openRecord(value, RECORD_VERSION_EVICTION) : openRecord(value);
   const past = { nextOffset: reader.varint(), newestPosition: reader.varint(), name: reader.text() };
+  const patterns = hasPatterns && new Map(reader.list(() => [reader.text(), reader.varint()] as const));
   reader.end();
-  return past;
+  return patterns ? { ...past, patterns } : past;
 }
 
 /**

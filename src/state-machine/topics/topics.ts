@@ -30,6 +30,18 @@ export interface Topic extends TopicRef, RuledTopic {
    * until it is deleted. This is recorded from cluster version 2.
    */
   readonly isNamed: boolean;
+  /** The user who created the topic and is charged for it. See holdings.ts. */
+  readonly user: string;
+  /**
+   * When the newest message was appended, or 0 if this process does not know. It is saved only for messages
+   * since cluster version 12, so the result of a command must not depend on it.
+   */
+  readonly writtenAtMs: number;
+  /**
+   * No message after this position has QoS 1 or 2, so a session that has read this far needs none of the
+   * topic's messages. It is `null` until the topic has a message under cluster version 12.
+   */
+  readonly reliablePosition: number | null;
 }
 
 /** The mutable state of a topic. Every change must be followed by `Topics.touch`. */
@@ -38,8 +50,8 @@ export interface MutableTopic extends Topic {
   nextOffset: number;
   newestPosition: number;
   isNamed: boolean;
-  /** The user who created the topic and is charged for it. See holdings.ts. */
-  readonly user: string;
+  writtenAtMs: number;
+  reliablePosition: number | null;
   /** Whether the topic's record is already queued for the next checkpoint. */
   changed: boolean;
   /**
@@ -174,7 +186,13 @@ export class Topics {
   ): MutableTopic {
     const id = this.#nextId;
     this.#nextId += 1;
-    const topic = topicState(id, { ...fields, name, newestPosition: 0 });
+    const topic = topicState(id, {
+      ...fields,
+      name,
+      newestPosition: 0,
+      writtenAtMs: 0,
+      reliablePosition: null,
+    });
     this.#add(topic);
     this.touch(topic);
     return topic;
@@ -196,6 +214,12 @@ export class Topics {
     if (topic.changed) return;
     topic.changed = true;
     this.#changed.push(topic);
+  }
+
+  /** Supplies a `writtenAtMs` that this process does not know, after it was read from the message store. */
+  noteWrittenAt(id: number, writtenAtMs: number): void {
+    const topic = this.#byId.get(id);
+    if (topic?.writtenAtMs === 0) topic.writtenAtMs = writtenAtMs;
   }
 
   /** The approximate number of records that `writeChanges` has to write. */
@@ -271,6 +295,8 @@ function topicState(id: number, fields: TopicRecord): MutableTopic {
     newestPosition,
     isNamed,
     user,
+    writtenAtMs: fields.writtenAtMs,
+    reliablePosition: fields.reliablePosition,
     changed: false,
     ruleMatch: null,
     cache: null,

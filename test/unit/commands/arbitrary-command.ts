@@ -489,7 +489,7 @@ export const anyCommand: fc.Arbitrary<Command> = fc.oneof(
   { arbitrary: fc.record({ kind: fc.constant("admit-edge"), name: text }), weight: 1 },
   {
     arbitrary: fc.record({
-      kind: fc.constant("end-topics"),
+      kind: fc.constantFrom("end-topics", "evict-topics"),
       topics: fc.array(fc.record({ id: safeNumber, newestPosition: safeNumber }), { maxLength: 4 }),
     }),
     weight: 1,

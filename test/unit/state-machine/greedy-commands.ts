@@ -206,6 +206,7 @@ export class Greedy {
     "count-downtime": null,
     "delete-consumer": null,
     "end-topics": null,
+    "evict-topics": null,
     "erase-letters": null,
     fill: null,
     "fill-lanes": null,

@@ -40,7 +40,7 @@ describe("records of version 1", () => {
     expect(loaded.stateHash()).toBe(written.stateHash());
     expect(loaded).toMatchObject({ appliedIndex: 6, timeMs: START_MS, streamTag: "k3x9", head: 2 });
     expect(loaded.topics.page("", null, 9)).toEqual(
-      written.topics.page("", null, 9).map((topic) => ({ ...topic, changed: false })),
+      written.topics.page("", null, 9).map((topic) => ({ ...topic, writtenAtMs: 0, changed: false })),
     );
     expect(loaded.retainedOf("praça/1", START_MS)).toEqual(written.retainedOf("praça/1", START_MS));
   });

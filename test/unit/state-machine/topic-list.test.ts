@@ -46,7 +46,7 @@ describe("listing topics", () => {
     const pass = (id: number): WeakRef<Topic> => {
       const ref = { id, name: `t${id}` };
       const fields = { createdAtMs: 0, retention: {}, nextOffset: 0, newestPosition: 0, isNamed: false };
-      const topic = { ...ref, ref, ...fields };
+      const topic = { ...ref, ref, ...fields, user: "", writtenAtMs: 0, reliablePosition: null };
       list.add(topic);
       list.remove(topic);
       return new WeakRef(topic);

@@ -194,6 +194,7 @@ export const CONSUMERS = {
     mayStartTimer: () => false,
   },
   hooks: {
+    backlogs: ({ consumers }) => consumers.cursors(),
     prepareDeletion: ({ consumers, head }, name) => forgetDeadLetters(consumers, name, head),
     topicRemoving({ consumers }, { ref }, isDeleted) {
       if (isDeleted) consumers.forgetTopic(ref);

@@ -2,7 +2,12 @@
 
 import { limits } from "../../../base/limits/limits.js";
 import { SYSTEM_TOPICS } from "../../../base/topic-names/topic-pool.js";
-import { ENDING_TOPICS_SINCE, FAIR_QUOTAS_SINCE, FIRST_CLUSTER_VERSION } from "../../cluster-version.js";
+import {
+  ENDING_TOPICS_SINCE,
+  FAIR_QUOTAS_SINCE,
+  FIRST_CLUSTER_VERSION,
+  IDLE_TOPICS_SINCE,
+} from "../../cluster-version.js";
 import { type Feature, FREES_DISK, isAdmin, NO_GROWTH } from "../../feature.js";
 import type { StoredMessage } from "../../message.js";
 import type { State } from "../../state.js";
@@ -10,18 +15,23 @@ import {
   CREATE_TOPIC_CODEC,
   DELETE_TOPIC_CODEC,
   END_TOPICS_CODEC,
+  EVICT_TOPICS_CODEC,
   PUBLISH_CODEC,
   UPDATE_TOPIC_CODEC,
 } from "../codec.js";
-import type { TopicCommand } from "../commands.js";
+import type { EmptyTopic, TopicCommand } from "../commands.js";
 import type { Topic, Topics } from "../topics.js";
+import { applyEvictTopics, evictableAmong, evictionTest } from "./eviction.js";
 import { CREATE_TOPIC_GROWTH, PUBLISH_GROWTH } from "./growth.js";
 import { topicLoader } from "./load.js";
 import { applyPublish, isOfSession } from "./publish.js";
 import { applyCreate, applyDelete, applyEndTopics, applyUpdate, mayEnd } from "./topic-commands.js";
 
 interface TopicQueries {
-  readonly topics: Pick<Topics, "size" | "countIn" | "expectedCount" | "all" | "page" | "inOrder"> & {
+  readonly topics: Pick<
+    Topics,
+    "size" | "countIn" | "expectedCount" | "all" | "page" | "inOrder" | "noteWrittenAt" | "nextId"
+  > & {
     byName(name: string): Topic | undefined;
     byId(id: number): Topic | undefined;
   };
@@ -32,13 +42,17 @@ interface TopicQueries {
    * Topics are removed automatically when they become empty, and only the recent ones are remembered by name.
    * None of the older ones had a message after the stream position `forgottenThrough`.
    */
-  readonly pastTopics: { readonly forgottenThrough: number };
+  readonly pastTopics: Pick<State["pastTopics"], "forgottenThrough" | "forgottenThroughOf">;
   /** Returns a topic's retained message, or `undefined` if there is none or it has expired at `nowMs`. */
   retainedOf(topic: string, nowMs: number): StoredMessage | undefined;
   /** Returns whether a publish to the topic with this idempotency key would be a duplicate. */
   knowsKey(topic: string, key: string): boolean;
   /** Returns whether a topic is removed automatically once retention has deleted all its messages. */
   mayEnd(topic: Topic): boolean;
+  /** Builds a function that tells whether a topic may be evicted. The caller may pause at each `yield`. */
+  evictionTest(): Generator<void, (topic: Topic) => boolean>;
+  /** Returns the listed topics that `evict-topics` would remove now. */
+  evictableAmong(listed: readonly EmptyTopic[]): readonly Topic[];
   /**
    * Looks up the topics that match `filters` and were removed automatically for being empty. Returns the
    * stream position of the last message ever published to any of them, or 0 if none is found.
@@ -103,6 +117,14 @@ export const TOPICS = {
       outlivesDeadline: () => false,
       apply: applyEndTopics,
     },
+    "evict-topics": {
+      since: () => IDLE_TOPICS_SINCE,
+      codec: EVICT_TOPICS_CODEC,
+      isAuthorized: isAdmin,
+      growth: NO_GROWTH,
+      outlivesDeadline: () => false,
+      apply: applyEvictTopics,
+    },
   },
   stored: ["topics", "pastTopics", "forgottenNames", "retained", "idempotency"],
   loader: topicLoader,
@@ -134,6 +156,8 @@ export const TOPICS = {
         return topic !== undefined && idempotency.find(topic.id, key, state.timeMs) !== undefined;
       },
       mayEnd: (topic) => mayEnd(state, topic),
+      evictionTest: () => evictionTest(state),
+      evictableAmong: (listed) => evictableAmong(state, listed),
       pastThrough(filters, except) {
         let through = pastTopics.newestOf(filters, except);
         if (pastTopics.forgottenThrough > through)

@@ -5,7 +5,7 @@
 
 import { assertInvariant } from "../../../base/errors.js";
 import { limits } from "../../../base/limits/limits.js";
-import { HIGHER_LIMITS_SINCE } from "../../cluster-version.js";
+import { HIGHER_LIMITS_SINCE, IDLE_TOPICS_SINCE } from "../../cluster-version.js";
 import {
   type CommandResult,
   clientNumberOf,
@@ -183,6 +183,7 @@ function append(
   let offset = firstOffset;
   // The messages of one publish are stored together, and share one copy of their publisher.
   let bytes = publisherBytes(publisher);
+  let reliablePosition = topic.reliablePosition ?? topic.newestPosition;
   for (const message of messages) {
     const timed = message.expiresAtMs === 0 ? message : { ...message, expiresAtMs: expiryOf(state, message) };
     const stored = storedMessage(timed, {
@@ -198,6 +199,7 @@ function append(
       state.retained.set(stored, clientOf(state, sessionNumber), chargedUser(state, command));
     for (const appended of state.appendHooks)
       appended(state, stored, effects, topic, command.isWill === true);
+    if (message.qos > 0) reliablePosition = position;
     position += 1;
     offset += 1;
     bytes += RECORD_BYTES + bodyBytes(message);
@@ -206,6 +208,8 @@ function append(
   state.nextPosition = position;
   topic.nextOffset = offset;
   topic.newestPosition = position - 1;
+  topic.writtenAtMs = timestampMs;
+  if (state.clusterVersion >= IDLE_TOPICS_SINCE) topic.reliablePosition = reliablePosition;
   state.topics.touch(topic);
   chargeBudget(state, topic, messages, publisher);
   return published(topic.name, messages.length, firstPosition, firstOffset, timestampMs, false);

@@ -10,6 +10,7 @@ import {
   ENDED_TOPIC_ERASURE_SINCE,
   ENDING_TOPICS_SINCE,
   FORGOTTEN_NAMES_SINCE,
+  IDLE_TOPICS_SINCE,
   TOPIC_POOLS_SINCE,
 } from "../../cluster-version.js";
 import { type CommandResult, DONE, type EffectList } from "../../effects.js";
@@ -175,7 +176,7 @@ export function applyEndTopics(state: State, command: EndTopicsCommand, effects:
 export function endTopic(state: State, topic: MutableTopic, effects: EffectList): void {
   state.retained.delete(topic.id);
   for (const topicRemoving of state.hooks.topicRemoving) topicRemoving(state, topic, false);
-  const forgotten = state.pastTopics.add(topic);
+  const forgotten = state.pastTopics.add(topic, state.clusterVersion >= IDLE_TOPICS_SINCE);
   if (forgotten !== null && state.clusterVersion >= FORGOTTEN_NAMES_SINCE)
     state.forgottenNames.add(forgotten.name, forgotten.newestPosition);
   state.topics.delete(topic);
