@@ -50,6 +50,11 @@ const WRITE_BYTES_MAX = 1024 * KIB;
 const GROUP_BYTES_MAX = 256 * KIB;
 /** The estimated size of a stored record, excluding its payload. */
 const MESSAGE_BYTES = 24;
+/**
+ * A segment ends early once its index has this many more topics than the store. The index is in memory, and no
+ * limit counts the topics in it that were removed, of which a flood of evictions would leave hundreds of thousands.
+ */
+const REMOVED_TOPICS_MAX = 16_384;
 
 export interface WriterOptions {
   readonly catalog: SegmentCatalog;
@@ -324,7 +329,9 @@ export class SegmentWriter {
     const active = this.#catalog.active;
     if (active !== null) {
       const isEmpty = active.lastPosition === active.basePosition;
-      if (isEmpty || active.bytes + bytes <= this.#segmentBytes) return active;
+      const hasRoom = active.bytes + bytes <= this.#segmentBytes;
+      if (isEmpty || (hasRoom && active.index.topicCount - this.#table.size < REMOVED_TOPICS_MAX))
+        return active;
       await this.seal();
     }
     const number = this.#end.segment + 1;
