@@ -67,6 +67,7 @@ export function createCore(ports: CorePorts): Core {
 export async function startCore(core: AnyCore): Promise<void> {
   try {
     await core.half.start();
+    await core.serving.evictor.prepare();
     core.serving.consumers.start();
     core.serving.contact.start();
   } catch (error) {

@@ -3,14 +3,15 @@
  * - For the cluster: maintaining the replicated clock, detecting failed nodes, upgrading the cluster version,
  *   reporting health and progress in catching up with the leader, and replacing a leader whose disk is slow.
  * - For storage: taking checkpoints, enforcing retention, erasing deleted data, and repairing damaged files.
- * - For topics: removing empty ones, and publishing recurring messages.
+ * - For topics: removing empty ones, reporting evicted ones, and publishing recurring messages.
  */
 
 import type { RaftNode } from "../../cluster/node.js";
-import { limits as usualLimits } from "../base/limits/limits.js";
+import { FOREVER, limits as usualLimits } from "../base/limits/limits.js";
 import type { LogClock } from "../commands/log-clock.js";
 import type { Replica } from "../replica/applying/replica.js";
 import type { DiskQuotas } from "../replica/disk/disk-quotas.js";
+import type { TopicEvictor } from "../replica/eviction/topic-evictor.js";
 import { EdgeClusterVersions } from "../replica/feed/edge-cluster-versions.js";
 import type { EdgeList } from "../replica/feed/edge-list.js";
 import type { Feeds } from "../replica/feed/feeds.js";
@@ -31,6 +32,7 @@ import { Eraser } from "../services/retention/eraser.js";
 import { MemberSettings } from "../services/retention/member-settings.js";
 import { createRetention, type RetentionService } from "../services/retention/service.js";
 import { snapshotSourceCheck } from "../services/retention/snapshot-source.js";
+import { TopicEvictions } from "../services/retention/topic-evictions.js";
 import { nextOccurrence } from "../services/schedules/cron.js";
 import { CronTimes } from "../services/schedules/cron-times.js";
 import { ScheduleKeeper } from "../services/schedules/schedule-keeper.js";
@@ -47,6 +49,7 @@ export interface MaintenanceParts {
   readonly clock: LogClock;
   readonly contact: Pick<ContactWatch, "currentAtMs">;
   readonly diskQuotas: Pick<DiskQuotas, "freeSpaceOf">;
+  readonly evictor: Pick<TopicEvictor, "prepare" | "evictDayOld">;
   readonly dueMessageGate: Pick<DueMessageGate, "nextDueMs">;
   readonly feeds: Pick<Feeds, "retained" | "clusterVersions">;
   readonly edges: Pick<EdgeList, "isVouchedFor" | "isStarting">;
@@ -61,6 +64,7 @@ export interface MemberMaintenance {
   readonly timekeeper: Timekeeper;
   readonly liveness: NodeLiveness;
   readonly retention: RetentionService;
+  readonly evictions: TopicEvictions;
   readonly settings: MemberSettings;
   readonly eraser: Eraser;
   readonly repair: SelfRepair;
@@ -137,7 +141,14 @@ export function createMaintenance(ports: MemberPorts, group: MaintenanceParts): 
     own: () => settings.shared(),
     settingsOf: (node) => settings.ofPeer(node),
   });
-  const retention = createRetention({ ...ports, ...common, settings: () => settings.current() });
+  const evictions = new TopicEvictions({
+    ...common,
+    machine: () => replica.machine,
+    hasDefaultAge: () =>
+      !config.explicitRetention?.includes("retentionAgeMs") && settings.current().retentionAgeMs === FOREVER,
+    periodMs: limits.topicLookPeriodMs,
+  });
+  const retention = createRetention({ ...ports, ...common, evictions, settings: () => settings.current() });
   const eraser = new Eraser({
     ...common,
     maintenance: retention.maintenance,
@@ -160,6 +171,7 @@ export function createMaintenance(ports: MemberPorts, group: MaintenanceParts): 
     retention,
     versionUpgrader,
     topics,
+    evictions,
     schedules,
     repair,
     eraser,
@@ -172,6 +184,7 @@ export function createMaintenance(ports: MemberPorts, group: MaintenanceParts): 
     timekeeper,
     liveness,
     retention,
+    evictions,
     settings,
     eraser,
     repair,

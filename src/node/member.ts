@@ -93,6 +93,7 @@ export class LocalMember {
       clock,
       contact,
       diskQuotas: this.serving.diskQuotas,
+      evictor: this.serving.evictor,
       feeds,
       edges,
       dueMessageGate: this.#dueMessageGate,
@@ -211,6 +212,7 @@ export class LocalMember {
         this.#listener.onApplied(applied);
         this.maintenance.applied();
       },
+      onTopicEnded: (topic, stored) => this.maintenance.evictions.topicEnded(topic, stored),
       watched: () => this.#listener.watched(),
       onEntries: (entries) => this.feeds.applying(entries),
       onRestored: (before) => {

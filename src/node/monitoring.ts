@@ -308,7 +308,7 @@ function* ownProblems(
   yield* diskProblems(new Map([...disks()].filter(([member]) => member === nodeId)));
   yield* memoryProblems(serving.memory.advisedUses().slice(0, 1));
   yield* limitProblems(config.nodeId, [
-    ...stateLimitUsage(machine(), config.topicsMax),
+    ...stateLimitUsage(machine(), config.topicsMax, serving.evictor),
     nodeLimitUsage("MQTT clients", mqtt?.clientCount ?? 0, connectionsMax),
     nodeLimitUsage("HTTP connections", http?.connectionsOpen ?? 0, connectionsMax),
     nodeLimitUsage("sockets", front.sockets.open, front.sockets.socketsMax),

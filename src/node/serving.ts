@@ -14,6 +14,7 @@ import { MemoryWatch, type MemoryWatchOptions } from "../replica/admission/memor
 import type { ReplicaOptions } from "../replica/applying/replica-options.js";
 import { SessionEvents } from "../replica/client-events.js";
 import { DiskQuotas, type DiskQuotasOptions } from "../replica/disk/disk-quotas.js";
+import { TopicEvictor } from "../replica/eviction/topic-evictor.js";
 import { LocalBroker, type LocalBrokerOptions } from "../replica/local-broker.js";
 import { EventIds } from "../replica/reading/event-id.js";
 import { expiryView, watchExpiries } from "../replica/reading/expiry-view.js";
@@ -86,6 +87,7 @@ export interface Serving {
   readonly brokers: TopicBrokers;
   readonly submitter: Submitter;
   readonly admission: AdmissionControl;
+  readonly evictor: TopicEvictor;
   readonly fullSignal: FullSignal;
   readonly memory: MemoryWatch;
   readonly diskQuotas: DiskQuotas;
@@ -121,9 +123,22 @@ export function createServing(ports: ServingPorts, given: Upstream): Serving {
     onError: (error) => logger.error({ err: error }, "a subscriber failed"),
     limits: limits.fanout,
   });
-  const ledger = new Ledger();
-  const control = createAdmission(ports, upstream, ledger, (command) =>
-    submitter.submit(command, () => undefined),
+  const ledger = new Ledger(config.topicsMax);
+  const evictor = new TopicEvictor({
+    machine: () => replica.machine,
+    store: given.store,
+    clock,
+    evicting: ledger.evicting,
+    submit: (command, done) => submitter.submit(command, done),
+    topicsMax: config.topicsMax,
+    memoryUses: () => control.memory.uses(),
+    isEnabled: config.autoCreate,
+  });
+  const control: ReturnType<typeof createAdmission> = createAdmission(
+    ports,
+    upstream,
+    { ledger, evictor },
+    (command) => submitter.submit(command, () => undefined),
   );
   const submitter: Submitter = new Submitter({
     origin: config.nodeId,
@@ -156,12 +171,14 @@ export function createServing(ports: ServingPorts, given: Upstream): Serving {
   return {
     ...parts,
     broker,
+    evictor,
     contact,
     consumers,
     presences,
     requests,
     listener: listenerOf(ports, upstream, { ...parts, sessions }, { consumers, presences, requests }),
     closingSteps: [
+      () => evictor.stop(),
       () => consumers.stop(),
       () => presences.stop(),
       () => requests.abandon("the node is stopping"),
@@ -211,7 +228,7 @@ function createStuckWriteWatch(
 function createAdmission(
   ports: ServingPorts,
   upstream: Upstream,
-  ledger: Ledger,
+  { ledger, evictor }: { readonly ledger: Ledger; readonly evictor: TopicEvictor },
   submit: FullSignalOptions["submit"],
 ): Pick<Serving, "fullSignal" | "admission" | "memory" | "diskQuotas"> {
   const { config, limits, logger, lifecycle, stalls, clock } = ports;
@@ -221,12 +238,15 @@ function createAdmission(
     limitBytes: memoryLimitOf(ports.memory),
     machine,
     peers: upstream.memories,
+    evicting: ledger.evicting,
+    evictor,
     logger,
   });
   const diskQuotas = new DiskQuotas({ machine, freeSpace: upstream.diskFreeSpace });
   const fullSignal = new FullSignal({ machine, diskQuotas, disk: upstream.disk, clock, logger, submit });
   const admission = new AdmissionControl({
     fullSignal,
+    evictor,
     machine,
     ledger,
     memory,

@@ -221,9 +221,6 @@ function registerMemoryGauges(metrics: Metrics, memory: MemoryWatch): void {
   metrics.gauge(
     "memory_full",
     "1 while this node's memory is full, so that no member accepts new topics or persistent sessions",
-    () => {
-      const [{ usedBytes, limitBytes }] = memory.uses();
-      return Number(usedBytes >= limitBytes);
-    },
+    () => Number(memory.isFull(memory.uses()[0])),
   );
 }

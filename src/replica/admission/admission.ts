@@ -11,7 +11,7 @@ import type { Candidate, Check, Resources } from "./check.js";
 import { checkCountQuotas, checkStateLimits, checkTopicLimit } from "./count-checks.js";
 import { checkDiskQuota, checkDiskSpace } from "./disk-checks.js";
 import { Reservation } from "./ledger.js";
-import { checkClientMemory, checkStateMemory } from "./memory-checks.js";
+import { checkClientMemory, checkSpareMemory, checkStateMemory } from "./memory-checks.js";
 import { checkAvailability, checkClusterVersion, checkQueue, checkStall } from "./process-checks.js";
 
 /**
@@ -34,7 +34,14 @@ const CHECKS: readonly Check[] = [
   checkQueue,
 ];
 const INTERNAL_CHECKS: readonly Check[] = CHECKS.slice(CHECKS.indexOf(checkAvailability));
+/** The checks for a topic that the node can do without. */
+const OPTIONAL_TOPIC_CHECKS: readonly Check[] = [checkSpareMemory, checkTopicLimit, checkCountQuotas];
 const NO_NEEDS = new Needs();
+/**
+ * How often idle topics are evicted for one command. It may exceed several limits, and a quota grows by less
+ * than what other users lose.
+ */
+const EVICTIONS_MAX = 8;
 
 export class AdmissionControl {
   readonly #resources: Resources;
@@ -51,8 +58,10 @@ export class AdmissionControl {
   reserve(command: Command, identity?: Identity): Reservation | Failed {
     const candidate = this.#candidate(command, identity);
     const result = this.#run(CHECKS, candidate);
-    if (result.kind === "failed" && result.code === "disk_full")
-      this.#resources.fullSignal.refused(candidate);
+    if (result.kind !== "failed") return result;
+    if (result.code === "disk_full") this.#resources.fullSignal.refused(candidate);
+    if (result.code === "memory_full" && candidate.fullMember !== undefined)
+      this.#resources.memory.logChange(candidate.fullMember, true);
     return result;
   }
 
@@ -76,15 +85,11 @@ export class AdmissionControl {
    * topics that the node can do without, such as one that announces that a client has connected.
    */
   allowsTopic(topic: string, identity: Identity | undefined): boolean {
-    const { memory } = this.#resources;
-    if (!memory.hasCapacityFor(identity?.user ?? "")) return false;
     const candidate = this.#candidate(
       { kind: "create-topic", topic, retention: {}, ifMissing: true },
       identity,
     );
-    return (
-      (checkTopicLimit(candidate, this.#resources) ?? checkCountQuotas(candidate, this.#resources)) === null
-    );
+    return this.#run(OPTIONAL_TOPIC_CHECKS, candidate).kind !== "failed";
   }
 
   /**
@@ -103,10 +108,18 @@ export class AdmissionControl {
     return { command, identity, user, needs, reservation };
   }
 
-  #run(checks: readonly Check[], candidate: Candidate): Reservation | Failed {
+  #run(checks: readonly Check[], candidate: Candidate, evictions = 0): Reservation | Failed {
     for (const check of checks) {
       const failure = check(candidate, this.#resources);
-      if (failure !== null) return failure;
+      if (failure === null) continue;
+      const { shortage } = candidate;
+      if (shortage === undefined || evictions === EVICTIONS_MAX) return failure;
+      const outcome = this.#resources.evictor?.makeRoom(shortage) ?? false;
+      if (outcome !== true) return outcome || failure;
+      // The eviction precedes the command in the log, so the checks already count its topics as gone.
+      candidate.shortage = undefined;
+      candidate.fullMember = undefined;
+      return this.#run(checks, candidate, evictions + 1);
     }
     return candidate.reservation;
   }

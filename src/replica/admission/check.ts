@@ -1,12 +1,14 @@
 /** The signature of an admission check, and the types of its inputs. */
 import type { Identity } from "../../base/access/model.js";
 import type { ErrorCode } from "../../base/errors.js";
+import type { MemoryUse } from "../../base/limits/limits.js";
 import type { Command } from "../../state-machine/command.js";
 import type { Failed } from "../../state-machine/effects.js";
 import type { Machine } from "../../state-machine/machine.js";
 import type { Needs } from "../../state-machine/needs.js";
 import type { Ledger, Reservation } from "./ledger.js";
 import type { MemoryWatch } from "./memory-watch.js";
+import type { Evictor, Shortage } from "./pending-evictions.js";
 
 /**
  * The free space status of a member's disk. An edge uses the status of the member that it is connected to.
@@ -53,6 +55,7 @@ export interface Resources {
   readonly unreadMs: () => number;
   readonly fullSignal: { refused(candidate: Candidate): void };
   readonly topicsMax: number;
+  readonly evictor?: Evictor;
   readonly queueLimits: { readonly submitBytesMax: number; readonly submitCommandsMax: number };
   /** Returns what is left of `submitBytesMax` while the process's other buffers are full. */
   readonly currentQueueLimit?: (() => number) | undefined;
@@ -67,10 +70,14 @@ export interface Candidate {
   readonly needs: Needs;
   /** The resources that the command will hold while in flight. Each check that passes fills in its part. */
   readonly reservation: Reservation;
+  /** What the command lacks. A check that fails sets it if evicting idle topics would help. */
+  shortage?: Shortage | undefined;
+  /** The member whose memory is full, if that is why the command failed its check. */
+  fullMember?: MemoryUse | undefined;
 }
 
 /**
  * Checks whether a command may be proposed to Raft. Returns the failure, or `null` if it passes. A check must
- * not change `resources`, so that nothing needs undoing if a later check fails.
+ * reserve nothing in `resources`, so that nothing needs undoing if a later check fails.
  */
 export type Check = (candidate: Candidate, resources: Resources) => Failed | null;

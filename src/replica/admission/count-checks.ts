@@ -34,9 +34,11 @@ const REFUSALS: Readonly<Record<ResourcePool, readonly [code: ErrorCode, subject
 /**
  * Rejects a command that would create more topics than `--max-topics` allows. This is checked before the Raft
  * log, not in the state machine. Otherwise, replaying the log after the limit was lowered would reject
- * commands that had already succeeded. The topics of this process's commands in flight count as existing.
+ * commands that had already succeeded. The topics of this process's commands in flight count as existing,
+ * and those that it is evicting as gone.
  */
-export function checkTopicLimit({ needs, reservation }: Candidate, resources: Resources): Failed | null {
+export function checkTopicLimit(candidate: Candidate, resources: Resources): Failed | null {
+  const { needs, reservation } = candidate;
   const { machine, ledger, topicsMax } = resources;
   const { topics, delays } = machine();
   const creating = needs.writes.filter((it) => it.autoCreate && topics.byName(it.topic) === undefined);
@@ -49,19 +51,21 @@ export function checkTopicLimit({ needs, reservation }: Candidate, resources: Re
   const countIn = (pool: TopicPool): number => {
     const pending = ledger.pendingTopics.in(pool, machine());
     const added = [...names].filter((name) => topicPoolOf(name) === pool && !pending.has(name));
-    return topics.countIn(pool) + pending.size + added.length;
+    return topics.countIn(pool) - ledger.evicting.all[pool] + pending.size + added.length;
   };
   const counts = { topics: countIn("topics"), systemTopics: countIn("systemTopics") };
   // Count the topics that pending delayed messages will create. A delayed message cannot be rejected once it
   // is due, so the topic limit has to be checked when the message is scheduled.
   const awaited = Math.min(delays.topics, topics.expectedCount);
-  const isExceeded = creating.some(({ topic, delay }) => {
+  for (const { topic, delay } of creating) {
     const pool = topicPoolOf(topic);
-    if (pool === null) return false;
-    const count = counts[pool];
-    return delay === undefined ? count > topicsMax : count + awaited > topicsMax && !delays.hasTopic(topic);
-  });
-  return isExceeded ? { kind: "failed", code: "too_many_topics" } : null;
+    if (pool === null || (delay !== undefined && delays.hasTopic(topic))) continue;
+    const excess = counts[pool] + (delay === undefined ? 0 : awaited) - topicsMax;
+    if (excess <= 0) continue;
+    candidate.shortage = { of: pool, amount: excess };
+    return { kind: "failed", code: "too_many_topics" };
+  }
+  return null;
 }
 
 /**
@@ -74,7 +78,8 @@ export function checkStateLimits({ needs }: Candidate, { machine }: Resources): 
 }
 
 /** Rejects a command that would exceed its user's quota of a limited resource, such as topics or sessions. */
-export function checkCountQuotas({ needs, reservation }: Candidate, resources: Resources): Failed | null {
+export function checkCountQuotas(candidate: Candidate, resources: Resources): Failed | null {
+  const { needs, reservation } = candidate;
   const { user } = reservation;
   if (user === null || needs.demands.length === 0) return null;
   const { machine, ledger, topicsMax } = resources;
@@ -86,15 +91,20 @@ export function checkCountQuotas({ needs, reservation }: Candidate, resources: R
   for (const demand of demands) {
     const { pool, more, isWork } = demand;
     let { used, max } = demand;
-    if (pool === "topics" || pool === "systemTopics") {
+    let held = holding[pool];
+    const isOfTopics = pool === "topics" || pool === "systemTopics";
+    if (isOfTopics) {
+      used -= ledger.evicting.all[pool];
+      held -= ledger.evicting.of(user)[pool];
       max = Math.min(max, topicsMax);
       // Count the topics that other users' commands in flight will create.
       used += Math.max(0, ledger.pendingTopics.in(pool, machine()).size - ledger.demandOf(user, pool));
     }
     const sum = (sums[pool] ?? ledger.demandOf(user, pool)) + more;
     sums[pool] = sum;
-    if (sum <= remainingQuota({ max, used, held: holding[pool] }, isWork ? WORK_QUOTA : GROWTH_QUOTA))
-      continue;
+    const excess = sum - remainingQuota({ max, used, held }, isWork ? WORK_QUOTA : GROWTH_QUOTA);
+    if (excess <= 0) continue;
+    if (isOfTopics) candidate.shortage = { of: pool, amount: excess, quotaOf: user };
     const [code, subject, remedy] = REFUSALS[pool];
     const detail = `this user has reached its quota of the ${max} ${subject}, and the rest is for other users; ${remedy}`;
     return { kind: "failed", code, detail };

@@ -5,6 +5,7 @@
  */
 import { Holdings } from "../../state-machine/holdings.js";
 import type { Demand, ResourcePool } from "../../state-machine/needs.js";
+import { PendingEvictions } from "./pending-evictions.js";
 import { PendingTopics } from "./pending-topics.js";
 import { THRESHOLDS } from "./thresholds.js";
 
@@ -64,6 +65,10 @@ interface QueueUse {
  */
 export class Ledger {
   readonly pendingTopics = new PendingTopics();
+  readonly evicting = new PendingEvictions();
+  /** Whether uncommitted commands will create so many topics that the servers should stop reading from publishers. */
+  isSaturatedWithTopics = false;
+  readonly #newTopicsMax: number;
   #commands = 0;
   #bytes = 0;
   #causedBytes = 0;
@@ -80,6 +85,11 @@ export class Ledger {
    */
   #heaviestUser = "";
   readonly #demands = new Holdings();
+
+  /** `topicsMax` is the value of `--max-topics`. */
+  constructor(topicsMax = Number.POSITIVE_INFINITY) {
+    this.#newTopicsMax = Math.ceil(THRESHOLDS.backpressure.newTopicsRatio * topicsMax);
+  }
 
   get commands(): number {
     return this.#commands;
@@ -166,7 +176,10 @@ export class Ledger {
 
   #countGrowth({ user, memoryBytes, demands, newTopics }: Reservation, sign: 1 | -1): void {
     this.#memoryBytes += sign * memoryBytes;
-    for (const topic of newTopics) this.pendingTopics.count(topic, sign);
+    for (const topic of newTopics) {
+      this.pendingTopics.count(topic, sign);
+      this.isSaturatedWithTopics = this.pendingTopics.size > this.#newTopicsMax;
+    }
     if (user === null || demands.length === 0) return;
     const reserved = this.#demands.count(user, sign);
     for (const { pool, more } of demands) reserved[pool] += sign * more;

@@ -19,6 +19,7 @@ import {
 import type { Logger } from "../../base/runtime/logger.js";
 import type { Machine } from "../../state-machine/machine.js";
 import { memoryAdvice } from "./memory-advice.js";
+import type { Evictor, PendingEvictions, Shortage } from "./pending-evictions.js";
 import { THRESHOLDS } from "./thresholds.js";
 
 export interface MemoryWatchOptions {
@@ -31,6 +32,9 @@ export interface MemoryWatchOptions {
   /** Returns the memory usage that each other member last reported. See `DiskPressure.memories`. */
   readonly peers: () => ReadonlyMap<string, MemberMemory>;
   readonly logger: Logger;
+  /** The topics that this process is evicting. Their memory counts as free. */
+  readonly evicting?: PendingEvictions;
+  readonly evictor?: Evictor;
 }
 
 const { clientsRatioMin, userClientsRatioMin, shortListLength, recoveredRatio } = THRESHOLDS.memory;
@@ -78,12 +82,13 @@ export class MemoryWatch {
   uses(exemptRatio = 0): readonly [own: MemoryUse, ...peers: MemoryUse[]] {
     const { nodeId, peers } = this.#options;
     const own = this.report();
+    const freedBytes = this.#options.evicting?.all.memory ?? 0;
     const useOf = (node: string, member: MemberMemory): MemoryUse => {
       // All members hold the same replicated state, so take its size from whichever of the two nodes has
       // applied more of the log. The other's figure may miss recent additions or deletions.
       const { stateBytes } = member.appliedIndex > own.appliedIndex ? member : own;
       const clientBytes = Math.max(0, member.clientBytes - exemptRatio * member.limitBytes);
-      return { node, usedBytes: stateBytes + clientBytes, limitBytes: member.limitBytes };
+      return { node, usedBytes: stateBytes - freedBytes + clientBytes, limitBytes: member.limitBytes };
     };
     return [useOf(nodeId, own), ...Array.from(peers(), ([node, member]) => useOf(node, member))];
   }
@@ -91,11 +96,19 @@ export class MemoryWatch {
   /**
    * Returns each member's memory usage for operators, with advice on which data and which user take the most.
    */
-  advisedUses(): readonly MemoryUse[] {
+  advisedUses(): readonly (MemoryUse & { readonly isFull?: boolean })[] {
     const { holdings } = this.#options.machine();
     return this.uses().map((use) =>
-      usedRatioOf(use) < ADVICE_RATIO ? use : { ...use, advice: this.#advice(use, holdings.all()) },
+      usedRatioOf(use) < ADVICE_RATIO
+        ? use
+        : { ...use, advice: this.#advice(use, holdings.all()), isFull: this.isFull(use) },
     );
+  }
+
+  /** Returns whether a member has reached its memory limit, and evicting idle topics would not help. */
+  isFull({ usedBytes, limitBytes }: MemoryUse): boolean {
+    const shortage = { of: "memory", amount: 1 + usedBytes - limitBytes } as const;
+    return usedBytes >= limitBytes && this.#options.evictor?.mayMakeRoom(shortage) !== true;
   }
 
   /** Returns whether every member has memory for more long-lived state of this user, such as a topic. */
@@ -117,22 +130,34 @@ export class MemoryWatch {
   /**
    * Returns an error text if this node lacks the memory for another MQTT connection, event stream or
    * subscription of `user`, and otherwise `null`. `filters` is the number of topic filters that the user has
-   * just added, which its measured usage does not include yet.
+   * just added, which its measured usage does not include yet. Idle topics are evicted if that makes room.
    */
   lackFor(user: string, filters = 0): string | null {
     if (!this.takesClients) return NO_MEMORY_FOR_CLIENTS;
     const moreBytes = clientBytesOf({ sockets: 0, tlsSockets: 0, clients: 0, filters });
     if (this.clientBytesOf(user) + moreBytes < userClientsRatioMin * this.#options.limitBytes) return null;
-    return this.quotaLeft(this.uses().slice(0, 1), "connection", user) > moreBytes
-      ? null
-      : this.quotaDetail(user);
+    const lackingBytes = (): number =>
+      moreBytes - this.quotaLeft(this.uses().slice(0, 1), "connection", user);
+    while (lackingBytes() >= 0)
+      if (!this.#makeRoom({ of: "memory", amount: 1 + lackingBytes(), quotaOf: user }))
+        return this.quotaDetail(user);
+    return null;
   }
 
-  /** Whether this node has memory for another connection, event stream or topic filter. */
+  /**
+   * Whether this node has memory for another connection, event stream or topic filter. Idle topics are evicted
+   * if that makes room.
+   */
   get takesClients(): boolean {
-    const { limitBytes, machine } = this.#options;
-    const usedBytes = chargedBytesOf(machine().size) + this.clientBytes() + this.#listBytes;
-    return usedBytes < ALLOWANCES.connection * limitBytes || this.hasFewClients;
+    const { limitBytes, machine, evicting } = this.#options;
+    const stateBytes = chargedBytesOf(machine().size) - (evicting?.all.memory ?? 0);
+    const excessBytes =
+      stateBytes + this.clientBytes() + this.#listBytes - ALLOWANCES.connection * limitBytes;
+    return excessBytes < 0 || this.hasFewClients || this.#makeRoom({ of: "memory", amount: 1 + excessBytes });
+  }
+
+  #makeRoom(shortage: Shortage): boolean {
+    return this.#options.evictor?.makeRoom(shortage) === true;
   }
 
   /**
@@ -165,7 +190,8 @@ export class MemoryWatch {
   quotaLeft(uses: readonly MemoryUse[], kind: keyof typeof ALLOWANCES, user: string): number {
     const { access, holdings, size } = this.#options.machine();
     if (!access.hasSeveralUsers) return Number.POSITIVE_INFINITY;
-    const stateBytes = chargedPartOf(holdings.of(user), size);
+    const stateBytes =
+      chargedPartOf(holdings.of(user), size) - (this.#options.evicting?.of(user).memory ?? 0);
     const clientBytes = kind === "passing" ? 0 : this.clientBytesOf(user);
     const rooms = uses.map(({ limitBytes: max, usedBytes: used }, at) =>
       remainingQuota(

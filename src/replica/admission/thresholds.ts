@@ -60,6 +60,11 @@ export const THRESHOLDS = {
      * its limit. With a value of 1, a node that hovers around the limit would flood the log.
      */
     recoveredRatio: 0.95,
+    /**
+     * From this fraction of the memory limit, the state leaves little room for a burst of commands, and idle
+     * topics are evicted to admit one. Below it, the burst itself is too large, and a retry is the remedy.
+     */
+    crowdedRatio: 0.8,
   },
 
   disk: {
@@ -139,6 +144,11 @@ export const THRESHOLDS = {
      * Reading resumes when usage has fallen to this fraction of the budget.
      */
     memoryEndRatio: 0.25,
+    /**
+     * Reading from publishers pauses while uncommitted commands will create more than this fraction of
+     * `--max-topics`. A topic cannot be evicted before it exists, so a larger burst would be rejected.
+     */
+    newTopicsRatio: 1 / 32,
     /**
      * Reading from publishers pauses when the uncommitted commands would take longer than this to commit and
      * apply, judging by recent throughput. In a longer queue, commands would time out.

@@ -4,8 +4,9 @@ import type { CommittedEntry } from "../../../cluster/state-machine.js";
 import type { GivenMemory } from "../../base/limits/limits.js";
 import type { Applied, Effect } from "../../state-machine/effects.js";
 import type { MachineOptions } from "../../state-machine/machine.js";
+import type { TopicRef } from "../../state-machine/message.js";
 import type { ErasableStore } from "../../store/erasable-store.js";
-import type { MessageStore } from "../../store/message-store.js";
+import type { MessageStore, TopicStats } from "../../store/message-store.js";
 import type { RepairableStore } from "../../store/repairs.js";
 import type { SnapshotFiles } from "../../store/snapshot-files.js";
 import type { StateStore } from "../../store/state/state-store.js";
@@ -23,6 +24,8 @@ export interface ReplicaOptions {
    */
   readonly onEffect: (effect: Effect) => void;
   readonly onApplied: (applied: Applied) => void;
+  /** Called when a topic is removed automatically, with what this member had stored of it. */
+  readonly onTopicEnded?: (topic: TopicRef, stored: TopicStats) => void;
   /**
    * Called just before committed log entries are applied. They can then be forwarded to edge nodes, which
    * apply them in parallel with this member.

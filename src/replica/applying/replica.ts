@@ -15,6 +15,7 @@ import { decodeEnvelope } from "../../commands/decode.js";
 import type { Effect } from "../../state-machine/effects.js";
 import { tooLittleMemory } from "../../state-machine/footprint.js";
 import { Machine, type StateRecord } from "../../state-machine/machine.js";
+import type { TopicRef } from "../../state-machine/message.js";
 import type { StoreMark } from "../../store/message-store.js";
 import type { StateView } from "../../store/state/state-store.js";
 import { AccessEvents, capturePreSnapshotState, type PreSnapshotState } from "../client-events.js";
@@ -51,6 +52,12 @@ const REPLAY_BYTES_MAX = 8 * limits.checkpointAt.logBytes;
  * because each then repeats its publisher's identity.
  */
 const CHECKPOINT_COPIES = 3;
+/**
+ * The replica pauses for a checkpoint once one topic per this many bytes of its memory has ended since the last.
+ * Such topics count towards no limit, but stay in memory until their removal is saved. Under a flood of
+ * evictions, a checkpoint in the background gets too little time, so each would be larger than the one before.
+ */
+const MEMORY_PER_ENDED_TOPIC = 24 * 1024;
 
 export class Replica implements StateMachine {
   readonly accessEvents = new AccessEvents();
@@ -67,6 +74,8 @@ export class Replica implements StateMachine {
    * generates a whole message.
    */
   #stepBytes = 0;
+  /** The number of topics that have ended since the checkpoint at `durableIndex` was completed. */
+  #ended = { durableIndex: 0, count: 0 };
 
   constructor(options: ReplicaOptions) {
     this.#options = options;
@@ -171,9 +180,12 @@ export class Replica implements StateMachine {
 
   rest(): Promise<void> | null {
     const { messageStore, slices, onBroken, segmentBytes = limits.messageSegmentBytes } = this.#options;
+    const endedMax = (this.#options.memory?.totalBytes ?? Number.POSITIVE_INFINITY) / MEMORY_PER_ENDED_TOPIC;
     let rest: Promise<unknown> | undefined;
-    if (this.#checkpoints.replayBytes >= REPLAY_BYTES_MAX) rest = this.checkpoint();
-    else if (this.#backlog.isTooLarge(segmentBytes))
+    if (this.#checkpoints.replayBytes >= REPLAY_BYTES_MAX || this.#ended.count > endedMax) {
+      this.#ended.count = 0;
+      rest = this.checkpoint();
+    } else if (this.#backlog.isTooLarge(segmentBytes))
       rest = this.#checkpoints.inTurn(() => messageStore.sync());
     else if (this.#stepBytes > STEP_RATIO * segmentBytes) rest = slices?.pause();
     if (rest === undefined) return null;
@@ -365,9 +377,18 @@ export class Replica implements StateMachine {
     );
   }
 
+  #topicEnded(topic: TopicRef): void {
+    const { messageStore, onTopicEnded } = this.#options;
+    const { durableIndex } = this;
+    if (this.#ended.durableIndex !== durableIndex) this.#ended = { durableIndex, count: 0 };
+    this.#ended.count += 1;
+    onTopicEnded?.(topic, messageStore.stats(topic.id));
+  }
+
   #perform(effect: Effect): void {
     const { messageStore, onEffect } = this.#options;
     if (effect.kind === "append") this.#backlog.append(effect.messages);
+    if (effect.kind === "topic-ended") this.#topicEnded(effect.topic);
     if (effect.kind === "topic-deleted" || effect.kind === "topic-ended")
       messageStore.forget(effect.topic.id);
     if (effect.kind === "topic-created") this.#pendingErasure.created(effect.topic);

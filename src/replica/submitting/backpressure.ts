@@ -38,6 +38,7 @@ export class Backpressure {
       ledger.bytes > limits.backpressureBytes ||
       ledger.commands > startRatio * limits.submitCommandsMax ||
       ledger.isMemorySaturated ||
+      ledger.isSaturatedWithTopics ||
       (this.#closed.length > 0 && this.#isSlow())
     );
   }

@@ -22,6 +22,7 @@ import { ReplicaMaintenance, type ReplicaMaintenanceOptions } from "./maintenanc
 import { overbookedProblem, postponedProblem, removalProblems, ruleProblems, ruleRows } from "./problems.js";
 import { RuleKeeper } from "./rule-keeper.js";
 import { SizeLimit, type SizeLimitOptions } from "./size-limit.js";
+import type { TopicEvictions } from "./topic-evictions.js";
 
 export interface RetentionParts extends Pick<ReplicaMaintenanceOptions, "onFailed"> {
   readonly directory: GracePeriodOptions["directory"] & SizeLimitOptions["directory"];
@@ -41,6 +42,7 @@ export interface RetentionParts extends Pick<ReplicaMaintenanceOptions, "onFaile
   readonly submitter: Pick<Submitter, "submit">;
   readonly contact: { readonly currentAtMs: number };
   readonly feeds: { retained(): void };
+  readonly evictions: Pick<TopicEvictions, "total">;
   /**
    * A clock whose `nowMs` returns the cluster-wide time that is recorded in Raft log entries, instead of this
    * node's wall-clock time.
@@ -84,7 +86,7 @@ export function createRetention(parts: RetentionParts): RetentionService {
       maintenance.applied();
     },
     stop: () => maintenance.stop(),
-    metrics: (metrics) => registerMetrics(metrics, rules, maintenance),
+    metrics: (metrics) => registerMetrics(metrics, rules, maintenance, parts.evictions),
     *problems({ lost }) {
       const { latest, postponed } = maintenance.report();
       if (postponed !== null) yield postponedProblem(nodeId, postponed);
@@ -259,14 +261,22 @@ function createMaintenance(
   });
 }
 
-function registerMetrics(metrics: Metrics, rules: RuleKeeper, maintenance: ReplicaMaintenance): void {
+function registerMetrics(
+  metrics: Metrics,
+  rules: RuleKeeper,
+  maintenance: ReplicaMaintenance,
+  evictions: RetentionParts["evictions"],
+): void {
   metrics.gauges("store_held_bytes", "Bytes of message files, by the reason they are kept", "reason", () =>
     Object.entries(maintenance.report().held),
   );
   for (const unit of ["messages", "bytes"] as const) {
     const help = `The ${unit} that --retention-bytes or a budget removed within the node's, a topic's or a rule's retention`;
     metrics.totals(`retention_early_${unit}`, help, "retention", () =>
-      Object.entries(maintenance.report().early).map(([retention, count]) => [retention, count[unit]]),
+      Object.entries(maintenance.report().early).map(([retention, count]) => [
+        retention,
+        count[unit] + (retention === "node" ? evictions.total[unit] : 0),
+      ]),
     );
   }
   metrics.gauge(

@@ -102,12 +102,12 @@ it("a user who fills their memory quota with delayed messages or subscriptions d
   await billing.publish("billing/new", "x");
 });
 
-it("one user's burst of new topics leaves capacity for other users, also after a restart", async () => {
+it("one user's burst of new retained topics leaves capacity for other users, also after a restart", async () => {
   const first = await started({ topicsMax: 50 });
   const { billing } = await usersAt(first.url);
   const client = await greedyClient(first.mqttPort);
   const burst = Array.from({ length: 200 }, (_, n) =>
-    client.publishAsync(`greedy/${n >> 1}`, "x", { qos: 1 }),
+    client.publishAsync(`greedy/${n >> 1}`, "x", { qos: 1, retain: true }),
   );
   const taken = (await Promise.allSettled(burst)).filter(({ status }) => status === "fulfilled");
   await billing.publish("billing/a", "x");

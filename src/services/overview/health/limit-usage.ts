@@ -2,13 +2,24 @@
  * Lists the resource limits of the replicated state and of a single node, each with its current usage and
  * advice on what to do when it is reached.
  */
+import { SYSTEM_TOPICS, type TopicPool } from "../../../base/topic-names/topic-pool.js";
+import type { Evictor } from "../../../replica/admission/pending-evictions.js";
 import { FEATURES } from "../../../state-machine/features.js";
 import type { Machine } from "../../../state-machine/machine.js";
 import type { LimitUsage } from "./problems.js";
 
-export function stateLimitUsage(machine: Machine, topicsMax: number): LimitUsage[] {
+const POOL_OF_SUBJECT: Readonly<Record<string, TopicPool>> = {
+  topics: "topics",
+  [SYSTEM_TOPICS]: "systemTopics",
+};
+
+export function stateLimitUsage(machine: Machine, topicsMax: number, evictor?: Evictor): LimitUsage[] {
   const rows = FEATURES.flatMap((feature) => feature.ceilings?.(machine, { topicsMax }) ?? []);
-  return rows.map(([subject, used, max, remedy]) => ({ subject, used, max, remedy, isReplicated: true }));
+  return rows.map(([subject, used, max, remedy]) => {
+    const pool = used >= max ? POOL_OF_SUBJECT[subject] : undefined;
+    const makesRoom = pool !== undefined && evictor?.mayMakeRoom({ of: pool, amount: 1 + used - max });
+    return { subject, used, max, remedy, isReplicated: true, ...(makesRoom && { makesRoom }) };
+  });
 }
 
 const NODE_REMEDIES = {

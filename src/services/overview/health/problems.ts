@@ -54,6 +54,8 @@ export interface LimitUsage {
   readonly used: number;
   readonly max: number;
   readonly remedy: string;
+  /** Whether idle topics are evicted at the limit, so that reaching it refuses nothing. */
+  readonly makesRoom?: boolean;
   /**
    * Whether the limit applies to replicated state. Its usage is then the same on all nodes and is reported
    * once.
@@ -142,14 +144,17 @@ export function* diskProblems(disks: ReadonlyMap<string, DiskUse>): Iterable<Ove
   }
 }
 
-export function* memoryProblems(uses: readonly MemoryUse[]): Iterable<OverviewProblem> {
-  for (const { node, usedBytes, limitBytes, advice } of uses) {
+/** A member at its limit is not full (`isFull` is false) while it has idle topics to evict. */
+export function* memoryProblems(
+  uses: readonly (MemoryUse & { readonly isFull?: boolean })[],
+): Iterable<OverviewProblem> {
+  for (const { node, usedBytes, limitBytes, advice, isFull = usedBytes >= limitBytes } of uses) {
     const use = `state and clients take ${formatBytes(usedBytes)} of ${formatBytes(limitBytes)}`;
     const relief = advice
       ? escaped(advice.charAt(0).toUpperCase() + advice.slice(1))
       : "Delete unused topics (`jangada topics delete --prefix PREFIX`) or sessions (`jangada sessions rm CLIENT-ID`)";
     const remedy = `${relief}, or restart the node with more memory (\`--max-old-space-size\` in \`NODE_OPTIONS\`, and the container's limit).`;
-    if (usedBytes >= limitBytes) {
+    if (isFull) {
       const cause = `The memory of node ${node} is full (${use}), so new topics, retained messages and persistent sessions are refused.`;
       yield problem("memory_full", true, { node, cause, remedy });
     } else if (usedBytes > HIGH * limitBytes) {
@@ -166,11 +171,16 @@ export function* memoryProblems(uses: readonly MemoryUse[]): Iterable<OverviewPr
 export function* limitProblems(process: string, ceilings: Iterable<LimitUsage>): Iterable<OverviewProblem> {
   const node = nodeOfProcess(process);
   const own = node === process ? `Node ${node}` : `A worker of node ${node}`;
-  for (const { subject, used, max, remedy, isReplicated } of ceilings) {
+  for (const { subject, used, max, remedy, isReplicated, makesRoom } of ceilings) {
     if (max === 0 || used <= HIGH * max) continue;
     const place = isReplicated ? "The cluster" : own;
     const cause = `${place} has ${whole(used)} of at most ${whole(max)} ${subject} (${percent(used / max)}).`;
-    yield problem("ceiling", used >= max, { node: isReplicated ? null : node, subject, cause, remedy });
+    yield problem("ceiling", used >= max && !makesRoom, {
+      node: isReplicated ? null : node,
+      subject,
+      cause,
+      remedy,
+    });
   }
 }
 

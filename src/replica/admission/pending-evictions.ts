@@ -1,0 +1,65 @@
+/**
+ * Tracks the topics that this process's commands in flight will evict. Those commands are applied before any
+ * that it submits later, so the admission checks count the topics as gone.
+ */
+
+import { type TopicPool, topicPoolOf } from "../../base/topic-names/topic-pool.js";
+import type { Failed } from "../../state-machine/effects.js";
+import { newTopicCost } from "../../state-machine/footprint.js";
+import type { Topic } from "../../state-machine/machine.js";
+
+/** What the eviction of a topic frees: a place in its pool, and bytes of memory. */
+export type Resource = TopicPool | "memory";
+
+/** What a command or a client lacks: a number of topics in a pool, or bytes of memory. */
+export interface Shortage {
+  readonly of: Resource;
+  readonly amount: number;
+  /** The user whose quota is exceeded, if the limit itself is not. */
+  readonly quotaOf?: string;
+}
+
+/** Frees topics and memory for a command or a client that would otherwise be rejected. See eviction/. */
+export interface Evictor {
+  /**
+   * Submits the eviction of enough idle topics to end a shortage, and returns true. If there are too few, it
+   * evicts none and returns false. Returns the failure if no command can be submitted now.
+   */
+  makeRoom(shortage: Shortage): boolean | Failed;
+  /** Returns whether `makeRoom` is likely to succeed, for health reports. It evicts nothing. */
+  mayMakeRoom(shortage: Shortage): boolean;
+}
+
+type Amounts = Record<Resource, number>;
+
+const NOTHING: Readonly<Amounts> = Object.freeze({ topics: 0, systemTopics: 0, memory: 0 });
+
+export class PendingEvictions {
+  /** What the evictions free in total. */
+  readonly all: Amounts = { ...NOTHING };
+  readonly #byUser = new Map<string, Amounts>();
+  readonly #ids = new Set<number>();
+
+  has(topicId: number): boolean {
+    return this.#ids.has(topicId);
+  }
+
+  /** Returns what the evictions free of one user's quotas. */
+  of(user: string): Readonly<Amounts> {
+    return this.#byUser.get(user) ?? NOTHING;
+  }
+
+  /** Records that a command that evicts the topic was submitted (`sign` is 1), or has ended (-1). */
+  count({ id, name, user }: Topic, sign: 1 | -1): void {
+    if (sign === 1) this.#ids.add(id);
+    else this.#ids.delete(id);
+    const ofUser = this.#byUser.get(user) ?? { ...NOTHING };
+    const pool = topicPoolOf(name);
+    for (const amounts of [this.all, ofUser]) {
+      amounts.memory += sign * newTopicCost(name);
+      if (pool !== null) amounts[pool] += sign;
+    }
+    if (ofUser.memory === 0) this.#byUser.delete(user);
+    else this.#byUser.set(user, ofUser);
+  }
+}

@@ -1,0 +1,169 @@
+/** One process's admission control and evictor on a real state machine. Commands wait until the test commits them. */
+import { silentLogger } from "../../../src/base/runtime/logger.js";
+import { Ledger, type Reservation } from "../../../src/replica/admission/ledger.js";
+import { MemoryWatch, type MemoryWatchOptions } from "../../../src/replica/admission/memory-watch.js";
+import { TopicEvictor } from "../../../src/replica/eviction/topic-evictor.js";
+import type { Done } from "../../../src/replica/submitting/batch.js";
+import { NEWEST_CLUSTER_VERSION } from "../../../src/state-machine/cluster-version.js";
+import type { Command } from "../../../src/state-machine/command.js";
+import type { Failed } from "../../../src/state-machine/effects.js";
+import type { StoredMessage } from "../../../src/state-machine/message.js";
+import { admissionOf, type TestAdmission } from "../../support/admission.js";
+import { ManualClock } from "../../support/manual-clock.js";
+import { publishOf } from "../commands/arbitrary-command.js";
+import { appended, Driver, START_MS } from "../state-machine/driver.js";
+import { by, loginOf, withUsers } from "../state-machine/user-script.js";
+
+export const HOUR_MS = 3_600_000;
+export const DAY_MS = 24 * HOUR_MS;
+
+export interface StageOptions extends Partial<Pick<MemoryWatchOptions, "limitBytes" | "peers">> {
+  readonly topicsMax?: number;
+  readonly users?: string[];
+  readonly clusterVersion?: number;
+}
+
+export class Stage {
+  readonly driver: Driver;
+  readonly clock = new ManualClock(START_MS);
+  /** The names of the evicted topics, in order. */
+  readonly evicted: string[] = [];
+  /** The kinds of the commands that the evictor has submitted. */
+  readonly kinds = new Set<string>();
+  /** If set, no command can be submitted. */
+  outage: Failed | null = null;
+  process: TestAdmission & { readonly evictor: TopicEvictor };
+  readonly #options: StageOptions;
+  readonly #messages: StoredMessage[] = [];
+  #queue: { readonly command: Command; readonly done: Done }[] = [];
+
+  constructor(options: StageOptions) {
+    const { users, clusterVersion = NEWEST_CLUSTER_VERSION } = options;
+    this.#options = options;
+    this.driver = users === undefined ? new Driver() : withUsers({}, users, clusterVersion);
+    this.driver.apply({ kind: "adopt-behaviour", clusterVersion });
+    this.process = this.#start();
+  }
+
+  /** Admits a command, which then waits for `commit`. Returns "taken", or the code of the refusal. */
+  submit(command: Command, user?: string): string {
+    const full = user === undefined ? command : by(user, command);
+    const { admit, ledger } = this.process;
+    const result = admit(full, user === undefined ? undefined : loginOf(user));
+    if (result.kind === "failed") return result.code;
+    const release = (reservation: Reservation) => () => {
+      ledger.releaseGrowth(reservation);
+      ledger.dequeue(reservation);
+    };
+    this.#queue.push({ command: full, done: release(result) });
+    return "taken";
+  }
+
+  commit(): void {
+    const queue = this.#queue;
+    this.#queue = [];
+    const applied = this.driver.apply(...queue.map(({ command }) => command));
+    for (const message of appended(applied)) this.#messages.push(message);
+    for (const effect of applied.effects)
+      if (effect.kind === "topic-ended") this.evicted.push(effect.topic.name);
+    for (const [at, { done }] of queue.entries()) done(applied.results[at]!);
+  }
+
+  perform(command: Command, user?: string): string {
+    const outcome = this.submit(command, user);
+    this.commit();
+    return outcome;
+  }
+
+  publish(topic: string, user?: string): string {
+    return this.perform(publishOf(topic, "x"), user);
+  }
+
+  /** Publishes once to each of `count` numbered topics, with `window` of them in flight. Returns the refusals. */
+  flood(
+    prefix: string,
+    count: number,
+    { user, window = 1 }: { user?: string; window?: number } = {},
+  ): string[] {
+    const { ledger } = this.process;
+    const refusals: string[] = [];
+    for (let n = 0; n < count; n += 1) {
+      const outcome = this.submit(publishOf(`${prefix}/${n}`, "x"), user);
+      if (outcome !== "taken") refusals.push(outcome);
+      if ((n + 1) % window === 0 || ledger.isSaturatedWithTopics || ledger.isMemorySaturated) this.commit();
+    }
+    this.commit();
+    return refusals;
+  }
+
+  wait(ms: number): void {
+    this.clock.spend(ms);
+    this.driver.timeMs += ms;
+  }
+
+  has(topic: string): boolean {
+    return this.driver.machine.topics.byName(topic) !== undefined;
+  }
+
+  /** Replaces the process with a new one, which has only what a checkpoint stores. */
+  async restart(): Promise<void> {
+    this.driver.checkpoint();
+    this.driver.restart();
+    this.process = this.#start();
+    await this.finish(this.process.evictor.prepare());
+  }
+
+  /** Runs the clock's turns until background work has ended. */
+  async finish(work: Promise<unknown>): Promise<void> {
+    let isDone = false;
+    const finished = work.finally(() => {
+      isDone = true;
+    });
+    while (!isDone) {
+      this.clock.turn();
+      await new Promise(setImmediate);
+    }
+    await finished;
+  }
+
+  #start(): Stage["process"] {
+    const { topicsMax = 1e6, limitBytes = 1e15, peers = () => new Map() } = this.#options;
+    const machine = () => this.driver.machine;
+    const ledger = new Ledger(topicsMax);
+    const { evicting } = ledger;
+    const evictor: TopicEvictor = new TopicEvictor({
+      machine,
+      store: {
+        read: async ({ topics, after, through }) => {
+          const ids = "ids" in topics ? topics.ids : [];
+          // Short pages make the reader continue.
+          const messages = this.#messages
+            .slice(after, through)
+            .filter(({ topic }) => ids.includes(topic.id))
+            .slice(0, 7);
+          return { messages, next: messages.length < 7 ? through : messages[6]!.position, trimmedThrough: 0 };
+        },
+      },
+      clock: this.clock,
+      evicting,
+      submit: (command, done) => {
+        this.kinds.add(command.kind);
+        if (this.outage === null) this.#queue.push({ command, done });
+        else done(this.outage);
+      },
+      topicsMax,
+      memoryUses: () => memory.uses(),
+      isEnabled: true,
+    });
+    const memory = new MemoryWatch({
+      nodeId: "1",
+      limitBytes,
+      machine,
+      peers,
+      logger: silentLogger,
+      evicting,
+      evictor,
+    });
+    return { ...admissionOf(machine, { ledger, memory, evictor, topicsMax }), evictor };
+  }
+}
