@@ -116,6 +116,8 @@ export interface Profile {
   readonly hasRules: boolean;
   /** How long a topic has to be empty before it is removed. */
   readonly topicEmptyMs: number;
+  /** Whether many topics are used once, under a low `--max-topics`. See retention/job-topics.ts. */
+  readonly hasJobTopics: boolean;
   readonly snapshotLogBytes: number;
   readonly applyBytesMax: number;
   readonly messageBytesMax: number;
@@ -355,10 +357,15 @@ export function mayTrim(profile: Profile): boolean {
   return (
     hasFewBytes ||
     profile.disks !== null ||
+    profile.hasJobTopics ||
     profile.topicRetention ||
     profile.hasRules ||
     hasShortAge(profile)
   );
+}
+
+export function topicsMaxOf({ hasJobTopics }: Profile): number {
+  return hasJobTopics ? 40 : 1_000;
 }
 
 /** Whether any member's `--retention-age` empties topics while they are used. */
@@ -470,6 +477,7 @@ export function profileOf(
     hasRules: length === "long" && chance.stream("retention rules").of(0.3),
     retentionAgeMs: retentionAgeOf(chance.stream("retention age")),
     topicEmptyMs: chance.stream("topic ends").pick([20, 200, 2_000]),
+    hasJobTopics: length === "long" && chance.stream("job topics").of(0.15),
     applyBytesMax: chance.pick([50, 1_000, 1 << 24]),
     messageBytesMax: chance.pick([100, 2_000, 1 << 20]),
     submit: {

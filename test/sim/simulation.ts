@@ -42,6 +42,7 @@ import { type Length, mqttFilterOf, type Profile, profileOf, type Size } from ".
 import { Caller } from "./requests/caller.js";
 import { createAbandonedQueue } from "./retention/abandoned-queue.js";
 import { startCamera } from "./retention/camera.js";
+import { startJobTopics } from "./retention/job-topics.js";
 import { createOfflineSessions } from "./retention/offline-sessions.js";
 import { RuleOperator } from "./retention/rule-operator.js";
 import { bootsWithWrongClocks } from "./time/wrong-boot.js";
@@ -196,6 +197,7 @@ class Simulation {
     if (profile.workers > 0) new SimOperator(setting, members).start();
     if (profile.hasRules) new RuleOperator(setting, serving).start();
     if (profile.pictureBytes > 0) startCamera(setting, door);
+    if (profile.hasJobTopics) startJobTopics(setting, door);
     createOfflineSessions(setting, () => this.#group.door());
     if (profile.hasAbandonedQueue) createAbandonedQueue(setting, () => this.#group.door());
     if (profile.hasBridge)

@@ -100,7 +100,8 @@ export class AlarmBook {
     this.#noteLostNodes();
     const ended = effects.flatMap((effect) => (effect.kind === "topic-ended" ? [effect.topic] : []));
     for (const [at, command] of commands.entries()) {
-      if (command.kind !== "end-topics") this.#command(command, results[at]!);
+      if (command.kind !== "end-topics" && command.kind !== "evict-topics")
+        this.#command(command, results[at]!);
       else
         for (const { id, name } of ended)
           if (command.topics.some((it) => it.id === id)) this.#last.delete(name);

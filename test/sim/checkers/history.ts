@@ -21,7 +21,7 @@ import { OrderBook } from "../order/order-book.js";
 import { Proposals } from "../order/proposals.js";
 import { ClientBook } from "../presence/client-book.js";
 import { PresenceBook } from "../presence/presence-book.js";
-import { mayTrim, type Profile } from "../profile.js";
+import { mayTrim, type Profile, topicsMaxOf } from "../profile.js";
 import { LossAudit } from "../retention/loss-audit.js";
 import { TimeBook } from "../time/time-book.js";
 import { TransactionBook } from "../transactions/transaction-book.js";
@@ -73,7 +73,7 @@ export class History {
     this.consumers = new ConsumerBook(world, this.time, this.machine, this.book.access, mayTrim(profile));
     this.delays = new DelayBook(world, this.time, this.book.access, ceilings.delayedMessagesMax);
     this.presences = new PresenceBook(world, this.time);
-    this.losses = new LossAudit(world, voters);
+    this.losses = new LossAudit(world, voters, topicsMaxOf(profile));
     this.alarms = new AlarmBook(world, this.time, this.machine, profile.alarmWaitMs);
     this.room = new RoomBook(world);
     this.#clients = new ClientBook(world, this.machine, this.book);

@@ -20,6 +20,8 @@ import type { MemberLife } from "../nodes/member-life.js";
 import type { Setting } from "../nodes/setting.js";
 import { createSimAuthenticator, createSimEdge } from "../nodes/sim-edge.js";
 import { simServingPorts } from "../nodes/sim-ports.js";
+import { topicsMaxOf } from "../profile.js";
+import { watchEvictions } from "../retention/eviction-observer.js";
 import type { Chance } from "../world/chance.js";
 import { Scope } from "../world/event-queue.js";
 import { SimClock } from "../world/sim-clock.js";
@@ -76,7 +78,12 @@ export class EdgeLife implements Life {
     });
     const core = new EdgeCore({
       ...ports,
-      config: { nodeId: id, autoCreate: true, payloadBytesMax: 2 ** 20, topicsMax: 1_000 },
+      config: {
+        nodeId: id,
+        autoCreate: true,
+        payloadBytesMax: 2 ** 20,
+        topicsMax: topicsMaxOf(host.setting.profile),
+      },
       sender: { send: () => this.#forbidden("pushes"), close: () => undefined },
       dialer: { open: () => this.#forbidden("opens the link of a bridge") },
       random,
@@ -93,6 +100,7 @@ export class EdgeLife implements Life {
     this.requests = core.serving.requests;
     this.presences = core.serving.presences;
     watchEffects(setting, this, core.serving);
+    watchEvictions(setting, this, core.serving);
     setting.history.proposals.watch(core.serving, core.uplink);
     this.#watchFeed();
     this.#mqtt = createSimEdge({

@@ -5,6 +5,7 @@ import { BRIDGES } from "./bridge-mutants.js";
 import { COPIES } from "./copy-mutants.js";
 import { DEFAULT_LIMITS } from "./default-limit-mutants.js";
 import { FEED } from "./feed-mutants.js";
+import { IDLE_TOPICS } from "./idle-topic-mutants.js";
 import { KEY_ORDER } from "./key-order-mutants.js";
 import { LOSSES } from "./loss-mutants.js";
 import {
@@ -597,6 +598,7 @@ export const MUTANTS: readonly Mutant[] = [
   ...STALLED_LEADERS,
   ...REQUESTS,
   ...RETENTION,
+  ...IDLE_TOPICS,
   ...LOSSES,
   ...DEFAULT_LIMITS,
   ...TRACES,

@@ -37,13 +37,21 @@ export interface Life {
 }
 
 /** Records every new message and every removed topic in the ledger, before any subscriber can learn of it. */
-export function watchEffects({ ledger, profile }: Setting, { id, scope }: Life, { listener }: Serving): void {
+export function watchEffects(
+  { ledger, profile, history }: Setting,
+  { id, scope }: Life,
+  { listener }: Serving,
+): void {
   const who = `node ${id}`;
   intercept(listener, "onEffect", (onEffect) => (effect) => {
     if (!scope.alive) throw new Crashed();
     if (effect.kind === "append") for (const message of effect.messages) ledger.observe(who, message);
     else if (effect.kind === "topic-deleted") ledger.deleted(effect.topic);
-    else if (effect.kind === "topic-ended") ledger.ended(effect.topic, profile.topicEmptyMs);
+    else if (effect.kind === "topic-ended")
+      ledger.ended(
+        effect.topic,
+        history.losses.evictions.isEvicted(effect.topic.id) ? 0 : profile.topicEmptyMs,
+      );
     onEffect(effect);
   });
 }

@@ -7,7 +7,7 @@ import { Lifecycle } from "../../../src/node/lifecycle.js";
 import type { PeerGate, PeerNetwork } from "../../../src/node/peers.js";
 import type { CorePorts, ServingPorts } from "../../../src/node/ports.js";
 import type { Storage, StorageSpace } from "../../../src/replica/storage.js";
-import { PLENTY, type Profile } from "../profile.js";
+import { PLENTY, type Profile, topicsMaxOf } from "../profile.js";
 import { addressOf } from "../world/sim-network.js";
 import type { Host } from "./setting.js";
 
@@ -84,7 +84,7 @@ export function configOf({
     isLearner: arrival === "joins as learner",
     autoCreate: true,
     payloadBytesMax: 2 ** 20,
-    topicsMax: 1_000,
+    topicsMax: topicsMaxOf(profile),
     retentionAgeMs: profile.retentionAgeMs,
     retentionBytes: profile.retentionBytes,
     sessionBacklogBytes: PLENTY,

@@ -1,8 +1,9 @@
 /**
- * Checks that a committed message disappears from a member only for a documented reason. There are three:
+ * Checks that a committed message disappears from a member only for a documented reason. There are four:
  *
  * - The member's own retention was allowed to remove it (see removal-rules.ts).
  * - The member installed a snapshot from another member that was allowed to remove it.
+ * - Its topic was idle, and was evicted (see eviction-audit.ts).
  * - Its topic was deleted, or it was damaged beyond repair (see ../checkers/inspect.ts).
  *
  * The cleanup of empty topics is not a valid reason, because a topic counts as empty only when no member has its
@@ -12,6 +13,7 @@ import type { Envelope } from "../../../src/state-machine/command.js";
 import type { Applied } from "../../../src/state-machine/effects.js";
 import type { World } from "../world/world.js";
 import { spaceLimit } from "./default-limits.js";
+import { EvictionAudit } from "./eviction-audit.js";
 import { LogModel, type Message, messagesBetween, type Topic } from "./log-model.js";
 import { type Floors, RemovalRules, type Round, type Verdict } from "./removal-rules.js";
 import type { SharedDisk } from "./shared-disks.js";
@@ -34,6 +36,7 @@ export class LossAudit {
   readonly disks = new Map<string, SharedDisk>();
   /** The most that any member's topics without a rule were ever allowed to keep. A snapshot can pass that on. */
   #allowedBytes = 0;
+  readonly evictions: EvictionAudit;
   readonly #world: World;
   readonly #disks = new Map<string, Removals>();
   /** The removals in each snapshot, by the snapshot's index. */
@@ -41,15 +44,20 @@ export class LossAudit {
   /** By member, the newest position at the time when it joined. */
   readonly #members: Map<string, number>;
 
-  constructor(world: World, founders: readonly string[]) {
+  constructor(world: World, founders: readonly string[], topicsMax: number) {
     this.#world = world;
     this.log = new LogModel(world);
+    this.evictions = new EvictionAudit(world, this.log, topicsMax);
     this.#members = new Map(founders.map((id) => [id, 0]));
   }
 
   applied(envelope: Envelope, applied: Applied, index: number, proposedAtMs: number): void {
     this.log.apply(envelope, applied, index, proposedAtMs);
-    for (const effect of applied.effects) if (effect.kind === "topic-ended") this.#checkEnd(effect.topic.id);
+    for (const effect of applied.effects) {
+      if (effect.kind !== "topic-ended") continue;
+      if (this.evictions.isEvicted(effect.topic.id)) this.evictions.evicted(effect.topic.id, envelope, index);
+      else this.#checkEnd(effect.topic.id);
+    }
   }
 
   memberAdded(node: string): void {

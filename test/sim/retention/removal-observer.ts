@@ -203,7 +203,7 @@ function progressOf({ appliedIndex, head }: Machine): Progress {
 }
 
 /** Returns the subscribers' cursors from the replicated state. They can be trusted here, because the simulated clients check them. */
-function cursorsOf({ sessions, shares, consumers }: Machine): Cursor[] {
+export function cursorsOf({ sessions, shares, consumers }: Machine): Cursor[] {
   const ofSessions = sessions.page(0, sessions.size).flatMap(({ subscriptions, live, passes }) => {
     const pasts = passes.flatMap(({ historyAfter }) => historyAfter ?? []);
     return subscriptions

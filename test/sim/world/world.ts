@@ -131,6 +131,8 @@ export interface Counts {
   "backlogs that refuse": number;
   "snapshots with less history": number;
   "topics ended": number;
+  "topics evicted": number;
+  "topics refused": number;
   "refused by a rule": number;
   "silences raised": number;
   "excesses raised": number;
@@ -263,6 +265,8 @@ export const NO_COUNTS: Readonly<Counts> = {
   "backlogs that refuse": 0,
   "snapshots with less history": 0,
   "topics ended": 0,
+  "topics evicted": 0,
+  "topics refused": 0,
   "refused by a rule": 0,
   "silences raised": 0,
   "excesses raised": 0,

@@ -1,0 +1,44 @@
+/** Reports a process's evictions of idle topics, and the jobs' topics that it rejects, to `EvictionAudit`. */
+import type { Serving } from "../../../src/node/serving.js";
+import { intercept, type Life } from "../nodes/life.js";
+import type { Setting } from "../nodes/setting.js";
+import type { Moment } from "./eviction-audit.js";
+import { JOBS } from "./job-topics.js";
+import { cursorsOf } from "./removal-observer.js";
+
+export function watchEvictions({ history }: Setting, life: Life, serving: Serving): void {
+  const { evictions } = history.losses;
+  const { evictor, submitter, admission, clock } = serving;
+  const leaving = new Set<number>();
+  let isEvicting = false;
+  const moment = (): Moment => ({
+    name: `node ${life.id}`,
+    machine: life.replica.machine,
+    nowMs: clock.nowMs(),
+    pending: submitter.pendingCommands,
+    leaving,
+    cursors: cursorsOf(life.replica.machine),
+  });
+  intercept(evictor, "makeRoom", (makeRoom) => (shortage) => {
+    isEvicting = true;
+    const outcome = makeRoom(shortage);
+    isEvicting = false;
+    return outcome;
+  });
+  intercept(submitter, "submit", (submit) => (command, done, reserved) => {
+    if (!isEvicting || (command.kind !== "evict-topics" && command.kind !== "end-topics"))
+      return submit(command, done, reserved);
+    evictions.asks(moment(), command.topics);
+    for (const { id } of command.topics) leaving.add(id);
+    submit(command, (result) => {
+      for (const { id } of command.topics) leaving.delete(id);
+      done(result);
+    });
+  });
+  intercept(admission, "reserve", (reserve) => (command, identity) => {
+    const result = reserve(command, identity);
+    const isJob = command.kind === "publish" && command.topic.startsWith(JOBS);
+    if (isJob && result.kind === "failed" && result.code === "too_many_topics") evictions.rejects(moment());
+    return result;
+  });
+}
