@@ -483,10 +483,7 @@ function tlsFacts(tls: TlsService | null, mqtts: string | null, https: string | 
  */
 function socketBudget(config: ServeConfig, logger: Logger): SocketBudget {
   const filesMax = openFilesMax();
-  const socketsMax = socketsWithin(filesMax, {
-    ...config,
-    messageSegmentBytes: Math.min(config.messageSegmentBytes, ownBounds(config).messageSegmentBytes),
-  });
+  const socketsMax = socketsWithin(filesMax, config);
   if (socketsMax < config.connectionsMax) {
     const isDefault = config.connectionsMax === limits.connectionsMax;
     logger[isDefault ? "info" : "warn"](

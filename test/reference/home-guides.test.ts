@@ -7,7 +7,7 @@ import { repositoryRoot } from "../../load/lib/paths.js";
 const read = (path: string): string => readFileSync(join(repositoryRoot(), path), "utf8");
 
 it("the mosquitto guide gives the default retention before its steps", () => {
-  expect(read("docs/devices/mosquitto.md").split("\n## ")[0]).toContain("24 hours");
+  expect(read("docs/devices/mosquitto.md").split("\n## ")[0]).toContain("a fifth of the disk");
 });
 
 it("the README names the terminal chat", () => {

@@ -28,8 +28,6 @@ const SOCKETS_MIN = 16;
 
 /** The settings that determine how many files the node itself keeps open. */
 export interface FileNeeds {
-  /** The size of a message segment, which has no effect on the result. */
-  readonly messageSegmentBytes?: number;
   readonly snapshotLogBytes: number;
   readonly logSegmentBytes: number;
 }

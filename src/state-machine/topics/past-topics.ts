@@ -1,8 +1,9 @@
 /**
- * Remembers the topics that were removed automatically, because they were empty or were evicted. A topic that is created again
- * thus never reuses a message offset, and a resuming subscriber learns that it missed messages. To bound
- * memory, only recently removed topics are kept by name. For all older ones together, only the highest offset
- * and stream position are kept, and since cluster version 12 that position for a few patterns of names.
+ * Remembers the topics that were removed automatically, because they were empty or were evicted. A topic that
+ * is created again thus never reuses a message offset, and a resuming subscriber learns that it missed
+ * messages. To bound memory, only recently removed topics are kept by name. For all older ones together, only
+ * the highest offset and stream position are kept, and since cluster version 12 that position for a few
+ * patterns of names.
  */
 import { mayMatchPattern, patternOf } from "../../base/topic-names/name-pattern.js";
 import { COSTS, textCost } from "../footprint.js";

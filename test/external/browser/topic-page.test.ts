@@ -255,7 +255,7 @@ it("a topic can be created, given a retention and deleted with the keyboard alon
   await openDialog("New topic");
   await page.keyboard.type("typed/topic\n");
   await told("created typed/topic");
-  await shows(".retention", "Retention: 1 d by the node's default, within the 1 GiB of the node.");
+  await shows(".retention", "Retention: forever by the node's default, within the ");
   await openDialog("Retention of typed/topic");
   await focus("Age");
   await page.keyboard.type("10y\n");

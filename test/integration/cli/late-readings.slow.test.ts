@@ -35,7 +35,7 @@ it.each(["13.03.2026 12:00", "", 12, null, {}])(
 it("old records cause one warning that they are published as live messages, and recent ones cause none", async () => {
   expect(await publish("old", [{}, { timestamp: Date.now() }])).toEqual([]);
   expect(await publish("old", [{ timestamp: OLD_MS }, { timestamp: "2020-01-02" }])).toEqual([
-    expect.stringMatching(/reach subscribers.*retention removes them.*jangada import/),
+    expect.stringMatching(/reach subscribers.*retention applies to them.*jangada import/),
   ]);
 });
 

@@ -26,7 +26,7 @@ import type { MemberStore } from "../../../src/store/member-store.js";
 import type { ReadPage } from "../../../src/store/message-store.js";
 import { seededRandom } from "../../support/seeded-random.js";
 import { changeAt } from "../checkers/history.js";
-import { hasSmallBacklogs, isAlone, PLENTY, retentionSettingsOf } from "../profile.js";
+import { hasSmallBacklogs, isAlone, retentionSettingsOf } from "../profile.js";
 import { watchEvictions } from "../retention/eviction-observer.js";
 import { RemovalObserver } from "../retention/removal-observer.js";
 import type { Scope } from "../world/event-queue.js";

@@ -32,7 +32,6 @@ export function AddDevice({ isOpenNode, onAdded }: AddDeviceProps): VNode {
       name: value("name").trim(),
       type,
       hasOptionalGrant: value("optional") !== "",
-      keep: "",
     });
     // Wait for the form's dialog to close, so that the focus returns to the button after both dialogs.
     setTimeout(() => setAdded({ device, type }));
@@ -140,7 +139,7 @@ function DeviceSettings({
               <Prose text={text} />
             </p>
           ))}
-          {type.readings?.map(({ filter }) => (
+          {type.readings?.map((filter) => (
             <DeviceRetention key={filter} filter={filter.replace("%u", name)} />
           ))}
           <div class="row">

@@ -8,12 +8,6 @@ interface Connection extends MqttAddress {
   readonly password: string;
 }
 
-export interface ReadingsRule {
-  /** The rule's filter, in which `%u` stands for the device's name. */
-  readonly filter: string;
-  readonly budget: string;
-}
-
 export interface DeviceType {
   readonly label: string;
   /** The group that the device joins and that gets the grants. Without one, its user gets them. */
@@ -23,8 +17,8 @@ export interface DeviceType {
   readonly reserved?: RegExp;
   /** A grant that is added only if the administrator ticks the checkbox with this label. */
   readonly optional?: { readonly label: string; readonly grant: DeviceGrant };
-  /** The retention rules for the device's readings. */
-  readonly readings?: readonly ReadingsRule[];
+  /** The filters of the device's readings, in which `%u` stands for its name. */
+  readonly readings?: readonly string[];
   /** Tells the user where to enter the settings. */
   readonly instructions: string;
   /** Returns the settings to paste, under the names that the device uses for them. */
@@ -34,9 +28,6 @@ export interface DeviceType {
 export function grantsOf({ grants, optional }: DeviceType, hasOptional: boolean): readonly DeviceGrant[] {
   return hasOptional && optional !== undefined ? [...grants, optional.grant] : grants;
 }
-
-/** One device's disk budget. Five years of a small reading every ten seconds compress to about 310 MiB. */
-const BUDGET = "500MiB";
 
 const serverOf = ({ host, port }: MqttAddress): string =>
   `${host.includes(":") ? `[${host}]` : host}:${port}`;
@@ -50,7 +41,7 @@ export const DEVICE_TYPES = {
       ["write", "homeassistant/+/%u/#"],
       ["read", "homeassistant/status"],
     ],
-    readings: [{ filter: "devices/%u/#", budget: BUDGET }],
+    readings: ["devices/%u/#"],
     instructions: "Enter these in the device's MQTT settings. Its topics must begin with the prefix.",
     settings: ({ host, port, user, password }) => ({
       Host: host,
@@ -72,11 +63,7 @@ export const DEVICE_TYPES = {
       ["read", "cmnd/%c_fb/#"],
       ["write", "tasmota/discovery/#"],
     ],
-    readings: [
-      { filter: "tele/%u/#", budget: BUDGET },
-      // Tasmota reports a switch under `stat/`, and only when it changes, so that needs less space.
-      { filter: "stat/%u/#", budget: "50MiB" },
-    ],
+    readings: ["tele/%u/#", "stat/%u/#"],
     instructions: "Enter these under Configure MQTT. Leave Full Topic as it is.",
     settings: ({ host, port, user, password }) => ({
       Host: host,
@@ -100,7 +87,7 @@ export const DEVICE_TYPES = {
         "Let Shellys reply to RPC calls. They can then also command any Shelly whose prefix has no slash.",
       grant: ["write", "+/rpc"],
     },
-    readings: [{ filter: "shellies/%u/#", budget: BUDGET }],
+    readings: ["shellies/%u/#"],
     instructions:
       "Enter these in its MQTT settings. On a first-generation Shelly, omit “shellies/” from the prefix.",
     settings: (connection) => ({
@@ -116,7 +103,7 @@ export const DEVICE_TYPES = {
       ["read,write", "zigbee2mqtt/#"],
       ["read,write", "homeassistant/#"],
     ],
-    readings: [{ filter: "zigbee2mqtt/#", budget: "4GiB" }],
+    readings: ["zigbee2mqtt/#"],
     instructions: "Put this in zigbee2mqtt's configuration, and restart it.",
     settings: (connection) => ({
       "configuration.yaml": [

@@ -136,7 +136,7 @@ function Limits({ rule, newFilter }: Pick<RuleFormProps, "rule" | "newFilter">):
       <Field
         label="Budget"
         name="bytes"
-        hint="Disk space of its own, such as 1GiB. Without it, busier topics can fill the disk and cause old readings to be removed."
+        hint="Optional. The most disk space that its topics may take, such as 1GiB."
         defaultValue={sizeText(rule?.bytes ?? null)}
       />
       <Field

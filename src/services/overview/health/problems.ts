@@ -129,7 +129,7 @@ export function* diskProblems(disks: ReadonlyMap<string, DiskUse>): Iterable<Ove
     const used = 1 - freeBytes / totalBytes;
     const free = `${formatBytes(freeBytes)} of ${formatBytes(totalBytes)} free`;
     const remedy =
-      "Delete large topics (`jangada topics ls --sort bytes`), lower `--retention-bytes`, or enlarge the disk.";
+      "Remove other files from the disk, delete large topics (`jangada topics ls --sort bytes`) or shorten their retention, or enlarge the disk.";
     const effect =
       state === "paused"
         ? "accepts no log entries and serves no clients"
