@@ -153,7 +153,10 @@ export interface BrokerSettings {
   readonly logLevel?: "debug" | "info" | "warn" | "error" | "fatal" | "silent" | undefined;
   /** Size the heap, caches and limits as in a container with this much memory, which includes any worker processes. */
   readonly memory?: number | string | undefined;
-  /** The maximum size of a message payload. Default: 2MiB. */
+  /**
+   * The maximum size of a message payload; by default 1/64 of each process's memory, at least 2MiB and at most
+   * 8MiB.
+   */
   readonly maxPayloadBytes?: number | string | undefined;
   /**
    * The maximum number of client connections; it applies separately to MQTT and HTTP, and with workers to each

@@ -1,6 +1,6 @@
 /**
  * The named schemas of /openapi.json, by openapi-typescript. `npm run suite snippets -- wire --update` writes this file.
- * Hash of the schemas and these types: d690068676f6d773a0b6b65ecdd01a5dfe4ddf538a795cbc4eabebb48a6ed082
+ * Hash of the schemas and these types: 99ca2b740087b7b72390b0666eac4fd21c1c869a2a9cea7b76bb9b41fc9cfba7
  */
 export interface components {
     schemas: {
@@ -65,7 +65,7 @@ export interface components {
             readonly type: string;
             readonly title: string;
             readonly status: number;
-            readonly code: "invalid_topic" | "invalid_filter" | "invalid_request" | "invalid_cursor" | "forbidden" | "login_required" | "login_failed" | "not_authorized" | "user_exists" | "user_not_found" | "grant_not_found" | "deny_rule_not_found" | "issuer_not_found" | "revocation_not_found" | "revocations_full" | "access_full" | "upgrade_pending" | "quota_exceeded" | "rate_limited" | "misdirected_request" | "topic_not_found" | "topic_exists" | "session_not_found" | "session_displaced" | "too_many_sessions" | "consumer_not_found" | "consumer_exists" | "consumer_changed" | "consumer_pushed" | "job_not_found" | "too_many_consumers" | "alarm_not_found" | "too_many_alarms" | "rule_not_found" | "too_many_rules" | "message_not_found" | "retained_not_found" | "retained_not_json" | "precondition_failed" | "lease_lost" | "delayed_not_found" | "no_reply" | "client_not_connected" | "not_found" | "method_not_allowed" | "upgrade_required" | "payload_too_large" | "batch_too_large" | "too_many_topics" | "too_many_connections" | "too_many_subscriptions" | "retained_full" | "delayed_full" | "retention_full" | "idempotency_conflict" | "unsupported_media_type" | "not_acceptable" | "member_unknown" | "member_exists" | "member_removed" | "change_pending" | "quorum_at_risk" | "give_up_refused" | "transfer_failed" | "no_leader" | "outcome_unknown" | "not_ready" | "overloaded" | "disk_full" | "memory_full" | "shutting_down" | "internal";
+            readonly code: "invalid_topic" | "invalid_filter" | "invalid_request" | "invalid_cursor" | "forbidden" | "login_required" | "login_failed" | "not_authorized" | "user_exists" | "user_not_found" | "grant_not_found" | "deny_rule_not_found" | "issuer_not_found" | "revocation_not_found" | "revocations_full" | "access_full" | "upgrade_pending" | "quota_exceeded" | "rate_limited" | "misdirected_request" | "topic_not_found" | "topic_exists" | "session_not_found" | "session_displaced" | "too_many_sessions" | "consumer_not_found" | "consumer_exists" | "consumer_changed" | "consumer_pushed" | "job_not_found" | "job_queued" | "job_undeliverable" | "too_many_consumers" | "alarm_not_found" | "too_many_alarms" | "rule_not_found" | "too_many_rules" | "message_not_found" | "retained_not_found" | "retained_not_json" | "precondition_failed" | "lease_lost" | "delayed_not_found" | "no_reply" | "client_not_connected" | "not_found" | "method_not_allowed" | "upgrade_required" | "payload_too_large" | "batch_too_large" | "too_many_topics" | "too_many_connections" | "too_many_subscriptions" | "retained_full" | "delayed_full" | "retention_full" | "idempotency_conflict" | "unsupported_media_type" | "not_acceptable" | "member_unknown" | "member_exists" | "member_removed" | "change_pending" | "quorum_at_risk" | "give_up_refused" | "transfer_failed" | "no_leader" | "outcome_unknown" | "not_ready" | "overloaded" | "disk_full" | "memory_full" | "shutting_down" | "internal";
             readonly detail: string;
             /** For status 412, the part of the transaction that failed, such as `if[0]`. */
             readonly part?: string;
@@ -231,11 +231,190 @@ export interface components {
             readonly image?: "jpeg" | "png" | "gif" | "webp" | "avif" | "bmp";
         };
         readonly DeletedTopics: {
+            /** The number of topics that are deleted or lose messages. */
             readonly topics: number;
+            /** The number of stored messages, including imported readings. */
             readonly messages: number;
+            /** The total payload size of `messages` in bytes. */
             readonly bytes: number;
+            /** How many of `messages` are imported readings, if any. */
+            readonly imported?: number;
+            /** The number of retained messages, if any. Each may also be one of `messages`. */
+            readonly retained?: number;
+            /** The number of dead letters that lose their payload with the topic that they came from, if any. */
+            readonly deadLetters?: number;
+            /** The number of delayed messages that are cancelled, if any. */
+            readonly delayed?: number;
+            /** True if more may be removed, because the member could not read its stored messages. */
+            readonly incomplete?: boolean;
             /** The names of the first ten topics. */
             readonly first: readonly string[];
+        };
+        readonly RemovingAction: {
+            /** Counts for deleting this topic. */
+            readonly topic?: string;
+            /** Counts for removing the imported readings of this filter. */
+            readonly imported?: string;
+            /** Counts for removing this user. */
+            readonly user?: string;
+            /** Counts for deleting the session with this client id. */
+            readonly session?: string;
+            /** Counts for deleting this consumer, or for changing it if `patch` or `put` is given. */
+            readonly consumer?: string;
+            readonly patch?: components["schemas"]["ConsumerChange"];
+            readonly put?: components["schemas"]["ConsumerSettings"];
+        };
+        readonly ConsumerChange: {
+            /** The topic filters to consume. For a bridge, they select the outgoing messages. Only a bridge may have none. */
+            readonly filters?: readonly string[];
+            /** The URL of a webhook (http, https) or of a bridge's remote broker (mqtt, mqtts, ws, wss). Without it, workers pull the messages. */
+            readonly to?: string | null;
+            /** What a webhook sends: the JSON record (the default), or the raw payload. */
+            readonly body?: "record" | "payload";
+            /** Whether a webhook sends each message's publisher: in the record, or else in the header `Jangada-Publisher`. The `as` user needs the `publisher` permission. */
+            readonly publisher?: boolean | null;
+            /** The notification service at `to`. The webhook then ignores `body`, and sends the waiting changes of each alarm rule as one text. `to` may also be an ntfy topic or a Telegram bot token. */
+            readonly preset?: ("ntfy" | "slack" | "discord" | "telegram") | null;
+            /** The chat id or `@channel` for the preset `telegram`. */
+            readonly chat?: string | null;
+            /** The complete set of custom headers for a webhook's requests. Responses show each value as `***`; send that to keep the current value. */
+            readonly headers?: {
+                readonly [key: string]: string;
+            } | null;
+            /** The maximum number of messages per second that a webhook or bridge sends. */
+            readonly maxRate?: number | null;
+            /** The user whose permissions the consumer reads with. This user may also pull from it. Without a user, the consumer may read all topics. */
+            readonly as?: string | null;
+            /** The users and @groups that may pull, in addition to the `as` user and administrators. They need no grant. Without this list, any client that may read all of the filters may pull; if `as` is set, grants to @everyone and @anonymous do not count for that. */
+            readonly workers?: readonly string[] | null;
+            /** The ordering guarantee. With `topic`, only one message per topic is in progress at a time. Defaults to `topic` for a webhook, and to `none` otherwise. */
+            readonly order?: "none" | "topic";
+            /** The maximum number of messages in progress at a time. Defaults to 1000 for a pull consumer, 16 for a webhook and 2000 for a bridge. */
+            readonly maxOpen?: number;
+            /** The duration of a worker's lease, or the timeout for an endpoint's response. Defaults to 30 seconds. */
+            readonly ackWaitSeconds?: number;
+            /** What happens when the backlog of a pull consumer is full: publishes to its topics are refused (the default), or it loses its oldest messages. A webhook or a bridge always drops. */
+            readonly whenFull?: "refuse" | "drop";
+            /** The number of failed attempts after which a message goes to the dead-letter topic `$dead/NAME`. Defaults to 5. */
+            readonly maxAttempts?: number | null;
+            /** The delay before each retry. The last value applies to all further retries. Defaults to [1, 5, 30, 120]. */
+            readonly backoffSeconds?: readonly number[] | null;
+            /** Whether `maxAttempts` or `backoffSeconds` was set explicitly. If so, a webhook counts a 500 response as a failed attempt even during an outage. When writing settings back, send this field unchanged so that defaults are not mistaken for explicit values. */
+            readonly ownRetries?: boolean;
+            /** How long a webhook or bridge may deliver nothing before one repeatedly failing message becomes a dead letter. Defaults to 259200 seconds. */
+            readonly giveUpSeconds?: number | null;
+            readonly prefix?: string | null;
+            readonly localPrefix?: string | null;
+            readonly in?: readonly string[] | null;
+            readonly mappings?: readonly components["schemas"]["BridgeMapping"][] | null;
+            readonly fallbacks?: readonly string[] | null;
+            readonly clientId?: string | null;
+            readonly username?: string | null;
+            readonly password?: string | null;
+            readonly ca?: string | null;
+            readonly cert?: string | null;
+            readonly key?: string | null;
+            readonly verifyHostname?: boolean | null;
+            readonly alpn?: string | null;
+            readonly protocol?: ("auto" | "5.0" | "3.1.1") | null;
+            readonly keepAliveSeconds?: number | null;
+            readonly cleanSession?: boolean | null;
+            readonly outgoingRetain?: boolean | null;
+            readonly notifications?: ("off" | "local" | "both") | null;
+            readonly notificationTopic?: string | null;
+            readonly roundRobin?: boolean | null;
+            readonly paused?: boolean;
+            /** Moves the consumer's cursor to `earliest`, to `latest`, or to just after an event id. Outstanding receipts become stale. */
+            readonly seek?: string;
+        };
+        readonly BridgeMapping: {
+            /** A topic filter that is appended to each prefix. If it is empty, the prefixes are complete topic names. */
+            readonly pattern: string;
+            readonly direction: "out" | "in" | "both";
+            readonly localPrefix?: string;
+            readonly prefix?: string;
+            /** What happens to this mapping's messages while the bridge is disconnected: `keep` delivers them later, and `drop` discards them. The default is `keep`. With `cleanSession`, the default is `drop` and only outgoing messages can be kept. */
+            readonly outage?: "keep" | "drop";
+        };
+        readonly ConsumerSettings: {
+            /** The topic filters to consume. For a bridge, they select the outgoing messages. Only a bridge may have none. */
+            readonly filters?: readonly string[];
+            /** Where a new consumer starts: `latest` (the default), `earliest`, or after an event id. Ignored if the consumer exists. */
+            readonly from?: string;
+            /** The URL of a webhook (http, https) or of a bridge's remote broker (mqtt, mqtts, ws, wss). Without it, workers pull the messages. */
+            readonly to?: string | null;
+            /** What a webhook sends: the JSON record (the default), or the raw payload. */
+            readonly body?: "record" | "payload";
+            /** Whether a webhook sends each message's publisher: in the record, or else in the header `Jangada-Publisher`. The `as` user needs the `publisher` permission. */
+            readonly publisher?: boolean | null;
+            /** The notification service at `to`. The webhook then ignores `body`, and sends the waiting changes of each alarm rule as one text. `to` may also be an ntfy topic or a Telegram bot token. */
+            readonly preset?: ("ntfy" | "slack" | "discord" | "telegram") | null;
+            /** The chat id or `@channel` for the preset `telegram`. */
+            readonly chat?: string | null;
+            /** The complete set of custom headers for a webhook's requests. Responses show each value as `***`; send that to keep the current value. */
+            readonly headers?: {
+                readonly [key: string]: string;
+            } | null;
+            /** The maximum number of messages per second that a webhook or bridge sends. */
+            readonly maxRate?: number | null;
+            /** The user whose permissions the consumer reads with. This user may also pull from it. Without a user, the consumer may read all topics. */
+            readonly as?: string | null;
+            /** The users and @groups that may pull, in addition to the `as` user and administrators. They need no grant. Without this list, any client that may read all of the filters may pull; if `as` is set, grants to @everyone and @anonymous do not count for that. */
+            readonly workers?: readonly string[] | null;
+            /** The ordering guarantee. With `topic`, only one message per topic is in progress at a time. Defaults to `topic` for a webhook, and to `none` otherwise. */
+            readonly order?: "none" | "topic";
+            /** The maximum number of messages in progress at a time. Defaults to 1000 for a pull consumer, 16 for a webhook and 2000 for a bridge. */
+            readonly maxOpen?: number;
+            /** The duration of a worker's lease, or the timeout for an endpoint's response. Defaults to 30 seconds. */
+            readonly ackWaitSeconds?: number;
+            /** What happens when the backlog of a pull consumer is full: publishes to its topics are refused (the default), or it loses its oldest messages. A webhook or a bridge always drops. */
+            readonly whenFull?: "refuse" | "drop";
+            /** The number of failed attempts after which a message goes to the dead-letter topic `$dead/NAME`. Defaults to 5. */
+            readonly maxAttempts?: number | null;
+            /** The delay before each retry. The last value applies to all further retries. Defaults to [1, 5, 30, 120]. */
+            readonly backoffSeconds?: readonly number[] | null;
+            /** Whether `maxAttempts` or `backoffSeconds` was set explicitly. If so, a webhook counts a 500 response as a failed attempt even during an outage. When writing settings back, send this field unchanged so that defaults are not mistaken for explicit values. */
+            readonly ownRetries?: boolean;
+            /** How long a webhook or bridge may deliver nothing before one repeatedly failing message becomes a dead letter. Defaults to 259200 seconds. */
+            readonly giveUpSeconds?: number | null;
+            readonly prefix?: string | null;
+            readonly localPrefix?: string | null;
+            readonly in?: readonly string[] | null;
+            readonly mappings?: readonly components["schemas"]["BridgeMapping"][] | null;
+            readonly fallbacks?: readonly string[] | null;
+            readonly clientId?: string | null;
+            readonly username?: string | null;
+            readonly password?: string | null;
+            readonly ca?: string | null;
+            readonly cert?: string | null;
+            readonly key?: string | null;
+            readonly verifyHostname?: boolean | null;
+            readonly alpn?: string | null;
+            readonly protocol?: ("auto" | "5.0" | "3.1.1") | null;
+            readonly keepAliveSeconds?: number | null;
+            readonly cleanSession?: boolean | null;
+            readonly outgoingRetain?: boolean | null;
+            readonly notifications?: ("off" | "local" | "both") | null;
+            readonly notificationTopic?: string | null;
+            readonly roundRobin?: boolean | null;
+        };
+        readonly Removals: {
+            /** The number of topics that are deleted or lose messages. */
+            readonly topics: number;
+            /** The number of stored messages, including imported readings. */
+            readonly messages: number;
+            /** The total payload size of `messages` in bytes. */
+            readonly bytes: number;
+            /** How many of `messages` are imported readings, if any. */
+            readonly imported?: number;
+            /** The number of retained messages, if any. Each may also be one of `messages`. */
+            readonly retained?: number;
+            /** The number of dead letters that lose their payload with the topic that they came from, if any. */
+            readonly deadLetters?: number;
+            /** The number of delayed messages that are cancelled, if any. */
+            readonly delayed?: number;
+            /** True if more may be removed, because the member could not read its stored messages. */
+            readonly incomplete?: boolean;
         };
         readonly RetentionRules: {
             readonly rules: readonly components["schemas"]["ListedRetentionRule"][];
@@ -319,18 +498,12 @@ export interface components {
             readonly topics: number;
             /** The number of messages in the rule's topics before the change. */
             readonly messages: number;
-            /** The stored messages that this change deletes. */
+            /** What an action removes for good. */
             readonly removes: components["schemas"]["Removals"];
             readonly warnings: readonly string[];
         };
-        readonly Removals: {
-            readonly topics: number;
-            readonly messages: number;
-            /** The total payload size in bytes. */
-            readonly bytes: number;
-        };
         readonly RetentionPreview: {
-            /** The stored messages that this change deletes. */
+            /** What an action removes for good. */
             readonly removes: components["schemas"]["Removals"];
         };
         readonly PostponedRemovals: {
@@ -876,140 +1049,6 @@ export interface components {
             readonly roundRobin?: boolean | null;
             /** The webhook's signing secret. It is returned only by the request that generated it. */
             readonly secret?: string;
-        };
-        readonly BridgeMapping: {
-            /** A topic filter that is appended to each prefix. If it is empty, the prefixes are complete topic names. */
-            readonly pattern: string;
-            readonly direction: "out" | "in" | "both";
-            readonly localPrefix?: string;
-            readonly prefix?: string;
-            /** What happens to this mapping's messages while the bridge is disconnected: `keep` delivers them later, and `drop` discards them. The default is `keep`. With `cleanSession`, the default is `drop` and only outgoing messages can be kept. */
-            readonly outage?: "keep" | "drop";
-        };
-        readonly ConsumerSettings: {
-            /** The topic filters to consume. For a bridge, they select the outgoing messages. Only a bridge may have none. */
-            readonly filters?: readonly string[];
-            /** Where a new consumer starts: `latest` (the default), `earliest`, or after an event id. Ignored if the consumer exists. */
-            readonly from?: string;
-            /** The URL of a webhook (http, https) or of a bridge's remote broker (mqtt, mqtts, ws, wss). Without it, workers pull the messages. */
-            readonly to?: string | null;
-            /** What a webhook sends: the JSON record (the default), or the raw payload. */
-            readonly body?: "record" | "payload";
-            /** Whether a webhook sends each message's publisher: in the record, or else in the header `Jangada-Publisher`. The `as` user needs the `publisher` permission. */
-            readonly publisher?: boolean | null;
-            /** The notification service at `to`. The webhook then ignores `body`, and sends the waiting changes of each alarm rule as one text. `to` may also be an ntfy topic or a Telegram bot token. */
-            readonly preset?: ("ntfy" | "slack" | "discord" | "telegram") | null;
-            /** The chat id or `@channel` for the preset `telegram`. */
-            readonly chat?: string | null;
-            /** The complete set of custom headers for a webhook's requests. Responses show each value as `***`; send that to keep the current value. */
-            readonly headers?: {
-                readonly [key: string]: string;
-            } | null;
-            /** The maximum number of messages per second that a webhook or bridge sends. */
-            readonly maxRate?: number | null;
-            /** The user whose permissions the consumer reads with. This user may also pull from it. Without a user, the consumer may read all topics. */
-            readonly as?: string | null;
-            /** The users and @groups that may pull, in addition to the `as` user and administrators. They need no grant. Without this list, any client that may read all of the filters may pull; if `as` is set, grants to @everyone and @anonymous do not count for that. */
-            readonly workers?: readonly string[] | null;
-            /** The ordering guarantee. With `topic`, only one message per topic is in progress at a time. Defaults to `topic` for a webhook, and to `none` otherwise. */
-            readonly order?: "none" | "topic";
-            /** The maximum number of messages in progress at a time. Defaults to 1000 for a pull consumer, 16 for a webhook and 2000 for a bridge. */
-            readonly maxOpen?: number;
-            /** The duration of a worker's lease, or the timeout for an endpoint's response. Defaults to 30 seconds. */
-            readonly ackWaitSeconds?: number;
-            /** What happens when the backlog of a pull consumer is full: publishes to its topics are refused (the default), or it loses its oldest messages. A webhook or a bridge always drops. */
-            readonly whenFull?: "refuse" | "drop";
-            /** The number of failed attempts after which a message goes to the dead-letter topic `$dead/NAME`. Defaults to 5. */
-            readonly maxAttempts?: number | null;
-            /** The delay before each retry. The last value applies to all further retries. Defaults to [1, 5, 30, 120]. */
-            readonly backoffSeconds?: readonly number[] | null;
-            /** Whether `maxAttempts` or `backoffSeconds` was set explicitly. If so, a webhook counts a 500 response as a failed attempt even during an outage. When writing settings back, send this field unchanged so that defaults are not mistaken for explicit values. */
-            readonly ownRetries?: boolean;
-            /** How long a webhook or bridge may deliver nothing before one repeatedly failing message becomes a dead letter. Defaults to 259200 seconds. */
-            readonly giveUpSeconds?: number | null;
-            readonly prefix?: string | null;
-            readonly localPrefix?: string | null;
-            readonly in?: readonly string[] | null;
-            readonly mappings?: readonly components["schemas"]["BridgeMapping"][] | null;
-            readonly fallbacks?: readonly string[] | null;
-            readonly clientId?: string | null;
-            readonly username?: string | null;
-            readonly password?: string | null;
-            readonly ca?: string | null;
-            readonly cert?: string | null;
-            readonly key?: string | null;
-            readonly verifyHostname?: boolean | null;
-            readonly alpn?: string | null;
-            readonly protocol?: ("auto" | "5.0" | "3.1.1") | null;
-            readonly keepAliveSeconds?: number | null;
-            readonly cleanSession?: boolean | null;
-            readonly outgoingRetain?: boolean | null;
-            readonly notifications?: ("off" | "local" | "both") | null;
-            readonly notificationTopic?: string | null;
-            readonly roundRobin?: boolean | null;
-        };
-        readonly ConsumerChange: {
-            /** The topic filters to consume. For a bridge, they select the outgoing messages. Only a bridge may have none. */
-            readonly filters?: readonly string[];
-            /** The URL of a webhook (http, https) or of a bridge's remote broker (mqtt, mqtts, ws, wss). Without it, workers pull the messages. */
-            readonly to?: string | null;
-            /** What a webhook sends: the JSON record (the default), or the raw payload. */
-            readonly body?: "record" | "payload";
-            /** Whether a webhook sends each message's publisher: in the record, or else in the header `Jangada-Publisher`. The `as` user needs the `publisher` permission. */
-            readonly publisher?: boolean | null;
-            /** The notification service at `to`. The webhook then ignores `body`, and sends the waiting changes of each alarm rule as one text. `to` may also be an ntfy topic or a Telegram bot token. */
-            readonly preset?: ("ntfy" | "slack" | "discord" | "telegram") | null;
-            /** The chat id or `@channel` for the preset `telegram`. */
-            readonly chat?: string | null;
-            /** The complete set of custom headers for a webhook's requests. Responses show each value as `***`; send that to keep the current value. */
-            readonly headers?: {
-                readonly [key: string]: string;
-            } | null;
-            /** The maximum number of messages per second that a webhook or bridge sends. */
-            readonly maxRate?: number | null;
-            /** The user whose permissions the consumer reads with. This user may also pull from it. Without a user, the consumer may read all topics. */
-            readonly as?: string | null;
-            /** The users and @groups that may pull, in addition to the `as` user and administrators. They need no grant. Without this list, any client that may read all of the filters may pull; if `as` is set, grants to @everyone and @anonymous do not count for that. */
-            readonly workers?: readonly string[] | null;
-            /** The ordering guarantee. With `topic`, only one message per topic is in progress at a time. Defaults to `topic` for a webhook, and to `none` otherwise. */
-            readonly order?: "none" | "topic";
-            /** The maximum number of messages in progress at a time. Defaults to 1000 for a pull consumer, 16 for a webhook and 2000 for a bridge. */
-            readonly maxOpen?: number;
-            /** The duration of a worker's lease, or the timeout for an endpoint's response. Defaults to 30 seconds. */
-            readonly ackWaitSeconds?: number;
-            /** What happens when the backlog of a pull consumer is full: publishes to its topics are refused (the default), or it loses its oldest messages. A webhook or a bridge always drops. */
-            readonly whenFull?: "refuse" | "drop";
-            /** The number of failed attempts after which a message goes to the dead-letter topic `$dead/NAME`. Defaults to 5. */
-            readonly maxAttempts?: number | null;
-            /** The delay before each retry. The last value applies to all further retries. Defaults to [1, 5, 30, 120]. */
-            readonly backoffSeconds?: readonly number[] | null;
-            /** Whether `maxAttempts` or `backoffSeconds` was set explicitly. If so, a webhook counts a 500 response as a failed attempt even during an outage. When writing settings back, send this field unchanged so that defaults are not mistaken for explicit values. */
-            readonly ownRetries?: boolean;
-            /** How long a webhook or bridge may deliver nothing before one repeatedly failing message becomes a dead letter. Defaults to 259200 seconds. */
-            readonly giveUpSeconds?: number | null;
-            readonly prefix?: string | null;
-            readonly localPrefix?: string | null;
-            readonly in?: readonly string[] | null;
-            readonly mappings?: readonly components["schemas"]["BridgeMapping"][] | null;
-            readonly fallbacks?: readonly string[] | null;
-            readonly clientId?: string | null;
-            readonly username?: string | null;
-            readonly password?: string | null;
-            readonly ca?: string | null;
-            readonly cert?: string | null;
-            readonly key?: string | null;
-            readonly verifyHostname?: boolean | null;
-            readonly alpn?: string | null;
-            readonly protocol?: ("auto" | "5.0" | "3.1.1") | null;
-            readonly keepAliveSeconds?: number | null;
-            readonly cleanSession?: boolean | null;
-            readonly outgoingRetain?: boolean | null;
-            readonly notifications?: ("off" | "local" | "both") | null;
-            readonly notificationTopic?: string | null;
-            readonly roundRobin?: boolean | null;
-            readonly paused?: boolean;
-            /** Moves the consumer's cursor to `earliest`, to `latest`, or to just after an event id. Outstanding receipts become stale. */
-            readonly seek?: string;
         };
         readonly Redriven: {
             readonly redriven: number;
@@ -1601,6 +1640,8 @@ export interface components {
                     readonly firstAt: number;
                     /** A timestamp in milliseconds since 1970. */
                     readonly lastAt: number;
+                    /** Set if a refused MQTT 3.1.1 message got no acknowledgement: the number of such messages on its connection so far. */
+                    readonly unacknowledged?: number;
                     /** The Reason Code of an MQTT 5 client's DISCONNECT. Omitted if it is 0 and there is no Reason String. */
                     readonly reasonCode?: number;
                     /** The start of that packet's Reason String. The client chose this text. */
@@ -1719,6 +1760,8 @@ export interface components {
                 readonly firstAt: number;
                 /** A timestamp in milliseconds since 1970. */
                 readonly lastAt: number;
+                /** Set if a refused MQTT 3.1.1 message got no acknowledgement: the number of such messages on its connection so far. */
+                readonly unacknowledged?: number;
                 /** The Reason Code of an MQTT 5 client's DISCONNECT. Omitted if it is 0 and there is no Reason String. */
                 readonly reasonCode?: number;
                 /** The start of that packet's Reason String. The client chose this text. */
@@ -2152,6 +2195,8 @@ export interface components {
             readonly closed: boolean;
             /** Warnings about changes that are valid but probably unintended. */
             readonly warnings?: readonly string[];
+            /** The messages that would go with the removed users. Present only in a dry run that finds some. */
+            readonly removes?: components["schemas"]["Removals"];
         };
         readonly AccessImport: {
             /** The text of a mosquitto password file. */
@@ -2368,12 +2413,16 @@ export type TreePage = components['schemas']['TreePage'];
 export type TreeRow = components['schemas']['TreeRow'];
 export type Preview = components['schemas']['Preview'];
 export type DeletedTopics = components['schemas']['DeletedTopics'];
+export type RemovingAction = components['schemas']['RemovingAction'];
+export type ConsumerChange = components['schemas']['ConsumerChange'];
+export type BridgeMapping = components['schemas']['BridgeMapping'];
+export type ConsumerSettings = components['schemas']['ConsumerSettings'];
+export type Removals = components['schemas']['Removals'];
 export type RetentionRules = components['schemas']['RetentionRules'];
 export type ListedRetentionRule = components['schemas']['ListedRetentionRule'];
 export type HistorySize = components['schemas']['HistorySize'];
 export type RetentionLimits = components['schemas']['RetentionLimits'];
 export type RetentionChange = components['schemas']['RetentionChange'];
-export type Removals = components['schemas']['Removals'];
 export type RetentionPreview = components['schemas']['RetentionPreview'];
 export type PostponedRemovals = components['schemas']['PostponedRemovals'];
 export type RetentionReason = components['schemas']['RetentionReason'];
@@ -2415,9 +2464,6 @@ export type DelayedMessage = components['schemas']['DelayedMessage'];
 export type ClearedDelayed = components['schemas']['ClearedDelayed'];
 export type ConsumerPage = components['schemas']['ConsumerPage'];
 export type Consumer = components['schemas']['Consumer'];
-export type BridgeMapping = components['schemas']['BridgeMapping'];
-export type ConsumerSettings = components['schemas']['ConsumerSettings'];
-export type ConsumerChange = components['schemas']['ConsumerChange'];
 export type Redriven = components['schemas']['Redriven'];
 export type WebhookTest = components['schemas']['WebhookTest'];
 export type WebhookTestResult = components['schemas']['WebhookTestResult'];
