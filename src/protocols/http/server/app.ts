@@ -33,7 +33,12 @@ import { UNKNOWN_PARAMETERS_HEADER, unknownHeader } from "../request/unknown-par
 import { RequestQueue } from "../request-queue.js";
 import { ResponseText } from "../response-text.js";
 import { accessRoutes } from "../routes/access.js";
-import { backupEstimateRoute, backupFailureRoute, backupRoute, confirmBackupRoute } from "../routes/backup.js";
+import {
+  backupEstimateRoute,
+  backupFailureRoute,
+  backupRoute,
+  confirmBackupRoute,
+} from "../routes/backup.js";
 import { clientSearchRoutes } from "../routes/client-search.js";
 import { clientRoutes } from "../routes/clients.js";
 import { clusterRoutes } from "../routes/cluster.js";
