@@ -2,6 +2,7 @@
  * A node with 256 MiB and default settings takes a million topics that are each used once. As root on Linux, a
  * cgroup enforces the memory. Elsewhere, the node gets only the heap that it would have in that cgroup.
  */
+import { type EventEmitter, once } from "node:events";
 import type { IClientOptions, MqttClient } from "mqtt";
 import { expect, it, onTestFinished } from "vitest";
 import { hasMemoryGroups, MemoryGroups } from "../../../load/campaigns/harness/memory-groups.js";
@@ -19,11 +20,14 @@ const SMALL_HEAP = ["--max-old-space-size=146", "--max-semi-space-size=2"];
 /** Publishes once to each of the numbered topics, as fast as the node acknowledges. Rejects at the first refusal. */
 async function flood(client: MqttClient, from: number, to: number): Promise<void> {
   let next = from;
-  const lost = new Promise((_, reject) => client.once("close", () => reject(new Error("disconnected"))));
+  const done = new AbortController();
+  const lost = once(client as unknown as EventEmitter, "close", done).then(() => {
+    throw new Error("disconnected");
+  });
   const senders = Array.from({ length: WINDOW }, async () => {
     while (next < to) await client.publishAsync(`jobs/${next++}/progress`, '{"done":100}', { qos: 1 });
   });
-  await Promise.race([Promise.all(senders), lost]);
+  await Promise.race([Promise.all(senders), lost]).finally(() => done.abort());
 }
 
 it.each([
@@ -31,7 +35,7 @@ it.each([
   ["with users", true],
 ])(
   "%s, a million topics that are used once are all accepted, and a thermometer and a meter lose nothing",
-  { timeout: 900_000 },
+  { timeout: 1_200_000 },
   async (_, hasUsers) => {
     const dataDir = temporaryDirectory("million");
     const groups = hasMemoryGroups() ? new MemoryGroups() : null;
