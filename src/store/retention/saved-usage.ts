@@ -5,7 +5,7 @@
 import { type RetentionAccount, tierOf } from "../messages/memory/account.js";
 import type { TopicTable } from "../messages/memory/topic-table.js";
 import { diskBytes, type SealedSegment, type SegmentCatalog } from "../messages/segments/segment-catalog.js";
-import type { SegmentDiskUsage } from "./segment-usage.js";
+import type { SegmentDiskUsage } from "./disk-usage.js";
 
 /** A segment's usage, with each account given by name. */
 export interface SavedUsage extends Omit<SegmentDiskUsage, "total" | "accounts"> {
