@@ -32,8 +32,6 @@ import type {
   TopicLimits,
 } from "../../store/retention-store.js";
 import { writableFormats } from "../../store/writable-formats.js";
-import { type BacklogSources, removedWithBacklogs } from "../removals/released-backlogs.js";
-import { removedBeyond } from "../removals/removals.js";
 import type {
   BacklogRelease,
   HistoryView,
@@ -46,6 +44,8 @@ import type {
 import type { Excess, NodeRetentionLimits } from "./grace-period.js";
 import type { HistoryForecast } from "./history-forecast.js";
 import { assertImportQuota } from "./import-quota.js";
+import { type BacklogSources, removedWithBacklogs } from "./released-backlogs.js";
+import { removedBeyond } from "./removals.js";
 import {
   diskWarning,
   limitWarnings,

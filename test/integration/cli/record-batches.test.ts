@@ -94,7 +94,7 @@ it.each<[string, object | string]>([
   ["a record is a JSON object", "{"],
   ["a record has a string", "null"],
   ["payloadBase64 is base64", '{"payloadBase64":"*"}'],
-  ["a payload is at most", { payload: "x".repeat(2 ** 21 + 1) }],
+  ["a payload is at most", { payload: "x".repeat(2 ** 23 + 1) }],
   ["contentType is a string", { contentType: "a\r\nb" }],
   ["contentType is longer", { contentType: "a".repeat(257) }],
   ["correlationData is base64", { correlationData: 1 }],

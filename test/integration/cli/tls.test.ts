@@ -74,7 +74,7 @@ it("the CLI accepts PEM files saved on Windows, including one with both the key 
   expect((await jangada(`cluster status --ca ${at("cas.txt")} --cert ${at("both.txt")}`, env)).out).toContain(
     "leader",
   );
-  await jangada(`topics delete a --url ${await serverOf(".")}`, env);
+  await jangada(`topics delete a --yes --url ${await serverOf(".")}`, env);
 });
 
 it("a redirect to another origin is followed without the token", async () => {

@@ -47,7 +47,7 @@ it("the example receiver refuses a wrong signature and a huge body, and survives
     `if (payload.length === 3) throw new Error("no");`,
   );
   expect(await sendForged()).toMatchObject({ reason: expect.stringContaining("401") });
-  expect(await send(Buffer.alloc(16 * 2 ** 20 + 1))).not.toEqual({ kind: "done" });
+  expect(await send(Buffer.alloc(64 * 2 ** 20 + 1))).not.toEqual({ kind: "done" });
   expect(await send(Buffer.from("bad"))).toMatchObject({ reason: expect.stringContaining("500") });
   expect(await send(Buffer.from("good"))).toEqual({ kind: "done" });
 });

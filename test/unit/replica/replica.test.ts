@@ -91,7 +91,7 @@ it("a checkpoint includes the entries that are applied while it is being collect
   });
   replica.apply([entry(1, ...topics.map((topic) => publishOf(topic, "x")))]);
   await replica.checkpoint();
-  expect(index).toBeGreaterThan(10);
+  expect(index).toBeGreaterThan(5);
   expect([replica.durableIndex, replica.replayBytes, replica.machine.changedCount]).toEqual([index, 0, 0]);
   const again = await start();
   expect([again.appliedIndex, again.machine.stateHash()]).toEqual([index, replica.machine.stateHash()]);

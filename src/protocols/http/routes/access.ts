@@ -11,7 +11,7 @@ import { type AccessChange, type AccessGrant, PERMISSIONS } from "../../../base/
 import { JangadaError } from "../../../base/errors.js";
 import { documentEntriesMax, limits } from "../../../base/limits/limits.js";
 import { givenMemory } from "../../../base/runtime/given-memory.js";
-import { removedWithUsers } from "../../../services/removals/removals.js";
+import { removedWithUsers } from "../../../services/retention/removals.js";
 import { newSigningKey } from "../../../services/security/cookies.js";
 import { denyTargetOf } from "../../../services/security/mosquitto-acl-deny.js";
 import { importOfMosquitto } from "../../../services/security/mosquitto-files.js";

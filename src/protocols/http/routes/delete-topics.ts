@@ -7,7 +7,7 @@ import { setTimeout as wait } from "node:timers/promises";
 import * as z from "zod";
 import type { Identity } from "../../../base/access/model.js";
 import { JangadaError } from "../../../base/errors.js";
-import { removedWithPrefix, topicsWith } from "../../../services/removals/removals.js";
+import { removedWithPrefix, topicsWith } from "../../../services/retention/removals.js";
 import { ENDED_TOPIC_ERASURE_SINCE } from "../../../state-machine/cluster-version.js";
 import type { Command } from "../../../state-machine/command.js";
 import { assertMet } from "../access/requirement.js";

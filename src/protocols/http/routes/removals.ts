@@ -9,7 +9,7 @@ import {
   removedWithImports,
   removedWithTopic,
   removedWithUsers,
-} from "../../../services/removals/removals.js";
+} from "../../../services/retention/removals.js";
 import {
   patchConsumerSettings,
   patchSchema,

@@ -12,7 +12,7 @@ import { ANY_SUFFIX, DEAD_PREFIX, filterMatches } from "../../base/topic-names/t
 import type { NodeBroker, TopicView } from "../../replica/broker.js";
 import { losesPayload } from "../../store/erased-dead-letters.js";
 import type { RetentionSurvey } from "../../store/retention-store.js";
-import type { RetentionControl } from "../retention/control.js";
+import type { RetentionControl } from "./control.js";
 
 type Broker = Pick<NodeBroker, "topics" | "messages" | "state" | "head">;
 

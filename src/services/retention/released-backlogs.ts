@@ -9,8 +9,8 @@ import { deadTopicOf } from "../../state-machine/consumers/consumer-view.js";
 import type { BacklogCursor } from "../../state-machine/holdings.js";
 import type { Machine } from "../../state-machine/machine.js";
 import type { RetentionPolicy, RetentionSurvey } from "../../store/retention-store.js";
-import type { BacklogRelease } from "../retention/control.js";
-import { NeededMessages } from "../retention/needed-messages.js";
+import type { BacklogRelease } from "./control.js";
+import { NeededMessages } from "./needed-messages.js";
 import { removedBeyond } from "./removals.js";
 
 type Holds = NonNullable<RetentionPolicy["holds"]>;
