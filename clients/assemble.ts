@@ -26,6 +26,7 @@ const FILES: readonly (readonly [from: string, to: string])[] = [
   // directory layout.
   [join(built, "clients", "dashboard", "src"), "assets/clients/dashboard/src"],
   [join(built, "clients", "chat"), "assets/clients/chat"],
+  [join(built, "clients", "history-text.js"), "assets/clients/history-text.js"],
   ...[
     "ansi.js",
     "changing-fields.js",

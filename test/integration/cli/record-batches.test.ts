@@ -7,7 +7,7 @@ import { startTestNode } from "../../support/test-node.js";
 let node: Awaited<ReturnType<typeof startTestNode>>;
 
 beforeAll(async () => {
-  node = await startTestNode();
+  node = await startTestNode({ payloadBytesMax: 2 ** 21 });
 });
 
 afterAll(() => node.close());
@@ -94,7 +94,7 @@ it.each<[string, object | string]>([
   ["a record is a JSON object", "{"],
   ["a record has a string", "null"],
   ["payloadBase64 is base64", '{"payloadBase64":"*"}'],
-  ["a payload is at most", { payload: "x".repeat(2 ** 23 + 1) }],
+  ["a payload is at most", { payload: "x".repeat(2 ** 21 + 1) }],
   ["contentType is a string", { contentType: "a\r\nb" }],
   ["contentType is longer", { contentType: "a".repeat(257) }],
   ["correlationData is base64", { correlationData: 1 }],

@@ -147,7 +147,7 @@ it("a redrive fails if retention has removed dead letters, and offers the others
   const small = { messageSegmentBytes: 200_000, retentionBytes: 500_000 };
   const first = await startTestNode(small);
   const before = new Api(first.url);
-  await before.add("large");
+  await before.add("large", { whenFull: "drop" });
   for (let count = 0; count < 20; count += 1) await before.bury("large", noise(64_000));
   await before.shows("large", { dead: 20 });
   // A node runs retention when it starts, once the stricter settings have been confirmed.

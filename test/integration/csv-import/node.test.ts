@@ -24,7 +24,7 @@ it.each(["ENERGY.Total", "(value)", "phases[1]"])(
   "rerunning a partial import into the field %s adds only the missing values",
   async (field) => {
     const flags = `--topic 'meter/${field}' --rename 'Stand=${field}'`;
-    expect((await store(FIRST_ROWS, flags)).stderr).toContain("--age forever");
+    expect((await store(FIRST_ROWS, flags)).stderr).toBe("");
     expect(`${(await store(METER, flags)).stdout}`).toContain(
       "Imported 1 value.\nSkipped 2 values: already imported.",
     );
@@ -112,7 +112,10 @@ it("readings saved by `import export` can be imported again after they were remo
   expect(await output("import ls 'trip/#'")).toBe("");
   expect(await output("import ls tripod")).toContain("1 reading");
 
+  // The import warns only if live readings have an age limit.
+  await output("retention set 'trip/#' --age 1d");
   const { stderr } = await run(["import", "json", saved(exported + exported), "--url", node.url]);
+  expect(stderr).toContain("--age forever");
   expect(stderr).toContain("also affects 1 other topic");
   expect(await output("import export 'trip/#'")).toBe(exported);
 });

@@ -14,7 +14,7 @@ it("retention rules can be set, explained and removed, and a dry run changes not
     ...change,
     dryRun: true,
   });
-  expect(await retention.list()).toEqual({ rules: [], defaults: { ageMs: 86_400_000, bytes: 2 ** 30 } });
+  expect(await retention.list()).toMatchObject({ rules: [], defaults: { ageMs: null, automatic: true } });
   expect(await retention.set(rule.filter, { last: 1 })).toMatchObject({ ...change, dryRun: false });
   await expect
     .poll(() => topics.get("dev/1/position"))

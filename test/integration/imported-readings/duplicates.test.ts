@@ -32,7 +32,6 @@ it("importing a timestamp again adds new fields, keeps existing values and repor
     conflicts: 1,
     overlapping: 0,
     firstConflict: { time: START_MS, field: "E.total" },
-    liveRetentionMs: 86_400_000,
   });
   expect((await read(imports.read("fields"))).map(({ value }) => value)).toEqual([
     first,

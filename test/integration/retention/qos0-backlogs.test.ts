@@ -74,7 +74,7 @@ it.each([
   async (topic, restarts) => {
     let node = await started(restarts ? { ...SMALL, retentionBytes: 1e8 } : SMALL);
     await goOffline(node);
-    await put(node, "/consumers/archive", { filters: ["cam/image"] });
+    await put(node, "/consumers/archive", { filters: ["cam/image"], whenFull: "drop" });
     const camera = await clientAt(node);
     for (let n = 0; n < 50; n += 1) {
       camera.publish("cam/image", Buffer.from(noise(40_000)), { qos: 0 });

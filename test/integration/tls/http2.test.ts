@@ -163,7 +163,7 @@ test("invalid requests get their error status, and the connection stays usable",
   const session = await sessionAt(https);
   const request = "POST /topics/a/messages";
   const answers = await Promise.all([
-    ask2(session, request, {}, Buffer.alloc(3 * 2 ** 20)),
+    ask2(session, request, {}, Buffer.alloc(9 * 2 ** 20)),
     ask2(session, request, { ":authority": "other.test" }),
     ask2(session, request, { cookie: "x".repeat(20_000) }),
     ask2(session, request, { expect: "wonders" }),
@@ -218,7 +218,7 @@ test("undici publishes and streams over HTTP/2", async () => {
 test("curl publishes over HTTP/2, and gets payload_too_large for an oversized body", async (context) => {
   if (findProgram("curl") === null) context.skip("curl is not installed here");
   const large = join(folder, "large");
-  writeFileSync(large, Buffer.alloc(3 * 2 ** 20));
+  writeFileSync(large, Buffer.alloc(9 * 2 ** 20));
   const curl = async (data: string): Promise<string> => {
     const flags = [
       "-s",
