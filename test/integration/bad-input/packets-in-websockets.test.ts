@@ -4,7 +4,7 @@ import { limits } from "../../../src/base/limits/limits.js";
 import type { RawConnection } from "../../support/raw-http.js";
 import { until } from "../../support/until.js";
 import { clientFrame, Opcode } from "../../support/websocket-frames.js";
-import { closeAll, closeCodeOn } from "../../support/websocket-host.js";
+import { closeAll } from "../../support/websocket-host.js";
 import {
   binary,
   closedInOrder,
@@ -75,26 +75,24 @@ describe("over WebSocket, from a connected client", () => {
     await isRefused(raw, code);
   });
 
-  it("a publish to a topic with too many levels gets a PUBACK and does not close the connection", async () => {
+  it("a publish to a topic with too many levels gets no PUBACK, and does not close the connection", async () => {
     const raw = await connected();
     raw.clear();
     raw.send(binary(publishPacket(deep, "b", 1)));
-    await raw.until((text) => mqttIn(text).equals(bytes("40 02 00 01")));
+    raw.send(binary(publishPacket("a", "b", 2)));
+    await raw.until((text) => mqttIn(text).equals(bytes("40 02 00 02")));
     raw.send(binary(bytes("e0 00")));
     await closedInOrder(raw);
   });
 
-  it("endless one-byte fragments close the connection with 1008, long before the message size limit", async () => {
+  it("one-byte fragments are read as they arrive, so a message that never ends is not buffered", async () => {
     const raw = await connected();
     raw.clear();
-    raw.send(clientFrame(Opcode.Binary, "0", { fin: false }));
-    const fragments = Buffer.concat(
-      Array.from({ length: 32_768 }, () => clientFrame(Opcode.Continuation, "0", { fin: false })),
+    const fragments = [...publishPacket("a", "b".repeat(32_768), 1)].map((byte, index) =>
+      clientFrame(index === 0 ? Opcode.Binary : Opcode.Continuation, Buffer.of(byte), { fin: false }),
     );
-    raw.send(fragments);
-    expect(await closeCodeOn(raw)).toBe(1008);
-    await raw.closed();
+    raw.send(Buffer.concat(fragments));
+    await raw.until((text) => mqttIn(text).equals(bytes("40 02 00 01")));
     await bystander.expectNothing();
-    await until(() => server.mqtt.mqttServer.clients().length === 1);
   });
 });
