@@ -303,9 +303,8 @@ function tracesOf(
   return { hasTraces, commandedDevices, bridgeLoss: chance.pick(["none", "outage", "qos0"] as const) };
 }
 
-/** Picks the presence settings. Short runs have no tabs, unless a test or a planted bug asks for them. */
-function presenceOf(chance: Chance, length: Length): Pick<Profile, "tabs" | "announcesClients"> {
-  const hasTabs = length === "long" && chance.of(0.4);
+function presenceOf(chance: Chance, mayHaveTabs: boolean): Pick<Profile, "tabs" | "announcesClients"> {
+  const hasTabs = mayHaveTabs && chance.of(0.4);
   return { tabs: hasTabs ? chance.whole(2, 6) : 0, announcesClients: hasTabs && chance.of(0.6) };
 }
 
@@ -446,6 +445,7 @@ export function profileOf(
   const alone = nodes === 1 && !grows;
   const files = filesProfileOf(chance.stream("files"), stores, length === "short");
   const pace = (length === "short" ? shortPace : longPace)(chance.stream("pace"), alone, files !== null);
+  const hasJobTopics = length === "long" && chance.stream("job topics").of(0.15);
   return {
     ...pace,
     voters: Array.from({ length: nodes }, (_, i) => String(i + 1)),
@@ -459,7 +459,9 @@ export function profileOf(
     ...workOf(chance.stream("work"), length),
     ...tracesOf(chance.stream("traces"), length),
     callers: length === "long" && chance.stream("callers").of(0.4) ? 2 : 0,
-    ...presenceOf(chance.stream("presence"), length),
+    // Short runs have no tabs, unless a test or a planted bug asks for them. Nor do runs with job topics, because
+    // a rule can protect all of those, and a presence's new topic is then rightly refused.
+    ...presenceOf(chance.stream("presence"), length === "long" && !hasJobTopics),
     ...edgesOf(chance.stream("edges"), length, pace.strokeMs),
     ...lullsOf(chance.stream("lulls"), length),
     wrongClocks: chance.stream("clocks").of(0.3) ? "any" : "minority",
@@ -477,7 +479,7 @@ export function profileOf(
     hasRules: length === "long" && chance.stream("retention rules").of(0.3),
     retentionAgeMs: retentionAgeOf(chance.stream("retention age")),
     topicEmptyMs: chance.stream("topic ends").pick([20, 200, 2_000]),
-    hasJobTopics: length === "long" && chance.stream("job topics").of(0.15),
+    hasJobTopics,
     applyBytesMax: chance.pick([50, 1_000, 1 << 24]),
     messageBytesMax: chance.pick([100, 2_000, 1 << 20]),
     submit: {

@@ -155,10 +155,15 @@ export class TopicEvictor implements Evictor {
     for (let at = 0; at < topics.length && failure === null; at += EVICTED_AT_ONCE_MAX) {
       const part = topics.slice(at, at + EVICTED_AT_ONCE_MAX);
       for (const topic of part) evicting.count(topic, 1);
+      let isInFlight = false;
       submit({ kind, topics: part.map(({ id, newestPosition }) => ({ id, newestPosition })) }, (result) => {
         for (const topic of part) evicting.count(topic, -1);
-        if (result.kind === "failed") failure = result;
+        if (result.kind !== "failed") return;
+        failure = result;
+        // The lists may have passed over these topics in the meantime, but they are still the first to go.
+        if (isInFlight) this.#lists.clear();
       });
+      isInFlight = true;
     }
     return failure;
   }

@@ -326,8 +326,14 @@ export class ConsumerBook implements Moment {
       const needed = { done: "done", unconfirmed: "done", retry: "failed", failed: "refused", dead: "dead" }[
         ack.outcome as string
       ];
+      // A redriven dead letter that cannot be delivered becomes a dead letter again without a push.
+      const isReturned =
+        ack.outcome === "dead" && work.stored !== work.original && ack.reason.startsWith("not redriven");
       world.check(
-        !isPush || needed === undefined || this.#heardUnder(model.isBridge ? work : work.grant!).has(needed),
+        !isPush ||
+          isReturned ||
+          needed === undefined ||
+          this.#heardUnder(model.isBridge ? work : work.grant!).has(needed),
         () =>
           `consumer ${model.name} counts ${work.stored.position} as ${needed}, which its endpoint never said`,
       );

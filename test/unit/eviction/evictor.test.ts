@@ -45,6 +45,16 @@ describe("a flood of topics that are used once", () => {
     expect([...stage.kinds]).toEqual([options.clusterVersion === 11 ? "end-topics" : "evict-topics"]);
   });
 
+  it("loses its oldest topics first, also after their eviction has timed out", () => {
+    const stage = new Stage({ topicsMax: 100 });
+    stage.flood("jobs", 100);
+    stage.wait(HOUR_MS);
+    for (const topic of ["jobs/100", "jobs/101"]) stage.submit(publishOf(topic, "x"));
+    stage.fail();
+    stage.publish("jobs/102");
+    expect(stage.evicted[0]).toBe("jobs/0");
+  });
+
   it("is accepted right after a search that found nothing idle but a meter", async () => {
     const stage = new Stage({ topicsMax: 3_000 });
     stage.publish("meters/gas");

@@ -69,6 +69,11 @@ export class Stage {
     for (const [at, { done }] of queue.entries()) done(applied.results[at]!);
   }
 
+  /** Fails the waiting commands, as a timeout does. */
+  fail(): void {
+    for (const { done } of this.#queue.splice(0)) done({ kind: "failed", code: "timeout" });
+  }
+
   perform(command: Command, user?: string): string {
     const outcome = this.submit(command, user);
     this.commit();
