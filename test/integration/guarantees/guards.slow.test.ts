@@ -55,7 +55,7 @@ const LISTS = [
  * member responds late.
  */
 const MOVING =
-  /^(?:rates?|lag.*|.*Index|alive|tolerance|catchUp|edges|term|leaderId|role|usedBytes|.*[rR]eachMs|oldest.*|idle.*|.*PerSecond)$/;
+  /^(?:rates?|lag.*|.*Index|alive|tolerance|catchUp|edges|term|leaderId|role|usedBytes|nodeBytes|history|.*[rR]eachMs|oldest.*|idle.*|.*PerSecond)$/;
 
 async function stateAt(api: Api): Promise<unknown> {
   const lists = await Promise.all(LISTS.map((path) => api.do(`GET ${path}`)));
