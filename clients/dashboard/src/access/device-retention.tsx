@@ -1,4 +1,4 @@
-/** Tells whoever adds a device that the node limits the age or the number of its readings, and offers a rule. */
+/** Tells the user who adds a device that the node limits the age or the number of its readings, and offers a rule. */
 import type { VNode } from "preact";
 import { useCallback, useState } from "preact/hooks";
 import type { RetentionReason } from "../../../js/src/wire.js";
