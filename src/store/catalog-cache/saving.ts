@@ -11,8 +11,9 @@ import type { RecentMessages } from "../messages/memory/recent-messages.js";
 import type { TopicTable } from "../messages/memory/topic-table.js";
 import type { LargeTopics, SealedSegment, SegmentCatalog } from "../messages/segments/segment-catalog.js";
 import type { SegmentWriter } from "../messages/writing/segment-writer.js";
+import type { SegmentDiskUsage } from "../retention/disk-usage.js";
 import { basisOf, savedUsageOf } from "../retention/saved-usage.js";
-import type { SegmentDiskUsage, SegmentUsage } from "../retention/segment-usage.js";
+import type { SegmentUsage } from "../retention/segment-usage.js";
 import {
   COUNTS_FILE,
   encodeCounts,

@@ -5,7 +5,6 @@
 
 import { writeAtomically } from "../../../common/disk.js";
 import { FIRST_CLUSTER_VERSION } from "../../state-machine/cluster-version.js";
-import type { CatalogCache } from "../catalog-cache/saving.js";
 import type { Erasure, ErasureStep } from "../erasable-store.js";
 import { diskError, storeFileName } from "../messages/format/segment-format.js";
 import { encodeTrims, type Trims, trimsVersionFor, withDropped } from "../messages/format/trims.js";
@@ -43,7 +42,12 @@ const NOTHING_LOST: RetentionOutcome = { lostMessages: 0, lost: new Map() };
 
 export interface ReclaimerParts
   extends Omit<RewriteParts, "qos0Scans" | "record" | "drop" | "retentionFormats" | "saveCounts"> {
-  readonly cache: CatalogCache;
+  /** The cache that speeds up startup. Its counts must follow every removal. */
+  readonly cache: {
+    forget(topicId: number): void;
+    saveCounts(trimsNumber: number): Promise<void>;
+    save(trimsNumber: () => number, isLast: boolean): Promise<void>;
+  };
   /** Removes files once no snapshot needs them. */
   readonly remove: (paths: readonly string[]) => void;
   readonly syncLog: () => Promise<void>;

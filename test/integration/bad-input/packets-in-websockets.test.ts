@@ -2,7 +2,6 @@
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
 import { limits } from "../../../src/base/limits/limits.js";
 import type { RawConnection } from "../../support/raw-http.js";
-import { until } from "../../support/until.js";
 import { clientFrame, Opcode } from "../../support/websocket-frames.js";
 import { closeAll } from "../../support/websocket-host.js";
 import {

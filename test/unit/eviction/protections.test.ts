@@ -142,7 +142,9 @@ describe("the formats", () => {
     const commands: Command[] = [{ kind: "evict-topics", topics: [{ id: 7, newestPosition: 300 }] }];
     const envelope = { origin: "1", incarnation: 1, sequence: 1, timeMs: 1, commands };
     const bytes = encodeEnvelope(envelope);
-    expect(Buffer.from(bytes).toString("hex")).toMatchInlineSnapshot(`"0c00010000000100000000000000010000000000000001000000000000000131a8010107ac02"`);
+    expect(Buffer.from(bytes).toString("hex")).toMatchInlineSnapshot(
+      `"0c00010000000100000000000000010000000000000001000000000000000131a8010107ac02"`,
+    );
     expect(decodeEnvelope(bytes)).toEqual(envelope);
   });
 });

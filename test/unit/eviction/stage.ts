@@ -71,7 +71,7 @@ export class Stage {
 
   /** Fails the waiting commands, as a timeout does. */
   fail(): void {
-    for (const { done } of this.#queue.splice(0)) done({ kind: "failed", code: "timeout" });
+    for (const { done } of this.#queue.splice(0)) done({ kind: "failed", code: "outcome_unknown" });
   }
 
   perform(command: Command, user?: string): string {
