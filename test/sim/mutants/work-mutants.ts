@@ -111,7 +111,7 @@ const CONSUMERS: readonly Mutant[] = [
     rule: "a consumer reads with the grants of its user",
     nodes: 1,
     conditions: consuming({ hasUsers: true }),
-    edits: edit(`${SERVICE}/job-reader.js`, " || !consumer.reads(original.message.topic.name)", ""),
+    edits: edit(`${SERVICE}/obstacles.js`, " && consumer.reads(topic.name)", ""),
     shows: /without the right/,
   },
 ];
