@@ -1,12 +1,12 @@
 /**
  * `npm run campaign compatibility -- [--only PROGRAMS] [--releases BUILDS] [--candidate BUILD]` runs short user
- * programs on the last release and on this build. It exits with 1 if this build does worse, or misses
- * a required value.
+ * programs on each release and on this build. It exits with 1 if this build does worse than any release, or
+ * misses a required value.
  */
 
 import { Options } from "../../lib/options.js";
 import { repositoryRoot } from "../../lib/paths.js";
-import { builtCheckout, LAST_RELEASE } from "../../lib/releases.js";
+import { builtCheckout, RELEASES } from "../../lib/releases.js";
 import { runMain, setDeadline } from "../../lib/support.js";
 import { formatNumber, renderText } from "../../lib/table.js";
 import { messageOf } from "../harness/campaign.js";
@@ -51,7 +51,7 @@ async function main(): Promise<number> {
     .words("only", [...Object.keys(GROUPS), ...Object.keys(PROGRAMS)])
     .flatMap((name) => Object.keys(GROUPS[name] ?? { [name]: true }));
   const releases: Build[] = [];
-  for (const source of given.text("releases", LAST_RELEASE).split(","))
+  for (const source of given.text("releases", [...RELEASES.keys()].join()).split(","))
     releases.push(await loadBuild(await builtCheckout(source)));
   const candidate = await loadBuild(await builtCheckout(given.text("candidate", repositoryRoot())));
   const rows: Row[] = [];
