@@ -6,8 +6,8 @@ import type { Scheduler } from "../../../common/scheduler.js";
 import type { StoredTopicState } from "../messages/memory/topic-table.js";
 import type { Segment, SegmentCatalog } from "../messages/segments/segment-catalog.js";
 import { CutSearch, findCuts } from "./cut-search.js";
+import type { SegmentDiskUsage } from "./disk-usage.js";
 import { NewestBytes } from "./newest-bytes.js";
-import type { SegmentDiskUsage } from "./segment-usage.js";
 import type { TrimPlan } from "./trim-plan.js";
 
 /**

@@ -7,8 +7,9 @@ import type { RecentMessages } from "../messages/memory/recent-messages.js";
 import { type StoredTopicState, TopicTable } from "../messages/memory/topic-table.js";
 import type { Segment } from "../messages/segments/segment-catalog.js";
 import type { RetentionLimits, RetentionSurvey } from "../retention-store.js";
+import type { SegmentDiskUsage } from "./disk-usage.js";
 import { RetentionRound, type Segments } from "./retention.js";
-import { type SegmentDiskUsage, SegmentUsage } from "./segment-usage.js";
+import { SegmentUsage } from "./segment-usage.js";
 
 class PartialUsage extends SegmentUsage {
   override measure(

@@ -25,11 +25,12 @@ import type {
   RetentionPolicy,
   RetentionRuleStats,
 } from "../retention-store.js";
+import type { SegmentDiskUsage } from "./disk-usage.js";
 import { type EvictionPool, evict } from "./eviction.js";
 import { cutsOfHeld, type HeldExcess, type HeldRange, type Qos0Removal } from "./held-cuts.js";
 import type { Qos0Scans } from "./qos0-scan.js";
 import { isWasteful } from "./rewrite-choice.js";
-import { bytesByAccount, liveBytes, type SegmentDiskUsage, type SegmentUsage } from "./segment-usage.js";
+import { bytesByAccount, liveBytes, type SegmentUsage } from "./segment-usage.js";
 import { TrimPlan, type TrimPredicate } from "./trim-plan.js";
 
 export interface Segments {

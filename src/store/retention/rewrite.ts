@@ -26,11 +26,12 @@ import type { WritableFormats } from "../writable-formats.js";
 import { type CompressionSizes, isWorthCompressing } from "./compressor.js";
 import { removeCopy } from "./copy.js";
 import type { Copied, CopyJob } from "./copy-run.js";
+import type { SegmentDiskUsage } from "./disk-usage.js";
 import type { Qos0Removal } from "./held-cuts.js";
 import { findLargeTopics } from "./large-topics.js";
 import type { Segments } from "./retention.js";
 import { chooseRuns, isIntactRun, isWasteful, runOf, type SegmentRun } from "./rewrite-choice.js";
-import { liveBytes, type SegmentDiskUsage } from "./segment-usage.js";
+import { liveBytes } from "./segment-usage.js";
 
 /**
  * The segment that is being written must be closed before it can be compacted. It is closed early only if

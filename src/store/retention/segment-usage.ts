@@ -39,8 +39,6 @@ export const PRELOAD_TOPICS_MIN = 64;
 /** The approximate size of a message in a block, excluding its payload. */
 const RECORD_WEIGHT = 8;
 
-export type { SegmentDiskUsage };
-
 type Part = Pick<BlockEntry, "messages" | "bytes">;
 
 export type Spared = Pick<SegmentDiskUsage, Tier>;

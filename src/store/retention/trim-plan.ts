@@ -13,7 +13,8 @@ import {
   type SegmentCatalog,
   type SegmentHandle,
 } from "../messages/segments/segment-catalog.js";
-import { PRELOAD_TOPICS_MIN, type SegmentDiskUsage, type SegmentUsage } from "./segment-usage.js";
+import type { SegmentDiskUsage } from "./disk-usage.js";
+import { PRELOAD_TOPICS_MIN, type SegmentUsage } from "./segment-usage.js";
 
 /** What retention plans to remove from one topic: its oldest messages, up to the position `floor`. */
 export interface TopicTrim {
