@@ -40,7 +40,8 @@
  *    subscription can keep the order of each topic.
  *    Traces know which deliveries of bridges and webhooks are unconfirmed, and where shared subscriptions ended.
  * 12. Idle automatic topics can be evicted with their messages. A consumer whose backlog is full refuses
- *    publishes to its topics, unless it is set to drop.
+ *    publishes to its topics, unless it is set to drop. A shared subscription has a backlog on disk and dead
+ *    letters, keeps what its workers may not read, and can be created and moved by an operator.
  */
 import { FatalError } from "../base/errors.js";
 
@@ -111,6 +112,7 @@ export const ORDERED_SHARES_SINCE = 11;
 export const UNCONFIRMED_SINCE = 11;
 export const IDLE_TOPICS_SINCE = 12;
 export const FULL_BACKLOGS_SINCE = 12;
+export const STORED_GROUPS_SINCE = 12;
 
 export function unknownClusterVersion(
   code: "command_version" | "store_version",

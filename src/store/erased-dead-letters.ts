@@ -1,7 +1,7 @@
 /** Erases the payloads and publishers of dead letters whose original topic was deleted. */
 
 import { ANY_SUFFIX, DEAD_PREFIX } from "../base/topic-names/topic-name.js";
-import { EXPIRY, ORIGIN } from "../state-machine/consumers/consumer-view.js";
+import { EXPIRY, ORIGIN } from "../state-machine/dead-letters/letter-format.js";
 import type { StoredMessage } from "../state-machine/message.js";
 import { copyMessage } from "../state-machine/message.js";
 import { buildMessageProperties, readMessageProperties } from "../state-machine/message-properties.js";

@@ -3,8 +3,11 @@
  * that pull from these queues. The leader also refills the queues, writes dead letters, and delivers to
  * webhooks and bridges. An idle consumer uses no timer.
  */
+
+import type { Consumer } from "../../state-machine/consumers/consumer-view.js";
 import { type Effect, isSameOwner } from "../../state-machine/effects.js";
-import { ConsumerMaintenance } from "./maintenance.js";
+import { QueueMaintenance } from "../queues/maintenance.js";
+import { ConsumerWork } from "./maintenance.js";
 import type { ConsumerParts } from "./parts.js";
 import { warnOfPausedPushes } from "./paused-pushes.js";
 import { Pulls } from "./pulls.js";
@@ -15,7 +18,7 @@ export class ConsumerService {
   readonly pulls: Pulls;
   readonly #parts: ConsumerParts;
   readonly #sender: PushSender;
-  readonly #maintenance: ConsumerMaintenance;
+  readonly #maintenance: QueueMaintenance<Consumer>;
   readonly #pusher: Pusher;
   #isRunning = false;
 
@@ -23,7 +26,7 @@ export class ConsumerService {
     this.#parts = { ...parts, isLeader: () => this.#isRunning && parts.isLeader() };
     this.#sender = sender;
     this.pulls = new Pulls(this.#parts, sender);
-    this.#maintenance = new ConsumerMaintenance(this.#parts);
+    this.#maintenance = new QueueMaintenance(this.#parts, new ConsumerWork(this.#parts));
     this.#pusher = new Pusher(this.#parts, sender, runBridge);
   }
 

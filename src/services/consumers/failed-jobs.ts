@@ -8,12 +8,12 @@ import { JangadaError } from "../../base/errors.js";
 import type { NodeBroker } from "../../replica/broker.js";
 import type { SteerJobCommand } from "../../state-machine/command.js";
 import { type Consumer, type ConsumerJob, deadTopicOf } from "../../state-machine/consumers/consumer-view.js";
+import { type Original, originalOf } from "../../state-machine/dead-letters/letter-format.js";
 import { bodyBytes, type StoredMessage } from "../../state-machine/message.js";
 import { readMessageProperties } from "../../state-machine/message-properties.js";
 import { FilterSet } from "../../topics/filter-set.js";
 import { messageAt } from "../trace/find-message.js";
 import { traceUnfinished } from "./consumer-trace.js";
-import { type Original, originalOf } from "./dead-letter.js";
 import { obstacleTo } from "./obstacles.js";
 
 export interface FailedJobSearch {

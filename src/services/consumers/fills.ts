@@ -11,11 +11,11 @@ import {
   deadTopicOf,
   sessionNumberOf,
 } from "../../state-machine/consumers/consumer-view.js";
+import { originalOf } from "../../state-machine/dead-letters/letter-format.js";
 import { bodyBytes, type StoredMessage } from "../../state-machine/message.js";
 import type { TopicSelection } from "../../store/message-store.js";
 import { filterSetOf } from "../../topics/filter-set.js";
-import { originalOf } from "./dead-letter.js";
-import { hasExpired, readPage } from "./job-reader.js";
+import { hasExpired, readPage } from "../queues/reading.js";
 import type { ConsumerParts } from "./parts.js";
 
 /**

@@ -9,9 +9,11 @@ import type { Cancel } from "../../base/runtime/clock.js";
 import type { JobAcknowledgement } from "../../state-machine/command.js";
 import { type Consumer, mayPull } from "../../state-machine/consumers/consumer-view.js";
 import type { Effect, Lease } from "../../state-machine/effects.js";
+import { submit } from "../queues/parts.js";
+import { readJobs } from "../queues/reading.js";
 import type { AckRequest, ConsumerPort, JobDelivery, Pull, PullRequest } from "./consumers.js";
-import { evaluateLease, readJobs } from "./job-reader.js";
-import { ackOf, type ConsumerParts, sanitizeReason, submit } from "./parts.js";
+import { evaluateLease } from "./evaluate-lease.js";
+import { ackOf, type ConsumerParts, sanitizeReason } from "./parts.js";
 import { formatReceipt, parseReceipt } from "./receipt.js";
 import type { PushSender } from "./sender.js";
 

@@ -16,8 +16,10 @@ import {
 } from "../../state-machine/consumers/consumer-view.js";
 import { type Lease, leaseOf } from "../../state-machine/effects.js";
 import { copyMessage } from "../../state-machine/message.js";
-import { evaluateLease, hasExpired, readJobs, type Undelivered } from "./job-reader.js";
-import { ackOf, beforeRetry, type ConsumerParts, pushReportOf, sanitizeReason, submit } from "./parts.js";
+import { submit } from "../queues/parts.js";
+import { hasExpired, readJobs } from "../queues/reading.js";
+import { evaluateLease, type Undelivered } from "./evaluate-lease.js";
+import { ackOf, beforeRetry, type ConsumerParts, pushReportOf, sanitizeReason } from "./parts.js";
 import { RefusalRatio } from "./refusal-ratio.js";
 import type { PushOutcome, PushSender } from "./sender.js";
 import { SentMessages } from "./sent-messages.js";

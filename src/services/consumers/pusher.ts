@@ -8,8 +8,9 @@
 import { PRESETS, type PresetName } from "../../../common/notification-presets.js";
 import { type Consumer, isBridgeDestination } from "../../state-machine/consumers/consumer-view.js";
 import { isSameOwner } from "../../state-machine/effects.js";
+import { submit } from "../queues/parts.js";
 import { Notifier } from "./notifier.js";
-import { beforeRetry, type ConsumerParts, submit } from "./parts.js";
+import { beforeRetry, type ConsumerParts } from "./parts.js";
 import { Load, PushRun, type Shared } from "./push-run.js";
 import type { PushSender } from "./sender.js";
 

@@ -28,8 +28,8 @@
 import type { ByteReader } from "../../base/codec/byte-reader.js";
 import type { ByteWriter } from "../../base/codec/byte-writer.js";
 import type { CommandCodec } from "../../base/codec/command-codec.js";
-import { decodeOutgoingMessage, encodeOutgoingMessage, readContent, writeContent } from "../message-codec.js";
-import { readPublisher, writePublisher } from "../publisher-codec.js";
+import { readLetter, writeLetter } from "../dead-letters/letter-codec.js";
+import { decodeOutgoingMessage, encodeOutgoingMessage } from "../message-codec.js";
 import {
   ACK_OUTCOMES,
   type AckCommand,
@@ -317,30 +317,10 @@ function readTarget(reader: ByteReader): SteerJobCommand["target"] {
   return kind === "job" ? reader.varint() : { ...readJobSource(reader), after: reader.varint() };
 }
 
-/** What follows the job in a `bury` command. The order is part of the binary format. */
-const LETTER_KINDS = ["none", "content", "content and publisher"] as const;
-
 function writeBury(writer: ByteWriter, { consumer, job, letter }: BuryCommand): void {
   writer.varint(consumer);
   writer.varint(job);
-  if (letter === null) {
-    writer.byte(LETTER_KINDS.indexOf("none"));
-    return;
-  }
-  const { publisher } = letter;
-  writer.byte(LETTER_KINDS.indexOf(publisher === undefined ? "content" : "content and publisher"));
-  writeContent(writer, letter);
-  if (publisher !== undefined) writePublisher(writer, publisher);
-}
-
-function readLetter(reader: ByteReader): BuryCommand["letter"] {
-  const kind = reader.oneOf(LETTER_KINDS);
-  if (kind === "none") return null;
-  const content = readContent(reader);
-  if (kind === "content") return content;
-  const publisher = readPublisher(reader);
-  if (publisher === null) throw reader.malformed("no publisher");
-  return { ...content, publisher };
+  writeLetter(writer, letter);
 }
 
 function writeOptional(writer: ByteWriter, value: number | null): void {

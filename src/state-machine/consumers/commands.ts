@@ -1,7 +1,7 @@
 /** Defines the commands that manage consumers and their jobs. Added in cluster version 6. */
 
-import type { MessageContent, OutgoingMessage } from "../message.js";
-import type { Publisher } from "../publisher.js";
+import type { Letter } from "../dead-letters/letter-format.js";
+import type { OutgoingMessage } from "../message.js";
 
 /** The configuration of a consumer. All durations are in milliseconds. */
 export interface ConsumerSettings {
@@ -238,7 +238,7 @@ export interface BuryCommand extends OfConsumer {
    * The content of the dead letter, or `null` if the original message is no longer stored. `publisher` is that
    * of the original message, if it has one (since cluster version 10).
    */
-  readonly letter: (MessageContent & { readonly publisher?: Publisher }) | null;
+  readonly letter: Letter | null;
 }
 
 /**

@@ -35,6 +35,7 @@
  */
 import type { ByteReader } from "../../base/codec/byte-reader.js";
 import type { ByteWriter } from "../../base/codec/byte-writer.js";
+import type { PositionRange } from "../dead-letters/dead-letters.js";
 import type { SessionOwner } from "../effects.js";
 import type { RecordBatch } from "../records/record-batch.js";
 import {
@@ -55,7 +56,7 @@ import {
   writeConsumerSettings,
   writeJobSource,
 } from "./consumer-values.js";
-import { type Consumer, JOB_STATES, type PositionRange } from "./consumer-view.js";
+import { type Consumer, JOB_STATES } from "./consumer-view.js";
 import { JobState, type JobTable, PAGE_JOBS } from "./job-table.js";
 
 const PLACES = ["cursor", "newest", "trimmedThrough"] as const;

@@ -13,6 +13,7 @@ import { ALL_PERMISSIONS, type Permissions } from "../../base/access/permissions
 import type { AccessRules } from "../../base/access/rules.js";
 import { limits } from "../../base/limits/limits.js";
 import { consumerOfDeadTopic, DEAD_PREFIX, filterMatches } from "../../base/topic-names/topic-name.js";
+import { DeadLetters, type PositionRange } from "../dead-letters/dead-letters.js";
 import { type DropReason, dropAt, gapBetween } from "../drops.js";
 import { type Lease, leaseOf, type SessionOwner } from "../effects.js";
 import { COSTS } from "../footprint.js";
@@ -31,11 +32,9 @@ import {
   type ConsumerJob,
   deadTopicOf,
   isBridgeDestination,
-  type PositionRange,
   permissionsOfUser,
   sessionNumberOf,
 } from "./consumer-view.js";
-import { DeadLetters } from "./dead-letters.js";
 import { type JobOrder, type JobState, JobTable } from "./job-table.js";
 
 /**

@@ -14,6 +14,7 @@ import {
   isConsumerName,
   isTopicFilter,
 } from "../../base/topic-names/topic-name.js";
+import type { PositionRange } from "../dead-letters/dead-letters.js";
 import type { SessionOwner } from "../effects.js";
 import type { BacklogCursor } from "../holdings.js";
 import type { QueueHistoryView } from "../queue-history.js";
@@ -58,12 +59,6 @@ export interface ConsumerJob extends JobSource {
    * may be crashing workers.
    */
   readonly isAlone: boolean;
-}
-
-/** A range of stream positions, from `after` (exclusive) to `through` (inclusive). */
-export interface PositionRange {
-  readonly after: number;
-  readonly through: number;
 }
 
 export interface ConsumerCounts {
@@ -216,22 +211,6 @@ export interface Consumer {
   maySeePublisher(topic: string): boolean;
   waitingPulls(nowMs: number): number;
 }
-
-/**
- * The names of the user properties that are appended to a dead letter to describe its origin. Stored dead
- * letters are read by index into this list, so the order must not change.
- */
-export const ORIGIN = ["topic", "id", "offset", "timestamp", "attempts", "reason"].map(
-  (name) => `jangada-${name}`,
-);
-
-/**
- * The MQTT user property that records when a dead letter's original request expires, so that it is not
- * redelivered later. MQTT's own message expiry would also hide the dead letter from operators.
- *
- * In a dead letter, this property comes before those in `ORIGIN`.
- */
-export const EXPIRY = "jangada-expires-at";
 
 export function deadTopicOf(consumer: string): string {
   return DEAD_PREFIX + consumer;

@@ -1,6 +1,6 @@
 /** Discards all dead letters of a consumer. */
 import { consumerOfDeadTopic } from "../../base/topic-names/topic-name.js";
-import type { ConsumerState } from "./consumer-state.js";
+import { discardLetters } from "../dead-letters/steering.js";
 import type { Consumers } from "./consumers.js";
 
 /**
@@ -16,13 +16,4 @@ export function forgetDeadLetters(consumers: Consumers, topic: string, head: num
   letters.isDoomed = consumer.setsAside && consumer.needsLetters;
   if (!letters.isDoomed) letters.advance(head);
   return !letters.isDoomed;
-}
-
-/**
- * Discards a consumer's dead letters up to `head`, the newest stream position. Those that are already queued
- * for redelivery are still delivered.
- */
-export function discardLetters({ counts, letters }: ConsumerState, head: number): void {
-  letters.settle({ after: 0, through: head });
-  counts.dead = 0;
 }

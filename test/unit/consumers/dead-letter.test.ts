@@ -1,7 +1,7 @@
 import { expect, it } from "vitest";
 import { limits } from "../../../src/base/limits/limits.js";
-import { letterOf } from "../../../src/services/consumers/dead-letter.js";
 import type { ConsumerJob } from "../../../src/state-machine/consumers/consumer-view.js";
+import { letterOf } from "../../../src/state-machine/dead-letters/letter-format.js";
 import type { StoredMessage } from "../../../src/state-machine/message.js";
 import {
   buildMessageProperties,

@@ -217,7 +217,7 @@ export class Exchanges {
     const stage = slot < 0 ? Stage.Done : this.#table.stageAt(slot);
     if (stage === Stage.Done || stage === Stage.Unsent) return false;
     if (stage !== expected) throw outOfTurn(packetId);
-    if (reason >= FAILURE_MIN) this.reporter.dropped(this.#table.exchangeAt(slot), "rejected", true);
+    if (reason >= FAILURE_MIN) this.reporter.rejected(this.#table.exchangeAt(slot), reason);
     this.reporter.done(slot, packetId);
     return true;
   }

@@ -123,6 +123,11 @@ export class Reporter implements ProgressReporter {
     );
   }
 
+  /** Records that the client has responded to a message with the failure reason code `code`. */
+  rejected(exchange: OpenExchange, _code: number): void {
+    this.dropped(exchange, "rejected", true);
+  }
+
   noteDrop(source: number, drop: Drop): void {
     const { session, context } = this.#options;
     const isReplicated = session.isPersistent || source !== LIVE;

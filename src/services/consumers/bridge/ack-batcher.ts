@@ -3,7 +3,8 @@
  * failed. These acknowledgements are committed in order, many per command.
  */
 import type { JobAcknowledgement } from "../../../state-machine/command.js";
-import { beforeRetry, type ConsumerParts, submit } from "../parts.js";
+import { submit } from "../../queues/parts.js";
+import { beforeRetry, type ConsumerParts } from "../parts.js";
 
 export class AckBatcher {
   readonly #parts: ConsumerParts;

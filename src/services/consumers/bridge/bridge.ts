@@ -6,7 +6,8 @@
 import type { Cancel } from "../../../base/runtime/clock.js";
 import type { ReportPushCommand } from "../../../state-machine/command.js";
 import type { Consumer } from "../../../state-machine/consumers/consumer-view.js";
-import { ackOf, beforeRetry, type ConsumerParts, pushReportOf, sanitizeReason, submit } from "../parts.js";
+import { submit } from "../../queues/parts.js";
+import { ackOf, beforeRetry, type ConsumerParts, pushReportOf, sanitizeReason } from "../parts.js";
 import type { RunBridge, Running } from "../pusher.js";
 import { SentMessages } from "../sent-messages.js";
 import { AckBatcher } from "./ack-batcher.js";

@@ -12,7 +12,8 @@ import { type Consumer, describeRejectedMessage } from "../../../state-machine/c
 import type { CommandResult } from "../../../state-machine/effects.js";
 import { createMessage } from "../../../state-machine/message.js";
 import { BACKLOG_PROPERTY, withUserProperty } from "../../../state-machine/message-properties.js";
-import { type ConsumerParts, pushReportOf, submit } from "../parts.js";
+import { submit } from "../../queues/parts.js";
+import { type ConsumerParts, pushReportOf } from "../parts.js";
 import { BacklogDetector } from "./backlog.js";
 import type { Acknowledge, BridgeLink, LinkEnd, LinkMessage, LinkTerms, UnfitMessage } from "./link.js";
 import type { TopicMap } from "./mapping.js";

@@ -6,7 +6,8 @@
 import { PUBLISHERS_SINCE } from "../../../state-machine/cluster-version.js";
 import type { OutgoingMessage } from "../../../state-machine/message.js";
 import { createMessage } from "../../../state-machine/message.js";
-import { beforeRetry, type ConsumerParts, submit } from "../parts.js";
+import { submit } from "../../queues/parts.js";
+import { beforeRetry, type ConsumerParts } from "../parts.js";
 import { type BridgeSettings, notificationTopicOf } from "./bridge-settings.js";
 
 interface Notice {

@@ -9,6 +9,8 @@ import {
   SET_ASIDE_SINCE,
   UNCONFIRMED_SINCE,
 } from "../../cluster-version.js";
+import { publishLetter } from "../../dead-letters/rules/publish-letter.js";
+import { redriveLetters } from "../../dead-letters/steering.js";
 import { dropAt, gapBetween } from "../../drops.js";
 import {
   type CommandResult,
@@ -20,13 +22,10 @@ import {
   UPGRADE_PENDING,
 } from "../../effects.js";
 import type { CommandRules } from "../../feature.js";
-import { createMessage } from "../../message.js";
 import { BROKER_PUBLISHER, bridgePublisher } from "../../publisher.js";
 import type { State } from "../../state.js";
-
 import { applyPublish, type Publishing } from "../../topics/rules/publish.js";
-import { applyDelete, createTopic, topicsFit } from "../../topics/rules/topic-commands.js";
-import { NO_RETENTION } from "../../topics/topic-records.js";
+import { applyDelete } from "../../topics/rules/topic-commands.js";
 import type {
   AckCommand,
   BuryCommand,
@@ -49,7 +48,6 @@ import {
   sessionNumberOf,
 } from "../consumer-view.js";
 import { acknowledge, finish, tryNow } from "../job-outcomes.js";
-import { redriveLetters } from "./steer-job.js";
 
 const NOT_FOUND: CommandResult = Object.freeze({ kind: "failed", code: "consumer_not_found" });
 const CHANGED: CommandResult = Object.freeze({ kind: "failed", code: "consumer_changed" });
@@ -138,7 +136,7 @@ export function applyPut(state: State, command: PutConsumerCommand): CommandResu
   // A consumer that now drops, or that has moved, accepts publishes at once. The leader checks it again.
   if (consumer.isFull) consumers.setFull(consumer, seek === null);
   if (isPaused !== null) consumer.isPaused = isPaused;
-  if (redrives) redriveLetters(state, consumer);
+  if (redrives) redriveLetters(consumer, head);
   tryNow(consumer, state.timeMs);
   return DONE;
 }
@@ -263,27 +261,8 @@ export function applyBury(
     finish(consumer, job, "lost", state.timeMs);
     return DONE;
   }
-  const topic = consumer.deadTopic;
-  if (state.topics.byName(topic) === undefined) {
-    if (!topicsFit(state, [topic])) return { kind: "failed", code: "too_many_topics" };
-    effects.topicCreated(createTopic(state, topic, NO_RETENTION).ref);
-  }
-  const after = state.topics.byName(topic)?.newestPosition ?? 0;
-  const result = applyPublish(
-    state,
-    {
-      kind: "publish",
-      topic,
-      messages: [createMessage({ ...letter, qos: 1, retain: false, expiresAtMs: 0 })],
-      autoCreate: false,
-      idempotency: null,
-      sessionNumber: 0,
-      receipt: null,
-      publisher: letter.publisher ?? null,
-      isBrokerInitiated: true,
-    },
-    effects,
-  );
+  const after = state.topics.byName(consumer.deadTopic)?.newestPosition ?? 0;
+  const result = publishLetter(state, consumer.deadTopic, letter, effects);
   if (result.kind !== "published") return result;
   consumer.table.remove(job);
   if (!job.isRedriven)

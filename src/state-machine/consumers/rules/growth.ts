@@ -3,9 +3,8 @@
  * bridge receives.
  */
 
+import { checkLetter } from "../../dead-letters/rules/publish-letter.js";
 import type { GrowthRules } from "../../feature.js";
-import { newTopicCost } from "../../footprint.js";
-import { createMessage } from "../../message.js";
 import { JITTER_BYTES } from "../../needs.js";
 import { checkPublish } from "../../topics/rules/growth.js";
 import type { BuryCommand, PutConsumerCommand, ReceiveCommand } from "../commands.js";
@@ -27,14 +26,9 @@ export const PUT_CONSUMER_GROWTH: GrowthRules<PutConsumerCommand> = {
 
 export const BURY_GROWTH: GrowthRules<BuryCommand> = {
   disk: () => "takes",
-  check({ consumers, topics }, { consumer, letter }, needs) {
-    const topic = consumers.byNumber(consumer)?.deadTopic;
-    if (topic === undefined || letter === null) return;
-    const messages = [createMessage({ ...letter, qos: 1, retain: false, expiresAtMs: 0 })];
-    // Pass `autoCreate: false` even though the dead-letter topic may have to be created. The `--max-topics`
-    // check counts only writes with that flag set, and it must not block a dead letter.
-    needs.addWrite({ topic, autoCreate: false, messages, isBrokerInitiated: true });
-    if (topics.byName(topic) === undefined) needs.grow("passing", newTopicCost(topic));
+  check(state, { consumer, letter }, needs) {
+    const topic = state.consumers.byNumber(consumer)?.deadTopic;
+    if (topic !== undefined && letter !== null) checkLetter(state, topic, letter, needs);
   },
 };
 

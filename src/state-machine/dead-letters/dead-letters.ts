@@ -1,9 +1,14 @@
 /**
- * Tracks which dead letters in a consumer's `$dead/NAME` topic have been redriven or discarded. The topic is
- * append-only, so these are recorded as ranges of positions.
+ * Tracks which dead letters of a consumer or a shared subscription have been redriven or discarded. Their
+ * topic is append-only, so these are recorded as ranges of positions.
  */
 import { lowerBound } from "../../../common/search.js";
-import type { PositionRange } from "./consumer-view.js";
+
+/** A range of stream positions, from `after` (exclusive) to `through` (inclusive). */
+export interface PositionRange {
+  readonly after: number;
+  readonly through: number;
+}
 
 /**
  * A dead letter that was written because the job's last lease expired. The worker may still report the job as
@@ -17,7 +22,7 @@ const LATE_LETTERS_MAX = 1_000;
 
 export class DeadLetters {
   /**
-   * The stream position up to which each of the consumer's dead letters has been queued for redelivery or
+   * The stream position up to which each dead letter has been queued for redelivery or
    * discarded.
    */
   cursor = 0;
@@ -38,7 +43,7 @@ export class DeadLetters {
    */
   readonly late = new Map<number, LateLetter>();
   /**
-   * Whether the consumer's dead-letter topic is waiting to be deleted. Dead letters that are being
+   * Whether the dead-letter topic is waiting to be deleted. Dead letters that are being
    * redelivered are read from that topic, so the deletion happens when they are finished.
    */
   isDoomed = false;

@@ -4,21 +4,49 @@
  */
 
 import { limits } from "../../base/limits/limits.js";
-import type { BuryCommand } from "../../state-machine/command.js";
-import { type ConsumerJob, EXPIRY, ORIGIN } from "../../state-machine/consumers/consumer-view.js";
-import type { StoredMessage } from "../../state-machine/message.js";
-import { copyMessage } from "../../state-machine/message.js";
-import { buildMessageProperties, readMessageProperties } from "../../state-machine/message-properties.js";
-import type { CalendarView } from "../../state-machine/stream/calendar.js";
-import type { JobDelivery } from "./consumers.js";
+import { copyMessage, type MessageContent, type StoredMessage } from "../message.js";
+import { buildMessageProperties, readMessageProperties } from "../message-properties.js";
+import type { Publisher } from "../publisher.js";
+import type { CalendarView } from "../stream/calendar.js";
 
-export type Original = Pick<JobDelivery, "message" | "id">;
+/**
+ * The names of the user properties that are appended to a dead letter to describe its origin. Stored dead
+ * letters are read by index into this list, so the order must not change.
+ */
+export const ORIGIN = ["topic", "id", "offset", "timestamp", "attempts", "reason"].map(
+  (name) => `jangada-${name}`,
+);
+
+/**
+ * The MQTT user property that records when a dead letter's original request expires, so that it is not
+ * redelivered later. MQTT's own message expiry would also hide the dead letter from operators.
+ *
+ * In a dead letter, this property comes before those in `ORIGIN`.
+ */
+export const EXPIRY = "jangada-expires-at";
+
+/** A message as it was published, with its event id. */
+export interface Original {
+  readonly message: StoredMessage;
+  readonly id: string;
+}
+
+/** The content of a dead letter. `publisher` is that of the original message, if it has one. */
+export type Letter = MessageContent & { readonly publisher?: Publisher };
+
+/** How often a message was tried, and why it failed. */
+export interface Failure {
+  readonly attempt: number;
+  readonly reason: string;
+  /** Whether the message had been a dead letter before. */
+  readonly isRedriven: boolean;
+}
 
 export function letterOf(
   { message, id }: Original,
-  { attempt, reason, isRedriven }: ConsumerJob,
+  { attempt, reason, isRedriven }: Failure,
   calendar: CalendarView,
-): BuryCommand["letter"] {
+): Letter {
   const { topic, offset, timestampMs, payload, contentType, properties, publisher } = message;
   const values = [topic.name, id, offset, calendar.dateOf(timestampMs), attempt, reason];
   // Keep a dead letter's properties from growing forever. A dead letter can itself be consumed and fail, and

@@ -1,0 +1,41 @@
+/** Decides, just before a job is delivered, whether its consumer should still get the message. */
+import type { Consumer } from "../../state-machine/consumers/consumer-view.js";
+import type { Original } from "../../state-machine/dead-letters/letter-format.js";
+import type { Lease } from "../../state-machine/effects.js";
+import type { StoredMessage } from "../../state-machine/message.js";
+import { originalAt } from "../queues/reading.js";
+import { keptReasonOf, obstacleTo } from "./obstacles.js";
+import type { ConsumerParts } from "./parts.js";
+
+/** How a lease ends without a delivery. `reason` is stored in the dead letter if the outcome is "dead". */
+export interface Undelivered {
+  readonly outcome: "release" | "skip" | "lost" | "dead";
+  readonly reason: string;
+}
+
+/**
+ * Checks, just before delivery, whether a consumer should still get a message. Returns the message if so,
+ * `null` if `lease`, the right to deliver the message, has ended, and otherwise one of these outcomes:
+ *
+ * - "release" if the consumer is paused or has lost its permission.
+ * - "lost" if the message is no longer stored.
+ * - "skip" if the message has expired, or the consumer no longer reads its topic.
+ * - "dead" instead of "skip" for a redriven dead letter, because a redrive must not discard it.
+ */
+export function evaluateLease(
+  parts: ConsumerParts,
+  consumer: Consumer,
+  lease: Lease,
+  message: StoredMessage | undefined,
+): Original | Undelivered | null {
+  const job = consumer.job(lease.number);
+  if (job?.state !== "leased" || job.lease !== lease.lease) return null;
+  if (consumer.isUnauthorized || consumer.isPaused) return { outcome: "release", reason: "" };
+  if (message === undefined) return { outcome: "lost", reason: "" };
+  const original = originalAt(parts, lease, message);
+  const obstacle = obstacleTo(consumer, original.message, lease.isRedriven, parts.clock.nowMs());
+  if (obstacle === null) return original;
+  return lease.isRedriven
+    ? { outcome: "dead", reason: keptReasonOf(message, obstacle) }
+    : { outcome: "skip", reason: "" };
+}

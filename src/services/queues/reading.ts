@@ -1,0 +1,51 @@
+/**
+ * Loads the messages of a consumer or a shared subscription from this node's message store, either by position
+ * or a page at a time.
+ */
+import { JangadaError, PAUSED } from "../../base/errors.js";
+import { limits } from "../../base/limits/limits.js";
+import { type Original, originalOf } from "../../state-machine/dead-letters/letter-format.js";
+import type { Lease } from "../../state-machine/effects.js";
+import type { StoredMessage } from "../../state-machine/message.js";
+import type { ReadPage, ReadQuery } from "../../store/message-store.js";
+import { readPositions } from "../../store/read-positions.js";
+import type { QueueParts } from "./parts.js";
+
+type JobLocation = Pick<Lease, "topicId" | "position" | "isRedriven">;
+
+/**
+ * Reads a page of messages from the store. Rejects with `not_ready` if this node lacks some of the cluster's
+ * messages, or installs a snapshot during the read. A message that is absent from a returned page has
+ * therefore really been deleted.
+ */
+export async function readPage(parts: QueueParts, query: ReadQuery): Promise<ReadPage> {
+  const { store, hasMessages, machine } = parts;
+  const before = machine();
+  if (!hasMessages() || store.lastPosition < query.through) throw new JangadaError("not_ready", PAUSED);
+  if ("ids" in query.topics && query.topics.ids.length === 0)
+    return { messages: [], next: query.through, trimmedThrough: 0 };
+  const page = store.readRecent(query) ?? (await store.read(query));
+  if (!hasMessages() || machine() !== before) throw new JangadaError("not_ready");
+  return page;
+}
+
+/**
+ * Loads the stored messages for `jobs`, which are entries of a delivery queue. Returns them keyed
+ * by sequence number, without those that have been deleted.
+ */
+export function readJobs(
+  parts: QueueParts,
+  jobs: readonly JobLocation[],
+): Promise<ReadonlyMap<number, StoredMessage>> {
+  return readPositions((query) => readPage(parts, query), jobs, limits.pullBytesMax);
+}
+
+export function originalAt({ broker }: QueueParts, job: JobLocation, message: StoredMessage): Original {
+  return job.isRedriven
+    ? originalOf(message, broker.state.calendar)
+    : { message, id: broker.eventId(message.position) };
+}
+
+export function hasExpired({ clock }: QueueParts, { expiresAtMs }: StoredMessage): boolean {
+  return expiresAtMs !== 0 && expiresAtMs <= clock.nowMs();
+}

@@ -1,0 +1,48 @@
+/** Stores a dead letter in its topic, and estimates for admission control what that takes. */
+import type { CommandResult, EffectList } from "../../effects.js";
+import { newTopicCost } from "../../footprint.js";
+import { createMessage, type OutgoingMessage } from "../../message.js";
+import type { Needs } from "../../needs.js";
+import type { State } from "../../state.js";
+import { applyPublish } from "../../topics/rules/publish.js";
+import { createTopic, topicsFit } from "../../topics/rules/topic-commands.js";
+import { NO_RETENTION } from "../../topics/topic-records.js";
+import type { Letter } from "../letter-format.js";
+
+export function publishLetter(
+  state: State,
+  topic: string,
+  letter: Letter,
+  effects: EffectList,
+): CommandResult {
+  if (state.topics.byName(topic) === undefined) {
+    if (!topicsFit(state, [topic])) return { kind: "failed", code: "too_many_topics" };
+    effects.topicCreated(createTopic(state, topic, NO_RETENTION).ref);
+  }
+  return applyPublish(
+    state,
+    {
+      kind: "publish",
+      topic,
+      messages: [messageOf(letter)],
+      autoCreate: false,
+      idempotency: null,
+      sessionNumber: 0,
+      receipt: null,
+      publisher: letter.publisher ?? null,
+      isBrokerInitiated: true,
+    },
+    effects,
+  );
+}
+
+export function checkLetter({ topics }: State, topic: string, letter: Letter, needs: Needs): void {
+  // Pass `autoCreate: false` even though the dead-letter topic may have to be created. The `--max-topics`
+  // check counts only writes with that flag set, and it must not block a dead letter.
+  needs.addWrite({ topic, autoCreate: false, messages: [messageOf(letter)], isBrokerInitiated: true });
+  if (topics.byName(topic) === undefined) needs.grow("passing", newTopicCost(topic));
+}
+
+function messageOf(letter: Letter): OutgoingMessage {
+  return createMessage({ ...letter, qos: 1, retain: false, expiresAtMs: 0 });
+}
