@@ -181,6 +181,10 @@ export const REQUEST_ERRORS = {
     text: "the limit of consumers is reached; remove some with `jangada consumer rm`",
     manual: "The limit is 10,000.",
   },
+  share_not_found: {
+    status: 404,
+    text: "there is no shared subscription with that name and filter; `jangada share ls` lists them",
+  },
   alarm_not_found: {
     status: 404,
     text: "there is no alarm rule of that name; `jangada alarm ls` lists them",

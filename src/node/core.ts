@@ -69,6 +69,7 @@ export async function startCore(core: AnyCore): Promise<void> {
     await core.half.start();
     await core.serving.evictor.prepare();
     core.serving.consumers.start();
+    core.serving.shares.start();
     core.serving.contact.start();
   } catch (error) {
     core.ports.lifecycle.phase = "stopping";

@@ -26,7 +26,9 @@ import { StuckWriteWatch } from "../replica/watches/stuck-write-watch.js";
 import { bridgesBy } from "../services/consumers/bridge/bridge.js";
 import { ConsumerService } from "../services/consumers/consumer-service.js";
 import { PresenceService } from "../services/presences.js";
+import type { QueueParts } from "../services/queues/parts.js";
 import { Requests } from "../services/requests/requests.js";
+import { ShareService } from "../services/shares/share-service.js";
 import { CORRECTIONS_SINCE, DEADLINES_SINCE, PUBLISHERS_SINCE } from "../state-machine/cluster-version.js";
 import { isEdge, isSameOwner, nodeOfProcess } from "../state-machine/effects.js";
 import type { Machine } from "../state-machine/machine.js";
@@ -92,6 +94,7 @@ export interface Serving {
   readonly memory: MemoryWatch;
   readonly diskQuotas: DiskQuotas;
   readonly consumers: ConsumerService;
+  readonly shares: ShareService;
   readonly presences: PresenceService;
   readonly requests: Requests;
   readonly contact: ContactWatch;
@@ -156,7 +159,9 @@ export function createServing(ports: ServingPorts, given: Upstream): Serving {
   });
   const parts = { ...control, brokers, submitter, clock };
   const broker = createBroker(ports, upstream, { ...parts, sessions });
-  const consumers = createConsumers(ports, upstream, { ...parts, sessions }, broker);
+  const queueParts = queuePartsOf(ports, upstream, { ...parts, sessions }, broker);
+  const consumers = createConsumers(ports, queueParts, { ...parts, sessions }, broker);
+  const shares = new ShareService(queueParts);
   const presences = new PresenceService({ broker, clock, logger, autoCreate: config.autoCreate });
   const requests = new Requests(broker, clock);
   const stuckWrites = createStuckWriteWatch(ports, upstream, submitter);
@@ -174,12 +179,14 @@ export function createServing(ports: ServingPorts, given: Upstream): Serving {
     evictor,
     contact,
     consumers,
+    shares,
     presences,
     requests,
-    listener: listenerOf(ports, upstream, { ...parts, sessions }, { consumers, presences, requests }),
+    listener: listenerOf(ports, upstream, { ...parts, sessions }, { consumers, shares, presences, requests }),
     closingSteps: [
       () => evictor.stop(),
       () => consumers.stop(),
+      () => shares.stop(),
       () => presences.stop(),
       () => requests.abandon("the node is stopping"),
       () => submitter.abandon("shutting_down"),
@@ -295,26 +302,33 @@ function createBroker(
   });
 }
 
-function createConsumers(
-  { config, logger, lifecycle, sender, dialer }: ServingPorts,
+function queuePartsOf(
+  { logger, lifecycle }: ServingPorts,
   { replica, store, isLeader }: Upstream,
-  { brokers, sessions, clock, memory }: Parts,
+  { brokers, clock, memory }: Parts,
+  broker: LocalBroker,
+): QueueParts {
+  return {
+    broker,
+    machine: () => replica.machine,
+    store,
+    selection: (filters) => brokers.selection(filters),
+    hasMessages: () => !lifecycle.isPaused && !replica.needsSnapshot,
+    spareBytes: () => memory.spareBytes(),
+    isLeader,
+    clock,
+    logger,
+  };
+}
+
+function createConsumers(
+  { config, sender, dialer }: ServingPorts,
+  queueParts: QueueParts,
+  { sessions, clock }: Parts,
   broker: LocalBroker,
 ): ConsumerService {
   return new ConsumerService(
-    {
-      broker,
-      config,
-      machine: () => replica.machine,
-      store,
-      selection: (filters) => brokers.selection(filters),
-      hasMessages: () => !lifecycle.isPaused && !replica.needsSnapshot,
-      spareBytes: () => memory.spareBytes(),
-      self: () => sessions.owner,
-      isLeader,
-      clock,
-      logger,
-    },
+    { ...queueParts, broker, config, self: () => sessions.owner },
     {
       send: (push, done) => sender.send({ ...push, sentAtMs: clock.calendarMs() }, done),
       rateOf: (destination) => sender.rateOf?.(destination) ?? 0,
@@ -329,7 +343,12 @@ function listenerOf(
   { config, lifecycle, checkMemory }: ServingPorts,
   { replica }: Upstream,
   { brokers, submitter, sessions, clock }: Parts,
-  { consumers, presences, requests }: Pick<Serving, "consumers" | "presences" | "requests">,
+  {
+    consumers,
+    shares,
+    presences,
+    requests,
+  }: Pick<Serving, "consumers" | "shares" | "presences" | "requests">,
 ): StateListener {
   const onForgotten = (): void => {
     // An edge node (a node outside Raft) must be registered with the cluster before it can write.
@@ -346,6 +365,7 @@ function listenerOf(
       brokers.happened(effect);
       if ("owner" in effect) sessions.happened(effect);
       else if (effect.kind === "replied") requests.replied(effect.topic, effect.reply, effect.user);
+      else if (effect.kind === "group-in-need") shares.look(effect.group);
       else if (effect.kind !== "holds-released") consumers.happened(effect);
       else if (isSameOwner(effect.of, sessions.owner)) onForgotten();
     },
@@ -363,6 +383,7 @@ function listenerOf(
       brokers.restored(topicsBefore(before, replica.machine));
       sessions.restored(before, replica.machine);
       consumers.lookAtAll();
+      shares.lookAtAll();
       onForgotten();
     },
     onLeader: (leaderId) => {
@@ -370,6 +391,7 @@ function listenerOf(
       clock.leaderChanged();
       if (leaderId !== "") submitter.leaderFound();
       consumers.lookAtAll();
+      shares.lookAtAll();
     },
   };
 }

@@ -13,7 +13,7 @@ import type { PresenceCommand } from "./presence/commands.js";
 import type { ReplyCommand } from "./requests/commands.js";
 import type { RetentionCommand } from "./retention/commands.js";
 import type { SessionCommand } from "./sessions/commands.js";
-import type { SetShareCommand } from "./shared-subscriptions/commands.js";
+import type { ShareCommand } from "./shared-subscriptions/commands.js";
 import type { StreamCommand } from "./stream/commands.js";
 import type { TopicCommand } from "./topics/commands.js";
 import type { TransactionCommand } from "./transactions/commands.js";
@@ -44,7 +44,7 @@ export type Command = { readonly actor?: CommandActor } & (
   | TransactionCommand
   | AlarmCommand
   | ImportCommand
-  | SetShareCommand
+  | ShareCommand
 );
 
 /**

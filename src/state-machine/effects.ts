@@ -171,6 +171,8 @@ export type Effect =
    * A reply was sent to the requests that are waiting on this topic, in any process. `user` is the responder.
    */
   | { readonly kind: "replied"; readonly topic: string; readonly reply: Reply; readonly user: string }
+  /** The shared subscription with this number needs the leader to read messages or to write dead letters. */
+  | { readonly kind: "group-in-need"; readonly group: number }
   /** The consumer with this number was created, changed in any way, or deleted. */
   | { readonly kind: "consumer-changed"; readonly consumer: number };
 
@@ -257,10 +259,14 @@ export interface SharedItem {
   readonly asOf: number;
   /**
    * The QoS at which the message is sent to its subscriber. It stays the same if the subscriber later
-   * subscribes with another QoS. A QoS 0 message is only passed to the subscriber's node for sending, and is
-   * not kept in the replicated state.
+   * subscribes with another QoS.
    */
   readonly qos: 0 | 1 | 2;
+  /**
+   * The QoS with which the message was published. It is absent if the message is only passed to the subscriber's
+   * node for sending at QoS 0, and is not kept in the replicated state.
+   */
+  readonly messageQos?: 0 | 1 | 2;
   /** Whether the client has sent PUBREC but not yet PUBCOMP, so that only PUBREL must be sent. */
   readonly received: boolean;
   /**

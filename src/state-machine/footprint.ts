@@ -51,7 +51,7 @@ export const COSTS = Object.freeze({
   pass: 400,
   passFilter: 100,
   /** Bytes per shared subscription, and per subscriber. The first includes half a list of dropped messages. */
-  share: 3_400,
+  share: 5_600,
   member: 700,
   /**
    * Bytes per message that a shared subscription has assigned to a subscriber. An unassigned message costs
@@ -63,6 +63,9 @@ export const COSTS = Object.freeze({
   orderedMessage: 70,
   orderedKey: 170,
   shareSettings: 150,
+  /** Bytes for a shared subscription's record of dead letters, and for each small entry such as a failing message. */
+  shareLetters: 1_000,
+  sharedNote: 150,
   accessRule: 300,
   /** A revocation with its timer, without its texts. */
   revocation: 400,

@@ -50,6 +50,7 @@ export interface MachineOptions {
   readonly sharedHeldMax?: number | undefined;
   readonly sharedBacklogMax?: number | undefined;
   readonly sharedWaitingMax?: number | undefined;
+  readonly sharedWindowMax?: number | undefined;
   readonly jobsMax?: number | undefined;
 }
 
@@ -179,6 +180,7 @@ export class State {
         heldMax: options.sharedHeldMax ?? limits.sharedHeldInStateMax,
         backlogMax: options.sharedBacklogMax ?? limits.sharedBacklogMax,
         waitingMax: options.sharedWaitingMax ?? limits.sharedWaitingInStateMax,
+        windowMax: options.sharedWindowMax ?? limits.sharedWindowMax,
       },
       this,
     );

@@ -21,8 +21,8 @@ const NONE: readonly string[] = [];
 
 /**
  * Returns whether a subscription must be denied for lack of read permission. An ordinary subscription is
- * denied only if the client may read none of the matching topics. A shared subscription is denied unless the
- * client may read all of them, because any matching message could be assigned to it.
+ * denied only if the client may read none of the matching topics. Below cluster version 12, a shared
+ * subscription is denied unless the client may read all of them, because any message could be assigned to it.
  */
 export function isSubscriptionDenied({ within, share }: Narrowed & { readonly share: string }): boolean {
   return within !== undefined && (within.length === 0 || share !== "");
@@ -213,6 +213,11 @@ export class Permissions {
   /** Returns whether the client may read the given topic, or every topic that the given filter matches. */
   mayRead(filter: string): boolean {
     return this.isAdmin || this.#read.has(filter);
+  }
+
+  /** Returns whether one `read` grant covers all that a filter matches, whatever deny rules take out of it. */
+  hasReadGrant(filter: string): boolean {
+    return this.isAdmin || this.#read.isGranted(filter);
   }
 
   /**

@@ -52,10 +52,32 @@ export const stateLimits = {
    */
   sharedOutstandingMax: 256,
   /**
-   * The maximum number of messages that a shared subscription queues while no subscriber can accept more.
-   * Beyond it, the oldest are dropped and counted as lost.
+   * Below cluster version 12, the maximum number of messages that a shared subscription queues while no
+   * subscriber can accept more. Beyond it, the oldest are dropped and counted as lost.
    */
   sharedBacklogMax: 100_000,
+  /**
+   * The bounds on the messages that one shared subscription queues in memory, while the rest of its backlog is
+   * only on disk. Between them, each gets an equal part of `sharedWindowsMax`.
+   */
+  sharedWindowMin: 16,
+  sharedWindowMax: 10_000,
+  sharedWindowsMax: 200_000,
+  /** A shared subscription assigns nothing while this many of its dead letters are still to be written. */
+  sharedDyingMax: 10_000,
+  /**
+   * How long a message that was alone at a worker's disconnect waits for another message to succeed, before it is
+   * tried again anyway. It keeps a supervisor from restarting the worker so often that it gives up.
+   */
+  sharedRestMs: 3_000,
+  /** A worker that takes longer to acknowledge a message that was sent alone gets several such messages next. */
+  sharedSlowTrialMs: 1_000,
+  /** How long a worker is kept free for such a message. It is longer than a usual Keep Alive takes to expire. */
+  sharedTrialMsMax: 120_000,
+  /** The most shared subscriptions of one user that have dead letters, unless an operator has created them. */
+  sharesWithLettersPerUserMax: 1_000,
+  /** The most shared subscriptions without dead letters whose counts are remembered after they have ended. */
+  endedSharesMax: 1_000,
   /**
    * The limits on the messages that all shared subscriptions together track in each node's memory. The first
    * is for messages that are assigned to a subscriber, at about 100 bytes each. The second is for messages

@@ -70,7 +70,7 @@ export function isTopicName(name: string): boolean {
 export function isStoredName(name: string): boolean {
   return (
     isTopicName(name) ||
-    consumerOfDeadTopic(name) !== null ||
+    isDeadTopic(name) ||
     isOwnTopic(name, CLIENTS_PREFIX) ||
     isPinsTopic(name) ||
     isAlarmTopic(name)
@@ -156,6 +156,44 @@ export function isConsumerName(name: string): boolean {
 export function consumerOfDeadTopic(topic: string): string | null {
   const name = topic.startsWith(DEAD_PREFIX) ? topic.slice(DEAD_PREFIX.length) : "";
   return isConsumerName(name) ? name : null;
+}
+
+const GROUP_DEAD_PREFIX = `${DEAD_PREFIX}$share/`;
+const GROUP_DEAD_TOPIC = /^\$dead\/\$share\/[^/+#]+\/([1-9]\d{0,14})(\/final)?$/;
+/** The length at which a share name is cut in the name of a dead-letter topic, so that the name is never too long. */
+const SHARE_NAME_LENGTH_MAX = 200;
+
+/**
+ * Returns the topic of a shared subscription's dead letters. Clients choose share names, so it includes the
+ * subscription's number. It ends in `/final` if the subscription itself reads dead letters.
+ */
+export function deadTopicOfGroup(group: {
+  readonly number: number;
+  readonly share: string;
+  readonly filter: string;
+}): string {
+  const name = group.share.slice(0, SHARE_NAME_LENGTH_MAX).toWellFormed();
+  return `${GROUP_DEAD_PREFIX}${name}/${group.number}${group.filter.startsWith(DEAD_PREFIX) ? "/final" : ""}`;
+}
+
+/** The number of the shared subscription whose dead letters a topic holds; `null` for any other topic. */
+export function groupOfDeadTopic(topic: string): number | null {
+  const number =
+    topic.startsWith(GROUP_DEAD_PREFIX) && isPlausible(topic) ? GROUP_DEAD_TOPIC.exec(topic)?.[1] : undefined;
+  return number === undefined ? null : Number(number);
+}
+
+/** Returns whether a topic holds the dead letters of a consumer or of a shared subscription. */
+export function isDeadTopic(topic: string): boolean {
+  return consumerOfDeadTopic(topic) !== null || groupOfDeadTopic(topic) !== null;
+}
+
+/**
+ * Returns whether a topic holds a shared subscription's dead letters of dead letters. No consumer or shared
+ * subscription gets those, or two that refuse every message would make dead letters without end.
+ */
+export function isFinalDeadTopic(topic: string): boolean {
+  return groupOfDeadTopic(topic) !== null && topic.endsWith("/final");
 }
 
 const BRIDGE_STATE = /^\$SYS\/broker\/connection\/([^/]+)\/state$/;

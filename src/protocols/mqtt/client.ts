@@ -6,6 +6,8 @@ import type { MqttFacts } from "../../services/overview/clients/own-clients.js";
 import type { ConnectionBacklog } from "../../services/overview/statistics/lags.js";
 import type { Meter } from "../../services/overview/statistics/meters.js";
 import { hasRates } from "../../services/security/usage.js";
+import { STORED_GROUPS_SINCE } from "../../state-machine/cluster-version.js";
+import type { SubscriptionOptions } from "../../state-machine/command.js";
 import type { DisplacedReason } from "../../state-machine/effects.js";
 import type { Session } from "../../state-machine/sessions/session-view.js";
 import type { DisconnectReason } from "../connection-log.js";
@@ -400,10 +402,11 @@ export class Client
     // to be decided here, because the state machine knows neither the valid keys, nor the id of a token that
     // connected before cluster version 11.
     if (gate.isWithdrawn(access.identity)) this.#withWill = false;
-    if (
-      !gate.admits(access.identity) ||
-      !subscriptions.all().every(({ filter }) => access.permissions.keeps(before.narrow({ filter })))
-    ) {
+    // A shared subscription gives its worker only what that may read. Closing the connection could end the group.
+    const keepsShares = this.context.broker.state.clusterVersion >= STORED_GROUPS_SINCE;
+    const isKept = ({ filter, share }: Pick<SubscriptionOptions, "filter" | "share">): boolean =>
+      (keepsShares && share !== "") || access.permissions.keeps(before.narrow({ filter }));
+    if (!gate.admits(access.identity) || !subscriptions.all().every(isKept)) {
       this.connection.refuse(...DISPLACED.revoked);
       return;
     }

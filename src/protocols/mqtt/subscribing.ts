@@ -8,9 +8,11 @@ import { denialReason, subscriptionDenialReason } from "../../base/access/refusa
 import { ERROR_CODES, type ErrorCode, JangadaError, NO_MEMORY_FOR_CLIENTS } from "../../base/errors.js";
 import { limits } from "../../base/limits/limits.js";
 import type { UserAccount } from "../../services/security/usage.js";
+import { STORED_GROUPS_SINCE } from "../../state-machine/cluster-version.js";
 import type { SubscriptionOptions } from "../../state-machine/command.js";
 import { type CommandResult, LATE } from "../../state-machine/effects.js";
 import type { Draft, SubscribeCommand } from "../../state-machine/sessions/commands.js";
+import { isNamedWorker, mayJoin } from "../../state-machine/shared-subscriptions/admission.js";
 import type { DisconnectReason } from "../connection-log.js";
 import { Pause } from "./connection.js";
 import type { LocalSubscription } from "./delivery/latest-source.js";
@@ -152,16 +154,20 @@ function subscribeTo(client: SubscribingClient, request: Request): void {
   const sys = new SysPart();
   const codes = subscriptions.map((wanted, at): Reason => {
     if (wanted === null) return refused(client, request, "invalid_filter", "");
-    const options = client.access.permissions.narrow(wanted);
+    const isGroup = wanted.share !== "" && client.context.broker.state.clusterVersion >= STORED_GROUPS_SINCE;
+    const { permissions } = client.access;
+    const options = isGroup ? wanted : permissions.narrow(wanted);
     const { filter, share, qos } = options;
-    if (isSubscriptionDenied(options) || client.context.denySubscribe.includes(filter)) {
-      const { permissions } = client.access;
+    const isDenied = isGroup ? !mayJoinGroup(client, options) : isSubscriptionDenied(options);
+    if (isDenied || client.context.denySubscribe.includes(filter)) {
       const denial =
         share === ""
           ? subscriptionDenialReason(permissions, filter)
           : denialReason(permissions, "read", filter);
       return refused(client, request, "not_authorized", filter, denial);
     }
+    if (isGroup && !isWorkerOf(client, options))
+      return refused(client, request, "not_authorized", fullFilterOf(options), NOT_A_WORKER);
     const failure =
       extension?.failureFor(options) ?? publisher?.failureFor(options, client.access.permissions);
     if (failure) return refused(client, request, failure.code, fullFilterOf(options), failure.message);
@@ -187,6 +193,25 @@ function subscribeTo(client: SubscribingClient, request: Request): void {
     client.subscriptions.applyChanges({ after: history.after, subscriptions: added });
   client.subscriptions.count();
   sys.watchAt(client);
+}
+
+const NOT_A_WORKER =
+  "the group has named workers, and this user is not among them; `jangada share ls` lists them";
+
+function mayJoinGroup(
+  { access, subscriptions }: SubscribingClient,
+  { share, filter }: SubscriptionOptions,
+): boolean {
+  if (mayJoin(access.permissions, filter, false)) return true;
+  return (
+    mayJoin(access.permissions, filter, true) &&
+    subscriptions.all().some((it) => it.share === share && it.filter === filter)
+  );
+}
+
+function isWorkerOf({ access, context }: SubscribingClient, { share, filter }: SubscriptionOptions): boolean {
+  const { state } = context.broker;
+  return isNamedWorker(state.access, access.identity, state.shares.find(share, filter)?.workers ?? []);
 }
 
 function localSubscription(options: SubscriptionOptions, { latest, publisher }: Request): LocalSubscription {

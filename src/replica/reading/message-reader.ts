@@ -2,11 +2,13 @@
 
 import type { Scheduler } from "../../../common/scheduler.js";
 import { JangadaError, PAUSED } from "../../base/errors.js";
+import { limits } from "../../base/limits/limits.js";
 import { stemsOf } from "../../base/topic-names/topic-name.js";
 import type { Machine } from "../../state-machine/machine.js";
 import { bodyBytes, type StoredMessage, type TopicRef } from "../../state-machine/message.js";
 import { isAlive } from "../../state-machine/topics/retained.js";
 import type { HistoryStartQuery, ReadableStore, ReadPage, ReadQuery } from "../../store/message-store.js";
+import { type MessagePlace, readFirstPositions } from "../../store/read-positions.js";
 import type { Expiry, TopicIndex } from "../../store/series/source.js";
 import type { SeriesStore } from "../../store/series-store.js";
 import type { FilterSet } from "../../topics/filter-set.js";
@@ -197,16 +199,20 @@ export class MessageReader {
    * in memory.
    */
   at(topicId: number, position: number): StoredMessage | null | Promise<StoredMessage | null> {
-    const query = {
-      topics: { ids: [topicId] },
-      after: position - 1,
-      through: position,
-      messagesMax: 1,
-      bytesMax: 1,
-    };
-    const page = this.#options.store.readRecent(query);
-    if (page !== null) return page.messages[0] ?? null;
-    return this.#options.store.read(query).then(({ messages }) => messages[0] ?? null);
+    const recent = this.recentAt(topicId, position);
+    if (recent !== undefined) return recent;
+    return this.#options.store.read(queryAt(topicId, position)).then(({ messages }) => messages[0] ?? null);
+  }
+
+  /** Like `at`, but returns `undefined` instead of reading from disk. */
+  recentAt(topicId: number, position: number): StoredMessage | null | undefined {
+    const page = this.#options.store.readRecent(queryAt(topicId, position));
+    return page === null ? undefined : (page.messages[0] ?? null);
+  }
+
+  /** Reads the first message of `places`, and as many others as fit into one page. A removed one is `null`. */
+  firstOf(places: readonly MessagePlace[]): Promise<Map<number, StoredMessage | null>> {
+    return readFirstPositions((query) => this.#options.store.read(query), places, limits.catchUpPageBytesMax);
   }
 
   /**
@@ -285,4 +291,8 @@ function pageLimiter(messagesLeft: number, bytesLeft: number): (message: StoredM
     bytesLeft -= bodyBytes(message);
     return true;
   };
+}
+
+function queryAt(topicId: number, position: number): ReadQuery {
+  return { topics: { ids: [topicId] }, after: position - 1, through: position, messagesMax: 1, bytesMax: 1 };
 }

@@ -18,7 +18,7 @@ export interface QueueParts {
    * instance.
    */
   readonly machine: () => Machine;
-  readonly store: Pick<ReadableStore, "read" | "readRecent" | "lastPosition">;
+  readonly store: Pick<ReadableStore, "read" | "readRecent" | "lastPosition" | "trimmedThrough">;
   readonly selection: (filters: FilterSet) => TopicSelection;
   /**
    * Returns false while this node's store lacks messages that the cluster has. A missing message must not be

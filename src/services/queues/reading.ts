@@ -8,7 +8,7 @@ import { type Original, originalOf } from "../../state-machine/dead-letters/lett
 import type { Lease } from "../../state-machine/effects.js";
 import type { StoredMessage } from "../../state-machine/message.js";
 import type { ReadPage, ReadQuery } from "../../store/message-store.js";
-import { readPositions } from "../../store/read-positions.js";
+import { readFirstPositions, readPositions } from "../../store/read-positions.js";
 import type { QueueParts } from "./parts.js";
 
 type JobLocation = Pick<Lease, "topicId" | "position" | "isRedriven">;
@@ -38,6 +38,14 @@ export function readJobs(
   jobs: readonly JobLocation[],
 ): Promise<ReadonlyMap<number, StoredMessage>> {
   return readPositions((query) => readPage(parts, query), jobs, limits.pullBytesMax);
+}
+
+/** Like `readJobs`, for jobs whose size is not known. It reads only the first of them; see `readFirstPositions`. */
+export function readFirstJobs(
+  parts: QueueParts,
+  jobs: readonly JobLocation[],
+): Promise<ReadonlyMap<number, StoredMessage | null>> {
+  return readFirstPositions((query) => readPage(parts, query), jobs, limits.fillBytesMax);
 }
 
 export function originalAt({ broker }: QueueParts, job: JobLocation, message: StoredMessage): Original {

@@ -3,7 +3,7 @@ import type { Scheduler, WorkOwner } from "../../../common/scheduler.js";
 import { filterMatches } from "../../base/topic-names/topic-name.js";
 import type { NodeBroker } from "../../replica/broker.js";
 import type { StoredMessage } from "../../state-machine/message.js";
-import type { SharedGroupView } from "../../state-machine/shared-subscriptions/shared-groups.js";
+import type { SharedGroupView } from "../../state-machine/shared-subscriptions/group-view.js";
 import { isInTimeOf, traceClient } from "./client-trace.js";
 import { subscriptionsTo } from "./session-trace.js";
 import { traceShared } from "./shared-trace.js";
@@ -172,8 +172,9 @@ function sharedDelivery(
   group: SharedGroupView,
 ): Delivery | undefined {
   const { share, filter } = group;
-  if (!filterMatches(filter, message.topic.name)) return undefined;
-  const client = group.holderOf(message.position)?.session.clientId;
+  const isOver = group.ended !== null && group.ended.atMs < message.timestampMs;
+  if (isOver || !filterMatches(filter, message.topic.name)) return undefined;
+  const client = group.members.holderOf(message.position)?.session.clientId;
   const verdict = traceShared(source, message, group);
   return { kind: "shared", share, filter, ...(client !== undefined && { client }), verdict };
 }

@@ -99,6 +99,8 @@ export const RECORD_VERSION_ORDER = 11;
 export const RECORD_VERSION_UNCONFIRMED = 11;
 /** The format version of the topic records that have data for eviction. Added in cluster version 12. */
 export const RECORD_VERSION_EVICTION = 12;
+/** The format version of a shared subscription's records with the fields that cluster version 12 added. */
+export const RECORD_VERSION_STORED_GROUP = 12;
 
 export const META_KEY = "m";
 

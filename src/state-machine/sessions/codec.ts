@@ -101,6 +101,8 @@ const SUBSCRIPTION_ID = 0x80;
 
 /** The flag bit in the `progress` command code that says that every entry ends with a list of drops. */
 const PROGRESS_WITH_DROPS = 0x80;
+/** The flag bit in that code that says that every entry also ends with `count (position reason)...`. */
+const PROGRESS_WITH_REFUSALS = 0x40;
 
 /** The flag bits that indicate which fields are present in one session's encoded progress. */
 const PROGRESS_SOURCE = 0x01;
@@ -180,11 +182,13 @@ export const RELEASE_CODEC: CommandCodec<ReleaseCommand> = {
 
 export const PROGRESS_CODEC: CommandCodec<ProgressCommand> = {
   code: [0x3e],
-  flagBits: PROGRESS_WITH_DROPS,
+  flagBits: PROGRESS_WITH_DROPS | PROGRESS_WITH_REFUSALS,
   write: encodeProgress,
   read(reader, first) {
     const decode = (first & PROGRESS_WITH_DROPS) === 0 ? decodeEntry : decodeEntryWithDrops;
-    return { kind: "progress", entries: readList(reader, ENTRY_BYTES_MIN, decode) };
+    const decodeAll =
+      (first & PROGRESS_WITH_REFUSALS) === 0 ? decode : () => withRefusals(decode(reader), reader);
+    return { kind: "progress", entries: readList(reader, ENTRY_BYTES_MIN, decodeAll) };
   },
 };
 
@@ -296,11 +300,27 @@ function encodeUnsubscribe(writer: ByteWriter, command: UnsubscribeCommand): voi
 function encodeProgress(writer: ByteWriter, command: ProgressCommand): void {
   const hasDrops = command.entries.some(({ drops }) => drops !== undefined);
   if (hasDrops) writer.addFlags(PROGRESS_WITH_DROPS);
+  const hasRefusals = command.entries.some(({ setAside }) => setAside !== undefined);
+  if (hasRefusals) writer.addFlags(PROGRESS_WITH_REFUSALS);
   writer.varint(command.entries.length);
   for (const entry of command.entries) {
     encodeEntry(writer, entry);
     if (hasDrops) writeDrops(writer, entry.drops ?? NO_DROPS);
+    if (hasRefusals) writeRefusals(writer, entry);
   }
+}
+
+function writeRefusals(writer: ByteWriter, { setAside = [] }: SessionProgress): void {
+  writer.varint(setAside.length);
+  for (const { position, reason } of setAside) {
+    writer.varint(position);
+    writer.text(reason);
+  }
+}
+
+function withRefusals(entry: SessionProgress, reader: ByteReader): SessionProgress {
+  const setAside = reader.list(() => ({ position: reader.varint(), reason: reader.sharedText() }));
+  return setAside.length === 0 ? entry : { ...entry, setAside };
 }
 
 function encodeEntry(writer: ByteWriter, entry: SessionProgress): void {

@@ -240,6 +240,17 @@ export interface SessionProgress extends OfSession {
    * the progress that passes it. Added in cluster version 10.
    */
   readonly drops?: readonly Drop[];
+  /**
+   * The messages of a shared subscription that must become dead letters, for example because the client has
+   * refused them. Each must be reported no later than its end in `done`. Added in cluster version 12.
+   */
+  readonly setAside?: readonly Refusal[];
+}
+
+/** A message that a client did not accept. `reason` is stored in its dead letter. */
+export interface Refusal {
+  readonly position: number;
+  readonly reason: string;
 }
 
 /**

@@ -88,6 +88,10 @@ export interface SharedMembership {
    * session. `Infinity` means that only the broker's fixed limit for every subscriber applies.
    */
   readonly window: number;
+  /** The number of those messages. */
+  readonly count: number;
+  /** Whether the session gets only messages that may crash it, each after it has acknowledged everything else. */
+  readonly isOnTrial: boolean;
 }
 
 /**

@@ -25,5 +25,5 @@ export function writeDropCounts(writer: ByteWriter, counts: DropCounts): void {
 export function readDropCounts(reader: ByteReader): DropCounts {
   const counts = { ...NOTHING_DROPPED };
   for (const cause of CAUSES) counts[cause] = reader.varint();
-  return counts;
+  return CAUSES.some((cause) => counts[cause] > 0) ? counts : NOTHING_DROPPED;
 }

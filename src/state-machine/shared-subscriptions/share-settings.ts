@@ -6,7 +6,8 @@
 import { COSTS, textCost } from "../footprint.js";
 import type { RecordBatch } from "../records/record-batch.js";
 import { corruptStateError, openRecord, RECORD_VERSION_ORDER, type StateRecord } from "../records/records.js";
-import { readShareSettings, type ShareSettings, writeShareSettings } from "./commands.js";
+import { readShareSettings, writeShareSettings } from "./codec.js";
+import type { ShareSettings } from "./commands.js";
 
 const PREFIX = "b/";
 

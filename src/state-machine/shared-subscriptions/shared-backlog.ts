@@ -68,8 +68,15 @@ export class SharedBacklog {
   }
 
   has(position: number): boolean {
-    const chunk = this.#chunks.find((one) => lastPosition(one) >= position);
-    return chunk?.items.some((item, index) => item.position === position && index >= chunk.start) ?? false;
+    return this.after(position - 1)?.position === position;
+  }
+
+  /** Returns the oldest queued message after `position`. Unlike `items`, it can be used while removing messages. */
+  after(position: number): UnassignedMessage | undefined {
+    const { first } = this;
+    if (first === undefined || first.position > position) return first;
+    const chunk = this.#chunks[firstIndex(this.#chunks, (one) => lastPosition(one) > position)];
+    return chunk?.items[firstIndexFrom(chunk.items, chunk.start, (item) => item.position > position)];
   }
 
   shift(): UnassignedMessage | undefined {

@@ -4,67 +4,74 @@
  * disconnects later in the same batch.
  */
 
-import { maxMinFairCap } from "../../base/limits/limits.js";
-import { TopicTrie } from "../../base/topic-names/topic-trie.js";
+import { NO_PERMISSIONS } from "../../base/access/permissions.js";
+import type { AccessRules } from "../../base/access/rules.js";
+import { limits } from "../../base/limits/limits.js";
 import {
   DROPS_SINCE,
   FAIR_QUOTAS_SINCE,
   ORDERED_SHARES_SINCE,
   SHARED_WINDOWS_SINCE,
+  STORED_GROUPS_SINCE,
   UNCONFIRMED_SINCE,
 } from "../cluster-version.js";
+import { DueTimes } from "../due-times.js";
 import type { EffectList } from "../effects.js";
 import { COSTS } from "../footprint.js";
 import type { BacklogCursor } from "../holdings.js";
 import type { StoredMessage, TopicRef } from "../message.js";
-import type { QueueHistoryView } from "../queue-history.js";
 import type { RecordBatch } from "../records/record-batch.js";
 import type { SessionProgress, SubscriptionOptions } from "../sessions/commands.js";
 import type { SessionState } from "../sessions/session-state.js";
-import type { Session, SessionSubscription } from "../sessions/session-view.js";
+import { isNamedWorker, mayJoin } from "./admission.js";
 import type { ShareSettings } from "./commands.js";
+import {
+  applyResponses,
+  blame,
+  dropQos0,
+  endMember,
+  hasOneInFlight,
+  releaseAll,
+  takeBackUnsent,
+} from "./deliveries.js";
+import { cursorsOf } from "./group-cursors.js";
+import { writeGroup, writeGroupChanges } from "./group-record.js";
+import { GroupTable } from "./group-table.js";
+import { shedLargest } from "./memory-queue.js";
 import { ShareSettingsTable } from "./share-settings.js";
-import { SharedGroup } from "./shared-group.js";
+import { type EndReason, SharedGroup } from "./shared-group.js";
 import type { SharedMember } from "./shared-member.js";
+import { NO_WINDOW } from "./shared-records.js";
 import type { SharedTally } from "./shared-tally.js";
 
 const ORDER_BYTES_MAX = COSTS.orderedMessage + COSTS.orderedKey;
-
-const NO_GROUPS: readonly SharedGroup[] = Object.freeze([]);
 
 /**
  * The limit on unacknowledged messages for a new or reconnected subscriber, until its node reports how many
  * the client accepts.
  */
 const FIRST_WINDOW = 1;
-/**
- * When the queues of all shared subscriptions together reach their limit (`waitingMax`), this fraction of the
- * limit is dropped at once. Dropping one message at a time would be slow, because finding the longest queues
- * scans every shared subscription.
- */
-const SHED_PART = 1 / 1_000;
 
 /**
  * The limits on the messages of shared subscriptions. They affect replicated results, so they must be equal
- * on all nodes.
+ * on all nodes. `windowMax` is the most that one of them queues in memory, from cluster version 12.
  */
-export type SharedGroupLimits = Pick<SharedTally, "outstandingMax" | "heldMax" | "backlogMax" | "waitingMax">;
-
-export type SharedGroupView = Pick<
-  SharedGroup,
-  "number" | "share" | "filter" | "hasSubscribers" | "dropped"
+export type SharedGroupLimits = Pick<
+  SharedTally,
+  "outstandingMax" | "heldMax" | "backlogMax" | "waitingMax"
 > & {
-  readonly backlog: Pick<SharedGroup["backlog"], "size" | "has">;
-  readonly history: QueueHistoryView;
-  holderOf(position: number): { readonly session: Session } | undefined;
-  members(): Iterable<Pick<SharedMember, "qos" | "isSubscribed" | "count"> & { readonly session: Session }>;
+  readonly windowMax: number;
 };
+
+type GroupName = Pick<SubscriptionOptions, "share" | "filter">;
 
 /** The values of the whole state on which shared subscriptions depend. */
 interface Surroundings {
   readonly clusterVersion: number;
   readonly timeMs: number;
   readonly head: number;
+  readonly access: AccessRules;
+  readonly topics: { byId(id: number): { readonly name: string } | undefined };
   readonly recordingStart: { noteEndedShare(filter: string, head: number): void };
   /**
    * Returns the id for a new shared subscription. The same counter numbers the deliveries of retained messages.
@@ -77,16 +84,9 @@ export class SharedGroups {
   readonly settings = new ShareSettingsTable();
   readonly #tally: SharedTally;
   readonly #state: Surroundings;
-  readonly #byNumber = new Map<number, SharedGroup>();
-  readonly #byKey = new Map<string, SharedGroup>();
-  /** The shared subscriptions that have subscribers, indexed by topic filter. */
-  readonly #byFilter = new TopicTrie<SharedGroup>();
-  /**
-   * Caches the shared subscriptions that match each topic, keyed by topic id. It is cleared whenever a topic
-   * filter is added to or removed from `#byFilter`.
-   */
-  readonly #byTopic = new Map<number, readonly SharedGroup[]>();
+  readonly #table = new GroupTable();
   readonly #changed = new Set<SharedGroup>();
+  readonly #due = new DueTimes<SharedGroup>();
   /**
    * The shared subscriptions in which a subscriber may now be able to take more messages. Their queued
    * messages are handed out at the end of the current batch of commands.
@@ -103,15 +103,36 @@ export class SharedGroups {
    * is room again at the end of the batch.
    */
   #wasFull = false;
+  /** The sum of `countedBytes` of all shared subscriptions. */
+  #extraBytes = 0;
 
-  constructor(ceilings: SharedGroupLimits, state: Surroundings) {
+  constructor({ windowMax, ...ceilings }: SharedGroupLimits, state: Surroundings) {
     this.#tally = {
       ...ceilings,
       isFair: () => state.clusterVersion >= FAIR_QUOTAS_SINCE,
       isRecording: () => state.clusterVersion >= DROPS_SINCE,
       isCounting: () => state.clusterVersion >= ORDERED_SHARES_SINCE,
+      isStored: () => state.clusterVersion >= STORED_GROUPS_SINCE,
       nowMs: () => state.timeMs,
-      shedLargest: () => this.#shedLargest(),
+      shedLargest: () => {
+        for (const group of shedLargest(this.byNumber.values(), ceilings.waitingMax))
+          this.#changed.add(group);
+      },
+      window: () => {
+        const share = this.#tally.waiting < ceilings.waitingMax ? limits.sharedWindowsMax / this.size : 0;
+        return Math.min(windowMax, Math.max(limits.sharedWindowMin, Math.ceil(share)));
+      },
+      topicNameOf: (topicId) => state.topics.byId(topicId)?.name,
+      permissionsOf: ({ identity, clientId }, workers) =>
+        isNamedWorker(state.access, identity, workers)
+          ? state.access.permissionsOf(identity, clientId)
+          : NO_PERMISSIONS,
+      wake: (source) => {
+        const group = this.byNumber.get(source);
+        if (group !== undefined) this.#toDrain.add(group);
+      },
+      letterOwners: new Map(),
+      trials: 0,
       held: 0,
       waiting: 0,
       lanes: 0,
@@ -123,8 +144,14 @@ export class SharedGroups {
     this.#state = state;
   }
 
+  /** The number of shared subscriptions, without those that have ended and have no members. */
   get size(): number {
-    return this.#byNumber.size;
+    return this.#table.activeCount;
+  }
+
+  /** All shared subscriptions in order of their numbers, including those that have ended and are remembered. */
+  get byNumber(): ReadonlyMap<number, SharedGroup> {
+    return this.#table.byNumber;
   }
 
   /**
@@ -134,19 +161,32 @@ export class SharedGroups {
   get memoryBytes(): number {
     const { held, waiting, ordered, lanes } = this.#tally;
     const ofOrder = this.settings.memoryBytes + COSTS.orderedMessage * ordered + COSTS.orderedKey * lanes;
-    return COSTS.share * this.size + COSTS.sharedHeld * held + COSTS.sharedWaiting * waiting + ofOrder;
+    const ofMessages = COSTS.sharedHeld * held + COSTS.sharedWaiting * waiting;
+    return COSTS.share * this.byNumber.size + ofMessages + ofOrder + this.#extraBytes;
   }
 
-  has(share: string, filter: string): boolean {
-    return this.#byKey.has(keyOf(share, filter));
+  get counts(): Pick<SharedTally, "held" | "waiting" | "lost" | "ended" | "unheard"> {
+    const { held, waiting, lost, ended, unheard } = this.#tally;
+    return { held, waiting, lost, ended, unheard };
+  }
+
+  /** The number of messages that each shared subscription queues in memory, ahead of its backlog on disk. */
+  get window(): number {
+    return this.#tally.window();
+  }
+
+  find(share: string, filter: string): SharedGroup | undefined {
+    return this.#table.find(share, filter);
   }
 
   /** Returns the most memory that a message takes in the shared subscriptions of its topic, which need not exist yet. */
   bytesPerMessage(name: string, topic: TopicRef | undefined): number {
-    if (this.#byNumber.size === 0) return 0;
+    if (this.byNumber.size === 0) return 0;
     let bytes = 0;
-    for (const { isOrdered } of topic === undefined ? this.#byFilter.match(name) : this.#groupsOf(topic))
-      bytes += COSTS.sharedHeld + (isOrdered ? ORDER_BYTES_MAX : 0);
+    for (const { queue } of topic === undefined
+      ? this.#table.matchingName(name)
+      : this.#table.matching(topic))
+      bytes += COSTS.sharedHeld + (queue.levels === null ? 0 : ORDER_BYTES_MAX);
     return bytes;
   }
 
@@ -156,147 +196,195 @@ export class SharedGroups {
   }
 
   /** Stores a share name's settings, and applies them to its subscriptions, including their present messages. */
-  configure(settings: ShareSettings, topicNameOf: (topicId: number) => string): void {
+  configure(settings: ShareSettings): void {
     this.settings.set(settings);
     for (const group of this.#named(settings.name)) {
-      group.changeOrder(this.levelsOf(settings.name), topicNameOf);
+      group.queue.changeOrder(this.#levelsOf(settings.name));
       this.#releaseDisconnected(group);
-      this.#tidy(group);
+      this.touch(group);
     }
   }
 
-  /** Returns the number of topic levels by which a share name is ordered (0 for all), or `null` if it is not. */
-  levelsOf(share: string): number | null {
-    return this.settings.byName.get(share)?.levels ?? null;
+  /** Returns whether a session may subscribe to a shared subscription, from cluster version 12. */
+  mayJoin(session: SessionState, { share, filter }: GroupName, isSubscribed: boolean): boolean {
+    return mayJoin(
+      this.#tally.permissionsOf(session, this.find(share, filter)?.workers ?? []),
+      filter,
+      isSubscribed,
+    );
   }
 
-  #named(share: string): SharedGroup[] {
-    return [...this.#byNumber.values()].filter((group) => group.share === share);
-  }
-
-  get byNumber(): ReadonlyMap<number, SharedGroupView> {
-    return this.#byNumber;
-  }
-
-  get counts(): Pick<SharedTally, "held" | "waiting" | "lost" | "ended" | "unheard"> {
-    const { held, waiting, lost, ended, unheard } = this.#tally;
-    return { held, waiting, lost, ended, unheard };
-  }
-
-  /**
-   * Adds a session to a shared subscription, or updates its options. Returns the id of the shared
-   * subscription.
-   */
+  /** Adds a session to a shared subscription, or updates its options. Returns the id of the shared subscription. */
   join(session: SessionState, options: SubscriptionOptions): number {
-    const group = this.#ensureGroup(options.share, options.filter);
-    const hadSubscribers = group.hasSubscribers;
-    if (this.#hasWindows && group.memberOf(session) === undefined)
-      group.setWindow(group.ensureMember(session), FIRST_WINDOW);
-    group.subscribe(session, options);
-    if (!hadSubscribers) {
-      this.#listen(group, true);
-      group.history.beginAfter(this.#state.head);
-      this.#releaseDisconnected(group);
-    }
-    this.#changed.add(group);
-    this.#toDrain.add(group);
+    const group = this.#ensureGroup(options);
+    const { members, isCollecting } = group;
+    if (this.#hasWindows && members.of(session) === undefined)
+      members.setWindow(members.ensure(session), FIRST_WINDOW);
+    const member = members.ensure(session);
+    group.refreshPermissions(member);
+    members.setTerms(member, true, options.qos);
+    if (!isCollecting) this.#begin(group);
+    this.touch(group);
     return group.number;
   }
 
+  /** Creates a shared subscription if necessary, and makes it last without subscribers. */
+  keep(name: GroupName): SharedGroup {
+    const group = this.#ensureGroup(name);
+    const { isCollecting } = group;
+    group.isKept = true;
+    if (!isCollecting) this.#begin(group);
+    this.touch(group);
+    return group;
+  }
+
+  /** Undoes `keep`, or forgets a shared subscription that has ended. */
+  remove(group: SharedGroup): void {
+    if (group.isKept) {
+      group.isKept = false;
+      this.setWorkers(group, []);
+      if (!group.isCollecting) this.#end(group, "removed");
+    } else if (group.members.size === 0) this.#table.delete(group);
+    this.touch(group);
+  }
+
+  setWorkers(group: SharedGroup, workers: readonly string[]): void {
+    group.workers = workers;
+    for (const member of group.members.all()) group.refreshPermissions(member);
+  }
+
   /**
-   * Call this before a session unsubscribes from a shared subscription. If the session is the last
-   * subscriber, it is handed as many queued messages as it may hold, because the queue is discarded once it
-   * has left.
+   * Call this before a session unsubscribes from a shared subscription. If that ends the subscription, the
+   * session is handed as many queued messages as any subscriber may hold, because the rest are discarded.
    */
-  beforeLeave(
-    session: SessionState,
-    { share, filter }: Pick<SubscriptionOptions, "share" | "filter">,
-    head: number,
-    effects: EffectList,
-  ): void {
-    const group = this.#byKey.get(keyOf(share, filter));
-    const member = group?.memberOf(session);
-    if (group !== undefined && member !== undefined) group.fillLast(member, head, effects);
-  }
-
-  leave(session: SessionState, filter: string, share: string): void {
-    const group = this.#byKey.get(keyOf(share, filter));
-    const member = group?.memberOf(session);
-    if (group === undefined || member === undefined) return;
-    group.unsubscribe(member);
-    if (!group.hasSubscribers) this.#end(group);
-    this.#tidy(group);
+  beforeLeave(session: SessionState, { share, filter }: GroupName, head: number, effects: EffectList): void {
+    const group = this.find(share, filter);
+    const member = group?.members.of(session);
+    if (group === undefined || member === undefined || group.isKept) return;
+    if (!member.isSubscribed || group.members.subscribers > 1 || member.window === NO_WINDOW) return;
+    group.members.setWindow(member, NO_WINDOW);
+    this.#drain(group, head, effects);
   }
 
   /**
-   * Handles a session's loss of permission to read shared subscriptions. For each one whose filter fails
-   * `mayRead`, the session's unacknowledged QoS 1 messages are queued again for other subscribers. Returns
+   * Unsubscribes a session. It still completes its assigned deliveries (MQTT-3.10.4-3), but gets no new ones
+   * (MQTT-3.10.4-2).
+   */
+  leave(session: SessionState, filter: string, share: string): void {
+    const group = this.find(share, filter);
+    const member = group?.members.of(session);
+    if (group === undefined || member === undefined) return;
+    group.members.setTerms(member, false, 0);
+    group.members.removeIfDone(member);
+    if (!group.isCollecting) this.#end(group, "unsubscribed");
+    this.touch(group);
+  }
+
+  /**
+   * Handles a session's loss of permission below cluster version 12. For each shared subscription whose filter
+   * fails `mayRead`, the session's unacknowledged QoS 1 messages are queued again for other subscribers. Returns
    * whether there was any such subscription.
    */
   takeBack(session: SessionState, mayRead: (filter: string) => boolean): boolean {
     const lost = this.#membersOf(session).filter(({ group }) => !mayRead(group.filter));
     if (lost.length > 0) this.#noteFull();
     for (const { group, member } of lost) {
-      group.releaseAll(member, false);
-      this.#tidy(group);
+      releaseAll(group, member, false);
+      this.touch(group);
     }
     return lost.length > 0;
+  }
+
+  /** Works out again what each connected subscriber may read, after the access rules have changed. */
+  accessChanged(): void {
+    if (!this.#tally.isStored()) return;
+    for (const group of this.byNumber.values())
+      for (const member of group.members.all()) if (group.refreshPermissions(member)) this.touch(group);
   }
 
   /** Resumes deliveries to a session that has connected. Its `owner` and `epoch` must already be set. */
   online(session: SessionState): void {
     this.#left.delete(session);
     for (const { group, member } of this.#membersOf(session)) {
-      if (this.#hasWindows) group.setWindow(member, FIRST_WINDOW);
-      group.reconnect(member);
-      this.#changed.add(group);
-      this.#toDrain.add(group);
+      const { members } = group;
+      group.refreshPermissions(member);
+      if (this.#hasWindows) members.setWindow(member, FIRST_WINDOW);
+      if (member.markAgain()) members.touch(member);
+      members.updateTurn(member);
+      this.touch(group);
     }
   }
 
-  /**
-   * Stops assigning messages to a session whose connection has closed. If `ended` is true, the session itself
-   * has ended, and its memberships are removed.
-   */
-  offline(session: SessionState, ended: boolean): void {
+  /** Call this before a connection ends for a reason that may lie with the client, such as a crash. */
+  blame(session: SessionState): void {
+    if (!this.#tally.isStored() || session.memberships.length === 0) return;
     this.#noteFull();
-    if (ended) this.#left.delete(session);
-    else if (session.memberships.length > 0) this.#left.add(session);
+    const all = this.#membersOf(session).map((it) => ({ ...it, isAlone: hasOneInFlight(it.member) }));
+    for (const { group, member, isAlone } of all) {
+      blame(group, member, isAlone);
+      this.touch(group);
+    }
+  }
+
+  /** Stops assigning messages to a session whose connection has closed. */
+  offline(session: SessionState): void {
+    this.#noteFull();
+    if (session.memberships.length > 0) this.#left.add(session);
     for (const { group, member } of this.#membersOf(session)) {
-      if (ended) {
-        const hadSubscribers = group.hasSubscribers;
-        group.end(member);
-        if (hadSubscribers && !group.hasSubscribers) this.#end(group);
-        this.#tidy(group);
-      } else group.updateTurn(member);
+      group.members.updateTurn(member);
+      if (!this.#tally.isStored()) continue;
+      dropQos0(group, member);
+      this.touch(group);
+    }
+  }
+
+  /** Removes the memberships of a session that has ended. */
+  sessionEnded(session: SessionState, reason: EndReason): void {
+    this.#noteFull();
+    this.#left.delete(session);
+    for (const { group, member } of this.#membersOf(session)) {
+      const { isCollecting } = group;
+      endMember(group, member);
+      if (isCollecting && !group.isCollecting) this.#end(group, reason);
+      this.touch(group);
     }
   }
 
   /** Passes a newly published message to every matching shared subscription. */
   assign(message: StoredMessage, effects: EffectList): void {
-    if (this.#byNumber.size === 0) return;
-    for (const group of this.#groupsOf(message.topic)) {
+    if (this.byNumber.size === 0) return;
+    for (const group of this.#table.matching(message.topic)) {
       this.#changed.add(group);
-      group.offer(message, effects);
+      if (group.offer(message, effects)) this.#toDrain.add(group);
     }
   }
 
   /**
    * Applies a session's acknowledgements for the shared subscription with the id `source`, and any new limit
-   * on its unacknowledged messages (`window`). Acknowledgements of messages that are not assigned to the
-   * session are ignored.
+   * on its unacknowledged messages (`window`).
    */
   progress(session: SessionState, entry: SessionProgress): void {
-    const { source, received, done, window, begun, drops } = entry;
-    const group = this.#byNumber.get(source);
-    const member = group?.memberOf(session);
+    const { source, window, begun } = entry;
+    const group = this.byNumber.get(source);
+    const member = group?.members.of(session);
     if (group === undefined || member === undefined) return;
     this.#noteFull();
-    if (this.#hasWindows && window !== undefined) group.setWindow(member, window);
-    if (drops !== undefined) group.noteDrops(member, drops);
-    group.progress(member, received, done);
-    if (this.#hasWindows && begun !== undefined) group.takeBackUnsent(member, begun);
-    this.#tidy(group);
+    if (this.#hasWindows && window !== undefined) group.members.setWindow(member, window);
+    applyResponses(group, member, entry);
+    if (this.#hasWindows && begun !== undefined) takeBackUnsent(group, member, begun);
+    this.touch(group);
+  }
+
+  nextDueMs(): number {
+    return this.#due.nextMs();
+  }
+
+  /** Has the shared subscriptions whose timer has fired hand out their messages at the end of the batch. */
+  runDue(nowMs: number): void {
+    for (let group = this.#due.take(nowMs); group !== undefined; group = this.#due.take(nowMs)) {
+      group.dueMs = 0;
+      this.touch(group);
+    }
   }
 
   /**
@@ -309,80 +397,62 @@ export class SharedGroups {
     this.#noteFull();
     for (const session of this.#left) {
       for (const { group, member } of this.#membersOf(session)) {
-        group.releaseAll(member, true);
-        this.#tidy(group);
+        releaseAll(group, member, true);
+        this.touch(group);
       }
     }
     this.#left.clear();
     const { held, heldMax } = this.#tally;
     if (this.#wasFull && held < heldMax) {
-      for (const group of this.#byNumber.values()) if (group.backlog.size > 0) this.#toDrain.add(group);
+      for (const group of this.byNumber.values()) if (group.queue.backlog.size > 0) this.#toDrain.add(group);
     }
-    // Sort the shared subscriptions by id, so that every node processes them in the same order. They share
-    // one limit on unacknowledged messages, so the order decides which of them get to hand out messages.
-    const waiting = [...this.#toDrain].filter(({ backlog }) => backlog.size > 0);
-    for (const group of waiting.sort((a, b) => a.number - b.number)) {
-      this.#changed.add(group);
-      group.drain(head, effects);
+    for (const group of this.#table.forgetOldest()) this.#toDrain.add(group);
+    // A subscription that ends a subscriber's trial wakes that subscriber's other ones, so repeat until none does.
+    while (this.#toDrain.size > 0) {
+      // Sort the shared subscriptions by id, so that every node processes them in the same order. They share
+      // one limit on unacknowledged messages, so the order decides which of them get to hand out messages.
+      const groups = [...this.#toDrain].sort((a, b) => a.number - b.number);
+      this.#toDrain.clear();
+      for (const group of groups) this.#drain(group, head, effects);
     }
-    this.#toDrain.clear();
+    this.#due.tidy(this.byNumber.values(), this.byNumber.size);
     this.#wasFull = false;
   }
 
-  /**
-   * Drops the cached list of shared subscriptions that match a topic, after the topic was removed. This only
-   * frees memory: topic ids are never reused, so the entry would not be read again.
-   */
-  forgetTopic(topicId: number): void {
-    this.#byTopic.delete(topicId);
+  /** Call this just before a topic is removed. `isDeleted` is false if that is automatic. */
+  topicRemoving(topic: TopicRef, isDeleted: boolean): void {
+    for (const group of this.byNumber.size > 0 && this.#tally.isStored() ? this.#table.matching(topic) : []) {
+      group.stored.topicRemoving(topic.id, isDeleted);
+      group.queue.topicRemoving(topic.name);
+      this.touch(group);
+    }
+    this.#table.forgetTopic(topic.id);
+  }
+
+  /** Yields the oldest positions that the shared subscriptions still need, so that retention keeps those messages. */
+  *cursors(): Iterable<BacklogCursor> {
+    for (const group of this.byNumber.values()) yield* cursorsOf(group);
   }
 
   /**
-   * Yields the oldest position that each shared subscription still needs, so that retention keeps those
-   * messages.
+   * Marks a shared subscription to be written by the next checkpoint, and to hand out messages at the end of
+   * the batch. Call it after every change. It also removes a subscription that is over.
    */
-  *cursors(): Iterable<BacklogCursor> {
-    for (const group of this.#byNumber.values()) {
-      const position = group.lowest();
-      if (position !== Number.POSITIVE_INFINITY)
-        yield { filter: group.filter, position, reader: group.number, user: group.user };
-    }
+  touch(group: SharedGroup): void {
+    this.#changed.add(group);
+    this.#toDrain.add(group);
+    if (this.byNumber.has(group.number)) this.#table.tidy(group);
   }
 
   writeChanges(out: RecordBatch): void {
-    for (const group of this.#changed) group.writeChanges(out);
+    for (const group of this.#changed) writeGroupChanges(out, group, this.byNumber.has(group.number));
     this.#changed.clear();
     this.settings.writeChanges(out);
   }
 
   writeAll(out: RecordBatch): void {
     this.settings.writeAll(out);
-    for (const group of this.#byNumber.values()) group.writeAll(out);
-  }
-
-  /**
-   * Registers a shared subscription that was loaded from disk, or returns false if it is a duplicate. Load
-   * shared subscriptions in order of id, and before their subscribers and queued messages.
-   */
-  loadGroup(group: SharedGroup): boolean {
-    const key = keyOf(group.share, group.filter);
-    if (this.#byKey.has(key)) return false;
-    this.#byNumber.set(group.number, group);
-    this.#byKey.set(key, group);
-    return true;
-  }
-
-  /**
-   * Restores a session's membership in a shared subscription. Returns false if that subscription was not
-   * loaded.
-   */
-  loadSubscription(session: SessionState, subscription: SessionSubscription): boolean {
-    const { share, filter, source } = subscription;
-    const group = this.#byNumber.get(source);
-    if (group === undefined || group !== this.#byKey.get(keyOf(share, filter))) return false;
-    if (!group.hasSubscribers) this.#listen(group, true);
-    group.subscribe(session, subscription);
-    return true;
+    for (const group of this.byNumber.values()) writeGroup(out, group);
   }
 
   /** Creates an empty shared subscription without registering it. */
@@ -390,110 +460,103 @@ export class SharedGroups {
     return new SharedGroup(number, share, filter, this.#tally);
   }
 
+  /**
+   * Registers a shared subscription that was loaded from disk with its members and messages. Returns false if it
+   * is a duplicate, or should no longer exist. Load them in order of id.
+   */
+  load(group: SharedGroup): boolean {
+    if (this.find(group.share, group.filter) !== undefined) return false;
+    group.queue.levels = this.#levelsOf(group.share);
+    this.#table.add(group);
+    this.#table.tidy(group);
+    if (group.isCollecting) this.#table.listen(group, true);
+    this.#due.changed(group);
+    this.#count(group);
+    return this.byNumber.has(group.number);
+  }
+
   get #hasWindows(): boolean {
     return this.#state.clusterVersion >= SHARED_WINDOWS_SINCE;
   }
 
-  /** Returns a snapshot of a session's memberships, which later changes do not affect. */
-  #membersOf(session: SessionState): { readonly group: SharedGroup; readonly member: SharedMember }[] {
-    return session.memberships.flatMap(({ source }) => {
-      const group = this.#byNumber.get(source);
-      const member = group?.memberOf(session);
-      return group === undefined || member === undefined ? [] : { group, member };
-    });
+  /** Returns the number of topic levels by which a share name is ordered (0 for all), or `null` if it is not. */
+  #levelsOf(share: string): number | null {
+    return this.settings.byName.get(share)?.levels ?? null;
   }
 
-  #ensureGroup(share: string, filter: string): SharedGroup {
-    const present = this.#byKey.get(keyOf(share, filter));
+  #named(share: string): SharedGroup[] {
+    return [...this.byNumber.values()].filter((group) => group.share === share);
+  }
+
+  /** Returns a snapshot of a session's memberships, which later changes do not affect. */
+  #membersOf(session: SessionState): { readonly group: SharedGroup; readonly member: SharedMember }[] {
+    const all = session.memberships.flatMap(({ source }) => {
+      const group = this.byNumber.get(source);
+      const member = group?.members.of(session);
+      return group === undefined || member === undefined ? [] : { group, member };
+    });
+    // A restarted node may list the memberships in another order, and the groups share limits.
+    return this.#tally.isStored() ? all.sort((a, b) => a.group.number - b.group.number) : all;
+  }
+
+  #ensureGroup({ share, filter }: GroupName): SharedGroup {
+    const present = this.find(share, filter);
     if (present !== undefined) return present;
     const group = this.newGroup(this.#state.takeSource(), share, filter);
-    group.setOrder(this.levelsOf(share));
-    this.loadGroup(group);
+    group.queue.levels = this.#levelsOf(share);
+    this.#table.add(group);
     return group;
   }
 
-  /** Handles the loss of a shared subscription's last subscriber, after which its history says nothing. */
-  #end(group: SharedGroup): void {
+  /** Lets a shared subscription collect the messages that are published from now on. */
+  #begin(group: SharedGroup): void {
+    group.ended = null;
+    this.#table.listen(group, true);
+    group.outcomes.history.beginAfter(this.#state.head);
+    this.#releaseDisconnected(group);
+  }
+
+  /** Stops a shared subscription from collecting messages, after which its history says nothing. */
+  #end(group: SharedGroup, reason: EndReason): void {
     const { clusterVersion, head, recordingStart } = this.#state;
-    this.#listen(group, false);
-    if (clusterVersion >= UNCONFIRMED_SINCE && head > group.history.since)
+    if (group.ended !== null) return;
+    group.end(reason);
+    this.#table.listen(group, false);
+    if (clusterVersion >= UNCONFIRMED_SINCE && head > group.outcomes.history.since)
       recordingStart.noteEndedShare(group.filter, head);
   }
 
-  /** Starts (`listens` is true) or stops routing newly published messages to a shared subscription. */
-  #listen(group: SharedGroup, listens: boolean): void {
-    if (listens) this.#byFilter.add(group.filter, group);
-    else this.#byFilter.remove(group.filter, group);
-    this.#byTopic.clear();
-  }
-
-  #groupsOf(topic: TopicRef): readonly SharedGroup[] {
-    const known = this.#byTopic.get(topic.id);
-    if (known !== undefined) return known;
-    const found = [...this.#byFilter.match(topic.name)].sort((a, b) => a.number - b.number);
-    const groups = found.length === 0 ? NO_GROUPS : found;
-    this.#byTopic.set(topic.id, groups);
-    return groups;
-  }
-
-  /**
-   * Marks a shared subscription to be written by the next checkpoint, and removes it if its last member has
-   * left.
-   */
-  #tidy(group: SharedGroup): void {
+  #drain(group: SharedGroup, head: number, effects: EffectList): void {
+    const { number, dueMs } = group;
     this.#changed.add(group);
-    this.#toDrain.add(group);
-    if (!group.isOver) return;
-    this.#toDrain.delete(group);
-    this.#byNumber.delete(group.number);
-    this.#byKey.delete(keyOf(group.share, group.filter));
+    group.drain(head, effects);
+    if (group.dueMs !== dueMs) this.#due.changed(group);
+    this.#count(group);
+    if (group.needsLeader) effects.atEnd({ kind: "group-in-need", group: number });
+  }
+
+  /** Builds a shared subscription's indexes if they are outdated, and brings the estimate of its memory up to date. */
+  #count(group: SharedGroup): void {
+    const exists = this.byNumber.has(group.number);
+    group.queue.refresh();
+    this.#extraBytes -= group.countedBytes;
+    group.countedBytes = exists ? group.extraBytes : 0;
+    this.#extraBytes += group.countedBytes;
   }
 
   /**
-   * Drops queued messages until all shared subscriptions together are below their limit. The users with the
-   * most queued messages are cut down to a common level, and users below that level lose nothing. Within one
-   * user, the longest queues are cut first. The result does not depend on iteration order.
+   * Returns the messages of disconnected members to the queue. A member that disconnected while there was no
+   * subscriber still has them. In an ordered subscription, their keys would wait until its session ends.
    */
-  #shedLargest(): void {
-    const users = new Map<string, { size: number; readonly groups: SharedGroup[] }>();
-    for (const group of this.#byNumber.values()) {
-      if (group.backlog.size === 0) continue;
-      const { user } = group;
-      const ofUser = users.get(user) ?? { size: 0, groups: [] };
-      ofUser.size += group.backlog.size;
-      ofUser.groups.push(group);
-      users.set(user, ofUser);
-    }
-    const sizes = Array.from(users.values(), ({ size }) => size);
-    const userLevel = maxMinFairCap(sizes, Math.floor(this.#tally.waitingMax * (1 - SHED_PART)));
-    for (const { size, groups } of users.values()) {
-      if (size <= userLevel) continue;
-      const level = maxMinFairCap(
-        groups.map(({ backlog }) => backlog.size),
-        userLevel,
-      );
-      for (const group of groups.filter(({ backlog }) => backlog.size > level)) {
-        group.shedTo(level);
-        this.#changed.add(group);
-      }
-    }
-  }
-
   #releaseDisconnected(group: SharedGroup): void {
-    if (!group.isOrdered) return;
+    if (group.queue.levels === null) return;
     this.#noteFull();
-    group.releaseDisconnected();
+    const members = [...group.members.all()].filter(({ session }) => session.owner === null);
+    for (const member of members.sort((a, b) => a.session.number - b.session.number))
+      releaseAll(group, member, true);
   }
 
   #noteFull(): void {
     if (this.#tally.held >= this.#tally.heldMax) this.#wasFull = true;
   }
-}
-
-/**
- * Returns the map key of a shared subscription. It is unambiguous, because a share name cannot contain a
- * slash (MQTT-4.8.2-1).
- */
-function keyOf(share: string, filter: string): string {
-  return `${share}/${filter}`;
 }

@@ -3,9 +3,10 @@
  * after unsubscribing, until its deliveries are complete.
  */
 import { firstIndex } from "../../../common/search.js";
+import type { Permissions } from "../../base/access/permissions.js";
 import type { RecordBatch } from "../records/record-batch.js";
 import type { HoldingMembership, SessionState } from "../sessions/session-state.js";
-import { encodeMember, type HeldItem, memberKey, NO_WINDOW } from "./shared-records.js";
+import { encodeMember, type HeldItem, memberKey, NO_TRIAL, NO_WINDOW, type Trial } from "./shared-records.js";
 
 export class SharedMember implements HoldingMembership {
   readonly session: SessionState;
@@ -16,6 +17,12 @@ export class SharedMember implements HoldingMembership {
   /** Whether the member is still subscribed. An unsubscribed member gets no new messages. */
   isSubscribed = false;
   window = NO_WINDOW;
+  /** The member's permissions if it may read only some of the filter's topics. Set while it is connected. */
+  restriction: Permissions | null = null;
+  /** Whether the member may read none of the topics, or is not among the named workers. */
+  isBarred = false;
+  /** Whether the member is kept free for messages that may crash it. See retries.ts. */
+  trial: Trial = NO_TRIAL;
   /**
    * Whether this subscriber is already on the list of those to write the next time the state is saved to
    * disk.
@@ -32,7 +39,16 @@ export class SharedMember implements HoldingMembership {
   }
 
   get hasRecord(): boolean {
-    return this.count > 0 || this.window !== NO_WINDOW;
+    return this.count > 0 || this.window !== NO_WINDOW || this.trial !== NO_TRIAL;
+  }
+
+  /** Whether the member is subscribed and connected, and may read at least some of the topics. */
+  get isWorking(): boolean {
+    return this.isSubscribed && this.session.owner !== null && !this.isBarred;
+  }
+
+  get isOnTrial(): boolean {
+    return this.trial.state === "on";
   }
 
   /** The number of unacknowledged messages assigned to this member. */
@@ -51,6 +67,10 @@ export class SharedMember implements HoldingMembership {
 
   holds(position: number): boolean {
     return this.#sent.has(position) || this.#received.has(position);
+  }
+
+  itemAt(position: number): HeldItem | undefined {
+    return this.#sent.get(position) ?? this.#received.get(position);
   }
 
   hold(item: HeldItem): void {
@@ -74,7 +94,7 @@ export class SharedMember implements HoldingMembership {
    * it, or `undefined` if it was not assigned to this subscriber.
    */
   drop(position: number): HeldItem | undefined {
-    const item = this.#sent.get(position) ?? this.#received.get(position);
+    const item = this.itemAt(position);
     if (item !== undefined) (item.received ? this.#received : this.#sent).delete(position);
     return item;
   }
@@ -106,11 +126,14 @@ export class SharedMember implements HoldingMembership {
   /**
    * Removes and returns the messages that were assigned to this subscriber but never sent. `begun` lists the
    * stream positions that were sent on the current connection. Messages that were given to an earlier
-   * connection also count as sent.
+   * connection also count as sent, unless they have QoS 1 and `takesResends` is set.
    */
-  takeUnsent(begun: readonly number[]): HeldItem[] {
+  takeUnsent(begun: readonly number[], takesResends: boolean): HeldItem[] {
     const isBegun = new Set(begun);
-    return this.#take(({ position, again }) => !again && !isBegun.has(position), true);
+    return this.#take(
+      ({ position, again, qos }) => (!again || (takesResends && qos < 2)) && !isBegun.has(position),
+      true,
+    );
   }
 
   /**
@@ -128,20 +151,14 @@ export class SharedMember implements HoldingMembership {
     return taken.reverse();
   }
 
-  /**
-   * Returns the lowest stream position of the member's unacknowledged messages, or `Infinity` if it has none.
-   */
-  lowest(): number {
-    let lowest = Number.POSITIVE_INFINITY;
-    for (const { position } of this.items()) lowest = Math.min(lowest, position);
-    return lowest;
-  }
-
   write(out: RecordBatch): void {
-    encodeMember(out.writer, { window: this.window, items: [...this.items()] });
+    encodeMember(out.writer, { window: this.window, trial: this.trial, items: [...this.items()] });
     out.put(memberKey(this.source, this.session.number));
   }
 }
+
+/** A further condition that a subscriber must meet to get a message. */
+export type Acceptance = (member: SharedMember) => boolean;
 
 /**
  * Chooses which subscriber of a shared subscription gets the next message, in round-robin order of session
@@ -172,24 +189,29 @@ export class SharedRing {
     setIn(this.#busy, member, place === "busy");
   }
 
-  nextBusy(): SharedMember | undefined {
-    const member = this.#busy[firstAfter(this.#busy, this.last)] ?? this.#busy[0];
-    this.last = member?.session.number ?? this.last;
-    return member;
+  nextBusy(accepts?: Acceptance): SharedMember | undefined {
+    return this.#nextOf(this.#busy, false, accepts);
   }
 
   /**
    * Chooses the shared subscription's next subscriber in round-robin order. If `acknowledges` is true, only
    * subscribers with QoS 1 or 2 are considered.
    */
-  next(acknowledges: boolean): SharedMember | undefined {
-    const members = this.#members;
+  next(acknowledges: boolean, accepts?: Acceptance): SharedMember | undefined {
     if (acknowledges && this.#acknowledging === 0) return undefined;
+    return this.#nextOf(this.#members, acknowledges, accepts);
+  }
+
+  #nextOf(
+    members: readonly SharedMember[],
+    acknowledges: boolean,
+    accepts: Acceptance | undefined,
+  ): SharedMember | undefined {
     let at = firstAfter(members, this.last);
     for (let tries = members.length; tries > 0; tries -= 1) {
       const member = members[at] ?? members[0];
       if (member === undefined) return undefined;
-      if (!acknowledges || member.qos > 0) {
+      if ((!acknowledges || member.qos > 0) && (accepts === undefined || accepts(member))) {
         this.last = member.session.number;
         return member;
       }

@@ -3,8 +3,8 @@
  * is saved with the sessions instead. Each row shows a key, and then the fields of its value in order. `[x]`
  * is optional, and `count x...` is a list preceded by its length.
  *
- *     g/<share>               share filter lastGiven nextChunk [[dropped] history]
- *     g/<share>/m/<session>   [window] count (flags asOf behind topicId [keyHash])...
+ *     g/<share>               share filter lastGiven nextChunk [[dropped] history [stored]]
+ *     g/<share>/m/<session>   [window] [trial] count (flags asOf behind topicId [keyHash])...
  *     g/<share>/q/<chunk>     count (flags positionStep topicId [holder] [keyHash])...
  *
  * - The first record is the subscription itself. `lastGiven` is the session that got the last message.
@@ -16,21 +16,22 @@
  *   previous message's position, and `holder` is the session that last had the message.
  * - In an ordered subscription, `m` and `q` records have format version 11, and each message has its `keyHash`.
  *   Such an `m` record always has `window`, plus 1, or 0 for no limit.
+ * - Format version 12 is used only where its fields are needed. The first record then has `stored`
+ *   (group-record.ts). An `m` record has `window` as in version 11, and `trial`, which is `state sinceMs size`. In
+ *   `m` and `q` records, flags mark QoS 0 and the presence of `keyHash`.
  */
 import type { ByteReader } from "../../base/codec/byte-reader.js";
 import type { ByteWriter } from "../../base/codec/byte-writer.js";
 import type { SharedItem } from "../effects.js";
-import type { QueueHistory } from "../queue-history.js";
 import {
   openRecord,
   RECORD_VERSION,
-  RECORD_VERSION_DROPS,
   RECORD_VERSION_ORDER,
+  RECORD_VERSION_STORED_GROUP,
   RECORD_VERSION_WINDOW,
   recordKey,
   recordNumberOf,
 } from "../records/records.js";
-import { type DropCounts, NOTHING_DROPPED, readDropCounts, writeDropCounts } from "./drop-counts.js";
 
 export const SHARED_GROUP_PREFIX = "g/";
 
@@ -55,7 +56,7 @@ export interface UnassignedMessage {
   readonly position: number;
   readonly topicId: number;
   /** The QoS with which the message was published. The subscriber's granted QoS may lower it. */
-  readonly qos: 1 | 2;
+  readonly qos: 0 | 1 | 2;
   /**
    * The number of the session that was last assigned the message and did not acknowledge it, or 0 if there is
    * none.
@@ -85,62 +86,13 @@ export function parseSharedGroupKey(key: string): SharedGroupKey {
   return { share, part: "chunk", number: recordNumberOf("q", rest) };
 }
 
-export interface SharedGroupRecord {
-  readonly share: string;
-  readonly filter: string;
-  /** The number of the session that was last assigned a message, or 0 if none has been. */
-  readonly lastGiven: number;
-  readonly nextChunk: number;
-  readonly dropped: DropCounts;
-}
-
-export function encodeSharedGroup(
-  writer: ByteWriter,
-  record: SharedGroupRecord,
-  history: QueueHistory,
-): void {
-  const hasCounts = record.dropped !== NOTHING_DROPPED;
-  const hasHistory = hasCounts || !history.isEmpty;
-  writer.byte(hasCounts ? RECORD_VERSION_ORDER : hasHistory ? RECORD_VERSION_DROPS : RECORD_VERSION);
-  writer.text(record.share);
-  writer.text(record.filter);
-  writer.varint(record.lastGiven);
-  writer.varint(record.nextChunk);
-  if (hasCounts) writeDropCounts(writer, record.dropped);
-  if (hasHistory) history.write(writer);
-}
-
-/** Decodes a shared subscription's main record. `create` builds the subscription, which then gets its history. */
-export function decodeSharedGroup<Group extends { readonly history: QueueHistory }>(
-  value: Uint8Array,
-  create: (record: SharedGroupRecord) => Group,
-): Group {
-  const hasHistory = (value[0] ?? 0) >= RECORD_VERSION_DROPS;
-  const hasCounts = (value[0] ?? 0) >= RECORD_VERSION_ORDER;
-  const reader = openRecord(
-    value,
-    hasCounts ? RECORD_VERSION_ORDER : hasHistory ? RECORD_VERSION_DROPS : RECORD_VERSION,
-  );
-  const group = create({
-    share: reader.text(),
-    filter: reader.text(),
-    lastGiven: reader.varint(),
-    nextChunk: reader.varint(),
-    dropped: hasCounts ? readDropCounts(reader) : NOTHING_DROPPED,
-  });
-  if (hasHistory) group.history.read(reader);
-  reader.end();
-  return group;
-}
-
 /**
  * A message that a shared subscription has assigned to a subscriber, and that is not fully acknowledged.
  * `messageQos` is the QoS with which it was published, which is needed if it is queued again for another
  * subscriber.
  */
 export interface HeldItem extends SharedItem {
-  readonly qos: 1 | 2;
-  readonly messageQos: 1 | 2;
+  readonly messageQos: 0 | 1 | 2;
 }
 
 /**
@@ -170,6 +122,10 @@ const AGAIN = 8;
 const HELD_BITS = 0x0f;
 const HOLDER = 4;
 const WAITING_BITS = MESSAGE_QOS_2 | HOLDER;
+const QOS_0 = 0x10;
+const MESSAGE_QOS_0 = 0x20;
+const KEYED = 0x40;
+const VERSION_12_BITS = QOS_0 | MESSAGE_QOS_0 | KEYED;
 /** The minimum encoded size of an assigned or waiting message, used to validate counts during decoding. */
 const ITEM_BYTES_MIN = 3;
 
@@ -179,26 +135,55 @@ const ITEM_BYTES_MIN = 3;
  */
 export const NO_WINDOW = Number.POSITIVE_INFINITY;
 
+/** The order is part of the stored format. */
+const TRIAL_STATES = ["off", "on", "over"] as const;
+
+/**
+ * While a member's trial is "on", it gets only suspects, and up to `size` at a time. A trial is "over" if the
+ * member has not responded for too long since `sinceMs`. It then gets all messages as usual. See retries.ts.
+ */
+export interface Trial {
+  readonly state: (typeof TRIAL_STATES)[number];
+  readonly sinceMs: number;
+  readonly size: number;
+}
+
+export const NO_TRIAL: Trial = Object.freeze({ state: "off", sinceMs: 0, size: 1 });
+
 export interface MemberRecord {
   readonly window: number;
+  readonly trial: Trial;
   readonly items: readonly HeldItem[];
 }
 
-export function encodeMember(writer: ByteWriter, { window, items }: MemberRecord): void {
-  if (items[0]?.keyHash !== undefined) {
-    writer.byte(RECORD_VERSION_ORDER);
+function flagOfQos(qos: 0 | 1 | 2, zero: number, two: number): number {
+  return qos === 1 ? 0 : qos === 0 ? zero : two;
+}
+
+function qosOfFlags(flags: number, zero: number, two: number): 0 | 1 | 2 {
+  return (flags & zero) !== 0 ? 0 : (flags & two) !== 0 ? 2 : 1;
+}
+
+export function encodeMember(writer: ByteWriter, { window, trial, items }: MemberRecord): void {
+  const isVersion12 = trial !== NO_TRIAL || items.some(({ qos }) => qos === 0);
+  if (isVersion12 || items[0]?.keyHash !== undefined) {
+    writer.byte(isVersion12 ? RECORD_VERSION_STORED_GROUP : RECORD_VERSION_ORDER);
     writer.varint(window === NO_WINDOW ? 0 : window + 1);
   } else {
     writer.byte(window === NO_WINDOW ? RECORD_VERSION : RECORD_VERSION_WINDOW);
     if (window !== NO_WINDOW) writer.varint(window);
   }
+  if (isVersion12) {
+    writer.byte(TRIAL_STATES.indexOf(trial.state));
+    writer.varint(trial.sinceMs);
+    writer.varint(trial.size);
+  }
   writer.varint(items.length);
   for (const item of items) {
-    let flags = 0;
-    if (item.qos === 2) flags |= QOS_2;
-    if (item.messageQos === 2) flags |= MESSAGE_QOS_2;
+    let flags = flagOfQos(item.qos, QOS_0, QOS_2) | flagOfQos(item.messageQos, MESSAGE_QOS_0, MESSAGE_QOS_2);
     if (item.received) flags |= RECEIVED;
     if (item.again) flags |= AGAIN;
+    if (isVersion12 && item.keyHash !== undefined) flags |= KEYED;
     writer.byte(flags);
     writer.varint(item.asOf);
     writer.varint(item.asOf - item.position);
@@ -210,10 +195,13 @@ export function encodeMember(writer: ByteWriter, { window, items }: MemberRecord
 export function decodeMember(value: Uint8Array, source: number): MemberRecord {
   const hasWindow = value[0] === RECORD_VERSION_WINDOW;
   const isOrdered = value[0] === RECORD_VERSION_ORDER;
-  const reader = openRecord(value, hasWindow || isOrdered ? value[0] : RECORD_VERSION);
+  const isVersion12 = value[0] === RECORD_VERSION_STORED_GROUP;
+  const reader = openRecord(value, hasWindow || isOrdered || isVersion12 ? value[0] : RECORD_VERSION);
   let window = hasWindow ? reader.varint() : NO_WINDOW;
-  if (isOrdered) window = (reader.varint() || NO_WINDOW) - 1;
-  const items = decodeItems(reader, hasWindow ? 0 : 1, HELD_BITS, (flags): HeldItem => {
+  if (isOrdered || isVersion12) window = (reader.varint() || NO_WINDOW) - 1;
+  const trial = isVersion12 ? readTrial(reader) : NO_TRIAL;
+  const known = isVersion12 ? HELD_BITS | VERSION_12_BITS : HELD_BITS;
+  const items = decodeItems(reader, hasWindow || isVersion12 ? 0 : 1, known, (flags): HeldItem => {
     const asOf = reader.varint();
     const behind = reader.varint();
     if (behind >= asOf) throw reader.malformed("no position");
@@ -222,22 +210,30 @@ export function decodeMember(value: Uint8Array, source: number): MemberRecord {
       topicId: reader.varint(),
       position: asOf - behind,
       asOf,
-      qos: (flags & QOS_2) !== 0 ? 2 : 1,
+      qos: qosOfFlags(flags, QOS_0, QOS_2),
       received: (flags & RECEIVED) !== 0,
       again: (flags & AGAIN) !== 0,
-      messageQos: (flags & MESSAGE_QOS_2) !== 0 ? 2 : 1,
+      messageQos: qosOfFlags(flags, MESSAGE_QOS_0, MESSAGE_QOS_2),
     };
-    return isOrdered ? keyedHeld(item, reader.varint()) : item;
+    return isOrdered || (flags & KEYED) !== 0 ? keyedHeld(item, reader.varint()) : item;
   });
-  return { window, items };
+  return { window, trial, items };
+}
+
+function readTrial(reader: ByteReader): Trial {
+  const trial = { state: reader.oneOf(TRIAL_STATES), sinceMs: reader.varint(), size: reader.varint() };
+  return trial.state === "off" ? NO_TRIAL : trial;
 }
 
 export function encodeWaiting(writer: ByteWriter, items: readonly UnassignedMessage[]): void {
-  writer.byte(items[0]?.keyHash === undefined ? RECORD_VERSION : RECORD_VERSION_ORDER);
+  const isVersion12 = items.some(({ qos }) => qos === 0);
+  if (isVersion12) writer.byte(RECORD_VERSION_STORED_GROUP);
+  else writer.byte(items[0]?.keyHash === undefined ? RECORD_VERSION : RECORD_VERSION_ORDER);
   writer.varint(items.length);
   let before = 0;
   for (const { position, topicId, qos, holder, keyHash } of items) {
-    writer.byte((qos === 2 ? MESSAGE_QOS_2 : 0) | (holder === 0 ? 0 : HOLDER));
+    const keyed = isVersion12 && keyHash !== undefined ? KEYED : 0;
+    writer.byte(flagOfQos(qos, MESSAGE_QOS_0, MESSAGE_QOS_2) | (holder === 0 ? 0 : HOLDER) | keyed);
     writer.varint(position - before);
     writer.varint(topicId);
     if (holder !== 0) writer.varint(holder);
@@ -249,19 +245,25 @@ export function encodeWaiting(writer: ByteWriter, items: readonly UnassignedMess
 export function decodeWaiting(value: Uint8Array): UnassignedMessage[] {
   let position = 0;
   const isOrdered = value[0] === RECORD_VERSION_ORDER;
-  const reader = openRecord(value, isOrdered ? RECORD_VERSION_ORDER : RECORD_VERSION);
-  return decodeItems(reader, 1, WAITING_BITS, (flags) => {
-    const step = reader.varint();
-    position += step;
-    if (step === 0) throw reader.malformed("a position twice");
-    const item: UnassignedMessage = {
-      position,
-      topicId: reader.varint(),
-      qos: (flags & MESSAGE_QOS_2) !== 0 ? 2 : 1,
-      holder: (flags & HOLDER) !== 0 ? reader.varint() : 0,
-    };
-    return isOrdered ? keyedWaiting(item, reader.varint()) : item;
-  });
+  const isVersion12 = value[0] === RECORD_VERSION_STORED_GROUP;
+  const reader = openRecord(value, isOrdered || isVersion12 ? value[0] : RECORD_VERSION);
+  return decodeItems(
+    reader,
+    1,
+    isVersion12 ? WAITING_BITS | MESSAGE_QOS_0 | KEYED : WAITING_BITS,
+    (flags) => {
+      const step = reader.varint();
+      position += step;
+      if (step === 0) throw reader.malformed("a position twice");
+      const item: UnassignedMessage = {
+        position,
+        topicId: reader.varint(),
+        qos: qosOfFlags(flags, MESSAGE_QOS_0, MESSAGE_QOS_2),
+        holder: (flags & HOLDER) !== 0 ? reader.varint() : 0,
+      };
+      return isOrdered || (flags & KEYED) !== 0 ? keyedWaiting(item, reader.varint()) : item;
+    },
+  );
 }
 
 function decodeItems<Item>(

@@ -1,4 +1,7 @@
-/** The limits and counters that apply across all shared subscriptions. */
+import type { Permissions } from "../../base/access/permissions.js";
+import type { SessionState } from "../sessions/session-state.js";
+
+/** The limits and counters that apply across all shared subscriptions, and what each needs from the state. */
 export interface SharedTally {
   /**
    * The maximum number of unacknowledged messages per subscriber. `heldMax` is the limit for all subscribers
@@ -8,7 +11,7 @@ export interface SharedTally {
   readonly heldMax: number;
   /**
    * The maximum number of unassigned messages per shared subscription. `waitingMax` is the limit for all of
-   * them together.
+   * them together. From cluster version 12, no message is dropped for these limits.
    */
   readonly backlogMax: number;
   readonly waitingMax: number;
@@ -29,6 +32,19 @@ export interface SharedTally {
   readonly isCounting: () => boolean;
   /** Returns the current log time. */
   readonly nowMs: () => number;
+  /** Returns whether shared subscriptions have a backlog on disk and dead letters, as from cluster version 12. */
+  readonly isStored: () => boolean;
+  /** Returns how many messages each shared subscription queues in memory, ahead of its backlog on disk. */
+  readonly window: () => number;
+  readonly topicNameOf: (topicId: number) => string | undefined;
+  /** Returns a session's permissions as a worker. It has none if `workers` names only others. */
+  readonly permissionsOf: (session: SessionState, workers: readonly string[]) => Permissions;
+  /** Has the shared subscription with this id hand out messages at the end of the batch of commands. */
+  readonly wake: (source: number) => void;
+  /** For each user, the number of shared subscriptions that have begun to make dead letters under its name. */
+  readonly letterOwners: Map<string, number>;
+  /** The number of subscribers whose trial is on. See `SharedMember.trial`. */
+  trials: number;
   held: number;
   waiting: number;
   /** The number of waiting and unacknowledged messages in all ordered subscriptions, and of their keys. */

@@ -344,6 +344,55 @@ const retentionCommand: fc.Arbitrary<Command> = fc.oneof(
     levels: safeNumber,
   }),
   fc.record({
+    kind: fc.constant("put-group"),
+    share: text,
+    filter: text,
+    workers: fc.option(fc.array(text, { maxLength: 3 })),
+    seek: fc.option(fc.record({ after: safeNumber, messages: safeNumber })),
+  }),
+  fc.record({ kind: fc.constant("delete-group"), group: safeNumber }),
+  fc.record({
+    kind: fc.constant("fill-group"),
+    group: safeNumber,
+    revision: safeNumber,
+    topics: fc.option(fc.array(safeNumber, { maxLength: 3 })),
+    after: fc.nat(9),
+    through: safeNumber,
+    hasGap: fc.boolean(),
+    messages: fc
+      .array(fc.record({ topicId: safeNumber, qos: fc.constantFrom(0, 1, 2), isExpired: fc.boolean() }), {
+        maxLength: 3,
+      })
+      .map((all) =>
+        all.map((it, at) => ({ ...it, position: 10 + 300 * at, qos: it.isExpired ? 0 : it.qos })),
+      ),
+  }),
+  fc.record({
+    kind: fc.constant("fill-group-letters"),
+    group: safeNumber,
+    after: safeNumber,
+    through: safeNumber,
+    letters: fc.array(fc.record({ position: safeNumber, topicId: safeNumber, topic: text }), {
+      maxLength: 3,
+    }),
+  }),
+  fc.record({
+    kind: fc.constant("bury-group"),
+    group: safeNumber,
+    position: safeNumber,
+    letter: fc.option(fc.record({ payload, contentType: text, properties })),
+  }),
+  fc.record({
+    kind: fc.constant("steer-group"),
+    group: safeNumber,
+    action: fc.constantFrom("redrive", "discard"),
+    target: fc.oneof(
+      fc.constant("letters" as const),
+      safeNumber,
+      fc.record({ position: safeNumber, topicId: safeNumber, topic: text, after: safeNumber }),
+    ),
+  }),
+  fc.record({
     kind: fc.constant("set-retention"),
     rule: fc.record(
       {

@@ -23,7 +23,7 @@ it("a shared subscription's counts of dropped messages are read", () => {
     records.map(([key, value]) => ({ key, value: key === "g/00000001" ? counted : value })),
   );
   const dropped = { backlogFull: 1, noWorker: 2, workerLeft: 3, undeliverable: 4 };
-  expect([...state.shares.byNumber.values()][0]?.dropped).toEqual(dropped);
+  expect([...state.shares.byNumber.values()][0]?.outcomes.dropped).toEqual(dropped);
 });
 
 it("the state records are read, and a key still has the hash that they store", () => {
@@ -32,5 +32,5 @@ it("the state records are read, and a key still has the hash that they store", (
   expect(state.sessions.byClientId("c")?.shared).toMatchObject([
     { position: 1, keyHash: keyHashOf("devices/1/x", 2) },
   ]);
-  expect([...state.shares.byNumber.values()][0]?.backlog.has(2)).toBe(true);
+  expect([...state.shares.byNumber.values()][0]?.queue.backlog.has(2)).toBe(true);
 });

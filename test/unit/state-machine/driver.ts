@@ -101,6 +101,7 @@ export function story(applied: Applied): string {
     if (effect.kind === "topic-ended") return `~${effect.topic.name}`;
     if (effect.kind === "holds-released") return `${effect.kind} ${effect.of.node}`;
     if (effect.kind === "replied") return `${effect.kind} ${effect.topic}`;
+    if (effect.kind === "group-in-need") return `${effect.kind} ${effect.group}`;
     if ("consumer" in effect) return `${effect.kind} ${effect.consumer}`;
     if (effect.kind !== "append") return `${effect.kind} ${effect.session}`;
     return `[${effect.messages.map(({ topic, position }) => `${topic.name}@${position}`).join(" ")}]`;

@@ -61,7 +61,7 @@ describe("the shared subscriptions of all users", () => {
       ...times(30, () => publish("ana")),
       ...times(10, () => publish("greedy")),
     );
-    expect([...driver.machine.shares.byNumber.values()].at(-1)?.backlog.size).toBe(30);
+    expect([...driver.machine.shares.byNumber.values()].at(-1)?.waiting).toBe(30);
     const { waiting, lost } = sharedCounts(driver.machine);
     expect(waiting).toBeLessThanOrEqual(100);
     expect(waiting + lost).toBe(430);

@@ -111,7 +111,7 @@ function run(seed: number): number {
   const keyOf = (position: number) => group.topics.get(position)!.split("/", 2).join("/");
   const isConnected = (name: string) => group.session(name)?.owner != null;
   const isWorking = (name: string) => isConnected(name) && group.session(name)!.subscriptions.length > 0;
-  const isWaiting = (position: number) => group.shared?.backlog.has(position) === true;
+  const isWaiting = (position: number) => group.shared?.queue.backlog.has(position) === true;
   let owners = new Map<string, string>();
   let moves = 0;
 
@@ -252,7 +252,7 @@ it("drops are counted by cause, beyond what the list of drops keeps, and survive
   group.restart();
   const dropped = { backlogFull: 500, noWorker: 1, workerLeft: 2, undeliverable: 1 };
   for (const { machine } of [group.steady, group.restarting])
-    expect([...machine.shares.byNumber.values()][0]?.dropped).toEqual(dropped);
+    expect([...machine.shares.byNumber.values()][0]?.outcomes.dropped).toEqual(dropped);
 });
 
 it.each(["before", "after"])(
@@ -285,7 +285,7 @@ it("a stalled worker fills the backlog with its own keys, and the others lose no
     ).toHaveLength(own);
     group.apply(group.report("quick", { done: group.held("quick") }));
   }
-  expect(group.shared!.backlog.size).toBe(1_000);
+  expect(group.shared!.queue.backlog.size).toBe(1_000);
   group.restart();
 });
 

@@ -6,6 +6,7 @@ import type { SessionProgress } from "../../../src/state-machine/command.js";
 import {
   decodeMember,
   encodeMember,
+  NO_TRIAL,
 } from "../../../src/state-machine/shared-subscriptions/shared-records.js";
 import { encodeEnvelope } from "../commands/arbitrary-command.js";
 import { progress } from "./session-script.js";
@@ -54,8 +55,8 @@ test("a progress report that includes a shared subscription member's capacity ne
 
 test("the record of a member with a reported capacity has format version 6, and loads back even if it holds no messages", () => {
   const writer = new ByteWriter(16);
-  encodeMember(writer, { window: 20, items: [] });
+  encodeMember(writer, { window: 20, trial: NO_TRIAL, items: [] });
   const bytes = writer.take();
   expect([...bytes]).toEqual([6, 20, 0]);
-  expect(decodeMember(bytes, 1)).toEqual({ window: 20, items: [] });
+  expect(decodeMember(bytes, 1)).toEqual({ window: 20, trial: NO_TRIAL, items: [] });
 });

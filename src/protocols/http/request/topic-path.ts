@@ -7,7 +7,7 @@ import type { IncomingMessage } from "node:http";
 import * as z from "zod";
 import { ERROR_CODES, invalid, JangadaError } from "../../../base/errors.js";
 import {
-  consumerOfDeadTopic,
+  isDeadTopic,
   isReplyTopic,
   isStoredName,
   isTopicFilter,
@@ -134,7 +134,7 @@ export function topicSpellings(url: string): { readonly inPath: string; readonly
 /** Throws `invalid_topic` unless clients may publish to a topic of this name, or create it. */
 export function assertWritable(name: string): void {
   if (isTopicName(name)) return;
-  throw new JangadaError("invalid_topic", consumerOfDeadTopic(name) === null ? undefined : ONLY_DEAD_LETTERS);
+  throw new JangadaError("invalid_topic", isDeadTopic(name) ? ONLY_DEAD_LETTERS : undefined);
 }
 
 /** Returns the topic in a publish URL. Throws `invalid_topic` if clients cannot publish to that name. */

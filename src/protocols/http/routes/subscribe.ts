@@ -7,7 +7,7 @@ import * as z from "zod";
 import type { Identity } from "../../../base/access/model.js";
 import { JangadaError } from "../../../base/errors.js";
 import { limits } from "../../../base/limits/limits.js";
-import { consumerOfDeadTopic, isWildcard } from "../../../base/topic-names/topic-name.js";
+import { isDeadTopic, isWildcard } from "../../../base/topic-names/topic-name.js";
 import type { PresenceRequest } from "../../../services/presences.js";
 import { hasRates, type UserAccount } from "../../../services/security/usage.js";
 import type { FilterSet } from "../../../topics/filter-set.js";
@@ -51,7 +51,7 @@ async function assertTopicsExist(context: HttpContext, { asked }: FilterSet): Pr
     if (within !== undefined) continue;
     // A consumer's dead-letter topic need not exist yet. It is created when the first failed message is moved
     // there, even if automatic topic creation is off.
-    if (!isWildcard(filter) && consumerOfDeadTopic(filter) === null)
+    if (!isWildcard(filter) && !isDeadTopic(filter))
       await caughtUp(context, () => topicNamed(context.broker, filter));
   }
 }

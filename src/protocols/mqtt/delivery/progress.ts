@@ -14,6 +14,7 @@ import { append, dropFirst, EMPTY } from "../../../../common/lists.js";
 import { limits } from "../../../base/limits/limits.js";
 import type { OpenExchange, SessionProgress } from "../../../state-machine/command.js";
 import { type Drop, type DropReason, withDrop } from "../../../state-machine/drops.js";
+import type { Refusal } from "../../../state-machine/sessions/commands.js";
 import type { DeliveryState } from "../../../state-machine/sessions/session-view.js";
 import { LIVE } from "./exchange-table.js";
 import type { SharedSubscriptionWindows } from "./shared-subscription-windows.js";
@@ -101,6 +102,8 @@ export class SourceProgress {
   #pubrecOrder: Set<number> | null;
   /** The dropped messages that the cluster has not committed yet. */
   #drops: readonly Drop[] = EMPTY;
+  /** The messages of a shared subscription that must become dead letters, until the cluster has committed that. */
+  #setAside: readonly Refusal[] = EMPTY;
   /**
    * The run of messages that were dropped last, or `null` if a later message was not. A backlog of a thousand
    * expired messages thus takes one entry in the session's list.
@@ -253,6 +256,15 @@ export class SourceProgress {
     this.#drops = withDrop(this.#drops, run);
   }
 
+  get isShared(): boolean {
+    return this.#windows !== null;
+  }
+
+  /** Records that a shared subscription's message must become a dead letter. Call it before finishing the message. */
+  setAside(refusal: Refusal): void {
+    this.#setAside = append(this.#setAside, refusal);
+  }
+
   /** Ends the current run of dropped messages. Call it for every QoS 1 or 2 message that is not dropped. */
   endDropRun(): void {
     this.#run = null;
@@ -271,7 +283,7 @@ export class SourceProgress {
   done(position: number): boolean {
     this.#done = append(this.#done, position);
     if (this.#pubrecOrder?.delete(position) && this.#pubrecOrder.size === 0) this.#pubrecOrder = null;
-    return this.#windows?.of(this.source).done() ?? this.#done.length % (limits.unsettledMax / 4) === 0;
+    return this.#windows?.done(this.source) ?? this.#done.length % (limits.unsettledMax / 4) === 0;
   }
 
   /**
@@ -309,6 +321,7 @@ export class SourceProgress {
         inflight: { through: inflightThrough, exchanges: this.#toSave(open, inflightThrough) },
       };
     if (this.#drops.length > 0) entry = { ...entry, drops: this.#drops };
+    if (this.#setAside.length > 0) entry = { ...entry, setAside: [...this.#setAside] };
     this.#reported = {
       entry,
       received: this.#received.length,
@@ -330,6 +343,7 @@ export class SourceProgress {
     this.#done = dropFirst(this.#done, done);
     this.#persistsAsked -= persists;
     if (entry.drops !== undefined) this.#drops = this.#drops.filter((drop) => !entry.drops?.includes(drop));
+    this.#setAside = dropFirst(this.#setAside, entry.setAside?.length ?? 0);
     this.#through = Math.max(this.#through, entry.through);
     if (entry.inflight !== undefined) {
       this.#inflightThrough = entry.inflight.through;
@@ -378,7 +392,14 @@ export class SourceProgress {
   }
 
   get #hasUnreported(): boolean {
-    return this.#received.length + this.#done.length + this.#drops.length + this.#persistsAsked > 0;
+    return (
+      this.#received.length +
+        this.#done.length +
+        this.#drops.length +
+        this.#setAside.length +
+        this.#persistsAsked >
+      0
+    );
   }
 }
 

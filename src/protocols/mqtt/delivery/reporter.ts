@@ -6,7 +6,7 @@
  * - Reusing a packet identifier waits until the PUBACK or PUBCOMP is committed.
  */
 import { append, dropFirst, EMPTY } from "../../../../common/lists.js";
-import { DROPS_SINCE } from "../../../state-machine/cluster-version.js";
+import { DROPS_SINCE, STORED_GROUPS_SINCE } from "../../../state-machine/cluster-version.js";
 import type { OpenExchange, SessionProgress } from "../../../state-machine/command.js";
 import { type Drop, type DropReason, dropAt } from "../../../state-machine/drops.js";
 import { currentSession, type DeliveryOptions, type Pump } from "./context.js";
@@ -17,6 +17,12 @@ import type { ProgressReporter } from "./progress-gatherer.js";
 import { SharedSubscriptionWindows } from "./shared-subscription-windows.js";
 
 type OpenBySource = ReadonlyMap<number, readonly OpenExchange[]>;
+
+/** The reasons for a drop that make a dead letter in a shared subscription, with the text that the letter gets. */
+const REFUSALS: Partial<Record<DropReason, string>> = {
+  packet_too_large: "the message is larger than its worker's Maximum Packet Size",
+  not_authorized: "its worker lost the permission to read it, and it could not go to another worker",
+};
 
 export class Reporter implements ProgressReporter {
   /**
@@ -117,6 +123,8 @@ export class Reporter implements ProgressReporter {
     reason: DropReason,
     isCertain: boolean,
   ): void {
+    const refusal = REFUSALS[reason];
+    if (refusal !== undefined && this.#setAside(source, position, refusal)) return;
     this.noteDrop(
       source,
       dropAt(position, reason, isCertain, Math.floor(this.#options.context.broker.nowMs())),
@@ -124,8 +132,9 @@ export class Reporter implements ProgressReporter {
   }
 
   /** Records that the client has responded to a message with the failure reason code `code`. */
-  rejected(exchange: OpenExchange, _code: number): void {
-    this.dropped(exchange, "rejected", true);
+  rejected(exchange: OpenExchange, code: number): void {
+    const reason = `the worker refused the message with the reason code 0x${code.toString(16).toUpperCase()}`;
+    if (!this.#setAside(exchange.source, exchange.position, reason)) this.dropped(exchange, "rejected", true);
   }
 
   noteDrop(source: number, drop: Drop): void {
@@ -217,6 +226,15 @@ export class Reporter implements ProgressReporter {
     if (this.#sharedWindows?.commit() === true) this.soon();
     this.#outbox.committed(this.#reports);
     this.#delivery.pump();
+  }
+
+  /** Makes a message a dead letter. Returns false unless it is from a shared subscription that has those. */
+  #setAside(source: number, position: number, reason: string): boolean {
+    if (source === LIVE || this.#options.context.broker.state.clusterVersion < STORED_GROUPS_SINCE)
+      return false;
+    const progress = this.progressOf(source);
+    if (progress.isShared) progress.setAside({ position, reason });
+    return progress.isShared;
   }
 
   #report(progress: SourceProgress, open: OpenBySource): SessionProgress | null {

@@ -5,6 +5,9 @@
  * subscription that could send nothing keeps its place.
  */
 import { limits } from "../../../base/limits/limits.js";
+import { DEAD_PREFIX } from "../../../base/topic-names/topic-name.js";
+import { STORED_GROUPS_SINCE } from "../../../state-machine/cluster-version.js";
+import { originalOf } from "../../../state-machine/dead-letters/letter-format.js";
 import { itemsBeyond, type SharedItem } from "../../../state-machine/effects.js";
 import type { StoredMessage } from "../../../state-machine/message.js";
 import type { Session } from "../../../state-machine/sessions/session-view.js";
@@ -31,8 +34,10 @@ interface SharedSubscriptionState {
    * they have sent another batch, this one goes next.
    */
   ownTurns: number;
-  /** The next message to send, if it had to be read from disk. */
-  fetched: { readonly position: number; readonly message: StoredMessage | null } | null;
+  /** The next messages to send by position, if they had to be read from disk. A removed one is `null`. */
+  fetched: Map<number, StoredMessage | null> | null;
+  /** The last message that was offered back to the shared subscription because the client may not read it. */
+  unreadable: SharedItem | null;
   /** Whether the waiting messages are being returned to the shared subscription for reassignment. */
   isReturning: boolean;
 }
@@ -84,7 +89,7 @@ export class SharedSource {
    * 1. Messages that were in flight on the previous connection, which already have packet identifiers. An
    *    ordered subscription's messages all go here, because one without an identifier must not be overtaken.
    * 2. The other messages that the replicated `session` lists as assigned to the client.
-   * 3. Messages that were already queued here but are not in `session`, which never lists those at QoS 0.
+   * 3. Messages that were already queued here but are not in `session`, which omits most of those at QoS 0.
    */
   resume(session: Session): void {
     const { shared } = session;
@@ -121,7 +126,7 @@ export class SharedSource {
 
   add(items: readonly SharedItem[], ownTurns: number): void {
     for (const item of items) {
-      if (item.qos === 0 && this.#count >= limits.sharedWaitingMax) {
+      if (!isTracked(item) && this.#count >= limits.sharedWaitingMax) {
         this.#options.context.metrics.dropped("slow_member", 1);
         continue;
       }
@@ -130,7 +135,7 @@ export class SharedSource {
       if (!this.#subscriptions.has(item.source)) this.#learnTerms(currentSession(this.#options));
       const share = this.#subscriptionOf(item.source);
       if (share.waiting.length === 0) this.#enqueue(share, ownTurns);
-      if (item.qos > 0) share.window.given();
+      if (isTracked(item)) share.window.given();
       share.waiting.push(item);
       this.#count += 1;
     }
@@ -197,8 +202,8 @@ export class SharedSource {
 
   /**
    * Sends the client the waiting messages of one shared subscription, `share`, and returns whether any was
-   * sent. It stops after a message that was read from disk, so that one subscription cannot monopolize disk
-   * reads.
+   * sent. It stops after the messages that were read from disk, so that one subscription cannot monopolize
+   * disk reads.
    *
    * Messages wait if they were assigned to the client after the broker's sequence number had passed
    * `asOfMax`.
@@ -206,7 +211,7 @@ export class SharedSource {
   #takeTurn(share: SharedSubscriptionState, asOfMax: number): boolean {
     const { fetched, waiting } = share;
     const before = waiting.length;
-    while (this.#offerNext(share, asOfMax) && fetched === null);
+    while (this.#offerNext(share, asOfMax) && (fetched === null || share.fetched !== null));
     return waiting.length < before;
   }
 
@@ -224,7 +229,7 @@ export class SharedSource {
     const { source, position, qos, again } = item;
     if (qos > 0 && outbox.capacity <= 0) return false;
     const message = this.#message(share, item);
-    if (message === undefined) return false;
+    if (message === undefined || this.#returnsUnreadable(share, item, message)) return false;
     const progress = qos === 0 ? null : exchanges.reporter.progressOf(source);
     const { retainAsPublished, subscriptionIds } = share.terms;
     const match = { qos, retainAsPublished, subscriptionIds };
@@ -232,8 +237,34 @@ export class SharedSource {
     if (!this.#sender.offer({ progress, position, message, match, isRetained: false, again, order }))
       return false;
     share.waiting.shift();
-    this.#setFetched(share, null);
+    this.#releaseFetched(share, position);
     this.#count -= 1;
+    if (qos > 0 || !isTracked(item)) return true;
+    if (exchanges.reporter.progressOf(source).done(position)) exchanges.reporter.soon();
+    else exchanges.reporter.later();
+    return true;
+  }
+
+  /**
+   * Returns the client's unsent messages to the shared subscription if it may no longer read the next one, so that
+   * this waits for a worker that may. Returns false for a message that was not taken back the first time. That
+   * happens at QoS 2 if an earlier connection may have received it, and the sender then makes it a dead letter.
+   */
+  #returnsUnreadable(
+    share: SharedSubscriptionState,
+    item: SharedItem,
+    message: StoredMessage | null,
+  ): boolean {
+    const { access, context } = this.#options;
+    if (message === null || access.permissions.mayRead(message.topic.name)) return false;
+    if (
+      context.broker.state.clusterVersion < STORED_GROUPS_SINCE ||
+      !isTracked(item) ||
+      share.unreadable === item
+    )
+      return false;
+    share.unreadable = item;
+    this.#returnUnsent(share);
     return true;
   }
 
@@ -259,11 +290,12 @@ export class SharedSource {
    * (MQTT-3.10.4-3).
    */
   #leave(share: SharedSubscriptionState): void {
-    this.#keep(
-      share,
-      share.waiting.filter(({ qos }) => qos > 0),
-    );
+    this.#keep(share, share.waiting.filter(isTracked));
     if (!this.#windows.areInForce || share.isReturning || share.waiting.every(({ again }) => again)) return;
+    this.#returnUnsent(share);
+  }
+
+  #returnUnsent(share: SharedSubscriptionState): void {
     share.isReturning = true;
     this.#windows.releaseAll(share.source, () => this.#returned(share));
     this.#sender.exchanges.reporter.soon();
@@ -271,8 +303,8 @@ export class SharedSource {
 
   /**
    * Removes from the send queue the messages that are no longer assigned to this client. Called once the
-   * cluster has taken them back, after the client unsubscribed from the shared subscription `share`. A client
-   * that resubscribed meanwhile may have the same message queued twice, so duplicates are removed too.
+   * cluster has taken them back, for example after the client unsubscribed from `share`. A client that
+   * resubscribed meanwhile may have the same message queued twice, so duplicates are removed too.
    */
   #returned(share: SharedSubscriptionState): void {
     const { source, waiting } = share;
@@ -281,29 +313,36 @@ export class SharedSource {
     const lastOf = new Map(waiting.map((item) => [item.position, item]));
     const stays = (item: SharedItem): boolean =>
       held.has(item.position) && lastOf.get(item.position) === item;
-    const remaining = waiting.filter((item) => item.qos === 0 || stays(item));
+    const remaining = waiting.filter((item) => !isTracked(item) || stays(item));
     share.isReturning = false;
     this.#keep(share, remaining);
   }
 
   #keep(share: SharedSubscriptionState, waiting: SharedItem[]): void {
     this.#count -= share.waiting.length - waiting.length;
-    share.window.takenBack(countAboveQos0(share.waiting) - countAboveQos0(waiting));
+    share.window.takenBack(share.waiting.filter(isTracked).length - waiting.filter(isTracked).length);
     share.waiting = waiting;
+    for (const position of share.fetched?.keys() ?? []) this.#releaseFetched(share, position);
     if (waiting.length > 0) return;
-    this.#setFetched(share, null);
     this.#queue = this.#queue.filter((it) => it !== share);
   }
 
-  /**
-   * Sets or clears the message that was read from disk. Its payload counts towards the node's buffer limit
-   * while it waits.
-   */
-  #setFetched(share: SharedSubscriptionState, fetched: SharedSubscriptionState["fetched"]): void {
-    const { outlet } = this.#options;
-    if (share.fetched?.message) outlet.release(share.fetched.message.payload);
-    share.fetched = fetched;
-    if (fetched?.message) outlet.retain(fetched.message.payload);
+  /** Keeps the messages that were read from disk. Their payloads count towards the node's buffer limit meanwhile. */
+  #keepFetched(share: SharedSubscriptionState, found: ReadonlyMap<number, StoredMessage | null>): void {
+    for (const { position } of share.waiting) {
+      const message = found.get(position);
+      if (message === undefined || share.fetched?.has(position) === true) continue;
+      share.fetched = (share.fetched ?? new Map()).set(position, message);
+      if (message !== null) this.#options.outlet.retain(message.payload);
+    }
+  }
+
+  #releaseFetched(share: SharedSubscriptionState, position: number): void {
+    const { fetched } = share;
+    if (fetched === null) return;
+    const message = fetched.get(position);
+    if (message) this.#options.outlet.release(message.payload);
+    if (fetched.delete(position) && fetched.size === 0) share.fetched = null;
   }
 
   #enqueue(share: SharedSubscriptionState, ownTurns: number): void {
@@ -322,6 +361,7 @@ export class SharedSource {
         waiting: [],
         ownTurns: 0,
         fetched: null,
+        unreadable: null,
         isReturning: false,
       };
       this.#subscriptions.set(source, share);
@@ -346,23 +386,35 @@ export class SharedSource {
     share: SharedSubscriptionState,
     { topicId, position }: SharedItem,
   ): StoredMessage | null | undefined {
-    if (share.fetched?.position === position) return share.fetched.message;
-    if (this.#isFetching) return undefined;
-    const found = this.#options.context.broker.messages.at(topicId, position);
-    if (!(found instanceof Promise)) return found;
+    const { messages, state } = this.#options.context.broker;
+    let message = share.fetched?.get(position);
+    if (message === undefined && !this.#isFetching) message = messages.recentAt(topicId, position);
+    if (message === undefined) this.#fetch(share);
+    if (!message?.topic.name.startsWith(DEAD_PREFIX)) return message;
+    // A shared subscription gets its own dead letters only through a redrive, which delivers the original.
+    const isRedriven = message.topic.name === state.shares.byNumber.get(share.source)?.deadTopic;
+    return isRedriven ? originalOf(message, state.calendar).message : message;
+  }
+
+  #fetch(share: SharedSubscriptionState): void {
+    if (this.#isFetching) return;
     this.#isFetching = true;
-    void found.then(
-      (message) => {
-        this.#isFetching = false;
-        if (share.waiting[0]?.position === position) this.#setFetched(share, { position, message });
-        this.#delivery.pump();
-      },
-      (error) => this.#options.onFailed(error),
-    );
-    return undefined;
+    // Drop what an earlier read has left, so that a subscription never keeps more than one page.
+    for (const position of share.fetched?.keys() ?? []) this.#releaseFetched(share, position);
+    void this.#options.context.broker.messages
+      .firstOf(share.waiting.slice(0, limits.sharedOutstandingMax))
+      .then(
+        (found) => {
+          this.#isFetching = false;
+          this.#keepFetched(share, found);
+          this.#delivery.pump();
+        },
+        (error) => this.#options.onFailed(error),
+      );
   }
 }
 
-function countAboveQos0(items: readonly SharedItem[]): number {
-  return items.filter(({ qos }) => qos > 0).length;
+/** Returns whether the replicated state lists the message as assigned, until this node reports it as finished. */
+function isTracked({ qos, messageQos }: SharedItem): boolean {
+  return qos > 0 || messageQos !== undefined;
 }

@@ -64,6 +64,11 @@ export class SharedSubscriptionWindow {
     this.#open += 1;
   }
 
+  /** Whether the client has acknowledged all messages that it was assigned. */
+  get isIdle(): boolean {
+    return this.#open === 0;
+  }
+
   takenBack(count: number): void {
     this.#close(count);
   }
@@ -146,6 +151,19 @@ export class SharedSubscriptionWindows {
       this.#bySource.set(source, window);
     }
     return window;
+  }
+
+  /**
+   * Records that the client has finished a message of the shared subscription `source`. Returns true if the
+   * cluster should be told at once. That includes a client on trial, which gets nothing until it is known to be idle.
+   */
+  done(source: number): boolean {
+    const window = this.of(source);
+    return window.done() || (window.isIdle && this.#isOnTrial);
+  }
+
+  get #isOnTrial(): boolean {
+    return currentSession(this.#options)?.memberships.some(({ isOnTrial }) => isOnTrial) === true;
   }
 
   /**

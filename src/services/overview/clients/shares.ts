@@ -3,7 +3,7 @@ import { systemScheduler } from "../../../../common/scheduler.js";
 import { isWildcard } from "../../../base/topic-names/topic-name.js";
 import type { StateQueries } from "../../../replica/broker.js";
 import { ORDERED_SHARES_SINCE } from "../../../state-machine/cluster-version.js";
-import type { SharedGroupView } from "../../../state-machine/shared-subscriptions/shared-groups.js";
+import type { SharedGroupView } from "../../../state-machine/shared-subscriptions/group-view.js";
 
 /** The most groups that are listed for one name, and the most workers for one group. */
 export const LISTED_MAX = 100;
@@ -38,7 +38,7 @@ export function describeShare(
   const settings = settingsOf(state, name);
   const listed = all
     .filter(({ filter }) => mayRead(filter))
-    .sort((one, other) => other.backlog.size - one.backlog.size || one.number - other.number)
+    .sort((one, other) => other.waiting - one.waiting || one.number - other.number)
     .slice(0, LISTED_MAX);
   const isCounting = state.clusterVersion >= ORDERED_SHARES_SINCE;
   return {
@@ -54,8 +54,9 @@ export function describeShare(
 }
 
 function describeGroup(group: SharedGroupView, isCounting: boolean) {
-  const { filter, backlog, dropped } = group;
-  const members = [...group.members()];
+  const { filter, waiting } = group;
+  const { dropped } = group.outcomes;
+  const members = [...group.members.all()];
   const subscribed = members.filter(({ isSubscribed }) => isSubscribed);
   const connected = subscribed.filter(({ session }) => session.owner !== null).length;
   const total = Object.values(dropped).reduce((sum, count) => sum + count);
@@ -72,14 +73,14 @@ function describeGroup(group: SharedGroupView, isCounting: boolean) {
         qos,
         inFlight: count,
       })),
-    backlog: backlog.size,
+    backlog: waiting,
     inFlight: members.reduce((sum, { count }) => sum + count, 0),
     drops: isCounting ? { total, ...dropped } : null,
   };
 }
 
 function filterWarnings(name: string, groups: readonly SharedGroupView[]): string[] {
-  const filters = groups.filter(({ hasSubscribers }) => hasSubscribers).length;
+  const filters = groups.filter(({ isCollecting }) => isCollecting).length;
   if (filters < 2) return [];
   return [
     `${name} has ${filters} filters, and order holds only within each. If messages of different filters must stay in order, subscribe to one filter that covers them.`,
@@ -88,7 +89,7 @@ function filterWarnings(name: string, groups: readonly SharedGroupView[]): strin
 
 function groupWarnings(group: SharedGroupView, levels: number | null): string[] {
   const { share, filter } = group;
-  const workers = [...group.members()].filter(({ isSubscribed }) => isSubscribed);
+  const workers = [...group.members.all()].filter(({ isSubscribed }) => isSubscribed);
   const [first, ...others] = workers.filter(({ qos }) => qos === 0);
   const warnings: string[] = [];
   if (first !== undefined) {

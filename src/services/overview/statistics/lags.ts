@@ -209,10 +209,14 @@ export class Lags {
    */
   ofSharedSubscriptions(): LagTable {
     const lags = new Map<string, Lag>();
-    for (const { share, filter, backlog } of this.#sources.machine().shares.byNumber.values()) {
-      if (backlog.size === 0) continue;
+    for (const { share, filter, waiting, stored } of this.#sources.machine().shares.byNumber.values()) {
+      if (waiting === 0) continue;
       const name = `$share/${share}/${filter}`;
-      lags.set(name, { lag: backlog.size, lagExact: true, lagTrend: this.#trend(`\n${name}`, backlog.size) });
+      lags.set(name, {
+        lag: waiting,
+        lagExact: !stored.isEstimate,
+        lagTrend: this.#trend(`\n${name}`, waiting),
+      });
     }
     return lags;
   }
@@ -268,10 +272,7 @@ export class Lags {
   #waitingFor(session: Session | undefined): number {
     const { shares } = this.#sources.machine();
     const subscriptions = session?.subscriptions ?? [];
-    return subscriptions.reduce(
-      (sum, { source }) => sum + (shares.byNumber.get(source)?.backlog.size ?? 0),
-      0,
-    );
+    return subscriptions.reduce((sum, { source }) => sum + (shares.byNumber.get(source)?.waiting ?? 0), 0);
   }
 
   async #count(readers: readonly Reader[], lags: Map<string, Lag>): Promise<LagTable> {

@@ -16,6 +16,7 @@ import {
   PRESENCE_SINCE,
   PUBLISHER_PERMISSION_SINCE,
   SHARED_WINDOWS_SINCE,
+  STORED_GROUPS_SINCE,
 } from "../../cluster-version.js";
 import type { SessionOwner } from "../../effects.js";
 import { type Feature, isAdmin, NO_GROWTH } from "../../feature.js";
@@ -210,6 +211,7 @@ function sinceOfOpen({ arrivedMs, withoutTopic, identity, isOwnerUnreachable }: 
 }
 
 function sinceOfProgress({ entries }: ProgressCommand): number {
+  if (entries.some(({ setAside }) => setAside !== undefined)) return STORED_GROUPS_SINCE;
   if (entries.some(({ drops }) => drops !== undefined)) return DROPS_SINCE;
   if (entries.some(({ window, begun }) => window !== undefined || begun !== undefined))
     return SHARED_WINDOWS_SINCE;

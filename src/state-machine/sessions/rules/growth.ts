@@ -133,7 +133,9 @@ function checkSubscribe(state: State, command: SubscribeCommand, needs: Needs): 
     const present = standing.get(subscriptionKeyOf(options.filter, options.share));
     return present !== undefined && !areSameTerms(present, options);
   });
-  const shares = added.filter(({ filter, share }) => share !== "" && !state.shares.has(share, filter));
+  const shares = added.filter(
+    ({ filter, share }) => share !== "" && state.shares.find(share, filter) === undefined,
+  );
   needs.grow(
     session.isPersistent ? "lasting" : "session",
     subscriptionsCost(added) + COSTS.share * shares.length,

@@ -201,6 +201,7 @@ function takeOver(
   effects: EffectList,
 ): SessionState | undefined {
   if (!settle(state, known, effects)) return undefined;
+  if (known.owner !== null && !isOwnerUnreachable) state.shares.blame(known);
   displace(state, known, "taken_over", effects, isOwnerUnreachable && "node_down");
   if (cleanStart || known.expirySeconds === 0) {
     endSession(state, known, cleanStart ? "clean_start" : "session_expired", effects);
@@ -221,6 +222,7 @@ export function applyClose(state: State, command: CloseSessionCommand, effects: 
   state.presences.noteClient(session, command.reason ?? "connection_lost", {
     clientReason: command.clientReason,
   });
+  state.shares.blame(session);
   endConnection(state, session, effects);
   return DONE;
 }

@@ -102,7 +102,7 @@ export function endSession(
 ): void {
   if (session.owner !== null) session.sentThrough = state.head;
   detach(state, session);
-  state.shares.offline(session, true);
+  state.shares.sessionEnded(session, reason);
   publishWill(state, session, effects);
   if (session.isPersistent && session.subscriptions.length > 0 && state.clusterVersion >= DROPS_SINCE)
     state.discardedSessions.add(session, { reason, endedAt: state.head, endedAtMs: state.timeMs });
@@ -149,7 +149,7 @@ function detach(state: State, session: SessionState): void {
   session.sinceMs = state.timeMs;
   session.closedAt = state.head;
   state.sessions.touch(session, CHANGED_SESSION | CHANGED_PROGRESS);
-  state.shares.offline(session, false);
+  state.shares.offline(session);
 }
 
 /**

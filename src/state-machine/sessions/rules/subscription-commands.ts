@@ -13,6 +13,7 @@ import {
   HIGHER_LIMITS_SINCE,
   HISTORY_SINCE,
   PUBLISHER_PERMISSION_SINCE,
+  STORED_GROUPS_SINCE,
 } from "../../cluster-version.js";
 import { type CommandResult, DISPLACED, type EffectList, UPGRADE_PENDING } from "../../effects.js";
 import { connectedSession, type State } from "../../state.js";
@@ -38,9 +39,14 @@ export function applySubscribe(state: State, command: SubscribeCommand): Command
   if (withPublisher && state.clusterVersion < PUBLISHER_PERMISSION_SINCE) return UPGRADE_PENDING;
   const change = new SubscriptionChange(state, session, historyAfter);
   const permissions = state.access.permissionsOf(session.identity, session.clientId);
-  const subscriptions = command.subscriptions.map((options) =>
-    change.subscribe(permissions.narrow(withPublisher ? { ...options, withPublisher } : options)),
-  );
+  const subscriptions = command.subscriptions.map((asked) => {
+    const options = withPublisher ? { ...asked, withPublisher } : asked;
+    // The shared subscription decides for each message which of its subscribers may read it.
+    const isWhole = options.share !== "" && state.clusterVersion >= STORED_GROUPS_SINCE;
+    return change.subscribe(
+      isWhole ? { ...options, within: undefined, except: undefined } : permissions.narrow(options),
+    );
+  });
   change.finish();
   return { kind: "subscribed", subscriptions };
 }
@@ -76,8 +82,10 @@ export function applyUnsubscribe(
 export function restrictToPermissions(state: State, session: SessionState): boolean {
   if (session.subscriptions.length + session.memberships.length === 0) return false;
   const permissions = state.access.permissionsOf(session.identity, session.clientId);
-  const unfit = session.subscriptions.filter((it) => it.stands && !fits(it, permissions));
-  const hadShare = state.shares.takeBack(session, (filter) => permissions.mayRead(filter));
+  const unfit = session.subscriptions.filter((it) => it.stands && !fits(state, session, it, permissions));
+  const hadShare =
+    state.clusterVersion < STORED_GROUPS_SINCE &&
+    state.shares.takeBack(session, (filter) => permissions.mayRead(filter));
   if (unfit.length === 0) return hadShare;
   const hasLost = unfit.some((it) => !permissions.keeps(it));
   const change = new SubscriptionChange(state, session);
@@ -89,11 +97,18 @@ export function restrictToPermissions(state: State, session: SessionState): bool
   return hasLost || hadShare;
 }
 
-function fits(subscription: StoredSubscription, permissions: Permissions): boolean {
+function fits(
+  state: State,
+  session: SessionState,
+  subscription: StoredSubscription,
+  permissions: Permissions,
+): boolean {
   const { filter, share, within } = subscription;
-  return share === ""
-    ? areNarrowedAlike(subscription, permissions.narrow<Narrowed>({ filter }))
-    : (within === undefined) === permissions.mayRead(filter);
+  if (share === "") return areNarrowedAlike(subscription, permissions.narrow<Narrowed>({ filter }));
+  if (state.clusterVersion < STORED_GROUPS_SINCE)
+    return (within === undefined) === permissions.mayRead(filter);
+  // No shared subscription is suspended any more, and one that was suspended earlier resumes when it can.
+  return within === undefined || !state.shares.mayJoin(session, subscription, true);
 }
 
 /**
@@ -241,9 +256,9 @@ class SubscriptionChange {
   }
 
   /**
-   * Suspends a session's shared subscription when the client loses permission to read it, or resumes it when
-   * the permission returns. The subscription is not deleted, because a client that resumes its session does
-   * not send SUBSCRIBE again and would never get it back.
+   * Below cluster version 12, suspends a session's shared subscription when the client loses permission to read
+   * it. Resumes it when the permission returns. The subscription is not deleted, because a client that resumes
+   * its session does not send SUBSCRIBE again and would never get it back.
    */
   toggleShare(present: StoredSubscription): void {
     const { filter, share, terms } = present;
@@ -277,7 +292,12 @@ class SubscriptionChange {
 
   #whyNot(options: SubscriptionOptions, present: StoredSubscription | undefined): ErrorCode | null {
     const { filter, share } = options;
-    if (isSubscriptionDenied(options)) return "not_authorized";
+    const { clusterVersion, shares } = this.#state;
+    const isDenied =
+      share !== "" && clusterVersion >= STORED_GROUPS_SINCE
+        ? !shares.mayJoin(this.#session, options, present !== undefined)
+        : isSubscriptionDenied(options);
+    if (isDenied) return "not_authorized";
     if (!this.#takeNarrowed(options)) return "too_many_subscriptions";
     if (!isTopicFilter(filter) || (share !== "" && !isShareName(share))) return "invalid_filter";
     if (share === "" && !this.#session.isPersistent) return "invalid_request";

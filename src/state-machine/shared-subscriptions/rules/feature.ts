@@ -1,19 +1,46 @@
 import { limits } from "../../../base/limits/limits.js";
-import { ORDERED_SHARES_SINCE } from "../../cluster-version.js";
-import { type Feature, isAdmin } from "../../feature.js";
-import { SET_SHARE_CODEC, type SetShareCommand, type ShareSettings } from "../commands.js";
+import { ORDERED_SHARES_SINCE, STORED_GROUPS_SINCE } from "../../cluster-version.js";
+import { checkLetter } from "../../dead-letters/rules/publish-letter.js";
+import { type Feature, FREES_DISK, isAdmin, NO_GROWTH } from "../../feature.js";
+import { COSTS, textCost } from "../../footprint.js";
+import {
+  BURY_GROUP_CODEC,
+  DELETE_GROUP_CODEC,
+  FILL_GROUP_CODEC,
+  FILL_LETTERS_CODEC,
+  PUT_GROUP_CODEC,
+  SET_SHARE_CODEC,
+  STEER_GROUP_CODEC,
+} from "../codec.js";
+import type { ShareCommand, ShareSettings } from "../commands.js";
+import type { SharedGroupView } from "../group-view.js";
 import { shareSettingsCost } from "../share-settings.js";
 import type { SharedGroups } from "../shared-groups.js";
+import {
+  applyBuryGroup,
+  applyDeleteGroup,
+  applyFillGroup,
+  applyFillLetters,
+  applyPutGroup,
+  applySteerGroup,
+  forgetGroupLetters,
+  withGroup,
+} from "./group-commands.js";
 import { SharedLoader } from "./load.js";
 import { applySetShare } from "./set-share.js";
 
 interface SharedSubscriptionQueries {
-  readonly shares: Pick<SharedGroups, "size" | "byNumber" | "counts" | "cursors"> & {
+  readonly shares: Pick<SharedGroups, "size" | "counts" | "cursors" | "window" | "memoryBytes"> & {
+    readonly byNumber: ReadonlyMap<number, SharedGroupView>;
+    find(share: string, filter: string): SharedGroupView | undefined;
     readonly settings: { readonly byName: ReadonlyMap<string, ShareSettings> };
   };
 }
 
 const MORE_MEMBERS = "Add subscribers to the shared subscriptions that lag.";
+
+/** What the commands of operators and of the leader have in common. */
+const OF_GROUPS = { since: () => STORED_GROUPS_SINCE, isAuthorized: isAdmin, outlivesDeadline: () => false };
 
 export const SHARED_SUBSCRIPTIONS = {
   commands: {
@@ -30,10 +57,66 @@ export const SHARED_SUBSCRIPTIONS = {
       outlivesDeadline: () => false,
       apply: applySetShare,
     },
+    "put-group": {
+      ...OF_GROUPS,
+      codec: PUT_GROUP_CODEC,
+      growth: {
+        // A seek is how an operator gives up a backlog, so it must work on a full disk.
+        disk: () => "none",
+        check({ shares }, { share, filter, workers }, needs) {
+          const group = shares.find(share, filter);
+          if (group === undefined) needs.grow("lasting", COSTS.share + textCost(share + filter));
+          if (workers?.length)
+            needs.grow(
+              "passing",
+              workers.reduce((bytes, name) => bytes + COSTS.sharedNote + textCost(name), 0),
+            );
+        },
+      },
+      apply: applyPutGroup,
+    },
+    "delete-group": {
+      ...OF_GROUPS,
+      codec: DELETE_GROUP_CODEC,
+      growth: FREES_DISK,
+      apply: withGroup(applyDeleteGroup),
+    },
+    "fill-group": {
+      ...OF_GROUPS,
+      codec: FILL_GROUP_CODEC,
+      growth: NO_GROWTH,
+      apply: withGroup(applyFillGroup),
+    },
+    "fill-group-letters": {
+      ...OF_GROUPS,
+      codec: FILL_LETTERS_CODEC,
+      growth: NO_GROWTH,
+      apply: withGroup(applyFillLetters),
+    },
+    "bury-group": {
+      ...OF_GROUPS,
+      codec: BURY_GROUP_CODEC,
+      growth: {
+        disk: () => "takes",
+        check(state, { group, letter }, needs) {
+          const topic = state.shares.byNumber.get(group)?.deadTopic;
+          if (topic !== undefined && letter !== null) checkLetter(state, topic, letter, needs);
+        },
+      },
+      apply: withGroup(applyBuryGroup),
+    },
+    "steer-group": {
+      ...OF_GROUPS,
+      codec: STEER_GROUP_CODEC,
+      growth: NO_GROWTH,
+      apply: withGroup(applySteerGroup),
+    },
   },
   stored: ["shares"],
   loader: (state) => new SharedLoader(state),
   memoryBytes: ({ shares }) => shares.memoryBytes,
+  nextDueMs: ({ shares }) => shares.nextDueMs(),
+  runDue: ({ shares, timeMs }) => shares.runDue(timeMs),
   settle: ({ shares, head }, effects) => shares.settle(head, effects),
   onMessage: {
     appended: ({ shares }, message, effects) => shares.assign(message, effects),
@@ -41,7 +124,14 @@ export const SHARED_SUBSCRIPTIONS = {
     needsSync: () => false,
     mayStartTimer: () => false,
   },
-  hooks: { topicRemoving: ({ shares }, { id }) => shares.forgetTopic(id) },
+  hooks: {
+    prepareDeletion(state, name) {
+      forgetGroupLetters(state, name);
+      return true;
+    },
+    topicRemoving: ({ shares }, { ref }, isDeleted) => shares.topicRemoving(ref, isDeleted),
+    accessChanged: ({ shares }) => shares.accessChanged(),
+  },
   queries: ({ shares }): SharedSubscriptionQueries => ({ shares }),
   metrics(metrics, view) {
     metrics.gauge(
@@ -54,8 +144,10 @@ export const SHARED_SUBSCRIPTIONS = {
       "Messages of shared subscriptions that are unacknowledged (held) or not yet assigned to a subscriber (waiting)",
       "state",
       () => {
-        const { held, waiting } = view().shares.counts;
-        return Object.entries({ held, waiting });
+        const { counts, byNumber } = view().shares;
+        let waiting = 0;
+        for (const group of byNumber.values()) waiting += group.waiting;
+        return Object.entries({ held: counts.held, waiting });
       },
     );
     metrics.totals(
@@ -72,4 +164,4 @@ export const SHARED_SUBSCRIPTIONS = {
     ["unacknowledged messages of shares", counts.held, limits.sharedHeldInStateMax, MORE_MEMBERS],
     ["waiting messages of shares", counts.waiting, limits.sharedWaitingInStateMax, MORE_MEMBERS],
   ],
-} satisfies Feature<SetShareCommand, SharedSubscriptionQueries>;
+} satisfies Feature<ShareCommand, SharedSubscriptionQueries>;

@@ -1,16 +1,15 @@
 import type { Loader } from "../../feature.js";
 import { corruptStateError, type StateRecord } from "../../records/records.js";
 import type { State } from "../../state.js";
+import { decodeGroup } from "../group-record.js";
 import type { SharedGroup } from "../shared-group.js";
-import type { UnassignedMessage } from "../shared-records.js";
 import {
   decodeMember,
-  decodeSharedGroup,
   decodeWaiting,
   type MemberRecord,
   parseSharedGroupKey,
   SHARED_GROUP_PREFIX,
-  type SharedGroupRecord,
+  type UnassignedMessage,
 } from "../shared-records.js";
 
 /**
@@ -32,7 +31,7 @@ interface Chunk {
  */
 export class SharedLoader implements Loader {
   readonly #state: State;
-  readonly #groups: SharedGroup[] = [];
+  readonly #groups = new Map<number, SharedGroup>();
   readonly #held = new Map<number, Held[]>();
   readonly #chunks = new Map<number, Chunk[]>();
 
@@ -44,7 +43,10 @@ export class SharedLoader implements Loader {
     if (!key.startsWith(SHARED_GROUP_PREFIX)) return this.#state.shares.settings.take({ key, value });
     const { share, part, number } = parseSharedGroupKey(key);
     if (part === "share") {
-      this.#groups.push(decodeSharedGroup(value, (record) => this.#newGroup(share, record)));
+      this.#groups.set(
+        share,
+        decodeGroup(value, (name, filter) => this.#state.shares.newGroup(share, name, filter)),
+      );
     } else if (part === "member") {
       listOf(this.#held, share).push({ session: number, ...decodeMember(value, share) });
     } else listOf(this.#chunks, share).push({ number, items: decodeWaiting(value) });
@@ -53,65 +55,61 @@ export class SharedLoader implements Loader {
 
   finish(): void {
     const { shares, nextSource } = this.#state;
-    this.#groups.sort((a, b) => a.number - b.number);
-    for (const group of this.#groups) {
-      if (group.number >= nextSource) throw corruptStateError("a share is newer than the state");
-      if (!shares.loadGroup(group))
-        throw corruptStateError(`two shares of one name, ${group.number} among them`);
-    }
     this.#joinAll();
-    for (const group of this.#groups) {
+    const groups = [...this.#groups.values()].sort((a, b) => a.number - b.number);
+    for (const group of groups) {
       const { number } = group;
+      if (number >= nextSource) throw corruptStateError("a share is newer than the state");
       for (const held of this.#held.get(number) ?? []) this.#loadHeld(group, held);
       this.#loadChunks(group, this.#chunks.get(number) ?? []);
-      group.setOrder(shares.levelsOf(group.share));
-      if (group.isOver) throw corruptStateError(`share ${number} has no members`);
       this.#held.delete(number);
       this.#chunks.delete(number);
     }
     if (this.#held.size + this.#chunks.size > 0)
       throw corruptStateError("a share is missing whose messages are there");
-  }
-
-  #newGroup(
-    number: number,
-    { share, filter, lastGiven, nextChunk, dropped }: SharedGroupRecord,
-  ): SharedGroup {
-    const group = this.#state.shares.newGroup(number, share, filter);
-    group.dropped = dropped;
-    group.ring.last = lastGiven;
-    group.backlog.nextChunk = nextChunk;
-    return group;
+    for (const group of groups) {
+      for (const member of group.members.all()) group.refreshPermissions(member);
+      if (!shares.load(group))
+        throw corruptStateError(`share ${group.number} has no members, or the name of another`);
+    }
   }
 
   #joinAll(): void {
-    const { sessions, shares } = this.#state;
-    for (const session of sessions.all()) {
+    for (const session of this.#state.sessions.all()) {
       for (const subscription of session.subscriptions) {
         // Skip subscriptions that are not shared. Also skip a shared one with `within` set, which means that
         // the client has lost permission to read it. The session rejoins that one when the permission is
         // granted again.
         if (subscription.share === "" || subscription.within !== undefined) continue;
-        if (!shares.loadSubscription(session, subscription)) {
+        const group = this.#groups.get(subscription.source);
+        if (group?.share !== subscription.share || group.filter !== subscription.filter) {
           throw corruptStateError(
             `session ${session.number} is in share ${subscription.source}, which does not fit`,
           );
         }
+        group.members.setTerms(group.members.ensure(session), true, subscription.qos);
       }
     }
   }
 
-  #loadHeld(group: SharedGroup, { session, window, items }: Held): void {
+  #loadHeld(group: SharedGroup, { session, window, trial, items }: Held): void {
     const of = this.#state.sessions.byNumber(session);
     const isNewer = items.some(({ asOf }) => asOf > this.#state.head);
     if (of === undefined || isNewer) throw corruptStateError(`session ${session} cannot hold what it does`);
-    group.loadMember(of, { window, items });
+    const member = group.members.ensure(of);
+    member.window = window;
+    member.trial = trial;
+    for (const item of items) member.hold(item);
+    group.tally.held += member.count;
+    group.tally.trials += Number(member.isOnTrial);
+    group.members.updateTurn(member);
   }
 
   #loadChunks(group: SharedGroup, chunks: readonly Chunk[]): void {
     const isNewer = chunks.some(({ items }) => (items.at(-1)?.position ?? 0) > this.#state.head);
-    if (isNewer || !group.loadWaiting(chunks))
+    if (isNewer || !group.queue.backlog.load(chunks))
       throw corruptStateError(`what waits in share ${group.number} does not fit`);
+    group.tally.waiting += group.queue.backlog.size;
   }
 }
 

@@ -6,10 +6,7 @@ import { type CommandResult, DONE, UPGRADE_PENDING } from "../../effects.js";
 import type { State } from "../../state.js";
 import type { SetShareCommand } from "../commands.js";
 
-export function applySetShare(
-  { clusterVersion, shares, topics }: State,
-  command: SetShareCommand,
-): CommandResult {
+export function applySetShare({ clusterVersion, shares }: State, command: SetShareCommand): CommandResult {
   if (clusterVersion < ORDERED_SHARES_SINCE) return UPGRADE_PENDING;
   const { name, order } = command;
   const { byName } = shares.settings;
@@ -19,7 +16,7 @@ export function applySetShare(
     return invalid(
       `at most ${limits.orderedSharesMax} share names can be ordered; set unused ones to the order none`,
     );
-  shares.configure(command, (topicId) => topics.byId(topicId)?.name ?? "");
+  shares.configure(command);
   return DONE;
 }
 

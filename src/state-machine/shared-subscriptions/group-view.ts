@@ -1,0 +1,62 @@
+/** Defines the read-only view of a shared subscription. It is valid only until the next log entry is applied. */
+import type { DeadLetters } from "../dead-letters/dead-letters.js";
+import type { QueueHistoryView } from "../queue-history.js";
+import type { Session } from "../sessions/session-view.js";
+import type { Bookmarks } from "./bookmarks.js";
+import type { DropCounts } from "./drop-counts.js";
+import type { DyingMessage } from "./group-letters.js";
+import type { SharedBacklog } from "./shared-backlog.js";
+import type { SharedGroup } from "./shared-group.js";
+import type { SharedMember } from "./shared-member.js";
+import type { StoredBacklog } from "./stored-backlog.js";
+import type { Suspects } from "./suspects.js";
+
+export type SharedMemberView = Readonly<
+  Pick<SharedMember, "qos" | "isSubscribed" | "count" | "isBarred" | "restriction">
+> & { readonly session: Session };
+
+export interface GroupLettersView {
+  readonly letters: Readonly<
+    Pick<DeadLetters, "cursor" | "redrivenThrough" | "redrive" | "floor" | "isDead" | "isSettled">
+  >;
+  readonly counts: { readonly buried: number; readonly dead: number };
+  readonly dying: ReadonlyMap<number, DyingMessage>;
+  readonly redriven: ReadonlyMap<number, string>;
+}
+
+export interface SharedGroupView
+  extends Readonly<
+    Pick<
+      SharedGroup,
+      | "number"
+      | "share"
+      | "filter"
+      | "deadTopic"
+      | "isKept"
+      | "isCollecting"
+      | "workers"
+      | "ended"
+      | "waiting"
+      | "unreadable"
+      | "needsLeader"
+      | "wantsLetters"
+    >
+  > {
+  readonly members: {
+    readonly subscribers: number;
+    all(): Iterable<SharedMemberView>;
+    holderOf(position: number): SharedMemberView | undefined;
+  };
+  readonly queue: { readonly wanted: number; readonly backlog: Pick<SharedBacklog, "size" | "has"> };
+  readonly stored: Readonly<
+    Pick<StoredBacklog, "revision" | "replayThrough" | "isEstimate" | "unread" | "due" | "has">
+  > & {
+    readonly bookmarks: Pick<Bookmarks, "size" | "all" | "hungry">;
+  };
+  readonly outcomes: {
+    readonly history: QueueHistoryView;
+    readonly dropped: DropCounts;
+    readonly suspects: Pick<Suspects, "at" | "heldBack" | "isHeldBack" | "awaitsSuccess">;
+    readonly dead: GroupLettersView | null;
+  };
+}
