@@ -12,7 +12,7 @@ export interface Audience {
   readonly excluded: ReadonlySet<SharedMember>;
   /** Whether there are working members, and none of them may read the topics. */
   readonly isEmpty: boolean;
-  /** The number of the audience's messages in the queue. */
+  /** The number of the audience's messages in the queue. Suspects are left out, or they could keep all others out. */
   load: number;
 }
 

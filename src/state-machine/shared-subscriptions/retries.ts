@@ -80,6 +80,7 @@ export class Retries {
     return [];
   }
 
+  /** Returns the members to which a suspect may go, best first. */
   #candidatesOf({ item, suspect }: Retry): readonly SharedMember[] {
     const { queue, members } = this.#parts;
     const { order } = queue.index;
@@ -90,10 +91,15 @@ export class Retries {
       (member) => !audience.excluded.has(member) && (member.qos > 0 || members.acknowledging === 0),
     );
     const usual = owner === undefined ? readers : [owner];
-    if (suspect.strikes < STRIKES_MAX - 1) return usual;
+    const isLastAttempt = suspect.strikes === STRIKES_MAX - 1;
+    if (!isLastAttempt && suspect.disconnects < STRIKES_MAX) return usual;
+    // The last worker may be broken, so another is preferred. A stalled one is not waited for.
     const isAnother = (member: SharedMember): boolean =>
-      workerHashOf(member) !== suspect.worker && order?.isNextFor(item, audience, member) !== false;
-    return [usual.filter(isAnother), readers.filter(isAnother)].find(({ length }) => length > 0) ?? usual;
+      workerHashOf(member) !== suspect.worker &&
+      order?.isNextFor(item, audience, member) !== false &&
+      (member.trial.state !== "over" || hasRoom(this.#parts, member));
+    const others = usual.some(isAnother) ? usual.filter(isAnother) : readers.filter(isAnother);
+    return isLastAttempt && others.length > 0 ? others : [...others, ...usual];
   }
 
   #isReadyFor(member: SharedMember, { strikes }: Readonly<Suspect>): boolean {

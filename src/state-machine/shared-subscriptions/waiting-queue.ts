@@ -141,9 +141,8 @@ export class WaitingQueue {
     this.#tally.waiting -= 1;
     if (this.#index === null) return;
     const audience = this.audienceOf(item);
-    audience.load -= 1;
     this.#index.order?.dequeued(item, audience);
-    if (this.heldBack.size > 0) this.heldBack.delete(item.position);
+    if (this.heldBack.size === 0 || !this.heldBack.delete(item.position)) audience.load -= 1;
   }
 
   /** Removes and returns the messages that pass `isRemoved`, wherever they are in the queue. */
@@ -166,9 +165,9 @@ export class WaitingQueue {
 
   #addToIndex({ order }: Index, item: UnassignedMessage): void {
     const audience = this.audienceOf(item);
-    audience.load += 1;
     order?.queued(item, audience);
     if (this.#outcomes.suspects.isHeldBack(item.position)) this.heldBack.set(item.position, item);
+    else audience.load += 1;
   }
 
   #build(): Index {

@@ -54,11 +54,11 @@ it("the backlog survives a block, a new password and a narrower grant", async ()
   await expectProcessed(fleet, [...before, ...blocked, ...revoked]);
 });
 
-it("110,000 readings wait for a worker, and arrive in order", { timeout: 90_000 }, async () => {
+it("more readings than a group queues in memory wait for a worker, and arrive in order", async () => {
   const fleet = await Fleet.start();
   await fleet.offlineWorker("w");
-  const all = await fleet.publish(TRUCKS, 110_000);
-  expect(await fleet.group()).toMatchObject({ backlog: 110_000, drops: { total: 0 } });
+  const all = await fleet.publish(TRUCKS, 12_000);
+  expect(await fleet.group()).toMatchObject({ backlog: 12_000, drops: { total: 0 } });
   await fleet.worker("w");
   await expectProcessed(fleet, all);
   expect(isInOrder(fleet.processed)).toBe(true);

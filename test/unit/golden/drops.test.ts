@@ -30,7 +30,7 @@ it("the state records with drops are read", () => {
   ]);
   expect(state.sessions.byClientId("worker")).toMatchObject({ startedAt: 1, drops: [] });
   expect([...state.shares.byNumber.values()]).toMatchObject([
-    { history: { since: 1, drops: [dropAt(2, "rejected", true, START_MS)] } },
+    { outcomes: { history: { since: 1, drops: [dropAt(2, "rejected", true, START_MS)] } } },
   ]);
   expect(state.consumers.byName("jobs")?.history).toMatchObject({
     since: 1,

@@ -52,8 +52,8 @@ describe("the shared subscriptions of all users", () => {
       subscribe(2, 1, { filter: "ana", share: "a" }),
     );
 
-  it("drop waiting messages from the user with the most, even if each of that user's subscriptions is small", () => {
-    const driver = withUsers({ sharedWaitingMax: 100 });
+  it("below cluster version 12, drop waiting messages from the user with the most, even if each of its subscriptions is small", () => {
+    const driver = withUsers({ sharedWaitingMax: 100 }, undefined, 11);
     join(driver);
     driver.apply(close(1, 1), close(2, 1));
     driver.apply(

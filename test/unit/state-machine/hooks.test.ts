@@ -11,7 +11,11 @@ it("the features' hooks run in the same order as in earlier releases, so that ol
   const features = [SHARED_SUBSCRIPTIONS, CONSUMERS, ALARMS];
   expect(MESSAGE_HOOKS).toEqual(features.map(({ onMessage }) => onMessage));
   expect(HOOKS.topicRemoving).toEqual(features.map(({ hooks }) => hooks.topicRemoving));
-  expect(HOOKS.accessChanged).toEqual([PINS.hooks.accessChanged, CONSUMERS.hooks.accessChanged]);
+  expect(HOOKS.accessChanged).toEqual([
+    SHARED_SUBSCRIPTIONS.hooks.accessChanged,
+    PINS.hooks.accessChanged,
+    CONSUMERS.hooks.accessChanged,
+  ]);
 });
 
 it("a feature's message hook does not compile unless it declares whether it needs a disk sync", () => {

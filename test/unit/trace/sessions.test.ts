@@ -252,7 +252,7 @@ describe("a trace to a client whose session has ended", () => {
 });
 
 it("a trace to a shared subscription follows a message through its backlog and its subscribers", () => {
-  const stage = new Stage(undefined, { sharedBacklogMax: 3 });
+  const stage = new Stage(11, { sharedBacklogMax: 3 });
   const before = stage.publish("a");
   stage.apply(open("w"), subscribe(1, 1, { filter: "a", share: "s" }));
   const messages = [before, ...publishMany(stage, 5)];

@@ -13,7 +13,7 @@ it("a discarded backlog is unknown only where a later session may have joined a 
   const expected = ["unknown clean_start", "dropped clean_start"];
   expect(await stage.trace("d", ...messages)).toEqual(expected);
   stage.apply(open("worker", { cleanStart: true }));
-  expect(stage.machine.shares.byNumber.size).toBe(0);
+  expect(stage.machine.shares.size).toBe(0);
   expect(await stage.trace("d", ...messages)).toEqual(expected);
 });
 

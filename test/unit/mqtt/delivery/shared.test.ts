@@ -130,7 +130,7 @@ test("expired shared messages are not resent, but one in flight at QoS 2 gets it
   expect(after.state.shared).toEqual([]);
 });
 
-test("shared subscription messages that are read from disk are sent one at a time, in order", async () => {
+test("shared subscription messages that are on disk are read together, and sent in order", async () => {
   const before = member("one");
   before.subscribe(share("a", 2));
   node.publish("a", { qos: 2, count: 2 });
@@ -140,9 +140,7 @@ test("shared subscription messages that are read from disk are sent one at a tim
   const after = member("one");
   expect(after.receive()).toEqual([]);
   await state.store.land();
-  expect(after.receive()).toEqual(["PUBLISH a m1 q2 id=1 dup"]);
-  await state.store.land();
-  expect(after.receive()).toEqual(["PUBLISH a m2 q2 id=2 dup"]);
+  expect(after.receive()).toEqual(["PUBLISH a m1 q2 id=1 dup", "PUBLISH a m2 q2 id=2 dup"]);
 });
 
 test("the QoS 0 queue of a slow shared subscriber is bounded, and dropped messages are counted", () => {
