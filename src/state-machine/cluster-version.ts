@@ -39,7 +39,8 @@
  *    and an identity records its token's id and time. An issuer can forbid delayed messages. A shared
  *    subscription can keep the order of each topic.
  *    Traces know which deliveries of bridges and webhooks are unconfirmed, and where shared subscriptions ended.
- * 12. Idle automatic topics can be evicted with their messages. A consumer whose backlog is full refuses
+ * 12. A connection that was taken over is remembered with its process, until that process closes it.
+ *    Idle automatic topics can be evicted with their messages. A consumer whose backlog is full refuses
  *    publishes to its topics, unless it is set to drop. A shared subscription has a backlog on disk and dead
  *    letters, keeps what its workers may not read, and can be created and moved by an operator.
  */
@@ -110,6 +111,8 @@ export const DENY_RULES_SINCE = 11;
 export const REVOKED_TOKENS_SINCE = 11;
 export const ORDERED_SHARES_SINCE = 11;
 export const UNCONFIRMED_SINCE = 11;
+export const HANDOVERS_SINCE = 12;
+export const RECORDED_EXPIRING_SINCE = 12;
 export const IDLE_TOPICS_SINCE = 12;
 export const FULL_BACKLOGS_SINCE = 12;
 export const STORED_GROUPS_SINCE = 12;

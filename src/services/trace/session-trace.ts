@@ -76,14 +76,18 @@ function traceQueued(
   if (session.owner !== null) return pending("unacknowledged");
   const { expiresAtMs, position } = message;
   const isUnsent = position > session.sentThrough;
+  // A QoS 2 message that is in flight is resent even after its expiry (MQTT-4.3.3-7).
+  const canExpire = !session.inflight?.some(
+    (it) => it.source === 0 && it.position === position && it.qos === 2,
+  );
   if (end !== undefined) {
-    const hasExpiredFirst = expiresAtMs !== 0 && expiresAtMs <= end.endedAtMs;
+    const hasExpiredFirst = canExpire && expiresAtMs !== 0 && expiresAtMs <= end.endedAtMs;
     return hasExpiredFirst
       ? dropped("expired", isUnsent, expiresAtMs)
       : dropped(end.reason, isUnsent, end.endedAtMs);
   }
   // The drop is recorded only when the client comes back, but it is certain already.
-  return hasExpiredEverywhere(source, message)
+  return canExpire && hasExpiredEverywhere(source, message)
     ? dropped("expired", isUnsent, expiresAtMs)
     : pending("offline");
 }

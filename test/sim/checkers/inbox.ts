@@ -5,6 +5,7 @@
 import type { IPublishPacket } from "mqtt-packet";
 import { filterMatches } from "../../../src/base/topic-names/topic-name.js";
 import { PACKET_IDS } from "../../../src/protocols/mqtt/delivery/packet-id.js";
+import { RECORDED_EXPIRING_SINCE } from "../../../src/state-machine/cluster-version.js";
 import type { Level } from "../clients/mqtt-client.js";
 import type { Setting } from "../nodes/setting.js";
 import { Interest } from "./interest.js";
@@ -27,6 +28,8 @@ export class Inbox {
   /** The QoS 2 messages that wait for a PUBREL (MQTT 5.0, 4.3.3). It maps each packet identifier to the message's id. */
   readonly #incoming = new Map<number, string>();
   readonly #known = new Set<number>();
+  /** Whether the session began at a cluster version that sends no PUBREL in place of an expired message. */
+  #recordsExpiring = false;
 
   constructor(options: InboxOptions) {
     this.#options = options;
@@ -44,6 +47,7 @@ export class Inbox {
     this.interest = this.#newInterest();
     this.#incoming.clear();
     this.#known.clear();
+    this.#recordsExpiring = this.#options.setting.history.machine.clusterVersion >= RECORDED_EXPIRING_SINCE;
   }
 
   /** Checks and handles a PUBREL. */
@@ -54,13 +58,15 @@ export class Inbox {
     this.#incoming.delete(messageId);
   }
 
-  /** Returns whether a PUBREL may arrive without its PUBLISH. The server sends only the PUBREL if the message has expired or was replaced. */
+  /** Returns whether a PUBREL may arrive without its PUBLISH. The server sends only the PUBREL if a retained message was replaced. */
   #mayBeTakenBack(messageId: number): boolean {
     const { ledger, profile } = this.#options.setting;
     // The server normally uses a message's position as its packet identifier. If it could not, the identifier may belong to any message.
     const isDerived = messageId <= ledger.head && profile.packetIds === PACKET_IDS;
     return (isDerived ? ledger.facts.slice(messageId - 1, messageId) : ledger.facts).some(
-      (fact) => fact.expiresAtMs > 0 || (fact.retain && ledger.retainedUntil(fact) < ledger.head),
+      (fact) =>
+        (fact.expiresAtMs > 0 && !this.#recordsExpiring) ||
+        (fact.retain && ledger.retainedUntil(fact) < ledger.head),
     );
   }
 

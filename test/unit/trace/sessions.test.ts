@@ -112,6 +112,25 @@ describe("a trace to a persistent session", () => {
     ]);
   });
 
+  it("says pending for an expired QoS 2 message that is in flight, because it will be resent", async () => {
+    const stage = subscribed();
+    const message = stage.publish("a", { qos: 2, expiresAtMs: stage.timeMs + 1_000 });
+    const exchange = {
+      source: 0,
+      position: 1,
+      packetId: 1,
+      qos: 2,
+      subscriptionId: 0,
+      received: false,
+    } as const;
+    stage.apply(
+      progress(1, 1, { inflight: { through: 1, exchanges: [exchange] } }),
+      close(1, 1, { sentThrough: 1 }),
+    );
+    stage.timeMs += 5_000;
+    expect(await stage.trace("d", message)).toEqual(["pending offline"]);
+  });
+
   it("dates an expired message at its expiry, both before and after the client has reconnected", async () => {
     const stage = subscribed();
     stage.apply(close(1, 1));

@@ -153,7 +153,12 @@ export class MqttDelivery implements OutboxOwner, LiveOwner, RetainedOwner {
 
   expired(packetId: number): void {
     const { table } = this.#outbox;
-    this.exchanges.reporter.abandon(table.exchangeAt(table.find(packetId)), "expired");
+    const { reporter } = this.exchanges;
+    const slot = table.find(packetId);
+    reporter.dropped(table.exchangeAt(slot), "expired", false);
+    reporter.done(slot, packetId);
+    // Until this is committed, another node would take a recorded QoS 2 message for sent, and resend it.
+    reporter.soon();
   }
 
   /**

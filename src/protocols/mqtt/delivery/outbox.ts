@@ -63,7 +63,7 @@ interface Queued {
 }
 
 export interface OutboxOwner extends Pump {
-  /** Called when a queued QoS 1 or 2 message has expired and will not be sent. */
+  /** Called when a queued QoS 1 or 2 message has expired. It is never one that the client may hold at QoS 2. */
   expired(packetId: number): void;
 }
 
@@ -145,13 +145,24 @@ export class Outbox {
   /**
    * Encodes a PUBLISH for this client, which must be the next packet passed to `add`. Returns `null` and
    * counts a dropped message if it exceeds the client's Maximum Packet Size (MQTT-3.1.2-24).
+   *
+   * Set `mayBeHeld` if the client may have received the message at QoS 2 before it reconnected. The packet is then
+   * sent even if the message has expired.
    */
-  encode(stored: StoredMessage, match: Match, isRetained: boolean, packetId: number): Packet | null {
+  encode(
+    stored: StoredMessage,
+    match: Match,
+    isRetained: boolean,
+    packetId: number,
+    mayBeHeld: boolean,
+  ): Packet | null {
     const { access, packetBytesMax, context, publisherStamps } = this.#options;
     const message = publisherStamps?.stamped(stored, access.permissions) ?? stored;
     const retain = isRetained || (message.retain && match.retainAsPublished);
     const mayExpire =
-      message.expiresAtMs !== 0 && (this.#queued.length > 0 || this.#mustWait(packetId, this.#awaitedReport));
+      message.expiresAtMs !== 0 &&
+      !mayBeHeld &&
+      (this.#queued.length > 0 || this.#mustWait(packetId, this.#awaitedReport));
     const expiresAtMs = mayExpire ? message.expiresAtMs : 0;
     // Use no topic alias if the packet may expire in the queue. Later packets could otherwise rely on an
     // alias that the client never received.

@@ -114,7 +114,7 @@ export class PublishEncoder implements BatchEncoder<EncodedPublishes> {
     };
   }
 
-  /** Encodes a PUBLISH packet for one client, excluding the payload. The message must not have expired. */
+  /** Encodes a PUBLISH packet for one client, excluding the payload. */
   head(
     message: StoredMessage,
     match: Match,

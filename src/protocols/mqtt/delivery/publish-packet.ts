@@ -57,9 +57,7 @@ export class PublishPacketWriter {
     return this.#qos;
   }
 
-  /**
-   * Sets the fields of the next packet and returns its length in bytes. The message must not have expired.
-   */
+  /** Sets the fields of the next packet and returns its length in bytes. */
   plan(
     message: StoredMessage,
     match: Match,
@@ -111,8 +109,10 @@ export class PublishPacketWriter {
 
   #planProperties(message: StoredMessage, match: Match, nowMs: number): number {
     this.#contentTypeBytes = message.contentType === "" ? 0 : Buffer.byteLength(message.contentType);
-    // Round the remaining time up, because 0 would mean that the message has expired.
-    this.#expirySeconds = message.expiresAtMs === 0 ? 0 : Math.ceil((message.expiresAtMs - nowMs) / 1000);
+    // The remaining time is rounded up, and is one second for a QoS 2 message that is resent after its expiry. Some
+    // receivers take an interval of 0 to mean that the message never expires.
+    this.#expirySeconds =
+      message.expiresAtMs === 0 ? 0 : Math.max(1, Math.ceil((message.expiresAtMs - nowMs) / 1000));
     this.#subscriptionIds = match.subscriptionIds;
     let bytes = message.properties.length;
     if (this.#contentTypeBytes > 0) bytes += 1 + TEXT_LENGTH_BYTES + this.#contentTypeBytes;

@@ -1,9 +1,14 @@
 /**
  * Decides whether and when each message is sent to the client, in how many copies, and with which packet
  * identifiers.
+ *
+ * A QoS 2 message does not expire once it has been sent (MQTT-4.3.3-7). A persistent session therefore records such
+ * a delivery in its in-flight table first. After a reconnect, the recorded messages are resent whatever their expiry,
+ * and the others are known to be unsent.
  */
 import type { Permissions } from "../../../base/access/permissions.js";
 import { limits } from "../../../base/limits/limits.js";
+import { RECORDED_EXPIRING_SINCE } from "../../../state-machine/cluster-version.js";
 import type { OpenExchange } from "../../../state-machine/command.js";
 import type { DropReason } from "../../../state-machine/drops.js";
 import type { StoredMessage } from "../../../state-machine/message.js";
@@ -125,7 +130,7 @@ export class Sender {
     if (progress !== null) {
       const dropsQos0 = encoded.packets > encoded.exchanges.length && progress.dropsQos0(batch.after + 1);
       if (leavesOut || dropsQos0 || progress.isFull) return 0;
-      if (encoded.exchanges.some(({ qos }) => this.#mustRecord(progress, qos))) return 0;
+      if (encoded.exchanges.some(({ qos }) => this.#mustRecord(progress, qos, false))) return 0;
       if (encoded.exchanges.length > 0) progress.endDropRun();
     }
     return outbox.writeShared(encoded);
@@ -146,7 +151,7 @@ export class Sender {
     if (qos > 0 && (outbox.capacity <= 0 || !exchanges.hasIdentifiers(matches.length))) return false;
     const isNoncanonical =
       offer.order === "noncanonical" ||
-      this.#mustRecord(progress, qos) ||
+      this.#mustRecord(progress, qos, message.expiresAtMs !== 0) ||
       (qos > 0 && (copies !== undefined || exchanges.isTaken(position)));
     if (isNoncanonical && session.isPersistent && progress !== null && !exchanges.persist(progress))
       return false;
@@ -157,10 +162,20 @@ export class Sender {
   /**
    * Returns whether a delivery must be saved in the in-flight table because of its QoS. A client holds a QoS 2
    * packet identifier until it gets PUBREL. If the message is removed while the client is offline, only the
-   * table can tell the next connection to send that. Other sources of messages have their own records.
+   * table can tell the next connection to send that. Other sources of messages have their own records for this,
+   * but those do not say whether a message was sent before it expired.
    */
-  #mustRecord(progress: SourceProgress | null, qos: 0 | 1 | 2): boolean {
-    return qos === 2 && progress?.source === LIVE && this.exchanges.hasInflightTable;
+  #mustRecord(progress: SourceProgress | null, qos: 0 | 1 | 2, canExpire: boolean): boolean {
+    return qos === 2 && (canExpire || progress?.source === LIVE) && this.exchanges.hasInflightTable;
+  }
+
+  /**
+   * Whether the in-flight table lists every QoS 2 message with an expiry that an earlier connection has sent. A node
+   * of an older release does not record the retained ones.
+   */
+  get #recordsExpiring(): boolean {
+    const { clusterVersion } = this.#options.context.broker.state;
+    return this.exchanges.hasInflightTable && clusterVersion >= RECORDED_EXPIRING_SINCE;
   }
 
   #sendCopy(offer: DeliveryOffer, message: StoredMessage, match: Match): void {
@@ -168,7 +183,8 @@ export class Sender {
     const qos = deliveryQosOf(message, match);
     if (qos === 0 && progress?.dropsQos0(position) === true) return;
     const packetId = qos === 0 ? 0 : this.exchanges.freeIdentifier(position);
-    const packet = this.outbox.encode(message, match, offer.isRetained, packetId);
+    const mayBeHeld = again && qos === 2 && !this.#recordsExpiring;
+    const packet = this.outbox.encode(message, match, offer.isRetained, packetId, mayBeHeld);
     if (packet === null) {
       // Another copy of the message may be small enough.
       const isCertain = !again && match === offer.match;
@@ -206,14 +222,16 @@ export class Sender {
     inflight: readonly OpenExchange[],
   ): boolean {
     if (this.outbox.capacity <= 0) return false;
-    const obstacle = this.#obstacleTo(message);
-    if (obstacle === "expired") this.#options.context.metrics.dropped("expired", 1);
+    const found = this.#obstacleTo(message);
+    if (found === "expired" && inflight.some(({ qos }) => qos === 1))
+      this.#options.context.metrics.dropped("expired", 1);
     progress?.endDropRun();
     for (const exchange of inflight) {
-      const { packetId } = exchange;
+      const { packetId, qos } = exchange;
+      const obstacle = found === "expired" && qos === 2 ? null : found;
       const packet =
         message !== null && obstacle === null
-          ? this.outbox.encode(message, matchOf(exchange, match), isRetained, packetId)
+          ? this.outbox.encode(message, matchOf(exchange, match), isRetained, packetId, qos === 2)
           : null;
       if (packet === null && message !== null && obstacle === null)
         this.#options.onTooLarge?.(message, false);
@@ -232,7 +250,8 @@ export class Sender {
   ): void {
     if (progress === null || qos === 0) return;
     this.exchanges.reporter.dropped({ source: progress.source, position }, reason, isCertain);
-    this.exchanges.skip(progress, position, again && qos === 2);
+    const mayBeHeld = again && qos === 2 && !(reason === "expired" && this.#recordsExpiring);
+    this.exchanges.skip(progress, position, mayBeHeld);
   }
 
   /**

@@ -51,13 +51,11 @@ describe("retained messages for a persistent session", () => {
       ["replaced", () => nodes.node.publish("r/1", { retain: true, qos: 0 })],
       ["deleted", () => nodes.node.publish("r/1", { retain: true, qos: 0, payload: Buffer.alloc(0) })],
       ["deleted with its topic", () => nodes.node.perform({ kind: "delete-topic", topic: "r/1" })],
-      ["expired", () => nodes.state.clock.advance(60_000)],
     ];
-    const expiresAtMs = (): number => nodes.node.nowMs() + 50_000;
 
     /** Sets up a client that has received r/1 and r/2, and acknowledged neither. */
     function begin(): void {
-      nodes.node.publish("r/1", { retain: true, qos: 2, expiresAtMs: expiresAtMs() });
+      nodes.node.publish("r/1", { retain: true, qos: 2 });
       nodes.node.publish("r/2", { retain: true, qos: 2 });
       const before = nodes.connect();
       before.subscribe(options("r/+", 2));
@@ -95,7 +93,7 @@ describe("retained messages for a persistent session", () => {
 
     test.each(ways)("if %s while it waits to be resent, gets a PUBREL instead", (_, end) => {
       nodes.node.publish("r/0", { retain: true, qos: 2 });
-      nodes.node.publish("r/1", { retain: true, qos: 2, expiresAtMs: expiresAtMs() });
+      nodes.node.publish("r/1", { retain: true, qos: 2 });
       const before = nodes.connect();
       before.subscribe(options("r/+", 2));
       expect(before.receive()).toHaveLength(2);

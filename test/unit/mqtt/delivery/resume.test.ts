@@ -153,24 +153,6 @@ describe("after a node crash", () => {
     expect(peer.receive()).toEqual(["PUBLISH a m65536 q1 id=1"]);
   });
 
-  test("an in-flight QoS 2 message that has expired gets a PUBREL, which frees its packet id", () => {
-    const before = nodes.connect();
-    before.subscribe(options("a", 2));
-    nodes.node.publish("a", { qos: 2, expiresAtMs: nodes.node.nowMs() + 1_000 });
-    nodes.node.publish("a", { qos: 2 });
-    before.receive();
-    nodes.die();
-    nodes.state.clock.spend(2_000);
-    const after = nodes.connect();
-    expect(after.receive()).toEqual(["PUBLISH a m2 q2 id=2 dup", "PUBREL 1"]);
-    after.pubcomp(1);
-    after.pubrec(2);
-    after.receive();
-    after.pubcomp(2);
-    nodes.commitProgress();
-    expect(after.state.live.through).toBe(2);
-  });
-
   test("an in-flight QoS 2 message over the new Maximum Packet Size gets a PUBREL instead", () => {
     const before = nodes.connect();
     before.subscribe(options("a", 2));
