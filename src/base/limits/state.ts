@@ -356,4 +356,9 @@ export const accessLimits = {
    * further publishes at QoS 0.
    */
   pacedPauseMs: 60_000,
+  /**
+   * How long a rate-limited client's first publish waits for the queue of its previous connection, on another node
+   * that is slow but has not been declared down.
+   */
+  handoverMsMax: 5_000,
 };

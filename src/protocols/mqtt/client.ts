@@ -104,7 +104,6 @@ export class Client
   #pacer: Pacer | null = null;
   #resumesLater = false;
   #isPumpAsked = false;
-  #isDisplaced = false;
   #isEnded = false;
   #withWill = true;
   /** The Session Expiry Interval from the client's DISCONNECT, or `null` if it sent none. */
@@ -421,11 +420,9 @@ export class Client
   }
 
   /**
-   * Disconnects the client after the cluster has detached its session from this connection. No
-   * `close-session` command is needed in this case.
+   * Disconnects the client after the cluster has detached its session from this connection.
    */
   displaced(reason: DisplacedReason): void {
-    this.#isDisplaced = true;
     // Closing submits the throttled publishes, and the same log entry may have revoked their permission.
     if (this.#pacer?.isEmpty === false)
       this.access.permissions = this.context.gate.permissionsOf(this.access.identity, this.id);
@@ -456,8 +453,8 @@ export class Client
     this.context.clients.remove(this);
     this.context.meters?.clients.delete(this);
     if (this.#delivery !== null) this.context.sysBoard.leave(this.#delivery);
-    if (this.#isDisplaced) return;
     const { number: session, epoch } = this.session;
+    // After a takeover, this leaves the session alone, and only says that the connection's publishes are complete.
     this.context.closer.close({
       kind: "close-session",
       session,

@@ -281,7 +281,8 @@ export class Handshake implements PacketHandler {
       closer.closeUnused(session);
     } else {
       // Another connection took over the session in the same log entry that opened it. Close without a reason
-      // code, because DISCONNECT must not precede CONNACK.
+      // code, because DISCONNECT must not precede CONNACK. The other connection may be waiting for this one's end.
+      closer.closeUnused({ number: opened.session, epoch: opened.epoch });
       connection.refuse("session_displaced", "another connection came with the same client id", null);
     }
   }

@@ -5,12 +5,14 @@
  *    connection are noticed.
  * 2. A publish is rejected only at the head of the queue, and only if other connections make it wait too long.
  * 3. When the connection ends, the queue is submitted without delays, as an overdraft on the user's rate. The
- *    messages thus precede the will message and the client's next connection, without delaying either.
+ *    messages thus precede the will message and the client's next connection. If that connection is to another
+ *    process, its publishes wait for them (handover.ts).
  * 4. What does not fit into the overdraft is dropped and reported, so that reconnecting does not evade the limit.
  */
 import { limits } from "../../base/limits/limits.js";
 import type { Cancel, Clock } from "../../base/runtime/clock.js";
 import { Pause } from "./connection.js";
+import { Handover } from "./handover.js";
 import { Overflow } from "./overflow.js";
 import { LEVEL_5, qosBits } from "./packets/protocol.js";
 import type { DeferredPublish, Handling, MqttPublisher, PublishingClient } from "./publisher.js";
@@ -36,6 +38,7 @@ export class Pacer {
   readonly overflow: Overflow;
   readonly #client: PacedClient;
   readonly #clock: Clock;
+  readonly #handover: Handover;
   /** The longest wait in a full queue for which the socket is paused. */
   readonly #pauseMsMax: number;
   readonly #queue: Queued[] = [];
@@ -59,6 +62,7 @@ export class Pacer {
     this.#client = client;
     this.overflow = new Overflow(client);
     this.#clock = client.context.gate.usage.clock;
+    this.#handover = new Handover(client, this.#clock, () => this.drain());
   }
 
   get isEmpty(): boolean {
@@ -143,6 +147,7 @@ export class Pacer {
 
   /** Submits the queue synchronously, despite any backpressure, because the connection is being closed. */
   flush(): void {
+    this.#handover.cancel();
     this.#overdraw();
     this.#client.connection.attempt(() => {
       while (!this.isEmpty) this.#submitFirst("submit_last");
@@ -174,7 +179,11 @@ export class Pacer {
   /** Whether the queue has to wait for the cluster, whatever the rate limit allows. */
   get #isBlocked(): boolean {
     const { connection, publisher } = this.#client;
-    return publisher.hasFailed || connection.isPausedBy(Pause.Publishes | Pause.Saturated);
+    return (
+      publisher.hasFailed ||
+      this.#handover.isWaiting ||
+      connection.isPausedBy(Pause.Publishes | Pause.Saturated)
+    );
   }
 
   /** Submits, delays or rejects the first publish. Only that one is charged, so that a user's connections take turns. */

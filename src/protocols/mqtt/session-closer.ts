@@ -44,7 +44,7 @@ export class SessionCloser {
    * Closes a session whose client never received its CONNACK. The will message is still published
    * (MQTT-3.1.2-8).
    */
-  closeUnused({ number: session, epoch }: Session): void {
+  closeUnused({ number: session, epoch }: Pick<Session, "number" | "epoch">): void {
     this.close({
       kind: "close-session",
       session,

@@ -6,12 +6,18 @@
  * - The connection's will message has already been published to the same topic.
  * - The client's next connection has already published.
  *
- * Added in cluster version 7. The state record is:
+ * From cluster version 12, a connection is forgotten when its process submits `close-session`, which follows the
+ * connection's last publish. The client's next connection can wait for that, so that the second case does not arise
+ * (protocols/mqtt/handover.ts).
+ *
+ * Added in cluster version 7. The state record is the first of these, or from cluster version 12 the second:
  *
  *     l/<session>/<epoch>   session epoch clientId dueMs willTopic [publisher]
+ *     l/<session>/<epoch>   session epoch clientId dueMs willTopic node incarnation hasPublisher [publisher]
  */
 
 import { DueTimes } from "../due-times.js";
+import type { SessionOwner } from "../effects.js";
 import { COSTS, publisherCost, textCost } from "../footprint.js";
 import type { Publisher } from "../publisher.js";
 import { readPublisher, writePublisher } from "../publisher-codec.js";
@@ -25,6 +31,8 @@ import {
 } from "../records/records.js";
 
 export const ENDED_CONNECTIONS_PREFIX = "l/";
+/** The format version of a record that names the connection's process. Added in cluster version 12. */
+const RECORD_VERSION_OWNER = 12;
 
 /**
  * How long a closed connection is remembered, so that its last publishes can still be applied if they reach
@@ -59,6 +67,8 @@ interface Ended extends Connection {
   willTopic: string;
   /** The publisher of the connection's late publishes, or null if it was not recorded. */
   readonly publisher: Publisher | null;
+  /** The process that had the connection, or null before cluster version 12. */
+  readonly owner: SessionOwner | null;
 }
 
 export class EndedConnections {
@@ -78,13 +88,30 @@ export class EndedConnections {
     return this.#changed.size;
   }
 
-  displaced({ number, epoch, clientId }: Connection, publisher: Publisher | null, nowMs: number): void {
+  displaced(
+    { number, epoch, clientId }: Connection,
+    owner: SessionOwner | null,
+    publisher: Publisher | null,
+    nowMs: number,
+  ): void {
     const key = keyOf(number, epoch);
     if (this.#byKey.has(key)) return;
     const oldest = this.#byClient.get(clientId)?.at(-CONNECTIONS_PER_CLIENT_MAX);
     if (oldest !== undefined) this.#remove(oldest);
-    this.#add({ number, epoch, clientId, dueMs: nowMs + REMEMBERED_MS, willTopic: "", publisher });
+    this.#add({ number, epoch, clientId, dueMs: nowMs + REMEMBERED_MS, willTopic: "", publisher, owner });
     this.#changed.add(key);
+  }
+
+  /** Forgets a connection whose process has closed it, and so has submitted all its publishes. */
+  closed(session: number, epoch: number): void {
+    const ended = this.#byKey.get(keyOf(session, epoch));
+    if (ended?.owner) this.#remove(ended);
+  }
+
+  /** Returns the processes that may still submit publishes from the client's connections before `connection`. */
+  ownersBefore(connection: Connection): readonly SessionOwner[] {
+    const all = this.#byClient.get(connection.clientId) ?? [];
+    return all.flatMap((ended) => (compare(ended, connection) < 0 ? (ended.owner ?? []) : []));
   }
 
   willPublished({ number, epoch }: Connection, topic: string): void {
@@ -140,8 +167,12 @@ export class EndedConnections {
 
   /** Loads the record of a closed connection. Throws `FatalError` `store_corrupt` or `store_version`. */
   load({ key, value }: StateRecord): void {
-    const hasPublisher = (value[0] ?? 0) >= RECORD_VERSION_PUBLISHER;
-    const reader = openRecord(value, hasPublisher ? RECORD_VERSION_PUBLISHER : RECORD_VERSION);
+    const version = value[0] ?? 0;
+    const hasOwner = version > RECORD_VERSION_PUBLISHER;
+    const reader = openRecord(
+      value,
+      version < RECORD_VERSION_PUBLISHER ? RECORD_VERSION : RECORD_VERSION_OWNER,
+    );
     const number = reader.varint();
     const epoch = reader.varint();
     const ended = {
@@ -150,7 +181,10 @@ export class EndedConnections {
       clientId: reader.text(),
       dueMs: reader.varint(),
       willTopic: reader.text(),
-      publisher: hasPublisher ? readPublisher(reader) : null,
+      owner: hasOwner ? { node: reader.text(), incarnation: reader.varint() } : null,
+      publisher: (hasOwner ? reader.byte() === 1 : version === RECORD_VERSION_PUBLISHER)
+        ? readPublisher(reader)
+        : null,
     };
     reader.end();
     if (key !== keyOf(number, epoch)) throw corruptStateError(`unknown key ${JSON.stringify(key)}`);
@@ -186,18 +220,28 @@ function compare(one: Connection, other: Connection): number {
   return one.number - other.number || one.epoch - other.epoch;
 }
 
-function costOf({ clientId, willTopic, publisher }: Ended): number {
-  return COSTS.endedConnection + textCost(clientId) + textCost(willTopic) + publisherCost(publisher);
+function costOf({ clientId, willTopic, publisher, owner }: Ended): number {
+  const texts = textCost(clientId) + textCost(willTopic) + textCost(owner?.node ?? "");
+  return COSTS.endedConnection + texts + publisherCost(publisher);
 }
 
-function write(out: RecordBatch, { number, epoch, clientId, dueMs, willTopic, publisher }: Ended): void {
+function write(
+  out: RecordBatch,
+  { number, epoch, clientId, dueMs, willTopic, publisher, owner }: Ended,
+): void {
   const { writer } = out;
-  writer.byte(publisher === null ? RECORD_VERSION : RECORD_VERSION_PUBLISHER);
+  if (owner !== null) writer.byte(RECORD_VERSION_OWNER);
+  else writer.byte(publisher === null ? RECORD_VERSION : RECORD_VERSION_PUBLISHER);
   writer.varint(number);
   writer.varint(epoch);
   writer.text(clientId);
   writer.varint(dueMs);
   writer.text(willTopic);
+  if (owner !== null) {
+    writer.text(owner.node);
+    writer.varint(owner.incarnation);
+    writer.byte(publisher === null ? 0 : 1);
+  }
   if (publisher !== null) writePublisher(writer, publisher);
   out.put(keyOf(number, epoch));
 }

@@ -38,7 +38,9 @@ describe("session takeover (MQTT-3.1.4-3)", () => {
     await other.expectClosed();
     await until(() => server.mqttServer.clients().length === 0);
     // The other node now owns the session, so this node must not close it.
-    expect(server.broker.commands.some(({ kind }) => kind === "close-session")).toBe(false);
+    await until(() => server.broker.commands.filter(({ kind }) => kind === "close-session").length === 2);
+    for (const id of ["me", "other"])
+      expect(server.broker.state.sessions.byClientId(id)?.owner?.node).toBe("2");
   });
 
   it("a session can be taken back from another node", async () => {

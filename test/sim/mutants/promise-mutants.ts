@@ -58,7 +58,7 @@ export const PROMISES: readonly Mutant[] = [
     nodes: 3,
     edits: edit(
       `${MACHINE}/sessions/rules/session-lifecycle.js`,
-      "state.endedConnections.displaced(session, publisher, state.timeMs);",
+      "state.endedConnections.displaced(session, storedOwner, publisher, state.timeMs);",
       ";",
     ),
     conditions: struckBy("none"),

@@ -52,6 +52,27 @@ it("after a session takeover, the old connection's publishes are accepted until 
   expect(endedConnections()).toEqual([]);
 });
 
+it.each([
+  [12, ["a", "b"], ["b"], "session_displaced"],
+  [11, [], [], "published"],
+])(
+  "in cluster version %i, the processes of old connections are %j, and %j once the first is closed",
+  (clusterVersion, before, after, late) => {
+    driver = started({}, clusterVersion);
+    const owners = (): string[] =>
+      driver.machine.endedConnections
+        .ownersBefore({ number: 1, epoch: 3, clientId: "c" })
+        .map(({ node }) => node);
+    for (const node of ["a", "b", "c"]) step(node, open("c"));
+    expect(step("a", publishBy(1))).toBe("published");
+    expect(owners()).toEqual(before);
+    expect(step("a", close(1, 1))).toBe("session_displaced");
+    expect(owners()).toEqual(after);
+    expect(step("a", publishBy(1))).toBe(late);
+    expect(step("c", publishBy(3))).toBe("published");
+  },
+);
+
 it("repeated takeovers of one client id leave at most 16 records of old connections, which expire within 20 seconds", () => {
   for (let i = 0; i < 40; i += 1) step("a", open("c"));
   expect(endedConnections()).toHaveLength(16);

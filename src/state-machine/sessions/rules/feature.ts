@@ -59,8 +59,9 @@ interface SessionQueries {
     page(after: number, limit: number): readonly Session[];
   };
   readonly discardedSessions: Pick<State["discardedSessions"], "of" | "next">;
+  readonly endedConnections: Pick<State["endedConnections"], "ownersBefore">;
   readonly wills: Readonly<State["wills"]>;
-  readonly nodes: Pick<State["nodes"], "up" | "edgeCount">;
+  readonly nodes: Pick<State["nodes"], "up" | "isUp" | "edgeCount">;
   readonly origins: Pick<State["origins"], "lastOf">;
   /** The sessions that are connected to a process, in no particular order. */
   sessionsAt(owner: SessionOwner): readonly Session[];
@@ -165,8 +166,9 @@ export const SESSIONS = {
     discardedSessions.expire(timeMs);
   },
   runDue: settleDue,
-  queries: ({ sessions, discardedSessions, wills, nodes, origins }): SessionQueries => ({
+  queries: ({ sessions, endedConnections, discardedSessions, wills, nodes, origins }): SessionQueries => ({
     sessions,
+    endedConnections,
     discardedSessions,
     wills,
     nodes,

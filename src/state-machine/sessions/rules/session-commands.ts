@@ -212,6 +212,7 @@ function takeOver(
 }
 
 export function applyClose(state: State, command: CloseSessionCommand, effects: EffectList): CommandResult {
+  state.endedConnections.closed(command.session, command.epoch);
   const session = connectedSession(state, command);
   if (session === undefined) return DISPLACED;
   if (!command.withWill) state.sessions.setWill(session, null);

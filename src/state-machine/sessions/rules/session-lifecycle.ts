@@ -3,7 +3,13 @@
  * notifies the node that has the connection.
  */
 
-import { ADMISSION_SINCE, DEADLINES_SINCE, DROPS_SINCE, REVOCATIONS_SINCE } from "../../cluster-version.js";
+import {
+  ADMISSION_SINCE,
+  DEADLINES_SINCE,
+  DROPS_SINCE,
+  HANDOVERS_SINCE,
+  REVOCATIONS_SINCE,
+} from "../../cluster-version.js";
 import { encodeBody } from "../../delays/delay-records.js";
 import { willKeyOf } from "../../delays/delays.js";
 import type { DisplacedReason, EffectList } from "../../effects.js";
@@ -88,8 +94,9 @@ export function displace(
   if (owner === null) return;
   state.presences.noteClient(session, announced);
   const publisher = effects.recordsPublishers ? session.publisher : null;
+  const storedOwner = state.clusterVersion >= HANDOVERS_SINCE ? owner : null;
   if (state.clusterVersion >= DEADLINES_SINCE && reason !== "revoked")
-    state.endedConnections.displaced(session, publisher, state.timeMs);
+    state.endedConnections.displaced(session, storedOwner, publisher, state.timeMs);
   effects.displaced({ session: number, epoch, clientId, owner, reason });
 }
 
