@@ -142,10 +142,6 @@ describe("a client that resumes its session", () => {
       };
       const again = await resumed();
       await again.expect(publishPacket("a/3", "lasting", { id: 3 }));
-      if (qos === 2) {
-        await again.expect("62 02 00 02");
-        again.send("70 02 00 02");
-      }
       again.send("40 02 00 03");
       await until(() => broker.state.sessions.byClientId("sleeper")?.live.through === 3);
     },

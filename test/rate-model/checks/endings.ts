@@ -2,6 +2,7 @@
  * Rule 3: the end of a connection loses nothing that was queued, and causes few duplicates. What the overdraft's limit
  * drops is judged in overdraft.ts.
  */
+import { limits } from "../../../src/base/limits/limits.js";
 import type { ConnectionRecord, History, Publish } from "../history.js";
 import { isInOutage, PROMPT_MS, seconds, type Violation } from "./check.js";
 import { grouped, isReadLate, type Queue } from "./queues.js";
@@ -14,7 +15,11 @@ function isStored({ position }: Publish): boolean {
  * Returns whether the guarantees about order forbid storing a publish. That needs a takeover that could not wait
  * for it, because it was on another node, or because the publish was still unread.
  */
-function isTooLate({ connection, message, read }: Publish, sameClient: readonly Queue[]): boolean {
+function isTooLate(
+  history: History,
+  { connection, message, read }: Publish,
+  sameClient: readonly Queue[],
+): boolean {
   const { device, node, begun } = connection;
   const successors = sameClient.filter(
     (other) =>
@@ -22,15 +27,24 @@ function isTooLate({ connection, message, read }: Publish, sameClient: readonly 
       other.connection.closed?.step !== undefined &&
       other.connection.closed.step > begun.step,
   );
-  if (
-    successors.every((other) => other.connection.node === node) &&
-    !isReadLate(sameClient, connection, read)
-  )
-    return false;
+  const isLate = isReadLate(sameClient, connection, read);
+  if (successors.every((other) => other.connection.node === node) && !isLate) return false;
   return (
     device.will === "same topic" ||
     (message.qos === 2 && device.isPersistent) ||
-    successors.some(({ entries }) => entries.some(({ publish }) => publish.submitted !== undefined))
+    successors.some(({ entries }) =>
+      entries.some(
+        ({ publish }) => publish.submitted !== undefined && (isLate || couldNotWait(history, publish)),
+      ),
+    )
+  );
+}
+
+/** Returns whether a publish was submitted because its connection was being closed, or the cluster had stalled. */
+function couldNotWait(history: History, { connection: { flushes, closed }, submitted }: Publish): boolean {
+  const ms = submitted?.ms ?? Number.NaN;
+  return (
+    [...flushes, closed].some((end) => end?.ms === ms) || isInOutage(history, ms - limits.handoverMsMax, ms)
   );
 }
 
@@ -46,7 +60,7 @@ function* checkLosses(history: History, queue: Queue, sameClient: readonly Queue
     if (submitted === undefined) continue;
     const isExcused =
       failure === "session_displaced"
-        ? isTooLate(publish, sameClient)
+        ? isTooLate(history, publish, sameClient)
         : failure !== undefined && isInOutage(history, submitted.ms, submitted.ms + 10_000);
     if (!isExcused) yield { rule: `3: a ${end ? "queued" : "submitted"} publish is lost`, detail };
   }
