@@ -16,7 +16,7 @@ const CORE = [
   "common",
   "cluster",
   "src/(base|config|state-machine|commands|store/state|topics|replica)",
-  "src/services/(security|backup|repair|requests|trace)",
+  "src/services/(security|backup|repair|requests|trace|queues|shares)",
   "src/protocols/(listen|mqtt)",
 ];
 /** The features that are built on the core. Transactions are among them because they can complete jobs. */

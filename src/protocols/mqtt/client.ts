@@ -419,9 +419,7 @@ export class Client
     subscriptions.refreshSys();
   }
 
-  /**
-   * Disconnects the client after the cluster has detached its session from this connection.
-   */
+  /** Disconnects the client after the cluster has detached its session from this connection. */
   displaced(reason: DisplacedReason): void {
     // Closing submits the throttled publishes, and the same log entry may have revoked their permission.
     if (this.#pacer?.isEmpty === false)

@@ -384,7 +384,7 @@ export class ReplicaMaintenance {
       await needed.gather(wouldGo);
       return (topicId, holders) => needed.above(topicId, holders);
     };
-    const hasHolders = machine.sessions.size + machine.shares.size + machine.consumers.size > 0;
+    const hasHolders = machine.sessions.size + machine.shares.byNumber.size + machine.consumers.size > 0;
     return { needed, policy: hasHolders ? { holds, rankHeld: (table) => needed.rank(table) } : {} };
   }
 }
