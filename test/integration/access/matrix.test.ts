@@ -188,7 +188,15 @@ function readersOf(name: string, id: number): Promise<() => Promise<void>>[] {
       const device = await Device.open(cell.node, cell.proof, {}, transport);
       expect(await device.subscribe(`${share}${prefix}/#`)).toBe(1);
       return async () => {
-        await (keeps ? device.through(`${prefix}/a`) : device.closed);
+        if (keeps) await device.through(`${prefix}/a`);
+        else if (share === "") await device.closed;
+        else {
+          // A worker stays connected while it may log in, so that its group keeps the message.
+          const untilRefused = async (): Promise<void> => {
+            while ((await device.subscribe(`${share}${prefix}/#`)) < 0x80);
+          };
+          await Promise.race([device.closed, untilRefused().catch(() => device.closed)]);
+        }
         expect(device.topics, `${name}, ${transport}, node ${id}`).toEqual(keeps ? [`${prefix}/a`] : []);
       };
     }),

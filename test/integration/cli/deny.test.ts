@@ -63,7 +63,7 @@ it("clients show says that a deny rule refused an MQTT client's publish or subsc
   const attempts: Record<string, (client: mqtt.MqttClient) => Promise<unknown>> = {
     publisher: (client) => client.publishAsync("house/locks/1", "open", { qos: 1 }),
     subscriber: (client) => client.subscribeAsync("house/locks/+"),
-    worker: (client) => client.subscribeAsync("$share/all/house/#"),
+    worker: (client) => client.subscribeAsync("$share/all/house/locks/#"),
   };
   for (const [clientId, attempt] of Object.entries(attempts)) {
     const options = { clientId, username: "ana", password, protocolVersion: 5 } as const;

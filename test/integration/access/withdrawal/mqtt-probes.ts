@@ -180,7 +180,7 @@ type Filters = (visit: Visit) => readonly string[];
 
 export const WIDE: Filters = ({ filter }) => [filter];
 export const EXACT: Filters = ({ topics }) => topics;
-/** The shared subscription that overlaps the rule is refused, so the neighbour needs one of its own. */
+/** A shared subscription that overlaps the rule, and one for each topic. */
 export const SHARED: Filters = ({ name, filter, topics }) =>
   [filter, ...topics].map((it, at) => `$share/${name}-${at}/${it}`);
 
