@@ -47,8 +47,8 @@ type Removable = keyof typeof REMOVABLE;
 
 const options = {
   from: {
-    kind: text("earliest|latest|ID"),
-    help: "add: start with the oldest stored message (earliest), with new messages (latest), or after this event id (default: latest)",
+    kind: text("earliest|latest|ID|TIME"),
+    help: "add: start with the oldest stored message (earliest), with new messages (latest), after this event id, or at this time, such as 1d (ago) or 2030-01-31T18:00:00Z (default: latest)",
   },
   ...settings,
   unset: repeatable(
@@ -105,7 +105,8 @@ Subcommands:
   consumer ls                                 list the consumers
   consumer show CONSUMER                      show its settings and its progress
   consumer pause|resume CONSUMER              pause or resume delivery; messages are kept meanwhile
-  consumer seek CONSUMER earliest|latest|ID   move its position, to replay or skip messages
+  consumer seek CONSUMER POSITION             replay or skip messages; POSITION is earliest, latest,
+                                              an event id, or a time such as 1d (ago)
   consumer failing CONSUMER                   list the jobs that have failed and will be retried
   consumer dead CONSUMER                      list its dead letters
   consumer job CONSUMER ID                    show a failing job or a dead letter, with its message
@@ -127,7 +128,7 @@ export const consumer: CliCommand = verbCommand({
     show: { takes: ["CONSUMER"], run: show },
     pause: { takes: ["CONSUMER"], run: pausing(true) },
     resume: { takes: ["CONSUMER"], run: pausing(false) },
-    seek: { takes: ["CONSUMER", "earliest|latest|ID"], flags: ["yes"], run: seek },
+    seek: { takes: ["CONSUMER", "earliest|latest|ID|TIME"], flags: ["yes"], run: seek },
     failing: { takes: ["CONSUMER"], run: listJobs("failing") },
     dead: { takes: ["CONSUMER"], run: listJobs("dead") },
     job: { takes: ["CONSUMER", "ID"], run: showJob },

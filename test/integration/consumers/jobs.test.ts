@@ -143,6 +143,25 @@ describe("a consumer", () => {
     expect(payloadsOf(await api.drain("seek"))).toEqual(["1", "2"]);
   });
 
+  it("starts at a time, and moves to one", async () => {
+    await api.publish("clock/a", "1");
+    const [first] = (await api.do("GET /topic/messages?topic=clock/a")).messages;
+    const at = first.timestamp + 1;
+    await expect.poll(() => Date.now()).toBeGreaterThan(at + 20);
+    await api.publish("clock/b", "2", "3");
+    await api.add("dated", { filters: ["clock/#"], from: new Date(at).toISOString() });
+    expect(payloadsOf(await api.drain("dated"))).toEqual(["2", "3"]);
+    for (const [seek, expected] of [
+      ["1d", ["1", "2", "3"]],
+      [String(at), ["2", "3"]],
+      [String(at - 1), ["1", "2", "3"]],
+      [String(Date.now() + 30_000), []],
+    ] as const) {
+      await api.do("PATCH /consumers/dated", { seek });
+      expect(payloadsOf(await api.drain("dated")), seek).toEqual(expected);
+    }
+  });
+
   it("keeps omitted settings on PATCH, and resets them to their defaults on PUT", async () => {
     const defaults = await api.add("settings");
     expect(defaults).toMatchObject({

@@ -172,6 +172,9 @@ it("removing, editing or moving a consumer needs --yes only for messages that no
   expect(await cli("consumer", "rm", "work")).toMatchObject(refusal("7 messages"));
   expect(await cli("consumer", "seek", "work", "latest")).toMatchObject(refusal("7 messages"));
   expect(await cli("consumer", "seek", "work", second)).toMatchObject(refusal("2 messages"));
+  const soon = new Date(Date.now() + 30_000).toISOString();
+  expect(await cli("consumer", "seek", "work", soon)).toMatchObject(refusal("7 messages"));
+  expect(await cli("consumer", "seek", "work", "1d")).toMatchObject({ code: 0 });
   expect(await cli("consumer", "set", "work", "jobs/a")).toMatchObject(refusal("2 messages"));
   expect(await cli("consumer", "add", "work", "jobs/b")).toMatchObject(refusal("5 messages"));
   expect(await cli("consumer", "set", "work", "jobs/+")).toMatchObject({ code: 0 });

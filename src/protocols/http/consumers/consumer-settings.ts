@@ -8,7 +8,6 @@ import { denialReason, subscriptionDenialReason } from "../../../base/access/ref
 import type { AccessRules } from "../../../base/access/rules.js";
 import { invalid, JangadaError } from "../../../base/errors.js";
 import { limits } from "../../../base/limits/limits.js";
-import type { NodeBroker } from "../../../replica/broker.js";
 import { readBridge, writeBridge } from "../../../services/consumers/bridge/bridge-settings.js";
 import {
   FULL_BACKLOGS_SINCE,
@@ -16,7 +15,7 @@ import {
   PUBLISHER_PERMISSION_SINCE,
   SET_ASIDE_SINCE,
 } from "../../../state-machine/cluster-version.js";
-import { type ConsumerSettings, SEEK_LATEST } from "../../../state-machine/command.js";
+import type { ConsumerSettings } from "../../../state-machine/command.js";
 import {
   DEFAULT_RETRIES,
   isBridgeDestination,
@@ -27,7 +26,7 @@ import { hasBrokerScheme } from "../../bridge/address.js";
 import { BRIDGE_ONLY_FIELDS, makeBridge } from "../../bridge/destination.js";
 import { checkTopics, incomingFilters, mappedFilters } from "../../bridge/topic-checks.js";
 import { describeDestination, makeDestination, readDestination, urlOf } from "../../webhook/destination.js";
-import { readCursor } from "../stream/cursor.js";
+import { START_FORMS, startSchema } from "../request/start-position.js";
 import { bridgeFields } from "./bridge-fields.js";
 import {
   GIVE_UP_SECONDS,
@@ -65,8 +64,6 @@ const DEFAULTS: ConsumerSettings = {
   ...DEFAULT_RETRIES,
   destination: "",
 };
-
-const place = z.string('must be "earliest", "latest" or an event id');
 
 const FILTERS_EXPECTED = `must be a list of 1 to ${limits.consumerFiltersMax} topic filters, such as ["jobs/#"]`;
 const filters = z
@@ -178,10 +175,10 @@ const optionalFields = {
 export const putSchema = z
   .strictObject({
     filters,
-    from: place
+    from: startSchema
       .optional()
       .describe(
-        "Where a new consumer starts: `latest` (the default), `earliest`, or after an event id. Ignored if the consumer exists.",
+        `Where a new consumer starts: ${START_FORMS}. Defaults to \`latest\`. Ignored if the consumer exists.`,
       ),
     ...optionalFields,
   })
@@ -192,11 +189,9 @@ export const patchSchema = z
     filters,
     ...optionalFields,
     paused: z.boolean().optional(),
-    seek: place
+    seek: startSchema
       .optional()
-      .describe(
-        "Moves the consumer's cursor to `earliest`, to `latest`, or to just after an event id. Outstanding receipts become stale.",
-      ),
+      .describe(`Where the consumer continues: ${START_FORMS}. Outstanding receipts become stale.`),
   })
   .meta({ id: "ConsumerChange" });
 
@@ -470,25 +465,6 @@ export function addressesOf(destination: string): readonly string[] {
   if (!isBridgeDestination(destination)) return destination === "" ? [] : [urlOf(destination)];
   const { url, fallbacks } = readBridge(destination);
   return [url, ...fallbacks];
-}
-
-/**
- * Converts a consumer's requested starting point, `given`, to the message position after which it reads.
- * `given` is "earliest", "latest" or an event id. Throws `invalid_cursor`, naming the request's `field`, for
- * an invalid one.
- */
-export function positionOf(broker: NodeBroker, field: "from" | "seek", given: string): number {
-  if (given === "earliest") return 0;
-  if (given === "latest") return SEEK_LATEST;
-  try {
-    return broker.positionOf(readCursor(given).id);
-  } catch (error) {
-    if (!(error instanceof JangadaError)) throw error;
-    throw new JangadaError(
-      error.code,
-      `${field} is "earliest", "latest" or the id of a message: ${error.message}`,
-    );
-  }
 }
 
 /**

@@ -24,7 +24,6 @@ import {
   millisecondsOf,
   patchConsumerSettings,
   patchSchema,
-  positionOf,
   putSchema,
   type ResolvedConsumerSettings,
   replaceConsumerSettings,
@@ -36,6 +35,7 @@ import {
 import { redriveFailure, searchOf } from "../consumers/job-search.js";
 import { type HttpContext, identityOf, isExposed, submitAsAdmin } from "../context.js";
 import { keyOfCursor, nextCursor, pageOf, pageQuery } from "../request/query.js";
+import { startPositionOf } from "../request/start-position.js";
 import { countSchema, NO_CONTENT, type Route, route, WRITE_ERRORS } from "./route.js";
 
 const NUMBER = /^(?:0|[1-9]\d{0,14})$/;
@@ -88,12 +88,12 @@ async function change<Made extends Change>(
   context: HttpContext,
   request: IncomingMessage,
   name: string,
-  make: (before: Consumer | undefined) => Made,
+  make: (before: Consumer | undefined) => Made | Promise<Made>,
 ): Promise<Made> {
   for (let tries = 1; ; tries += 1) {
     const before = context.consumers.byName(name);
     const revision = before?.revision ?? 0;
-    const made = make(before);
+    const made = await make(before);
     const { settings, seek = null, isPaused = null, redrives = false } = made;
     await assertMaySet(context, request, before?.settings.destination ?? "", settings.destination);
     try {
@@ -212,19 +212,16 @@ export const consumerRoutes: readonly Route[] = [
     async handle({ params: { name }, query, body, request, reply }, context) {
       const { audit, broker } = context;
       assertSettingsSupported(broker.state.clusterVersion, body);
-      const made = await change(context, request, name, (before) => {
+      const made = await change(context, request, name, async (before) => {
         if (before !== undefined && !query.replace) throw new JangadaError("consumer_exists");
         const { settings, secret } = replaceConsumerSettings(name, before?.settings, body);
         audit.note(request, describeConsumerChange(body, settings));
         assertClusterSupportsBridge(broker.state.clusterVersion, settings.destination);
         assertUserPermissions(broker.state.access, settings);
         const isNew = before === undefined;
-        return {
-          settings,
-          secret,
-          isNew,
-          seek: isNew ? positionOf(broker, "from", body.from ?? "latest") : null,
-        };
+        const from = body.from ?? "latest";
+        const seek = isNew ? await startPositionOf(context, reply.raw, settings.filters, "from", from) : null;
+        return { settings, secret, isNew, seek };
       });
       if (!made.isNew) reply.code(200);
       return changed(context, request, name, made);
@@ -244,10 +241,10 @@ export const consumerRoutes: readonly Route[] = [
     bodyBytesMax: limits.consumerBodyBytesMax,
     response: { status: 200, description: "The updated consumer.", body: consumerSchema },
     errors: ["invalid_filter", "invalid_cursor", "upgrade_pending", ...CHANGE_ERRORS],
-    async handle({ params: { name }, body, request }, context) {
+    async handle({ params: { name }, body, request, reply }, context) {
       const { audit, broker } = context;
       assertSettingsSupported(broker.state.clusterVersion, body);
-      const made = await change(context, request, name, (before) => {
+      const made = await change(context, request, name, async (before) => {
         const { settings, secret } = patchConsumerSettings(name, existing(before, name).settings, body);
         audit.note(request, describeConsumerChange(body, settings));
         assertClusterSupportsBridge(broker.state.clusterVersion, settings.destination);
@@ -258,7 +255,10 @@ export const consumerRoutes: readonly Route[] = [
           [body.as, body.filters, body.in, body.mappings, body.publisher].some((field) => field !== undefined)
         )
           assertUserPermissions(broker.state.access, settings);
-        const seek = body.seek === undefined ? null : positionOf(broker, "seek", body.seek);
+        const seek =
+          body.seek === undefined
+            ? null
+            : await startPositionOf(context, reply.raw, settings.filters, "seek", body.seek);
         return { settings, secret, seek, isPaused: body.paused ?? null };
       });
       return changed(context, request, name, made);

@@ -1,5 +1,6 @@
 /** POST /removals/count counts what an action would remove, so that a client can ask its user first. */
 
+import type { ServerResponse } from "node:http";
 import * as z from "zod";
 import { NO_REMOVALS, type Removals } from "../../../../common/removals.js";
 import { invalid, JangadaError } from "../../../base/errors.js";
@@ -13,11 +14,11 @@ import {
 import {
   patchConsumerSettings,
   patchSchema,
-  positionOf,
   putSchema,
   replaceConsumerSettings,
 } from "../consumers/consumer-settings.js";
 import type { HttpContext } from "../context.js";
+import { startPositionOf } from "../request/start-position.js";
 import { assertStored } from "../request/topic-path.js";
 import { countSchema, positive, type Route, route } from "./route.js";
 
@@ -84,18 +85,18 @@ export const countRemovalsRoute: Route = route({
     body: removalsSchema,
   },
   errors: ["invalid_topic", "invalid_filter", "invalid_cursor", "no_leader"],
-  async handle({ body }, context) {
+  async handle({ body, reply }, context) {
     if (SUBJECTS.filter((subject) => body[subject] !== undefined).length !== 1)
       throw invalid(`give exactly one of ${SUBJECTS.join(", ")}`);
     const changes = [body.patch, body.put].filter((change) => change !== undefined);
     if (changes.length > (body.consumer === undefined ? 0 : 1))
       throw invalid("give at most one of patch and put, and only with consumer");
     await context.cluster.readBarrier();
-    return count(context, body);
+    return count(context, reply.raw, body);
   },
 });
 
-async function count(context: HttpContext, action: Action): Promise<Removals> {
+async function count(context: HttpContext, response: ServerResponse, action: Action): Promise<Removals> {
   const { broker } = context;
   const { retention } = context.ofMember();
   const { topic, imported, user, session, consumer: name = "", patch, put } = action;
@@ -117,7 +118,10 @@ async function count(context: HttpContext, action: Action): Promise<Removals> {
     ? patchConsumerSettings(name, before, patch)
     : put && replaceConsumerSettings(name, before, put);
   const filters = after?.settings.filters ?? null;
-  const seek = patch?.seek === undefined ? undefined : positionOf(broker, "seek", patch.seek);
+  const seek =
+    patch?.seek === undefined
+      ? undefined
+      : await startPositionOf(context, response, filters ?? [], "seek", patch.seek);
   if (seek === undefined && filters !== null && before.filters.every((filter) => filters.includes(filter)))
     return NO_REMOVALS;
   return retention.previewRelease({ consumer: { name, filters, seek } });
