@@ -1,6 +1,6 @@
 /**
  * The named schemas of /openapi.json, by openapi-typescript. `npm run suite snippets -- wire --update` writes this file.
- * Hash of the schemas and these types: 99ca2b740087b7b72390b0666eac4fd21c1c869a2a9cea7b76bb9b41fc9cfba7
+ * Hash of the schemas and these types: 3fffbeadb29a65a9055a2ff212ba9ceeb4343b99210cd0c936039732b88d1d21
  */
 export interface components {
     schemas: {
@@ -324,7 +324,7 @@ export interface components {
             readonly notificationTopic?: string | null;
             readonly roundRobin?: boolean | null;
             readonly paused?: boolean;
-            /** Moves the consumer's cursor to `earliest`, to `latest`, or to just after an event id. Outstanding receipts become stale. */
+            /** Where the consumer continues: `earliest`, `latest`, after an event id, or at a time such as `1d` (ago) or `2030-01-31T18:00:00Z`. Outstanding receipts become stale. */
             readonly seek?: string;
         };
         readonly BridgeMapping: {
@@ -339,7 +339,7 @@ export interface components {
         readonly ConsumerSettings: {
             /** The topic filters to consume. For a bridge, they select the outgoing messages. Only a bridge may have none. */
             readonly filters?: readonly string[];
-            /** Where a new consumer starts: `latest` (the default), `earliest`, or after an event id. Ignored if the consumer exists. */
+            /** Where a new consumer starts: `earliest`, `latest`, after an event id, or at a time such as `1d` (ago) or `2030-01-31T18:00:00Z`. Defaults to `latest`. Ignored if the consumer exists. */
             readonly from?: string;
             /** The URL of a webhook (http, https) or of a bridge's remote broker (mqtt, mqtts, ws, wss). Without it, workers pull the messages. */
             readonly to?: string | null;
@@ -997,6 +997,8 @@ export interface components {
             readonly lag: number;
             /** Whether `lag` is exact rather than an estimate. */
             readonly lagExact: boolean;
+            /** The number of messages that wait until the consumer's user or its workers may read them. They count as `lag` only in the state `unauthorized`. Absent if there are none. */
+            readonly withheld?: number;
             /** The number of messages that are leased to a worker or being pushed. */
             readonly open: number;
             readonly waitingPulls: number;
@@ -1007,7 +1009,7 @@ export interface components {
             readonly lost: number;
             /** The number of dead letters that have not been redriven or discarded. */
             readonly dead: number;
-            /** The most recent error. Its message is masked as `***`, except for administrators and the workers of a pull consumer. */
+            /** The most recent error. Its message is masked as `***`, except for administrators and the workers of a pull consumer that have no deny rule on its topics. */
             readonly lastError: {
                 readonly message: string;
                 /** A Unix timestamp in milliseconds. */
