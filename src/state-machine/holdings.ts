@@ -122,4 +122,11 @@ export interface BacklogCursor {
   readonly user: string;
   /** Whether the messages are kept even beyond the limit on backlogs, at which publishes are refused instead. */
   readonly isLossless?: boolean;
+  /** The filters of topics that are left out, although they match `filter`, which then has a wildcard. */
+  readonly except?: readonly string[];
+  /**
+   * Set if the messages wait for a permission. They are the first to go at the limit on backlogs, and do not keep
+   * their topics from eviction, so they never cause a publish to be refused.
+   */
+  readonly isWithheld?: true;
 }

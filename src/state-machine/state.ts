@@ -173,6 +173,7 @@ export class State {
       (ms) => this.stretched(ms),
       () => this.clusterVersion,
       this.retention.fullBacklogs,
+      this,
     );
     this.shares = new SharedGroups(
       {

@@ -226,12 +226,14 @@ async function set(
 
 async function list(base: URL, _args: readonly string[], given: ConsumerOptions): Promise<void> {
   for await (const row of rowsOf<Consumer>(base, { path: "consumers" }, CONSUMER)) {
-    const { name, state, filters, to, lag, open: opened, dead } = row;
+    const { name, state, filters, to, lag, withheld, open: opened, dead } = row;
     const counts = [`lag ${lag}`, `open ${opened}`, `dead ${dead}`];
     const way = hasBridgeLink(row)
       ? bridgeColumns(row)
       : [typeof to === "string" ? `pushed to ${to}` : "pulled"];
-    await report(given, row, [[name, state, ...counts, filters.join(" "), ...way]]);
+    await report(given, row, [
+      [name, state, ...counts, filters.join(" "), ...way, ...(withheld ? [`withheld ${withheld}`] : [])],
+    ]);
   }
 }
 

@@ -21,6 +21,8 @@ import {
   verdictOfPassed,
 } from "../trace/verdict.js";
 
+const WITHHELD = "It waits until the consumer's user and one of its workers may read the topic.";
+
 /** Lists the consumers whose filters match the message's topic. */
 export const consumerReaders: ReaderList = (source, message, after) => {
   for (const consumer of source.state.consumers.all()) {
@@ -70,11 +72,17 @@ export function traceConsumer(source: TraceSource, message: StoredMessage, consu
 export function traceUnfinished({ position, topic }: StoredMessage, consumer: Consumer): Verdict | undefined {
   const { backlog, bookmarks, isPaused, isUnauthorized } = consumer;
   const job = consumer.jobAt(position);
+  const { tracked } = consumer.permissions;
+  const isWithheld = consumer.awaitsPermission(topic.name);
+  const isUntracked =
+    isWithheld && !consumer.queues(topic.name) && position > (tracked?.after ?? consumer.cursor);
   const isInBacklog = backlog !== null && position > backlog.after && position <= backlog.through;
   const isUnread = isInBacklog || position >= (bookmarks.get(topic.id)?.position ?? Number.POSITIVE_INFINITY);
-  if (job === undefined && !(isUnread && (isUnauthorized || consumer.reads(topic.name)))) return undefined;
+  const isWanted = isUnauthorized || isWithheld || consumer.reads(topic.name);
+  if (job === undefined && !isUntracked && !(isUnread && isWanted)) return undefined;
   if (job?.state === "leased") return pending("unacknowledged");
   if (isPaused || isUnauthorized) return pending("paused");
+  if (isWithheld) return { ...pending("paused"), explanation: WITHHELD };
   return pending(job !== undefined && job.reason !== "" ? "retrying" : "queued");
 }
 

@@ -40,6 +40,11 @@ export async function readFill(
   if (wanted === 0 || range === null) return null;
   const filters = filterSetOf(isRedrive ? [deadTopicOf(consumer.name)] : settings.filters);
   const skips = !isRedrive && bookmarks.size > 0;
+  // Retention does not keep the withheld topics like the others, so their removal is no loss for this read.
+  const readable = consumer.permissions.readable(settings.filters);
+  const kept = isRedrive || !consumer.withholds ? filters : filterSetOf(readable.filters, readable.except);
+  // A new permission makes the read outdated, just as the end of a bookmark does.
+  const mayOutdate = skips || (!isRedrive && consumer.withholds && settings.user !== "");
   const { messages, next } = await readPage(parts, {
     ...range,
     topics: skips ? without(parts.selection(filters), bookmarks) : parts.selection(filters),
@@ -56,9 +61,9 @@ export async function readFill(
     isRedrive,
     after: range.after,
     through: Math.min(next, range.through),
-    trimmedThrough: parts.broker.messages.trimmedThrough(filters, range.after, next),
+    trimmedThrough: parts.broker.messages.trimmedThrough(kept, range.after, next),
     jobs: messages.flatMap((message) => jobOf(parts, consumer, message, isRedrive) ?? []),
-    ...(skips && { asOf: nextNumber }),
+    ...(mayOutdate && { asOf: nextNumber }),
   };
 }
 
@@ -145,6 +150,6 @@ function jobOf(
     const { name } = originalOf(message, parts.broker.state.calendar).message.topic;
     return { ...job, lane: (parts.machine().topics.byName(name) ?? topic).id };
   }
-  if (hasExpired(parts, message) || !consumer.reads(topic.name)) return null;
+  if (hasExpired(parts, message) || !consumer.queues(topic.name)) return null;
   return message.sessionNumber === sessionNumberOf(consumer) ? null : job;
 }

@@ -7,6 +7,7 @@ import { JangadaError } from "../../base/errors.js";
 import { limits } from "../../base/limits/limits.js";
 import type { Cancel } from "../../base/runtime/clock.js";
 import type { JobAcknowledgement } from "../../state-machine/command.js";
+import { deniedAmong, isSameList, NO_FILTERS } from "../../state-machine/consumers/consumer-permissions.js";
 import { type Consumer, mayPull } from "../../state-machine/consumers/consumer-view.js";
 import type { Effect, Lease } from "../../state-machine/effects.js";
 import { submit } from "../queues/parts.js";
@@ -35,8 +36,8 @@ interface Running extends PullRequest {
   isCancelled: boolean;
   /**
    * Set if this pull request stopped waiting for messages because the state machine may have lost track of
-   * it, for example after a snapshot was installed. The request is then submitted again, instead of returning
-   * an empty result.
+   * it, for example after a snapshot was installed, or because the client's deny rules have changed. The request
+   * is then submitted again, instead of returning an empty result.
    */
   isInterrupted: boolean;
   /** Stops this pull request from waiting for messages. */
@@ -185,13 +186,20 @@ export class Pulls implements ConsumerPort {
    * requesting client may no longer pull from it.
    */
   #present({ consumer: number, identity }: Running): Consumer {
-    const { consumers, access } = this.#parts.machine();
-    const consumer = consumers.byNumber(number);
+    const machine = this.#parts.machine();
+    const consumer = machine.consumers.byNumber(number);
     if (consumer === undefined) throw new JangadaError("consumer_not_found");
     if (consumer.settings.destination !== "") throw new JangadaError("consumer_pushed");
-    if (identity !== undefined && !mayPull(access, identity, consumer.settings))
+    if (identity !== undefined && !mayPull(machine, identity, consumer.settings))
       throw new JangadaError("not_authorized", "the permission was revoked, or a deny rule applies");
     return consumer;
+  }
+
+  /** Returns the filters of the consumer's topics that deny rules now keep from the requesting client. */
+  #denied({ consumer, identity }: Running): readonly string[] {
+    const { consumers, access } = this.#parts.machine();
+    const filters = consumers.byNumber(consumer)?.settings.filters ?? NO_FILTERS;
+    return identity === undefined ? NO_FILTERS : deniedAmong(access.permissionsOf(identity, ""), filters);
   }
 
   /**
@@ -224,11 +232,14 @@ export class Pulls implements ConsumerPort {
         take([]);
       };
       const round = this.#round;
+      let denied = NO_FILTERS;
       const look = (): void => {
         const present = machine().consumers.byNumber(consumer);
-        running.isInterrupted ||= round !== this.#round;
-        if (round !== this.#round || present?.settings.destination !== "" || isOver(present))
-          running.withdraw();
+        // A request that waits with deny rules must learn when they are removed. New ones are found on delivery.
+        const isOutdated =
+          round !== this.#round || (denied.length > 0 && !isSameList(denied, this.#denied(running)));
+        running.isInterrupted ||= isOutdated;
+        if (isOutdated || present?.settings.destination !== "" || isOver(present)) running.withdraw();
       };
       this.#waiting.set(pull, take);
       const command = { kind: "pull", consumer, pull, max, waitMs } as const;
@@ -240,6 +251,7 @@ export class Pulls implements ConsumerPort {
             if (end()) reject(new JangadaError(result.code, result.detail));
           } else if (leases.length > 0 || waitMs === 0) take(leases);
           else if (this.#waiting.has(pull)) {
+            denied = this.#denied(running);
             cancels.push(
               clock.after(waitMs, () => take([])),
               this.#watch(consumer, look),
@@ -260,6 +272,7 @@ export class Pulls implements ConsumerPort {
     const messages = await (running.reserve?.(leases.length, bytes, read) ?? read());
     const consumer = this.#present(running);
     const { streamTag } = parts.machine();
+    const denied = this.#denied(running);
     const deliveries: JobDelivery[] = [];
     const acks: JobAcknowledgement[] = [];
     for (const lease of leases) {
@@ -267,7 +280,7 @@ export class Pulls implements ConsumerPort {
         acks.push(ackOf(lease, "release"));
         continue;
       }
-      const verdict = evaluateLease(parts, consumer, lease, messages.get(lease.position));
+      const verdict = evaluateLease(parts, consumer, lease, messages.get(lease.position), denied);
       if (verdict === null) continue;
       if ("outcome" in verdict) acks.push(ackOf(lease, verdict.outcome, verdict.reason));
       else {

@@ -133,6 +133,8 @@ export class NeededMessages {
   readonly #ofConsumers = new CursorIndex();
   /** The lossless consumers once more, each under its own number in place of a session's. */
   readonly #ofLossless = new CursorIndex();
+  /** The messages that wait for a permission. They are kept for consumers, but get no rank, so they go first. */
+  readonly #ofWithheld = new CursorIndex();
   readonly #indexes = {
     sessions: this.#ofSessions,
     consumers: this.#ofConsumers,
@@ -161,7 +163,7 @@ export class NeededMessages {
     if (wouldGo.size > 0) await this.#gather();
   }
 
-  /** Like `gather`, but for every message, whether or not retention is about to remove it. */
+  /** Like `gather`, but for every message, whether or not retention is about to remove it. It omits the withheld ones. */
   gatherAll(): Promise<void> {
     this.#through = this.#machine().head;
     return this.#gather();
@@ -173,9 +175,11 @@ export class NeededMessages {
         this.#add(this.#ofSessions, session.number, filter, above, except),
       ),
     );
-    await this.#scheduler.each(this.#otherCursors(), ([{ filter, position, reader, isLossless }, index]) => {
-      this.#add(index, NO_SESSION, filter, position - 1);
-      if (isLossless) this.#add(this.#ofLossless, reader, filter, position - 1);
+    await this.#scheduler.each(this.#otherCursors(), ([cursor, index]) => {
+      const { filter, position, except, reader, isLossless, isWithheld } = cursor;
+      if (isWithheld && this.#wouldGo === null) return;
+      this.#add(isWithheld ? this.#ofWithheld : index, NO_SESSION, filter, position - 1, except);
+      if (isLossless) this.#add(this.#ofLossless, reader, filter, position - 1, except);
     });
   }
 
@@ -189,6 +193,9 @@ export class NeededMessages {
     if (above === undefined) {
       above = Number.POSITIVE_INFINITY;
       for (const cursors of this.#cursorsOf(topicId, holders)) above = Math.min(above, cursors.above);
+      if (holders === "consumers" && this.#ofWithheld.byKey.size > 0)
+        for (const cursors of this.#ofWithheld.matching(topicId, this.#machine().topics.byId(topicId)?.name))
+          above = Math.min(above, cursors.above);
       this.#aboves[holders].set(topicId, above);
     }
     return above;
@@ -267,6 +274,7 @@ export class NeededMessages {
     // whenever the subscriber changes.
     let cursors: BacklogCursor[] = [];
     for (const [cursor, index] of this.#otherCursors()) {
+      if (cursor.isWithheld) continue;
       if (cursors[0]?.reader === cursor.reader) cursors.push(cursor);
       else {
         cursors = [cursor];
@@ -285,7 +293,8 @@ export class NeededMessages {
       if (cursors !== undefined && cursors.row !== -1 && above < this.#through)
         needs.push({ row: cursors.row, above });
     };
-    if ("cursors" in reader) for (const { filter, position } of reader.cursors) add(filter, position - 1);
+    if ("cursors" in reader)
+      for (const { filter, position, except } of reader.cursors) add(filter, position - 1, except);
     else eachFilter(reader, add);
     return needs;
   }

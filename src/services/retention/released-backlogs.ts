@@ -5,6 +5,7 @@
 
 import { NO_REMOVALS, type Removals } from "../../../common/removals.js";
 import type { Scheduler } from "../../../common/scheduler.js";
+import { intersection } from "../../state-machine/consumers/consumer-permissions.js";
 import { deadTopicOf } from "../../state-machine/consumers/consumer-view.js";
 import type { BacklogCursor } from "../../state-machine/holdings.js";
 import type { Machine } from "../../state-machine/machine.js";
@@ -83,16 +84,14 @@ function* cursorsAfter(
   change: BacklogRelease["consumer"],
 ): Iterable<BacklogCursor> {
   const changed = change && consumers.byName(change.name);
-  let isReplaced = false;
   for (const cursor of consumers.cursors()) {
     if (change === undefined || cursor.reader !== changed?.number) yield cursor;
     else if (change.filters === null) continue;
     else if (cursor.filter === deadTopicOf(change.name)) yield cursor;
-    else if (!isReplaced) {
-      // All filters of a consumer have the same position, so the first one stands for the others.
-      isReplaced = true;
+    else {
       const position = change.seek === undefined ? cursor.position : change.seek + 1;
-      for (const filter of change.filters) yield { ...cursor, filter, position };
+      for (const filter of intersection([cursor.filter], change.filters))
+        yield { ...cursor, filter, position };
     }
   }
 }

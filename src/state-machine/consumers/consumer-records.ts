@@ -24,13 +24,14 @@
  *                        (job lease after through)...
  *
  * Format version 10 adds `history` (queue-history.ts) after `aside`. `status` has the flags `PAUSED` and, from
- * cluster version 12, `FULL`.
+ * cluster version 12, `FULL`. Format version 12 adds `permissions` (consumer-permissions.ts) after `history`, and
+ * `denied` to each pull.
  *
  * `bridge` is the status of an MQTT bridge, and `pull` is a worker's waiting request for jobs. `owner` names
  * the broker process that pushes the jobs or holds that request; an empty `node` means none:
  *
  *     bridge             received refused protocol [sinceMs]
- *     pull               owner pull max untilMs
+ *     pull               owner pull max untilMs [count denied...]
  *     owner              node [incarnation]
  */
 import type { ByteReader } from "../../base/codec/byte-reader.js";
@@ -49,6 +50,7 @@ import {
   recordNumberOf,
   type StateRecord,
 } from "../records/records.js";
+import { NO_FILTERS } from "./consumer-permissions.js";
 import type { ConsumerState, WaitingPull } from "./consumer-state.js";
 import {
   readConsumerSettings,
@@ -59,6 +61,7 @@ import {
 import { type Consumer, JOB_STATES } from "./consumer-view.js";
 import { JobState, type JobTable, PAGE_JOBS } from "./job-table.js";
 
+const RECORD_VERSION_WITHHELD = 12;
 const PLACES = ["cursor", "newest", "trimmedThrough"] as const;
 const COUNTS = ["done", "retried", "lost", "buried", "dead"] as const;
 const TIMES = ["failingSinceMs", "probeAtMs", "leaderlessSinceMs"] as const;
@@ -72,6 +75,8 @@ const LATER_STATE = 0x08;
 const ALONE = 0x10;
 const IN_BATCH = 0x20;
 const HAS_FAILED = 0x40;
+/** This flag was added in cluster version 12. */
+const WITHHELD = 0x80;
 
 /** The flag bits of a consumer's `status`. */
 const PAUSED = 0x01;
@@ -168,8 +173,10 @@ function writeConsumer(out: RecordBatch, consumer: ConsumerState): void {
 }
 
 function encodeConsumer(writer: ByteWriter, consumer: ConsumerState): void {
-  const { lastError, table, pulls, letters, setsAside, history } = consumer;
-  if (history.isEmpty) writer.byte(setsAside ? RECORD_VERSION_PAGED : RECORD_VERSION);
+  const { lastError, table, pulls, letters, setsAside, history, permissions } = consumer;
+  const hasPermissions = !permissions.isEmpty || pulls.some(({ denied }) => denied.length > 0);
+  if (hasPermissions) writer.byte(RECORD_VERSION_WITHHELD);
+  else if (history.isEmpty) writer.byte(setsAside ? RECORD_VERSION_PAGED : RECORD_VERSION);
   else writer.byte(RECORD_VERSION_DROPS);
   writer.text(consumer.name);
   writer.varint(consumer.createdAtMs);
@@ -194,11 +201,13 @@ function encodeConsumer(writer: ByteWriter, consumer: ConsumerState): void {
     writer.varint(table.size);
     for (const job of table.all()) writeJob(writer, job, false);
   }
-  if (!history.isEmpty) history.write(writer);
+  if (hasPermissions || !history.isEmpty) history.write(writer);
+  if (hasPermissions) permissions.write(writer);
   writer.varint(pulls.length);
-  for (const { owner, pull, max, untilMs } of pulls) {
+  for (const { owner, pull, max, untilMs, denied } of pulls) {
     writeOwner(writer, owner);
     for (const value of [pull, max, untilMs]) writer.varint(value);
+    if (hasPermissions) writer.texts(denied);
   }
   const { link, counts } = consumer;
   if (link === null && counts.received + counts.refused === 0) return;
@@ -215,7 +224,9 @@ export function decodeConsumer(
 ): ConsumerState {
   const isPaged = (value[0] ?? 0) >= RECORD_VERSION_PAGED;
   const hasHistory = (value[0] ?? 0) >= RECORD_VERSION_DROPS;
-  const newest = hasHistory ? RECORD_VERSION_DROPS : RECORD_VERSION_PAGED;
+  const hasPermissions = (value[0] ?? 0) >= RECORD_VERSION_WITHHELD;
+  const older = hasHistory ? RECORD_VERSION_DROPS : RECORD_VERSION_PAGED;
+  const newest = hasPermissions ? RECORD_VERSION_WITHHELD : older;
   const reader = isPaged ? openRecord(value, newest) : openUsersRecord(value);
   const number = recordNumberOf("c", key);
   const made = {
@@ -242,7 +253,11 @@ export function decodeConsumer(
   if (isPaged) readAside(reader, consumer);
   else loadJobs(consumer, reader.list(readJob));
   if (hasHistory) consumer.history.read(reader);
-  consumer.pulls = reader.list(readPull);
+  if (hasPermissions) consumer.permissions.read(reader);
+  consumer.pulls = reader.list(() => ({
+    ...readPull(reader),
+    denied: hasPermissions ? reader.texts() : NO_FILTERS,
+  }));
   if (reader.remaining > 0) {
     consumer.counts.received = reader.varint();
     consumer.counts.refused = reader.varint();
@@ -288,6 +303,7 @@ function writeJob(writer: ByteWriter, job: JobState, isInPage: boolean): void {
   if (job.isAlone) flags |= ALONE;
   if (job.isInBatch) flags |= IN_BATCH;
   if (hasFailed) flags |= HAS_FAILED;
+  if (job.isWithheld) flags |= WITHHELD;
   writer.varint(job.number);
   writer.byte(flags);
   writeJobSource(writer, job);
@@ -303,11 +319,12 @@ function readJob(reader: ByteReader): JobState {
   const flags = reader.byte();
   const has = (flag: number): boolean => (flags & flag) !== 0;
   const state = JOB_STATES[(flags & STATE_BITS) + (has(LATER_STATE) ? STATE_BITS + 1 : 0)];
-  if (state === undefined || flags >= 2 * HAS_FAILED) throw reader.malformed("unknown flag");
+  if (state === undefined) throw reader.malformed("unknown flag");
   const job = new JobState(number, readJobSource(reader), has(REDRIVEN));
   job.state = state;
   job.isAlone = has(ALONE);
   job.isInBatch = has(IN_BATCH);
+  job.isWithheld = has(WITHHELD);
   job.lease = reader.varint();
   job.attempt = reader.varint();
   job.dueMs = reader.varint();
@@ -316,7 +333,7 @@ function readJob(reader: ByteReader): JobState {
   return job;
 }
 
-function readPull(reader: ByteReader): WaitingPull {
+function readPull(reader: ByteReader): Omit<WaitingPull, "denied"> {
   const owner = readOwner(reader);
   if (owner === null) throw reader.malformed("a pull without a node");
   return { owner, pull: reader.varint(), max: reader.varint(), untilMs: reader.varint() };

@@ -7,15 +7,15 @@
  * From cluster version 7, only jobs that can run count towards the limit on reading ahead. A failed job is
  * set aside until its retry is due. When one topic's job queue is full, the consumer stops reading that topic
  * and records the position in a placeholder job, called a bookmark. The leader resumes from there when the
- * queue is nearly empty.
+ * queue is nearly empty. From cluster version 12, a topic that may not be read waits likewise (withholding.ts).
  */
-import { ALL_PERMISSIONS, type Permissions } from "../../base/access/permissions.js";
+import { ALL_PERMISSIONS } from "../../base/access/permissions.js";
 import type { AccessRules } from "../../base/access/rules.js";
 import { limits } from "../../base/limits/limits.js";
-import { consumerOfDeadTopic, DEAD_PREFIX, filterMatches } from "../../base/topic-names/topic-name.js";
+import { consumerOfDeadTopic, DEAD_PREFIX } from "../../base/topic-names/topic-name.js";
 import { DeadLetters, type PositionRange } from "../dead-letters/dead-letters.js";
 import { type DropReason, dropAt, gapBetween } from "../drops.js";
-import { type Lease, leaseOf, type SessionOwner } from "../effects.js";
+import type { SessionOwner } from "../effects.js";
 import { COSTS } from "../footprint.js";
 import { bodyBytes, type StoredMessage } from "../message.js";
 import { QueueHistory } from "../queue-history.js";
@@ -26,6 +26,13 @@ import {
   type LaneFill,
   SEEK_LATEST,
 } from "./commands.js";
+import {
+  ConsumerPermissions,
+  includesTopic,
+  matchesAny,
+  NO_FILTERS,
+  readableBy,
+} from "./consumer-permissions.js";
 import {
   type Consumer,
   type ConsumerCounts,
@@ -46,6 +53,8 @@ export interface WaitingPull {
   readonly pull: number;
   readonly max: number;
   readonly untilMs: number;
+  /** The filters of the topics that deny rules keep from the worker. */
+  readonly denied: readonly string[];
 }
 
 /**
@@ -67,6 +76,9 @@ interface Others {
   readonly isRecording: boolean;
   /** Whether a skipped push may have been sent unless its process says otherwise, as from cluster version 11. */
   readonly recordsUnconfirmed: boolean;
+  /** Whether messages that may not be read wait for a permission, as from cluster version 12. */
+  readonly withholds: boolean;
+  nameOf(topicId: number): string | undefined;
   stretched(durationMs: number): number;
   byName(name: string): Pick<Consumer, "settings"> | undefined;
 }
@@ -140,7 +152,9 @@ export class ConsumerState implements Consumer {
    */
   dueMs = 0;
   isUnauthorized = false;
-  #permissions: Permissions = ALL_PERMISSIONS;
+  readonly permissions = new ConsumerPermissions();
+  /** The denied filters of the pulls that have passed over a job in the current batch of commands. */
+  passedFor = NO_FILTERS;
   readonly #others: Others;
 
   constructor(made: Pick<Consumer, "number" | "name" | "createdAtMs" | "settings">, others: Others) {
@@ -181,15 +195,28 @@ export class ConsumerState implements Consumer {
     return this.#others.setsAside;
   }
 
+  get withholds(): boolean {
+    return this.#others.withholds;
+  }
+
   get size(): number {
-    return this.table.size - this.table.bookmarks.size;
+    return this.table.size - this.table.bookmarks.size - this.table.withheldJobs;
+  }
+
+  get withheldJobs(): number {
+    return this.table.withheldJobs;
   }
 
   get memoryBytes(): number {
     const { table, pulls, letters } = this;
     const lettersBytes = COSTS.lane * (letters.settled.length + letters.late.size);
+    const historyBytes = COSTS.drop * this.history.drops.length;
     return (
-      table.memoryBytes + COSTS.job * pulls.length + lettersBytes + COSTS.drop * this.history.drops.length
+      table.memoryBytes +
+      COSTS.job * pulls.length +
+      lettersBytes +
+      historyBytes +
+      this.permissions.memoryBytes
     );
   }
 
@@ -202,9 +229,10 @@ export class ConsumerState implements Consumer {
   }
 
   get hungry(): ReadonlySet<ConsumerJob> {
-    return this.isUnauthorized || (this.settings.order === "none" && this.#wanted === 0)
-      ? NO_JOBS
-      : this.table.hungry;
+    // A new permission can free any number of topics at once, so an ordered consumer needs a limit too.
+    const isFull =
+      this.settings.order === "none" ? this.#wanted === 0 : this.table.ready.size > 2 * this.#others.window;
+    return this.isUnauthorized || isFull ? NO_JOBS : this.table.hungry;
   }
 
   get laneMax(): number {
@@ -215,7 +243,9 @@ export class ConsumerState implements Consumer {
   }
 
   get isPastWindow(): boolean {
-    return this.table.size - this.table.open.size >= this.#others.window;
+    const { size, open, withheldJobs, withheldBookmarks } = this.table;
+    const { window } = this.#others;
+    return size - open.size - withheldBookmarks - Math.min(withheldJobs, 2 * window) >= window;
   }
 
   get lettersAfter(): number {
@@ -293,7 +323,41 @@ export class ConsumerState implements Consumer {
   }
 
   reads(topic: string): boolean {
-    return this.settings.filters.some((filter) => filterMatches(filter, topic)) && this.#mayRead(topic);
+    return (
+      matchesAny(this.settings.filters, topic) &&
+      !this.#wouldLoop(topic) &&
+      this.permissions.ofUser.mayRead(topic)
+    );
+  }
+
+  queues(topic: string): boolean {
+    return matchesAny(this.settings.filters, topic) && this.#accepts(topic);
+  }
+
+  awaitsPermission(topic: string): boolean {
+    const { ofUser, deniedToWorkers } = this.permissions;
+    if (!this.withholds || (ofUser.mayRead(topic) && !matchesAny(deniedToWorkers, topic))) return false;
+    return matchesAny(this.settings.filters, topic) && !this.#wouldLoop(topic);
+  }
+
+  nameOf(topicId: number): string | undefined {
+    return this.#others.nameOf(topicId);
+  }
+
+  /** Returns whether a job's message is from one of the `denied` topics. It is false if the topic is gone. */
+  isDenied({ lane }: JobSource, denied: readonly string[]): boolean {
+    const topic = this.nameOf(lane);
+    return topic !== undefined && matchesAny(denied, topic);
+  }
+
+  /**
+   * Returns whether a job must wait for a permission. A redriven job does not wait for the consumer's user, because
+   * it then becomes a dead letter again.
+   */
+  mustWithhold(job: JobSource & { readonly isRedriven?: boolean }): boolean {
+    if (this.isDenied(job, this.permissions.deniedToWorkers)) return true;
+    const topic = job.isRedriven ? undefined : this.nameOf(job.topicId);
+    return topic !== undefined && this.awaitsPermission(topic);
   }
 
   waitingPulls(nowMs: number): number {
@@ -310,10 +374,10 @@ export class ConsumerState implements Consumer {
    * permissions. Returns whether the topics that it may read have changed.
    */
   refreshPermissions(access: AccessRules): boolean {
-    const before = this.#permissions;
+    const before = this.permissions.ofUser;
     const { user, filters } = this.settings;
     const permissions = user === "" ? ALL_PERMISSIONS : permissionsOfUser(access, user);
-    this.#permissions = permissions;
+    this.permissions.ofUser = permissions;
     this.isUnauthorized =
       filters.length === 0
         ? permissions.write.length === 0
@@ -323,11 +387,11 @@ export class ConsumerState implements Consumer {
   }
 
   maySeePublisher(topic: string): boolean {
-    return this.#permissions.maySeePublisher(topic);
+    return this.permissions.ofUser.maySeePublisher(topic);
   }
 
   mayWrite(topic: string): boolean {
-    return this.#permissions.mayWrite(topic);
+    return this.permissions.ofUser.mayWrite(topic);
   }
 
   /** Detaches the consumer from the process that pushes its jobs, and releases all leased jobs. */
@@ -344,7 +408,8 @@ export class ConsumerState implements Consumer {
   take(message: StoredMessage): boolean {
     const { position, topic } = message;
     if (message.sessionNumber === sessionNumberOf(this)) return false;
-    if (!this.isUnauthorized && !this.#mayRead(topic.name)) return false;
+    if (!this.isUnauthorized && !this.#accepts(topic.name)) return false;
+    if (this.settings.user !== "") this.startTracking();
     if (this.cursor >= this.newest) {
       // Handle the new message now if the consumer's job queue has room. No room is needed for a topic in
       // `bookmarks`, whose messages the consumer is skipping for now.
@@ -372,6 +437,14 @@ export class ConsumerState implements Consumer {
     this.cursor = position;
     this.newest = head;
     this.trimmedThrough = position < head ? UNKNOWN : head;
+    this.permissions.tracked = null;
+  }
+
+  /** Notes which topics the consumer's user may read, before the cursor first passes the messages of others. */
+  startTracking(): void {
+    const { permissions } = this;
+    if (permissions.tracked === null && this.settings.user !== "" && this.withholds)
+      permissions.tracked = { ...readableBy(permissions.ofUser), after: this.cursor };
   }
 
   /**
@@ -380,6 +453,7 @@ export class ConsumerState implements Consumer {
    * as a loss.
    */
   fill({ isRedrive, after, through, trimmedThrough, jobs }: FillCommand, nowMs: number): void {
+    this.startTracking();
     for (const job of jobs) {
       if (!isRedrive) this.#admit(job);
       else if (!this.letters.isSettled(job.position)) this.table.add(job, true);
@@ -413,59 +487,7 @@ export class ConsumerState implements Consumer {
     table.nextNumber += 1;
     for (const job of jobs) table.add(job, false);
     this.history.noteUnconfirmed(through);
-    if (through < Math.min(newest, this.cursor)) this.#bookmark(bookmark.topicId, through + 1);
-  }
-
-  /**
-   * Leases up to `max` of the consumer's jobs for delivery, oldest first. If the broker pushes the jobs to an
-   * endpoint, the state machine does not time the leases out. It ends them when another process takes over
-   * the pushing.
-   */
-  lease(max: number, nowMs: number): Lease[] {
-    const { table, settings, isPushed } = this;
-    const jobs: JobState[] = [];
-    if (this.isPaused || this.isUnauthorized) return [];
-    const dueMs = isPushed ? 0 : this.leaseEndMs(nowMs);
-    let bytes = 0;
-    while (jobs.length < max && table.open.size < settings.maxOpen) {
-      const job = this.#next();
-      if (job === undefined) break;
-      bytes += job.bytes;
-      const [first] = jobs;
-      if (!isPushed && first !== undefined && (bytes > limits.pullBytesMax || first.isAlone || job.isAlone))
-        break;
-      jobs.push(this.#leaseOne(job, dueMs));
-      if (table.isPipelined && job.blamedFrom > this.counts.done)
-        for (const witness of this.#witnessesOf(job)) jobs.push(this.#leaseOne(witness, dueMs));
-    }
-    const isBatch = this.setsAside && !isPushed && jobs.length > 1;
-    for (const job of jobs) job.isInBatch = isBatch;
-    return jobs.map(leaseOf);
-  }
-
-  #leaseOne(job: JobState, dueMs: number): JobState {
-    job.lease += 1;
-    // Count this delivery attempt, unless it is an extra one beyond `maxAttempts`. A job whose final attempt
-    // timed out in a batch gets one extra attempt on its own, because another job of the batch may have been
-    // at fault.
-    if (!job.isAlone || job.attempt < this.settings.maxAttempts) job.attempt += 1;
-    this.move(job, "leased", dueMs);
-    return job;
-  }
-
-  /**
-   * Returns the jobs queued behind the failed job `leased` in its topic, for an MQTT bridge to send together
-   * with the retry.
-   *
-   * They test whether the remote broker works: if it accepts them, the failed message itself is at fault. The
-   * bridge cannot rely on other topics for this test, because there may be none.
-   */
-  #witnessesOf(leased: JobState): readonly JobState[] {
-    const jobs: JobState[] = [];
-    const max = Math.min(this.laneMax - 1, this.settings.maxOpen - this.table.open.size);
-    for (let next = leased.behind; next?.state === "waiting" && jobs.length < max; next = next.behind)
-      jobs.push(next);
-    return jobs;
+    if (through < Math.min(newest, this.cursor)) this.bookmark(bookmark.topicId, through + 1);
   }
 
   /**
@@ -488,6 +510,9 @@ export class ConsumerState implements Consumer {
     job.lease += 1;
     job.attempt -= 1;
     this.table.move(job, "waiting");
+    // A job that was queued before cluster version 12 is found to be unreadable only when it is delivered.
+    if (this.permissions.isLimited && !this.isUnauthorized)
+      this.table.setWithheld(job, this.mustWithhold(job));
   }
 
   move(job: JobState, state: ConsumerJob["state"], dueMs = 0): void {
@@ -527,42 +552,44 @@ export class ConsumerState implements Consumer {
     this.note(LOST, atMs);
   }
 
+  /** Returns whether a message of `topic`, which matches a filter, gets a job or a bookmark. */
+  #accepts(topic: string): boolean {
+    const { ofUser, tracked } = this.permissions;
+    return (
+      !this.#wouldLoop(topic) &&
+      (ofUser.mayRead(topic) || (tracked !== null && includesTopic(tracked, topic)))
+    );
+  }
+
   /**
-   * Returns whether the consumer may read a topic. Besides checking permissions, it prevents loops in which a
-   * failed dead letter produces new dead letters forever. If consumer A reads any `$dead/` topic, no consumer
-   * may read A's own dead letters in `$dead/A`.
+   * Prevents loops in which a failed dead letter produces new dead letters forever. If consumer A reads any
+   * `$dead/` topic, no consumer may read A's own dead letters in `$dead/A`.
    */
-  #mayRead(topic: string): boolean {
+  #wouldLoop(topic: string): boolean {
     const writer = consumerOfDeadTopic(topic);
     const filters = writer === null ? undefined : this.#others.byName(writer)?.settings.filters;
-    return !filters?.some((filter) => filter.startsWith(DEAD_PREFIX)) && this.#permissions.mayRead(topic);
+    return filters?.some((filter) => filter.startsWith(DEAD_PREFIX)) === true;
   }
 
   /**
-   * Returns the next job to deliver. A job whose push failed while the endpoint may have been down is
-   * skipped, until the endpoint has shown that it works by accepting another job.
-   */
-  #next(): JobState | undefined {
-    const ready = this.table.ready.first;
-    const held = this.table.held.first;
-    if (held === undefined || (this.isPushed && held.blamedFrom > this.counts.done)) return ready;
-    return ready !== undefined && ready.number < held.number ? ready : held;
-  }
-
-  /**
-   * Adds a job for a message to the consumer, unless the job queue of the message's topic is full. In that
-   * case the consumer records the position and skips the topic from there on. The skipped messages are read
-   * from the store later.
+   * Adds a job for a message to the consumer, unless the job queue of the message's topic is full, or the
+   * topic is withheld. In that case the consumer records the position and skips the topic from there on. The
+   * skipped messages are read from the store later.
    */
   #admit(job: JobSource): void {
     const { table } = this;
     if (table.bookmarks.size > 0 && table.bookmarks.has(job.topicId)) return;
     const laneSize = table.laneSize(job.lane);
-    if (laneSize > 0 && this.setsAside && laneSize >= this.laneMax) this.#bookmark(job.topicId, job.position);
+    const isLaneFull = laneSize > 0 && this.setsAside && laneSize >= this.laneMax;
+    if (isLaneFull || (this.permissions.isLimited && this.mustWithhold(job)))
+      this.bookmark(job.topicId, job.position);
     else table.add(job, false);
   }
 
-  #bookmark(topicId: number, position: number): void {
-    this.table.add({ position, topicId, lane: topicId, bytes: 0 }, false, "bookmark");
+  /** Stops reading a topic, whose messages from `position` on are read from the store later. */
+  bookmark(topicId: number, position: number): void {
+    const source = { position, topicId, lane: topicId, bytes: 0 };
+    const bookmark = this.table.add(source, false, "bookmark");
+    if (this.permissions.isLimited) this.table.setWithheld(bookmark, this.mustWithhold(source));
   }
 }

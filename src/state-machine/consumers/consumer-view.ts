@@ -14,12 +14,14 @@ import {
   isConsumerName,
   isTopicFilter,
 } from "../../base/topic-names/topic-name.js";
+import { STORED_GROUPS_SINCE } from "../cluster-version.js";
 import type { PositionRange } from "../dead-letters/dead-letters.js";
 import type { SessionOwner } from "../effects.js";
 import type { BacklogCursor } from "../holdings.js";
 import type { QueueHistoryView } from "../queue-history.js";
 import { SESSION_PUBLISHERS_MAX } from "../topics/publisher-ids.js";
 import type { ConsumerSettings, JobSource } from "./commands.js";
+import type { ConsumerPermissionsView } from "./consumer-permissions.js";
 
 /**
  * The states of a consumer's job. The order is part of the stored format, and the last two were added in
@@ -28,7 +30,8 @@ import type { ConsumerSettings, JobSource } from "./commands.js";
  * - "resting": the job is waiting for its retry delay to pass.
  * - "dying": the job is waiting for its dead letter to be written.
  * - "held": a push failed and the endpoint may be down, so the job waits until the endpoint accepts another.
- * - "bookmark": not a real job. It records where the consumer stopped reading a topic whose queue was full.
+ * - "bookmark": not a real job. It records where the consumer stopped reading a topic whose queue was full,
+ *   or that is withheld.
  */
 export const JOB_STATES = ["waiting", "leased", "resting", "dying", "held", "bookmark"] as const;
 
@@ -59,6 +62,8 @@ export interface ConsumerJob extends JobSource {
    * may be crashing workers.
    */
   readonly isAlone: boolean;
+  /** Whether the job waits for a permission, and is not leased until then. See withholding.ts. */
+  readonly isWithheld: boolean;
 }
 
 export interface ConsumerCounts {
@@ -117,6 +122,9 @@ export interface Consumer {
    * cannot fill its buffer and block it. It is true from cluster version 7. See job-outcomes.ts.
    */
   readonly setsAside: boolean;
+  /** Whether messages that may not be read wait for a permission. It is true from cluster version 12. */
+  readonly withholds: boolean;
+  readonly permissions: ConsumerPermissionsView;
 
   /**
    * The stream position up to which the consumer has read messages into its work queue. A topic with too many
@@ -134,10 +142,11 @@ export interface Consumer {
    */
   readonly redrive: PositionRange | null;
   /**
-   * The number of the consumer's unfinished jobs, in any state. The consumer's total lag also includes the
+   * The number of the consumer's unfinished jobs, except `withheldJobs`. Its total lag also includes the
    * messages that have no job yet; see `backlog`, `redrive` and `bookmarks`.
    */
   readonly size: number;
+  readonly withheldJobs: number;
   readonly open: Iterable<ConsumerJob> & { readonly size: number };
   readonly dying: ReadonlySet<ConsumerJob>;
   /** Returns whether a bridge's user may write `topic`. */
@@ -207,6 +216,10 @@ export interface Consumer {
 
   /** Whether a filter matches the topic, and the consumer's user may read it. */
   reads(topic: string): boolean;
+  /** Whether a message of the topic gets a job or a bookmark when the consumer's cursor passes it. */
+  queues(topic: string): boolean;
+  /** Whether a filter matches the topic, but its messages wait because the user or the workers may not read it. */
+  awaitsPermission(topic: string): boolean;
   /** Whether the consumer's user has the `publisher` permission for the topic. */
   maySeePublisher(topic: string): boolean;
   waitingPulls(nowMs: number): number;
@@ -294,18 +307,27 @@ export function permissionsOfUser(access: AccessRules, user: string): Permission
  * - Without that list, clients that may read all of the consumer's topic filters. If the consumer runs as a
  *   user, public read permissions do not count, or anyone could take jobs away from the real workers.
  *
- * A client with a deny rule that overlaps the filters may not, because any job could be handed to it.
+ * A client may not if its deny rules cover all of the filters. Before cluster version 12, an overlap is enough,
+ * because any job could be handed to it.
  */
-export function mayPull(access: AccessRules, identity: Identity, settings: ConsumerSettings): boolean {
+export function mayPull(
+  { access, clusterVersion }: { readonly access: AccessRules; readonly clusterVersion: number },
+  identity: Identity,
+  settings: ConsumerSettings,
+): boolean {
   const { user, filters, workers } = settings;
   if (!access.admits(identity)) return false;
   const own = access.permissionsOf(identity, "");
-  if (filters.some((filter) => own.denialOf("read", filter) !== undefined)) return false;
+  const isDenied =
+    clusterVersion < STORED_GROUPS_SINCE
+      ? filters.some((filter) => own.denialOf("read", filter) !== undefined)
+      : filters.length > 0 && filters.every((filter) => own.hides(filter));
+  if (isDenied) return false;
   if (user !== "" && identity.user === user) return true;
   if (workers !== undefined)
     return access.subjectsOf(identity).some((subject) => subject === ADMINS || workers.includes(subject));
   const permissions = user === "" ? own : access.privatePermissionsOf(identity);
-  return filters.length > 0 && permissions.mayReadAll(filters);
+  return filters.length > 0 && permissions.mayReadAll(filters, own.denied.read);
 }
 
 /**

@@ -11,6 +11,7 @@ import {
   FULL_BACKLOGS_SINCE,
   LASTING_PROBES_SINCE,
   SET_ASIDE_SINCE,
+  STORED_GROUPS_SINCE,
   UNCONFIRMED_SINCE,
 } from "../cluster-version.js";
 import { DueTimes } from "../due-times.js";
@@ -19,11 +20,15 @@ import type { BacklogCursor } from "../holdings.js";
 import type { StoredMessage, TopicRef } from "../message.js";
 import type { RecordBatch } from "../records/record-batch.js";
 import type { FullBacklogs } from "../retention/full-backlogs.js";
+import type { Topics } from "../topics/topics.js";
+import { cursorsOf } from "./consumer-cursors.js";
 import { writeAllOf, writeChangesOf } from "./consumer-records.js";
 import { ConsumerState } from "./consumer-state.js";
 import type { Consumer, ConsumerJob } from "./consumer-view.js";
 import { consumerCost } from "./costs.js";
 import { expire, keepProbing } from "./job-outcomes.js";
+import { leaseJobs, serve } from "./leasing.js";
+import { withholdPassed } from "./withholding.js";
 
 /** The number of topics at which the cache of matching consumers is cleared. */
 const CACHED_TOPICS_MAX = 16_384;
@@ -38,6 +43,7 @@ export class Consumers {
   readonly #jobsMax: number;
   readonly #clusterVersion: () => number;
   readonly #fullBacklogs: FullBacklogs;
+  readonly #state: { readonly topics: Pick<Topics, "byId">; readonly timeMs: number };
   readonly #byNumber = new Map<number, ConsumerState>();
   readonly #byName = new Map<string, ConsumerState>();
   readonly #byFilter = new TopicTrie<ConsumerState>();
@@ -64,7 +70,9 @@ export class Consumers {
     stretched: (durationMs: number) => number,
     clusterVersion: () => number,
     fullBacklogs: FullBacklogs,
+    state: { readonly topics: Pick<Topics, "byId">; readonly timeMs: number },
   ) {
+    this.#state = state;
     this.#fullBacklogs = fullBacklogs;
     this.stretched = stretched;
     this.#clusterVersion = clusterVersion;
@@ -93,6 +101,14 @@ export class Consumers {
 
   get recordsUnconfirmed(): boolean {
     return this.#clusterVersion() >= UNCONFIRMED_SINCE;
+  }
+
+  get withholds(): boolean {
+    return this.#clusterVersion() >= STORED_GROUPS_SINCE;
+  }
+
+  nameOf(topicId: number): string | undefined {
+    return this.#state.topics.byId(topicId)?.name;
   }
 
   /** The estimated memory use of all consumers and their jobs, in bytes. See footprint.ts. */
@@ -211,6 +227,21 @@ export class Consumers {
   }
 
   /**
+   * Removes the withheld bookmarks of a topic that has lost all its messages to retention or eviction. Nothing else
+   * would remove them while the permission is missing.
+   */
+  endTopic(topic: TopicRef): void {
+    if (this.#byNumber.size === 0) return;
+    for (const consumer of this.#byFilter.match(topic.name)) {
+      const bookmark = consumer.table.bookmarks.get(topic.id);
+      if (bookmark?.isWithheld !== true) continue;
+      this.touch(consumer);
+      consumer.table.remove(bookmark);
+      consumer.counts.lost += 1;
+    }
+  }
+
+  /**
    * Records a Raft leader change, so that the next batch of commands renews all job leases, which workers
    * could not extend without a leader. `lastMs` is the timestamp of the last batch before the change.
    */
@@ -253,8 +284,9 @@ export class Consumers {
     for (const [consumer, dueMsBefore] of [...this.#touched].sort(([a], [b]) => a.number - b.number)) {
       const { number, table } = consumer;
       const exists = this.#byNumber.has(number);
-      if (exists && consumer.owner !== null) consumer.lease(Number.POSITIVE_INFINITY, nowMs);
+      if (exists && consumer.owner !== null) leaseJobs(consumer, Number.POSITIVE_INFINITY, nowMs);
       else if (exists) serve(consumer, nowMs, isUp, effects);
+      if (exists && consumer.passedFor.length > 0) withholdPassed(consumer, nowMs);
       if (exists && this.#clusterVersion() >= LASTING_PROBES_SINCE) keepProbing(consumer, nowMs);
       if (!exists || table.open.size + table.resting.size + consumer.probeAtMs === 0) consumer.dueMs = 0;
       if (consumer.dueMs !== dueMsBefore) this.#due.changed(consumer);
@@ -271,21 +303,8 @@ export class Consumers {
    * position.
    */
   *cursors(): Iterable<BacklogCursor> {
-    for (const consumer of this.all()) {
-      let position = consumer.backlog === null ? Number.POSITIVE_INFINITY : consumer.cursor + 1;
-      let dead = consumer.letters.cursor + 1;
-      for (const job of consumer.table.all()) {
-        if (job.isRedriven) dead = Math.min(dead, job.position);
-        else position = Math.min(position, job.position);
-      }
-      const {
-        number: reader,
-        settings: { filters, user },
-      } = consumer;
-      const isLossless = this.isLossless(consumer);
-      for (const filter of filters) yield { filter, position, reader, user, isLossless };
-      yield { filter: consumer.deadTopic, position: dead, reader, user, isLossless };
-    }
+    for (const consumer of this.all())
+      yield* cursorsOf(consumer, this.isLossless(consumer), this.#state.timeMs);
   }
 
   writeChanges(out: RecordBatch): void {
@@ -330,8 +349,10 @@ export class Consumers {
       else this.#byFilter.remove(filter, consumer);
     }
     this.#byTopic.clear();
-    if (isListening && consumer.isFull) this.#fullBacklogs.add(consumer.name, consumer.settings.filters);
-    else this.#fullBacklogs.remove(consumer.name);
+    const { name, isFull, permissions, settings } = consumer;
+    if (isListening && isFull)
+      this.#fullBacklogs.add(name, permissions.readable(settings.filters, []).filters);
+    else this.#fullBacklogs.remove(name);
   }
 
   #matching({ id, name }: TopicRef): readonly ConsumerState[] {
@@ -343,24 +364,5 @@ export class Consumers {
       this.#byTopic.set(id, consumers);
     }
     return consumers;
-  }
-}
-
-/** Leases jobs to a consumer's waiting pull requests, oldest request first. */
-function serve(
-  consumer: ConsumerState,
-  nowMs: number,
-  isUp: (owner: SessionOwner) => boolean,
-  effects: EffectList,
-): void {
-  const { pulls } = consumer;
-  for (let first = pulls[0]; first !== undefined; first = pulls[0]) {
-    const { owner, pull, max, untilMs } = first;
-    if (untilMs > nowMs && isUp(owner)) {
-      const leases = consumer.lease(max, nowMs);
-      if (leases.length === 0) return;
-      effects.atEnd({ kind: "leased", consumer: consumer.number, to: owner, pull, leases });
-    }
-    pulls.shift();
   }
 }

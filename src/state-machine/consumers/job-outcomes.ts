@@ -157,6 +157,11 @@ function renewLeases(consumer: ConsumerState, nowMs: number): boolean {
  * attempts left, because another job may be at fault.
  */
 function endLease(consumer: ConsumerState, job: JobState, nowMs: number): void {
+  // The worker has lost its permission, so the job is not at fault.
+  if (job.isWithheld || (consumer.isUnauthorized && consumer.withholds)) {
+    consumer.release(job);
+    return;
+  }
   noteFailure(consumer, job, EXPIRED, nowMs);
   job.isAlone = consumer.setsAside;
   if (job.isInBatch) retry(consumer, job, 0, nowMs);

@@ -27,6 +27,7 @@ export class JobState implements ConsumerJob {
   reason = "";
   dueMs = 0;
   isAlone = false;
+  isWithheld = false;
   /** Whether the job was last leased together with other jobs. */
   isInBatch = false;
   /**
@@ -93,6 +94,9 @@ export class JobTable {
   bytes = 0;
   readyBytes = 0;
   redrivenCount = 0;
+  /** The numbers of jobs and of bookmarks that wait for a permission. */
+  withheldJobs = 0;
+  withheldBookmarks = 0;
   /**
    * The jobs that can be handed out now, oldest first. Jobs that must wait for an earlier job of their topic
    * are not included.
@@ -173,12 +177,13 @@ export class JobTable {
     return this.#jobs.values();
   }
 
-  add(source: JobSource, isRedriven: boolean, state: ConsumerJob["state"] = "waiting"): void {
+  add(source: JobSource, isRedriven: boolean, state: ConsumerJob["state"] = "waiting"): JobState {
     const job = new JobState(this.nextNumber, source, isRedriven);
     job.state = state;
     this.nextNumber += 1;
     this.load(job);
     this.touch(job);
+    return job;
   }
 
   /**
@@ -202,6 +207,26 @@ export class JobTable {
     job.dueMs = dueMs;
     this.#enter(job);
     this.touch(job);
+  }
+
+  setWithheld(job: JobState, isWithheld: boolean): void {
+    if (job.isWithheld === isWithheld) return;
+    const isQueued = job.state === "bookmark" || !isUnderWay(job);
+    if (isQueued) this.#leave(job);
+    this.#count(job, -1);
+    job.isWithheld = isWithheld;
+    this.#count(job, 1);
+    if (isQueued) this.#enter(job);
+    this.touch(job);
+  }
+
+  /** Takes a job out of line while others are leased. Call `putBack` before any other change to it. */
+  lift(job: JobState): void {
+    this.#leave(job);
+  }
+
+  putBack(jobs: readonly JobState[]): void {
+    for (const job of jobs) this.#enter(job);
   }
 
   setReason(job: JobState, reason: string): void {
@@ -256,11 +281,14 @@ export class JobTable {
     this.bytes = 0;
     this.readyBytes = 0;
     this.redrivenCount = 0;
+    this.withheldJobs = 0;
+    this.withheldBookmarks = 0;
     this.#reasonBytes = 0;
     for (const job of jobs) this.load(job);
   }
 
-  #count({ bytes, isRedriven, reason }: ConsumerJob, sign: 1 | -1): void {
+  #count({ bytes, isRedriven, isWithheld, state, reason }: ConsumerJob, sign: 1 | -1): void {
+    if (isWithheld) this[state === "bookmark" ? "withheldBookmarks" : "withheldJobs"] += sign;
     this.bytes += sign * bytes;
     if (isRedriven) this.redrivenCount += sign;
     if (reason !== "") this.#reasonBytes += sign * textCost(reason);
@@ -318,7 +346,7 @@ export class JobTable {
   #lookAtBookmark(topicId: number): void {
     const bookmark = this.bookmarks.size === 0 ? undefined : this.bookmarks.get(topicId);
     if (bookmark === undefined) return;
-    if (this.laneSize(topicId) <= LANE_LOW) this.hungry.add(bookmark);
+    if (!bookmark.isWithheld && this.laneSize(topicId) <= LANE_LOW) this.hungry.add(bookmark);
     else this.hungry.delete(bookmark);
   }
 
@@ -346,13 +374,13 @@ export class JobTable {
 
   /**
    * Returns the collection in which a job belongs, given its state: for example, the set of leased jobs.
-   * Returns `null` for a job that must wait for an earlier job of the same topic.
+   * Returns `null` for a job that must wait for a permission, or for an earlier job of the same topic.
    */
   #indexOf(job: JobState): Pick<Heap<JobState>, "add" | "delete"> | null {
     if (job.state === "leased") return this.open;
     if (job.state === "resting") return this.resting;
     if (job.state === "dying") return this.dying;
-    if (this.#waitsInLane(job)) return null;
+    if (job.isWithheld || this.#waitsInLane(job)) return null;
     return job.state === "held" ? this.held : this.ready;
   }
 

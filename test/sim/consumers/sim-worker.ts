@@ -112,7 +112,7 @@ export class SimWorker {
       user: USER,
       revision: access.revision,
     } as const;
-    return mayPull(access, identity, settings) ? identity : undefined;
+    return mayPull(broker.state, identity, settings) ? identity : undefined;
   }
 
   #work(name: string, deliveries: readonly JobDelivery[]): void {

@@ -43,7 +43,7 @@ const CONSUMERS: readonly Mutant[] = [
     rule: "a message is offered again after ackWaitSeconds",
     nodes: 1,
     conditions: consuming(),
-    edits: edit(`${MACHINE}/consumers/consumer-state.js`, "isPushed ? 0 : this.leaseEndMs(nowMs)", "0"),
+    edits: edit(`${MACHINE}/consumers/leasing.js`, "isPushed ? 0 : consumer.leaseEndMs(nowMs)", "0"),
     shows: /stale receipt for good|lacks the end of/,
   },
   {
@@ -64,7 +64,7 @@ const CONSUMERS: readonly Mutant[] = [
     nodes: 1,
     conditions: consuming(),
     edits: edit(
-      `${MACHINE}/consumers/consumer-state.js`,
+      `${MACHINE}/consumers/leasing.js`,
       "table.open.size < settings.maxOpen",
       "table.open.size <= settings.maxOpen",
     ),
@@ -103,7 +103,11 @@ const CONSUMERS: readonly Mutant[] = [
     rule: "a consumer holds its backlog from retention",
     nodes: 1,
     conditions: consuming({ retentionAgeMs: 50, retentionPeriodMs: 50 }),
-    edits: edit(`${MACHINE}/consumers/consumers.js`, "position = Math.min(position, job.position);", ";"),
+    edits: edit(
+      `${MACHINE}/consumers/consumer-cursors.js`,
+      "position = Math.min(position, job.position);",
+      ";",
+    ),
     shows: /which it owes/,
   },
   {
@@ -111,7 +115,14 @@ const CONSUMERS: readonly Mutant[] = [
     rule: "a consumer reads with the grants of its user",
     nodes: 1,
     conditions: consuming({ hasUsers: true }),
-    edits: edit(`${SERVICE}/obstacles.js`, " && consumer.reads(topic.name)", ""),
+    edits: [
+      ...edit(`${SERVICE}/obstacles.js`, " && consumer.reads(topic.name)", ""),
+      ...edit(
+        `${MACHINE}/consumers/job-table.js`,
+        "job.isWithheld || this.#waitsInLane(job)",
+        "this.#waitsInLane(job)",
+      ),
+    ],
     shows: /without the right/,
   },
 ];

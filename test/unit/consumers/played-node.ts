@@ -2,6 +2,7 @@
 import { setImmediate as nextTurn } from "node:timers/promises";
 import { expect } from "vitest";
 import type { PresetName } from "../../../common/notification-presets.js";
+import type { Identity } from "../../../src/base/access/model.js";
 import type { ErrorCode } from "../../../src/base/errors.js";
 import { silentLogger } from "../../../src/base/runtime/logger.js";
 import { ConsumerService } from "../../../src/services/consumers/consumer-service.js";
@@ -13,11 +14,11 @@ import type { CommandResult } from "../../../src/state-machine/effects.js";
 import type { StoredMessage } from "../../../src/state-machine/message.js";
 import { ArrayMessageStore } from "../../support/array-message-store.js";
 import { ManualClock } from "../../support/manual-clock.js";
-import { START_MS } from "../state-machine/driver.js";
+import { type Driver, START_MS } from "../state-machine/driver.js";
 import { put, started } from "./script.js";
 
 export class Node {
-  readonly driver = started();
+  readonly driver: Driver;
   readonly store = new ArrayMessageStore();
   readonly clock = new ManualClock(START_MS);
   readonly service: ConsumerService;
@@ -38,15 +39,17 @@ export class Node {
   refusal: ErrorCode = "overloaded";
   #queue: [Command, (result: CommandResult) => void][] = [];
 
-  constructor(runBridge: RunBridge = () => expect.unreachable()) {
-    const { driver, store } = this;
+  constructor(runBridge: RunBridge = () => expect.unreachable(), driver = started()) {
+    this.driver = driver;
+    const { store } = this;
     const isSaturated = () => this.isSaturated;
     const broker = {
       state: driver.machine,
-      submit: (command: Command, done: (result: CommandResult) => void) =>
-        command.kind === this.refuses
-          ? done({ kind: "failed", code: this.refusal })
-          : void this.#queue.push([command, done]),
+      submit: (command: Command, done: (result: CommandResult) => void, identity?: Identity) => {
+        const actor = identity && { actor: { revision: driver.machine.access.revision, identity } };
+        if (command.kind === this.refuses) done({ kind: "failed", code: this.refusal });
+        else this.#queue.push([{ ...command, ...actor }, done]);
+      },
       get head() {
         return driver.machine.head;
       },
@@ -65,7 +68,9 @@ export class Node {
         config: { autoCreate: true, payloadBytesMax: 1_024 },
         store,
         machine: () => driver.machine,
-        selection: (filters) => ({ accepts: (id) => filters.matches(driver.machine.topics.byId(id)!.name) }),
+        selection: (filters) => ({
+          accepts: (id) => filters.matches(driver.machine.topics.byId(id)?.name ?? ""),
+        }),
         spareBytes: () => this.spareBytes,
         hasMessages: () => this.hasMessages,
         self: () => ({ node: "1", incarnation: 1 }),

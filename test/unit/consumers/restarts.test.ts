@@ -3,19 +3,10 @@ import { expect, it } from "vitest";
 import { decodeEnvelope } from "../../../src/commands/decode.js";
 import { ACK_OUTCOMES, type Command } from "../../../src/state-machine/command.js";
 import type { Machine } from "../../../src/state-machine/machine.js";
-import { change, grant, revoke, user } from "../access/changes.js";
+import { change, deny, grant, loginOf, revoke, undeny, user } from "../access/changes.js";
 import { encodeEnvelope, envelopeOf } from "../commands/arbitrary-command.js";
 import { publish } from "../state-machine/fleet-commands.js";
-import { answer, LETTER, put, started } from "./script.js";
-
-function chance(seed: number) {
-  let state = seed;
-  const below = (count: number): number => {
-    state = (Math.imul(state, 1_664_525) + 1_013_904_223) >>> 0;
-    return Math.floor((state / 2 ** 32) * count);
-  };
-  return { below, of: <Item>(items: readonly Item[]): Item => items[below(items.length)]! };
-}
+import { answer, chance, LETTER, put, started } from "./script.js";
 
 function nextCommand(machine: Machine, { below, of }: ReturnType<typeof chance>): Command {
   const name = of(["one", "two"]);
@@ -36,8 +27,14 @@ function nextCommand(machine: Machine, { below, of }: ReturnType<typeof chance>)
   const range = redrive ?? backlog;
   if (dice < 5) return { kind: "delete-consumer", consumer };
   if (dice < 8) return change(of([grant, revoke])("ann", "read", of(["jobs/a", "jobs/#"])));
-  if (dice < 12) return { kind: "claim-push", consumer };
-  if (dice < 32) return { kind: "pull", consumer, pull: below(4), max: below(4), waitMs: of([0, 2_000]) };
+  if (dice < 11) return change(of([deny, undeny])(of(["ann", "bob"]), "read", of(["jobs/a", "jobs/b"])));
+  if (dice < 14) return { kind: "claim-push", consumer };
+  if (dice < 32) {
+    const actor = below(2) === 0 && {
+      actor: { revision: machine.access.revision, identity: loginOf("bob") },
+    };
+    return { kind: "pull", consumer, pull: below(4), max: below(4), waitMs: of([0, 2_000]), ...actor };
+  }
   if (dice < 60 && open.size > 0) {
     const ack = answer(of([...open]), of(ACK_OUTCOMES));
     return {
@@ -69,7 +66,8 @@ function nextCommand(machine: Machine, { below, of }: ReturnType<typeof chance>)
 it.each([1, 2, 3, 4, 5, 6, 7, 8])("random restarts change no consumer result or state (seed %i)", (seed) => {
   const random = chance(seed);
   const [steady, restarted] = [started({ jobsMax: 12 }), started({ jobsMax: 12 })];
-  for (const driver of [steady, restarted]) driver.apply(change(user("root", "@admins"), user("ann")));
+  for (const driver of [steady, restarted])
+    driver.apply(change(user("root", "@admins"), user("ann"), user("bob"), grant("bob", "read", "#")));
   let leased = 0;
   for (let step = 0; step < 600; step += 1) {
     const node = random.of(["1", "1", "1", "2"]);

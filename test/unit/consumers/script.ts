@@ -25,6 +25,16 @@ const SETTINGS: ConsumerSettings = {
 
 export const LETTER = { payload: Buffer.from("letter"), contentType: "", properties: NO_PROPERTIES };
 
+/** Returns a seeded source of random choices. */
+export function chance(seed: number) {
+  let state = seed;
+  const below = (count: number): number => {
+    state = (Math.imul(state, 1_664_525) + 1_013_904_223) >>> 0;
+    return Math.floor((state / 2 ** 32) * count);
+  };
+  return { below, of: <Item>(items: readonly Item[]): Item => items[below(items.length)]! };
+}
+
 export function started(options: MachineOptions = {}, behaviour = NEWEST_CLUSTER_VERSION): Driver {
   const driver = new Driver(options);
   driver.apply(

@@ -86,7 +86,7 @@ function summaryOf(consumer: Consumer): string {
   if (waitingPulls > 0)
     return `Workers are waiting for jobs, with ${formatNumber(waitingPulls)} open ${waitingPulls === 1 ? "pull" : "pulls"}.`;
   if (open > 0) return "Workers have jobs in hand.";
-  return lag > 0
+  return lag > 0 || consumer.withheld !== undefined
     ? "Messages are waiting, and no worker is pulling at the moment."
     : "Nothing is waiting, and no worker is pulling at the moment.";
 }
@@ -95,6 +95,7 @@ function Progress({ consumer }: { readonly consumer: Consumer }): VNode {
   const {
     lag,
     lagExact,
+    withheld = 0,
     open,
     done,
     retried,
@@ -110,6 +111,7 @@ function Progress({ consumer }: { readonly consumer: Consumer }): VNode {
       <p class="hint">{summaryOf(consumer)}</p>
       <dl class="facts">
         <Fact name="Lag" value={`${lagExact ? "" : "~"}${formatNumber(lag)}`} />
+        {withheld > 0 && <Fact name="Waiting for a permission" value={formatNumber(withheld)} />}
         <Fact name={consumer.to === null ? "Open jobs" : "Being sent"} value={formatNumber(open)} />
         <Fact name={link === undefined ? "Done" : "Sent"} value={formatNumber(done)} />
         {link !== undefined && <Fact name="Received" value={formatNumber(received)} />}

@@ -27,7 +27,7 @@ export const consumerParams = {
 };
 
 const WORKERS =
-  "there is no such consumer, or the client is neither its user (`as`) nor one of its workers, or a deny rule applies to its topics; an administrator can check that with `jangada consumer show`, and name the workers with `jangada consumer set --worker`";
+  "there is no such consumer, or the client is neither its user (`as`) nor one of its workers, or a deny rule applies to all of its topics; an administrator can check that with `jangada consumer show`, and name the workers with `jangada consumer set --worker`";
 
 /**
  * Returns whether a client may currently pull messages from the consumer. Besides checking the permission,
@@ -38,7 +38,7 @@ export function isAuthorizedWorker(
   identity: Identity,
   { settings }: Consumer,
 ): boolean {
-  return gate.admits(identity) && mayPull(broker.state.access, identity, settings);
+  return gate.admits(identity) && mayPull(broker.state, identity, settings);
 }
 
 /** Returns a consumer's filters, restricted to the topics that its user may read. */

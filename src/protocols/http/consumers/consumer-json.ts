@@ -7,6 +7,7 @@ import { readBridge } from "../../../services/consumers/bridge/bridge-settings.j
 import { CONSUMER_STATES } from "../../../services/overview/base/report.js";
 import { stateOf } from "../../../services/overview/health/consumers.js";
 import { type LagTable, NO_LAG } from "../../../services/overview/statistics/lags.js";
+import { deniedAmong } from "../../../state-machine/consumers/consumer-permissions.js";
 import {
   type Consumer,
   hasOwnRetries,
@@ -110,6 +111,11 @@ export const consumerSchema = z
     node: z.string().nullable().describe("The node that runs the webhook or bridge."),
     lag: count.describe("The number of messages that are not yet completed, including those in progress."),
     lagExact: z.boolean().describe("Whether `lag` is exact rather than an estimate."),
+    withheld: count
+      .optional()
+      .describe(
+        "The number of messages that wait until the consumer's user or its workers may read them. They count as `lag` only in the state `unauthorized`. Absent if there are none.",
+      ),
     open: count.describe("The number of messages that are leased to a worker or being pushed."),
     waitingPulls: count,
     done: count,
@@ -122,7 +128,7 @@ export const consumerSchema = z
       .object({ message: z.string(), at: timestamp })
       .nullable()
       .describe(
-        `The most recent error. Its message is masked as \`${HIDDEN}\`, except for administrators and the workers of a pull consumer.`,
+        `The most recent error. Its message is masked as \`${HIDDEN}\`, except for administrators and the workers of a pull consumer that have no deny rule on its topics.`,
       ),
     createdAt: timestamp,
     ...bridgeState,
@@ -136,20 +142,37 @@ export const consumerSchema = z
 
 export type ConsumerJson = z.output<typeof consumerSchema>;
 
+/** The figures of some consumers that take a count of stored messages. */
+interface Waiting {
+  readonly lags: LagTable;
+  readonly withheld: LagTable;
+}
+
+export async function countWaiting(
+  { monitoring }: HttpContext,
+  consumers: readonly Consumer[],
+): Promise<Waiting> {
+  const { lags } = monitoring.overview;
+  return { lags: await lags.ofConsumers(consumers), withheld: await lags.withheldOf(consumers) };
+}
+
 export function consumerJson(
   context: HttpContext,
   identity: Identity,
   consumer: Consumer,
-  lags: LagTable,
+  waiting: Waiting,
 ): ConsumerJson {
   const { name, settings, counts, lastError } = consumer;
   const permissions = context.gate.permissionsOf(identity);
   const pushed = pushOf(settings.destination);
   const isOwn = isAuthorizedWorker(context, identity, consumer);
-  const { lag, lagExact } = lags.get(name) ?? NO_LAG;
+  const { lag, lagExact } = waiting.lags.get(name) ?? NO_LAG;
+  const withheld = waiting.withheld.get(name)?.lag ?? 0;
   // Show the error of a webhook or bridge only to administrators. It may quote a message or the destination
-  // URL, whose path can be a secret.
-  const maySeeError = permissions.isAdmin || (isOwn && pushed === null);
+  // URL, whose path can be a secret. A worker's error may quote a job that is denied to this client.
+  const maySeeError =
+    permissions.isAdmin ||
+    (isOwn && pushed === null && deniedAmong(permissions, settings.filters).length === 0);
   const { calendar } = context.broker.state;
   return {
     name,
@@ -174,6 +197,7 @@ export function consumerJson(
     node: consumer.owner?.node ?? null,
     lag,
     lagExact,
+    ...(withheld > 0 && { withheld }),
     open: consumer.open.size,
     waitingPulls: consumer.waitingPulls(context.broker.nowMs()),
     done: counts.done,

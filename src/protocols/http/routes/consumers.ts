@@ -15,7 +15,7 @@ import { sendTestMessage } from "../../webhook/test-message.js";
 import { assertMet } from "../access/requirement.js";
 import { awaitConsistency, consistency } from "../consistency.js";
 import { consumerOfWorker, consumerParams, mayMonitor, notFound } from "../consumers/consumer-access.js";
-import { type ConsumerJson, consumerJson, consumerSchema } from "../consumers/consumer-json.js";
+import { type ConsumerJson, consumerJson, consumerSchema, countWaiting } from "../consumers/consumer-json.js";
 import {
   addressesOf,
   assertSettingsSupported,
@@ -122,7 +122,7 @@ async function changed(
   { secret }: ResolvedConsumerSettings,
 ): Promise<ConsumerJson> {
   const consumer = existing(context.consumers.byName(name), name);
-  const lags = await context.monitoring.overview.lags.ofConsumers([consumer]);
+  const lags = await countWaiting(context, [consumer]);
   const json = consumerJson(context, await identityOf(context, request), consumer, lags);
   return secret === null ? json : { ...json, secret };
 }
@@ -147,7 +147,7 @@ export const consumerRoutes: readonly Route[] = [
       await awaitConsistency(context, query);
       const later = [...context.consumers.all()].filter(({ number }) => number > after);
       const { rows, next } = pageOf(later, query.limit, ({ number }) => String(number));
-      const lags = await context.monitoring.overview.lags.ofConsumers(rows);
+      const lags = await countWaiting(context, rows);
       const identity = await identityOf(context, request);
       return { consumers: rows.map((consumer) => consumerJson(context, identity, consumer, lags)), next };
     },
@@ -171,7 +171,7 @@ export const consumerRoutes: readonly Route[] = [
         mayMonitor(context.gate, identity)
           ? existing(context.consumers.byName(name), name)
           : consumerOfWorker(context, identity, name, "see");
-      const lags = await context.monitoring.overview.lags.ofConsumers([find()]);
+      const lags = await countWaiting(context, [find()]);
       // Look the consumer up again, which rechecks the client's permission to see it. That may have been
       // revoked while the consumer's lag was being counted.
       return consumerJson(context, identity, find(), lags);

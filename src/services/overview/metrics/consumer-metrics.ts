@@ -54,7 +54,13 @@ const BRIDGE_TOTALS: readonly Figure[] = [
 export function registerConsumerMetrics(
   metrics: Metrics,
   all: () => Iterable<Consumer>,
-  { lags, stalled }: { lags: Pick<Lags, "ofConsumersForScrapes">; stalled: Pick<StalledConsumers, "has"> },
+  {
+    lags,
+    stalled,
+  }: {
+    lags: Pick<Lags, "ofConsumersForScrapes" | "withheldForScrapes">;
+    stalled: Pick<StalledConsumers, "has">;
+  },
   clock: Clock,
 ): void {
   let chosen: readonly Consumer[] | null = null;
@@ -109,6 +115,16 @@ export function registerConsumerMetrics(
         const more = isAllQueued ? 0 : (table.get(name)?.lag ?? 0);
         return [name, Math.max(size, more)] as const;
       });
+    },
+  );
+  metrics.gauges(
+    "consumer_withheld_messages",
+    "Messages that wait until a consumer's user or workers may read them",
+    "consumer",
+    async () => {
+      const consumers = named();
+      const table = await lags.withheldForScrapes();
+      return consumers.map(({ name }) => [name, table.get(name)?.lag ?? 0] as const);
     },
   );
   metrics.gauges("consumers", "Consumers in the cluster, by state", "state", () => {

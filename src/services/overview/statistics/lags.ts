@@ -4,21 +4,16 @@
  */
 
 import { systemScheduler } from "../../../../common/scheduler.js";
-import { ALL_PERMISSIONS } from "../../../base/access/permissions.js";
 import type { Clock } from "../../../base/runtime/clock.js";
 import type { Metrics } from "../../../base/runtime/metrics.js";
-import { filterMatches } from "../../../base/topic-names/topic-name.js";
 import { type NodeLinks, roleOf } from "../../../replica/peers/node-query.js";
-import {
-  type Consumer,
-  deadTopicOf,
-  permissionsOfUser,
-} from "../../../state-machine/consumers/consumer-view.js";
+import type { Consumer } from "../../../state-machine/consumers/consumer-view.js";
 import type { Session, SessionSubscription } from "../../../state-machine/sessions/session-view.js";
 import type { Filter } from "../../../topics/filter-set.js";
 import { clientKey, type Lag } from "../base/report.js";
 import { throttled } from "../base/throttled.js";
 import { highest } from "../base/top-n.js";
+import { lagSumOf, type Term, withheldSumOf } from "./consumer-terms.js";
 import { type Metered, rounded } from "./meters.js";
 import { type Cursors, DENIED, UnreadCounter, type UnreadSources } from "./unread.js";
 import { UnreadAtMember } from "./unread-at-member.js";
@@ -76,18 +71,6 @@ interface Reader {
   readonly outflow: number | null;
 }
 
-/**
- * A message count to add to (`sign` is 1) or subtract from (`sign` is -1) the backlog of the consumer `name`.
- * It counts the stored messages after the positions in `cursors`.
- *
- * For example, a backlog of messages 11 to 20 takes two terms: all messages after 10, minus all after 20.
- */
-interface Term {
-  readonly name: string;
-  readonly cursors: Cursors;
-  readonly sign: 1 | -1;
-}
-
 type LagSample = { readonly lag: number; readonly atMs: number };
 
 export const NO_LAG: Lag = { lag: 0, lagExact: true, lagTrend: 0 };
@@ -115,6 +98,8 @@ export class Lags {
   readonly ofAllConsumers: () => Promise<LagTable>;
   /** Like `ofAllConsumers`, but returns the previous result instead of waiting for a slow count. */
   readonly ofConsumersForScrapes: () => Promise<LagTable>;
+  /** Like `ofConsumersForScrapes`, for the messages that wait for a permission. */
+  readonly withheldForScrapes: () => Promise<LagTable>;
   readonly #ofConnectionsForScrapes: () => Promise<LagTable>;
   #recent: { readonly table: LagTable; readonly atMs: number } | null = null;
   readonly #sources: LagSources;
@@ -137,6 +122,9 @@ export class Lags {
     this.ofAllConsumers = throttled(clock, () => this.ofConsumers([...machine().consumers.all()]));
     this.ofAllSessions = throttled(clock, () =>
       this.ofSessions(machine().sessions.page(0, Number.POSITIVE_INFINITY)),
+    );
+    this.withheldForScrapes = forScrapes<LagTable>(sources.clock, new Map(), () =>
+      this.withheldOf(sources.machine().consumers.all()),
     );
     this.ofConsumersForScrapes = forScrapes(clock, new Map(), this.ofAllConsumers);
     this.#ofConnectionsForScrapes = forScrapes(clock, new Map(), this.ofConnections);
@@ -181,15 +169,25 @@ export class Lags {
    * Returns how many messages each of the given consumers has yet to finish, keyed by consumer name. That
    * includes the messages queued for delivery and those still waiting in the store.
    */
-  async ofConsumers(consumers: Iterable<Consumer>): Promise<LagTable> {
+  ofConsumers(consumers: Iterable<Consumer>): Promise<LagTable> {
+    return this.#sum(consumers, lagSumOf, "\n\n");
+  }
+
+  /** Returns how many messages of each of the given consumers wait for a permission, keyed by consumer name. */
+  withheldOf(consumers: Iterable<Consumer>): Promise<LagTable> {
+    return this.#sum(consumers, withheldSumOf, "\n\n\n");
+  }
+
+  /** `kind` keeps the samples for the trends of different figures apart. */
+  async #sum(consumers: Iterable<Consumer>, sumOf: typeof lagSumOf, kind: string): Promise<LagTable> {
     const { machine } = this.#sources;
     const sums = new Map<string, { lag: number; lagExact: boolean }>();
     const terms: Term[] = [];
     await systemScheduler.each(consumers, (consumer) => {
-      const own = termsOf(machine(), consumer);
-      if (consumer.size + own.length > 0)
-        sums.set(consumer.name, { lag: consumer.size, lagExact: consumer.bookmarks.size <= BOOKMARKS_MAX });
-      terms.push(...own);
+      const own = sumOf(machine(), consumer);
+      if (own.jobs + own.terms.length > 0)
+        sums.set(consumer.name, { lag: own.jobs, lagExact: own.isComplete });
+      terms.push(...own.terms);
     });
     await this.#countUnread(terms, ({ name, sign }, { messages, isExact }) => {
       const { lag = 0, lagExact = true } = sums.get(name) ?? {};
@@ -197,7 +195,7 @@ export class Lags {
     });
     const lags = new Map<string, Lag>();
     for (const [name, { lag, lagExact }] of sums) {
-      const lagTrend = lagExact ? this.#trend(`\n\n${name}`, lag) : null;
+      const lagTrend = lagExact ? this.#trend(kind + name, lag) : null;
       lags.set(name, { lag: Math.max(0, lag), lagExact, lagTrend });
     }
     return lags;
@@ -324,58 +322,6 @@ function cursorsOf(subscriptions: readonly Stretch[], cursor: number): Cursors {
     if (!Number.isFinite(until)) for (const denied of except) cursors.set(denied, DENIED);
   }
   return cursors;
-}
-
-/**
- * Limits the work of computing a consumer's lag. A consumer keeps a separate read position (a bookmark) for
- * each topic on which it has fallen behind. Only this many bookmarks are examined. If there are more, the lag
- * is reported as inexact.
- */
-const BOOKMARKS_MAX = 4_096;
-
-function termsOf(machine: ReturnType<LagSources["machine"]>, consumer: Consumer): readonly Term[] {
-  const { access } = machine;
-  const { name, settings, backlog, redrive, isUnauthorized } = consumer;
-  const dead = deadTopicOf(name);
-  const terms: Term[] = [];
-  const add = (
-    sign: Term["sign"],
-    filters: readonly string[],
-    after: number,
-    more: Iterable<readonly [string, number]> = [],
-  ): void =>
-    void terms.push({
-      name,
-      sign,
-      cursors: new Map([...filters.map((filter) => [filter, after] as const), ...more]),
-    });
-  if (backlog !== null) {
-    // Count only the messages that the consumer's user may read. But if the consumer is stopped for lack of
-    // permission, count them all, because they are kept for it until permission is granted.
-    const permissions =
-      settings.user === "" || isUnauthorized ? ALL_PERMISSIONS : permissionsOfUser(access, settings.user);
-    const filters = settings.filters.flatMap((filter) => permissions.within(filter) ?? filter);
-    const denied = permissions.denied.read.map((filter) => [filter, DENIED] as const);
-    add(1, filters, backlog.after, denied);
-    // If the consumer's filters match its own dead-letter topic, the count above includes those dead letters.
-    // Subtract them, because they are not delivered to it unless someone asks for a retry.
-    if (filters.some((filter) => filterMatches(filter, dead))) add(-1, [dead], backlog.after);
-  }
-  if (consumer.bookmarks.size > 0) {
-    const starts = new Map<string, number>();
-    for (const { topicId, position } of consumer.bookmarks.values()) {
-      if (starts.size === BOOKMARKS_MAX) break;
-      const topic = machine.topics.byId(topicId);
-      if (topic !== undefined) starts.set(topic.name, position - 1);
-    }
-    terms.push({ name, sign: 1, cursors: starts });
-    if (backlog !== null) add(-1, [...starts.keys()], backlog.after);
-  }
-  if (redrive !== null) {
-    add(1, [dead], redrive.after);
-    add(-1, [dead], redrive.through);
-  }
-  return terms;
 }
 
 /**

@@ -2,6 +2,7 @@
 
 import type { State } from "../../state.js";
 import type { ConsumerState } from "../consumer-state.js";
+import { followUser } from "../withholding.js";
 
 const COPIED =
   "pushes are paused, because the data was restored from a copy: resume the consumer if it should call its address";
@@ -21,6 +22,8 @@ export function refreshConsumerPermissions(state: State, removed: ReadonlySet<st
   for (const consumer of consumers.all()) {
     dropWorkers(state, consumer, removed);
     const { settings, isUnauthorized } = consumer;
+    // Let the nodes check their waiting pulls, whose deny rules may have been removed.
+    if (consumer.pulls.some(({ denied }) => denied.length > 0)) consumers.touch(consumer);
     if (settings.user === "") continue;
     if (removed.has(settings.user)) {
       consumers.touch(consumer);
@@ -28,9 +31,12 @@ export function refreshConsumerPermissions(state: State, removed: ReadonlySet<st
       consumer.revision = state.takeSource();
       consumer.note(`its user ${JSON.stringify(settings.user)} was removed: give it another`, timeMs);
     }
+    const before = consumer.permissions.ofUser;
     if (consumer.refreshPermissions(access) && consumers.isRecording) {
       consumers.touch(consumer);
       consumer.history.beginAfter(state.head);
+      if (consumers.withholds) followUser(consumer, before, state);
+      if (consumer.isFull) consumers.setFull(consumer, true);
     }
     if (consumer.isUnauthorized !== isUnauthorized) consumers.touch(consumer);
   }

@@ -2,6 +2,7 @@
 
 import { limits } from "../../../base/limits/limits.js";
 import { ALARMS_PREFIX } from "../../../base/topic-names/topic-name.js";
+import type { CommandActor } from "../../access/commands.js";
 import {
   ALARMS_SINCE,
   CONSUMERS_SINCE,
@@ -33,6 +34,7 @@ import type {
   ConsumerCommand,
   FillCommand,
   FillLanesCommand,
+  JobAcknowledgement,
   MarkBacklogCommand,
   OfConsumer,
   PullCommand,
@@ -40,6 +42,7 @@ import type {
   ReceiveCommand,
   ReportPushCommand,
 } from "../commands.js";
+import { NO_FILTERS } from "../consumer-permissions.js";
 import type { ConsumerState } from "../consumer-state.js";
 import {
   describeRejectedMessage,
@@ -48,12 +51,19 @@ import {
   sessionNumberOf,
 } from "../consumer-view.js";
 import { acknowledge, finish, tryNow } from "../job-outcomes.js";
+import { leaseJobs } from "../leasing.js";
+import { followUser, notePull, reviewJobs } from "../withholding.js";
+import { deniedTo } from "./workers.js";
 
 const NOT_FOUND: CommandResult = Object.freeze({ kind: "failed", code: "consumer_not_found" });
 const CHANGED: CommandResult = Object.freeze({ kind: "failed", code: "consumer_changed" });
 const PUSHED: CommandResult = Object.freeze({ kind: "failed", code: "consumer_pushed" });
 const NOT_RETAINED =
   "a message that came in was stored without its retain flag, because retained messages are at their limit: clear some";
+
+interface OfActor {
+  readonly actor?: CommandActor;
+}
 
 /**
  * The definition of a command that acts on an existing consumer. `origin` is the process that submitted the
@@ -63,7 +73,7 @@ interface ConsumerRules<Kind extends OfConsumer> extends Omit<CommandRules<Kind>
   readonly apply: (
     state: State,
     consumer: ConsumerState,
-    command: Kind,
+    command: Kind & OfActor,
     origin: SessionOwner,
     effects: EffectList,
   ) => CommandResult;
@@ -129,12 +139,22 @@ export function applyPut(state: State, command: PutConsumerCommand): CommandResu
   // filters. The filters may be changing now, so make it read to the end of the stream (`head`).
   if (consumer.backlog !== null) consumer.newest = head;
   const hasOtherFilters = settings.filters.join("\0") !== consumer.settings.filters.join("\0");
+  const { permissions } = consumer;
+  const before = permissions.ofUser;
+  const hasOtherUser = settings.user !== consumer.settings.user;
   consumers.configure(consumer, settings);
   if (consumer.refreshPermissions(state.access) || hasOtherFilters) consumer.history.beginAfter(head);
+  if (hasOtherFilters || consumer.isPushed) permissions.deniedToWorkers = NO_FILTERS;
+  if (hasOtherUser && consumers.withholds) {
+    // The new user gets what has waited. The topics of the former user need not be tracked any longer.
+    followUser(consumer, before, state);
+    if (!consumer.isUnauthorized) permissions.tracked = null;
+  }
   consumer.revision = state.takeSource();
   if (seek !== null) consumer.seek(Math.min(seek, head), head);
   // A consumer that now drops, or that has moved, accepts publishes at once. The leader checks it again.
   if (consumer.isFull) consumers.setFull(consumer, seek === null);
+  reviewJobs(consumer);
   if (isPaused !== null) consumer.isPaused = isPaused;
   if (redrives) redriveLetters(consumer, head);
   tryNow(consumer, state.timeMs);
@@ -158,7 +178,7 @@ export function applyMarkBacklog(
 export function applyPull(
   state: State,
   consumer: ConsumerState,
-  { pull, max, waitMs }: PullCommand,
+  { pull, max, waitMs, actor }: PullCommand & OfActor,
   owner: SessionOwner,
 ): CommandResult {
   if (max === 0) {
@@ -167,7 +187,9 @@ export function applyPull(
   }
   if (consumer.isPushed) return PUSHED;
   const { timeMs } = state;
-  const leases = consumer.lease(max, timeMs);
+  const denied = deniedTo(state, consumer, actor);
+  notePull(consumer, denied, timeMs);
+  const leases = leaseJobs(consumer, max, timeMs, denied);
   if (leases.length > 0 || waitMs === 0) return { kind: "leased", leases };
   if (consumer.pulls.length >= limits.waitingPullsMax)
     consumer.pulls = consumer.pulls.filter(({ untilMs }) => untilMs > timeMs);
@@ -180,6 +202,7 @@ export function applyPull(
     pull,
     max,
     untilMs: timeMs + state.stretched(Math.min(waitMs, limits.pullWaitMsMax)),
+    denied,
   });
   return { kind: "leased", leases };
 }
@@ -190,17 +213,32 @@ export function sinceOfAck({ acks }: AckCommand): number {
 }
 
 export function applyAck(
-  { timeMs }: State,
+  state: State,
   consumer: ConsumerState,
-  { acks }: AckCommand,
+  { acks, actor }: AckCommand & OfActor,
   origin: SessionOwner,
 ): CommandResult {
   const isFenced = consumer.isPushed && !isSameOwner(consumer.owner, origin);
   const stale: number[] = [];
+  const denied = deniedTo(state, consumer, actor);
   acks.forEach((ack, index) => {
-    if (isFenced || !acknowledge(consumer, ack, timeMs)) stale.push(index);
+    const isDenied = denied.length > 0 && takeBack(consumer, ack, denied);
+    if (isFenced || isDenied || !acknowledge(consumer, ack, state.timeMs)) stale.push(index);
   });
   return { kind: "acked", stale };
+}
+
+/**
+ * Returns whether an acknowledgement may be for one of the topics that are `denied` to its worker. If the worker
+ * leased the job before the deny rule, the job returns to the queue without using up an attempt.
+ */
+function takeBack(consumer: ConsumerState, ack: JobAcknowledgement, denied: readonly string[]): boolean {
+  const job = consumer.table.get(ack.job);
+  // A late acknowledgement could discard a dead letter, whose topic the state machine does not know.
+  if (job === undefined) return true;
+  if (!consumer.isDenied(job, denied)) return false;
+  if (job.state === "leased" && job.lease === ack.lease && !consumer.isPushed) consumer.release(job);
+  return true;
 }
 
 /**
@@ -237,6 +275,7 @@ export function applyFillLanes(
     const bookmark = consumer.table.get(lane.bookmark);
     if (bookmark?.state !== "bookmark" || lane.through < bookmark.position || lane.through > consumer.cursor)
       continue;
+    if (bookmark.isWithheld) continue;
     if (command.hasLoss) consumer.history.noteDrop(gapBetween(bookmark.position - 1, lane.through, timeMs));
     consumer.fillLane(bookmark, lane, topics.byId(bookmark.topicId)?.newestPosition ?? 0);
   }

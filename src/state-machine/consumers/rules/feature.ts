@@ -198,6 +198,7 @@ export const CONSUMERS = {
     prepareDeletion: ({ consumers, head }, name) => forgetDeadLetters(consumers, name, head),
     topicRemoving({ consumers }, { ref }, isDeleted) {
       if (isDeleted) consumers.forgetTopic(ref);
+      else consumers.endTopic(ref);
     },
     userOfPublisher: ({ consumers }, sessionNumber) =>
       consumers.byNumber(sessionNumber - BRIDGE_PUBLISHERS)?.settings.user,
@@ -217,12 +218,10 @@ export const CONSUMERS = {
   ],
 } satisfies Feature<ConsumerCommand, ConsumerQueries>;
 
-export function mayWorkOnConsumer(
-  { access, consumers, clusterVersion }: State,
-  identity: Identity,
-  command: OfConsumer,
-): boolean {
-  const consumer = consumers.byNumber(command.consumer);
-  const rule = clusterVersion < FAIR_QUOTAS_SINCE ? mayPullByAnyGrant : mayPull;
-  return consumer === undefined || rule(access, identity, consumer.settings);
+export function mayWorkOnConsumer(state: State, identity: Identity, command: OfConsumer): boolean {
+  const settings = state.consumers.byNumber(command.consumer)?.settings;
+  if (settings === undefined) return true;
+  return state.clusterVersion < FAIR_QUOTAS_SINCE
+    ? mayPullByAnyGrant(state.access, identity, settings)
+    : mayPull(state, identity, settings);
 }

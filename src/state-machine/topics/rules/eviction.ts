@@ -54,8 +54,8 @@ class Backlogs {
     for (const { filter, position } of state.shares.cursors())
       this.#add({ filter, above: position - 1, except: undefined, hasQos0: false });
     for (const backlogsOf of state.hooks.backlogs)
-      for (const { filter, position } of backlogsOf(state))
-        this.#add({ filter, above: position - 1, except: undefined, hasQos0: true });
+      for (const { filter, position, except, isWithheld } of backlogsOf(state))
+        if (!isWithheld) this.#add({ filter, above: position - 1, except, hasQos0: true });
   }
 
   has(topic: Topic): boolean {

@@ -3,6 +3,8 @@
  * reads only replicated state, including the time, so all nodes get the same result.
  */
 
+import type { CommandActor } from "../../access/commands.js";
+import { isJobDenied } from "../../consumers/rules/workers.js";
 import type { CommandResult } from "../../effects.js";
 import type { StoredMessage } from "../../message.js";
 import { tagAt } from "../../records/records.js";
@@ -10,13 +12,16 @@ import type { State } from "../../state.js";
 import type { HeldJob, TransactionCommand, VersionCondition } from "../commands.js";
 
 /** Returns the error for a transaction's first failed condition or lost lease, or `null` if all hold. */
-export function firstUnmet(state: State, { conditions, done }: TransactionCommand): CommandResult | null {
+export function firstUnmet(
+  state: State,
+  { conditions, done, actor }: TransactionCommand & { readonly actor?: CommandActor },
+): CommandResult | null {
   for (const [index, condition] of [...conditions, ...done].entries()) {
     if ("topic" in condition) {
       const position = retainedOf(state, condition.topic)?.position ?? 0;
       if (matches(state, condition, position) === condition.isNegated)
         return { kind: "failed", code: "precondition_failed", unmet: { index, position } };
-    } else if (!isHeld(state, condition))
+    } else if (!isHeld(state, condition) || isJobDenied(state, condition, actor))
       return { kind: "failed", code: "lease_lost", unmet: { index, position: 0 } };
   }
   return null;
