@@ -34,7 +34,7 @@ export const consumerSchema = z
     filters: z
       .array(z.string())
       .describe(
-        "The consumer's topic filters. Its workers see all of them; other clients see only those that they may read in full.",
+        "The consumer's topic filters. Its workers see those that are not denied to them; other clients see only those that they may read in full.",
       ),
     to: z
       .string()
@@ -176,7 +176,9 @@ export function consumerJson(
   const { calendar } = context.broker.state;
   return {
     name,
-    filters: settings.filters.filter((filter) => isOwn || mayName(permissions, filter)),
+    filters: settings.filters.filter(
+      (filter) => (isOwn && !permissions.hides(filter)) || mayName(permissions, filter),
+    ),
     to: pushed && (permissions.isAdmin ? pushed.to : HIDDEN),
     body: pushed?.body ?? "record",
     as: settings.user === "" ? null : settings.user,

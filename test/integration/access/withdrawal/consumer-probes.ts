@@ -25,7 +25,7 @@ async function addConsumer(visit: Visit, name: string, settings: object): Promis
   return `/consumers/${name}`;
 }
 
-/** Adds a consumer of both topics. A pull that overlaps the rule is refused, so the neighbour gets one of its own. */
+/** Adds a consumer of both topics, and one of the neighbour alone, which no rule overlaps. */
 async function addConsumers(visit: Visit, workers: Workers): Promise<string[]> {
   const settings = await workers(visit);
   const add = (filter: string, at: number): Promise<string> =>
@@ -103,7 +103,9 @@ export const completes =
     const done = [];
     for (const consumer of consumers) {
       const [{ topic, receipt }] = (await leased(visit, consumer)) as [Job];
-      await visit.textOf(visit.send(...request(consumer.split("/").at(-1)!, receipt)));
+      const answer = visit.send(...request(consumer.split("/").at(-1)!, receipt));
+      // A worker that may still pull is told that it does not hold the denied job.
+      if ((await answer).status !== 412) await visit.textOf(answer);
       if ((await visit.admin(`GET ${consumer}`)).done > 0) done.push(topic);
     }
     return done.join();
