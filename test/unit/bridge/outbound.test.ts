@@ -1,6 +1,7 @@
 /** Tests how a bridge sends messages to the remote broker. */
 import { expect, it } from "vitest";
 import { limits } from "../../../src/base/limits/limits.js";
+import { change, deny, grant, undeny, user } from "../access/changes.js";
 import { publish } from "../state-machine/fleet-commands.js";
 import { type BridgeNode, dialing, linked, local, text } from "./played-bridge.js";
 
@@ -14,6 +15,19 @@ it("a bridge sends messages in order, and raises the number in flight from 1 to 
   while (node.link.sent.length > 0) rounds.push(await node.puback());
   expect(rounds).toEqual(["a", "b c", "d e f", "g h i", "j"]);
   expect(node.consumer).toMatchObject({ size: 0, counts: { done: 10 } });
+});
+
+it("a topic keeps its order when it is denied for a moment while its messages wait to be sent", async () => {
+  const node = await linked({}, { sendMax: 1 });
+  await node.run(change(user("root", "@admins"), user("ann"), grant("ann", "read", "#")));
+  await node.put({ user: "ann" });
+  const other = (body: string) => publish("jobs/b", { payload: Buffer.from(body) });
+  await node.run(other("x"), local("1"), other("y"), local("2"));
+  await node.run(change(deny("ann", "read", "jobs/a")));
+  const sent = [await node.puback()];
+  await node.run(change(undeny("ann", "read", "jobs/a")));
+  while (node.link.sent.length > 0) sent.push(await node.puback());
+  expect(sent).toEqual(["x", "y", "1", "2"]);
 });
 
 it("a message is sent at QoS 1 with the prefix, its retain flag and its remaining expiry", async () => {

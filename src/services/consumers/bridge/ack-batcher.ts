@@ -33,12 +33,12 @@ export class AckBatcher {
   }
 
   /**
-   * Returns whether the bridge has reported a message as failed ("failed" or "retry"), and that report is not
+   * Returns whether the bridge has reported a message as failed or has released it, and that report is not
    * committed yet. `job` is the message's number in the delivery queue.
    */
   setsAside(job: number): boolean {
     const outcome = this.#pending.get(job)?.outcome;
-    return outcome === "failed" || outcome === "retry";
+    return outcome === "failed" || outcome === "retry" || outcome === "release";
   }
 
   add(ack: JobAcknowledgement): void {

@@ -298,7 +298,7 @@ export class Outbound {
   #sendJob(consumer: Consumer, taken: ActiveJob): void {
     const message = this.#toSend(consumer, taken);
     if (message !== null && !this.#throttle.take(this.#parts.rate())) return;
-    this.#queue.pop();
+    if (this.#queue.at(-1) === taken) this.#queue.pop();
     taken.message = undefined;
     if (message !== null) this.#send(message, taken);
   }
@@ -327,6 +327,7 @@ export class Outbound {
     const verdict = evaluateLease(this.#parts.parts, consumer, lease, taken.message);
     if (verdict === null || "outcome" in verdict) {
       if (taken === this.#probe) this.#endProbe(taken);
+      else if (verdict?.outcome === "release") this.#releaseLane(consumer, taken.lane);
       else this.#finish(taken, verdict?.outcome ?? null, verdict?.reason);
       return null;
     }
@@ -416,6 +417,18 @@ export class Outbound {
     for (const taken of this.#unsent()) if (taken.lane === lane) this.#finish(taken, null);
     this.#queue = this.#queue.filter((taken) => taken.lane !== lane);
     this.#reading &&= this.#reading.filter((taken) => taken.lane !== lane);
+  }
+
+  /**
+   * Returns all of a topic's unsent messages to the consumer's queue. If the missing permission came back while
+   * some were still leased, they would overtake those that had been returned.
+   */
+  #releaseLane({ open }: Consumer, lane: number): void {
+    const { acks } = this.#parts;
+    this.#putBack(lane);
+    for (const job of open)
+      if (job.lane === lane && !this.#taken.has(job.number) && !acks.has(job.number))
+        acks.add(ackOf(job, "release"));
   }
 
   #unsent(): readonly ActiveJob[] {
