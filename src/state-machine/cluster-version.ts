@@ -42,7 +42,8 @@
  * 12. A connection that was taken over is remembered with its process, until that process closes it.
  *    Idle automatic topics can be evicted with their messages. A consumer whose backlog is full refuses
  *    publishes to its topics, unless it is set to drop. A shared subscription has a backlog on disk and dead
- *    letters, keeps what its workers may not read, and can be created and moved by an operator.
+ *    letters, keeps what its workers may not read, and can be created and moved by an operator. A consumer's
+ *    messages wait for a permission too.
  */
 import { FatalError } from "../base/errors.js";
 

@@ -12,7 +12,7 @@
 import { ALL_PERMISSIONS } from "../../base/access/permissions.js";
 import type { AccessRules } from "../../base/access/rules.js";
 import { limits } from "../../base/limits/limits.js";
-import { consumerOfDeadTopic, DEAD_PREFIX } from "../../base/topic-names/topic-name.js";
+import { consumerOfDeadTopic, DEAD_PREFIX, isFinalDeadTopic } from "../../base/topic-names/topic-name.js";
 import { DeadLetters, type PositionRange } from "../dead-letters/dead-letters.js";
 import { type DropReason, dropAt, gapBetween } from "../drops.js";
 import type { SessionOwner } from "../effects.js";
@@ -563,9 +563,11 @@ export class ConsumerState implements Consumer {
 
   /**
    * Prevents loops in which a failed dead letter produces new dead letters forever. If consumer A reads any
-   * `$dead/` topic, no consumer may read A's own dead letters in `$dead/A`.
+   * `$dead/` topic, no consumer may read A's own dead letters in `$dead/A`. The same holds if A is a shared
+   * subscription.
    */
   #wouldLoop(topic: string): boolean {
+    if (isFinalDeadTopic(topic)) return true;
     const writer = consumerOfDeadTopic(topic);
     const filters = writer === null ? undefined : this.#others.byName(writer)?.settings.filters;
     return filters?.some((filter) => filter.startsWith(DEAD_PREFIX)) === true;

@@ -188,16 +188,10 @@ function readersOf(name: string, id: number): Promise<() => Promise<void>>[] {
       const device = await Device.open(cell.node, cell.proof, {}, transport);
       expect(await device.subscribe(`${share}${prefix}/#`)).toBe(1);
       return async () => {
-        if (keeps) await device.through(`${prefix}/a`);
-        else if (share === "") await device.closed;
-        else {
-          // A worker stays connected while it may log in, so that its group keeps the message.
-          const untilRefused = async (): Promise<void> => {
-            while ((await device.subscribe(`${share}${prefix}/#`)) < 0x80);
-          };
-          await Promise.race([device.closed, untilRefused().catch(() => device.closed)]);
-        }
-        expect(device.topics, `${name}, ${transport}, node ${id}`).toEqual(keeps ? [`${prefix}/a`] : []);
+        // A worker stays connected while it may log in, and gets the `/z` that every user may still read.
+        const expected = keeps ? [`${prefix}/a`] : share === "" || name === "nobody" ? [] : [`${prefix}/z`];
+        await (expected[0] === undefined ? device.closed : device.through(expected[0]));
+        expect(device.topics, `${name}, ${transport}, node ${id}`).toEqual(expected);
       };
     }),
   );
@@ -234,6 +228,9 @@ test("a revocation applies to open connections and streams on both nodes and the
   await stage.revoke("monitor", "read", "$SYS/#");
   for (const name of ["group", "admin"]) await stage.do(`PATCH /access/users?name=${name}`, { groups: [] });
   await stage.publish(names.map((name) => `${name}/held/a`));
+  await stage.publish(
+    names.filter((name) => !AFTER.get(name)!.has("subscribe")).map((name) => `${name}/held/z`),
+  );
 
   await Promise.all([...checks.map((check) => check()), ...monitors.map(({ closed }) => closed)]);
   for (const writer of writers) await writer.publish("token/written");

@@ -13,6 +13,7 @@ import {
   SEEK_LATEST,
   type TransactionCommand,
 } from "../../../src/state-machine/command.js";
+import type { ConsumerState } from "../../../src/state-machine/consumers/consumer-state.js";
 import { type Applied, type CommandResult, type Lease, leaseOf } from "../../../src/state-machine/effects.js";
 import type { Machine } from "../../../src/state-machine/machine.js";
 import type { StoredMessage } from "../../../src/state-machine/message.js";
@@ -32,6 +33,7 @@ export class ConsumerBook implements Moment {
   timeMs = 0;
   version = 0;
   setsAside = false;
+  withholds = false;
   readonly deletedTopics = new Set<number>();
   readonly deletedNames = new Map<string, number>();
   /** All models by consumer number, including deleted consumers, because a lagging node may still deliver for them. */
@@ -68,7 +70,7 @@ export class ConsumerBook implements Moment {
     for (const [number, model] of this.#live) {
       if (model.name === ABANDONED_QUEUE) continue;
       for (const work of model.unfinished.values()) {
-        if (model.isBrokerInitiated(work) && this.#mayRead(model, work.original.topic.name))
+        if (model.isBrokerInitiated(work) && this.mayRead(model, work.original.topic.name))
           return `the end of ${work.stored.position} at ${model.name}, which is ${work.state}`;
       }
       if (this.hasWork(number)) return `an empty table and backlog at ${model.name}`;
@@ -85,9 +87,8 @@ export class ConsumerBook implements Moment {
   hasWork(number: number): boolean {
     const consumer = this.#machine.consumers.byNumber(number);
     if (consumer === undefined || consumer.isUnauthorized) return false;
-    return (
-      consumer.size + consumer.bookmarks.size > 0 || consumer.backlog !== null || consumer.redrive !== null
-    );
+    const hasBookmark = [...consumer.bookmarks.values()].some(({ isWithheld }) => !isWithheld);
+    return consumer.size > 0 || hasBookmark || consumer.backlog !== null || consumer.redrive !== null;
   }
 
   /** Checks a committed batch. `AccessBook` must have applied it first. */
@@ -208,7 +209,10 @@ export class ConsumerBook implements Moment {
       this.version += 1;
       for (const model of this.#live.values()) this.#narrow(model);
     }
-    if (command.kind === "adopt-behaviour") this.setsAside ||= command.clusterVersion >= 7;
+    if (command.kind === "adopt-behaviour") {
+      this.setsAside ||= command.clusterVersion >= 7;
+      this.withholds ||= command.clusterVersion >= 12;
+    }
     if (command.kind === "delete-topic")
       for (const model of this.#live.values())
         if (command.topic === `$dead/${model.name}`) model.discardLetters();
@@ -285,17 +289,25 @@ export class ConsumerBook implements Moment {
 
   /** Marks as optional the jobs that the consumer's filters or permissions no longer cover. */
   #narrow(model: ConsumerModel): void {
-    for (const work of model.unfinished.values())
-      work.isOptional ||= !this.#keeps(model, work.original.topic.name);
+    for (const work of model.unfinished.values()) {
+      const { name } = work.original.topic;
+      // A redriven job does not wait for a permission, but becomes a dead letter again.
+      work.isOptional ||=
+        !this.#keeps(model, name) || (work.stored !== work.original && !this.mayRead(model, name));
+    }
   }
 
-  /** Returns whether the consumer must keep this topic's messages. A consumer without any read permission keeps its whole backlog. */
+  /** Returns whether the consumer must keep this topic's messages. From cluster version 12, it keeps all
+   * that match, except those that retention may remove. Before, only a consumer without any read permission keeps those
+   * that it may not read. */
   #keeps(model: ConsumerModel, topic: string): boolean {
     const isOnlyTopic = model.settings.filters.every((filter) => filter === topic);
-    return model.matches(topic) && (isOnlyTopic || this.#mayRead(model, topic));
+    return (
+      model.matches(topic) && ((this.withholds ? !this.#mayTrim : isOnlyTopic) || this.mayRead(model, topic))
+    );
   }
 
-  #mayRead({ settings: { user } }: ConsumerModel, topic: string): boolean {
+  mayRead({ settings: { user } }: ConsumerModel, topic: string): boolean {
     return user === "" || this.#access.permitsAt(this.version, user, "read", topic);
   }
 
@@ -367,7 +379,15 @@ export class ConsumerBook implements Moment {
     const open = model.isPushed ? [...consumer.open] : [];
     this.#leased(number, open.filter((job) => !model.isGranted(job)).map(leaseOf));
     model.noteDates();
-    const isAsked = model.owner !== null || consumer.waitingPulls(this.timeMs) > 0;
+    const withheld = [...consumer.open].filter(
+      (job) => this.withholds && (job.isWithheld || consumer.isUnauthorized),
+    );
+    model.noteWithheld(new Set(withheld.map(({ number }) => number)));
+    const isAsked =
+      model.owner !== null ||
+      (consumer as ConsumerState).pulls.some(
+        ({ untilMs, denied }) => untilMs > this.timeMs && denied.length === 0,
+      );
     // A job that is ready must be offered to a waiting worker, unless the leader has yet to read that job from the store.
     const isRead = this.setsAside
       ? consumer.wanted + consumer.hungry.size === 0

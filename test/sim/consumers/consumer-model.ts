@@ -36,6 +36,8 @@ export interface Work {
   isHeld: boolean;
   /** Whether the job's last lease expired. If so, the job must next be leased alone, and not in a batch. */
   isAlone: boolean;
+  /** Whether the leased job waits for a permission. Its lease then expires without using up an attempt. */
+  isWithheld: boolean;
   /** The timestamps that a delivery of this job may show. There can be several, because a clock correction changes a message's date. */
   readonly timesMs: Set<number>;
   /** The dates that this job's dead letter may show. There can be several if the clock is corrected before the letter is written. */
@@ -63,6 +65,8 @@ export interface Moment {
   readonly version: number;
   /** Whether the cluster version is 7 or later. From that version on, a job whose lease expired is retried alone, and not in a batch. */
   readonly setsAside: boolean;
+  /** Returns whether the consumer's user may now read the topic. */
+  mayRead(model: ConsumerModel, topic: string): boolean;
   readonly deletedTopics: ReadonlySet<number>;
   readonly deletedNames: ReadonlyMap<string, number>;
 }
@@ -131,6 +135,7 @@ export class ConsumerModel {
       failedAt: null,
       isHeld: false,
       isAlone: false,
+      isWithheld: false,
       timesMs: new Set(),
       datesMs: new Set(),
     });
@@ -218,11 +223,20 @@ export class ConsumerModel {
     for (const work of this.#open) {
       if (this.#hasNewLeader) work.dueMs = Math.max(work.dueMs, this.#leaseEndMs());
       if (work.dueMs > this.#now.timeMs) continue;
+      if (work.isWithheld) {
+        this.#release(work);
+        continue;
+      }
       work.isAlone = this.#now.setsAside;
       if (work.grant!.isInBatch) this.#endLease(work, "waiting");
       else this.#fail(work, "", 0, false);
     }
     this.#hasNewLeader = false;
+  }
+
+  /** Notes which leased jobs wait for a permission, given the numbers of all such jobs. */
+  noteWithheld(numbers: ReadonlySet<number>): void {
+    for (const work of this.#open) work.isWithheld = numbers.has(work.grant!.number);
   }
 
   isGranted({ number, lease }: Lease): boolean {
@@ -267,6 +281,7 @@ export class ConsumerModel {
     const isReady = (work: Work): boolean =>
       work.state === "waiting" &&
       work.dueMs <= this.#now.timeMs &&
+      this.#now.mayRead(this, work.original.topic.name) &&
       !(work.isHeld && work.failedAt === this.done);
     const candidates = isOrdered ? this.#firstOfEachTopic() : [...this.unfinished.values()];
     return candidates.find(

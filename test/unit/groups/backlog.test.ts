@@ -2,6 +2,7 @@
 import { expect, it } from "vitest";
 import { limits } from "../../../src/base/limits/limits.js";
 import type { Command } from "../../../src/state-machine/command.js";
+import { createMessage } from "../../../src/state-machine/message.js";
 import { open, subscribe } from "../state-machine/session-script.js";
 import { loginOf } from "../state-machine/user-script.js";
 import { GROUP, World } from "./world.js";
@@ -182,7 +183,9 @@ it("each group has its own topic of dead letters, and those of dead letters go t
   await world.lead();
   const [{ position, source } = { position: 0, source: 0 }] = world.session("b")!.shared;
   world.report("b", { source, done: [position], setAside: [{ position, reason: "no" }] });
-  world.submit([{ kind: "bury-group", group: source, position, letter: world.messages.at(-1)! }]);
+  world.submit([
+    { kind: "bury-group", group: source, position, letter: createMessage({ payload: Buffer.from("again") }) },
+  ]);
   expect([world.letters.length, world.held("b"), groups[2]?.waiting]).toEqual([2, [], 0]);
 });
 

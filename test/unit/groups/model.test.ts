@@ -5,9 +5,10 @@
 import { expect, it } from "vitest";
 import type { Command } from "../../../src/state-machine/command.js";
 import { Chance } from "../../sim/world/chance.js";
+import { sample } from "../../support/effort.js";
 import { GROUP, WORKERS, World } from "./world.js";
 
-const SEEDS = Number(process.env.GROUP_SEEDS ?? 40);
+const SEEDS = sample(40, 1_000);
 /** The first level of each is the key of an ordered group. */
 const TOPICS = ["1/x", "1/y", "2/x", "2/y", "3/x", "4/x", "5/x", "6/x"];
 
