@@ -21,7 +21,8 @@ npm run sim -- --seed S --nodes 1|3|5 [--short] [--edges] [--mode M] [--trace] [
 npm run sim -- --replay JSON [--trace]     replays the JSON that --shrink printed
 
 modes: both (default), safety (no invariant is violated), liveness (a fault-free majority keeps serving),
-  black-holes (one member's links pass only small frames), power-cuts (one node with --durability acked)
+  black-holes (one member's links pass only small frames), groups (shared subscriptions whose workers crash
+  and lose permissions), power-cuts (one node with --durability acked)
 --edges: every run has edges; without it, three in ten long runs have them
 `;
 

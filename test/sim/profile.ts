@@ -1,7 +1,9 @@
 /** The parameters of a run, drawn from its seed: cluster size, pace, workload and fault rates. */
 
 import { AUTOMATIC, FOREVER } from "../../src/base/limits/limits.js";
+import type { MachineOptions } from "../../src/state-machine/state.js";
 import type { FanoutLimits } from "../../src/topics/registry.js";
+import type { Plan } from "./groups/plan.js";
 import { MISHAPS, type Mishap } from "./idle-periods/mishaps.js";
 import type { Chance } from "./world/chance.js";
 
@@ -25,6 +27,8 @@ export interface Profile {
   readonly members: number;
   /** Whether that shared subscription is ordered. In short runs it is not, unless a test or a planted bug asks for it. */
   readonly ordersShare: boolean;
+  /** Overrides for the plan of the mode `groups`. It is absent in the other modes. */
+  readonly groups?: Partial<Plan>;
   /** Whether an operator traces messages. In short runs this is off, unless a test or a planted bug turns it on. */
   readonly hasTraces: boolean;
   /**
@@ -47,6 +51,10 @@ export interface Profile {
   readonly wrongClocks: "minority" | "any";
   /** Whether founding members may start with an old build, which supports only an earlier cluster version. */
   readonly hasOldBuilds?: boolean;
+  /** The cluster version of the build with which all founding members start. By default, most start with the newest. */
+  readonly firstBuild?: number;
+  /** Keeps the cluster at this version, as `--max-cluster-version` does. */
+  readonly clusterVersionMax?: number;
   /** Whether every fault is a series of leader failures. */
   readonly fellsLeadersOnly: boolean;
   /** Whether a member's links sometimes pass only small frames. In short runs this is off, unless the mode or a test turns it on. */
@@ -65,8 +73,8 @@ export interface Profile {
   readonly tabs: number;
   /** Whether the `$clients/` announcements are turned on and off during the run. This applies only to runs with tabs. */
   readonly announcesClients: boolean;
-  /** The state machine's limits. With a small `jobsMax`, consumers often fall behind and must read their jobs from the message store. */
-  readonly ceilings: { readonly jobsMax: number; readonly delayedMessagesMax: number };
+  /** The state machine's limits. With small ones, consumers and shared subscriptions often read their backlogs from the message store. */
+  readonly ceilings: MachineOptions & { readonly jobsMax: number; readonly delayedMessagesMax: number };
   /** Whether clients use transactions. In short runs this is off, unless a test or a planted bug turns it on. */
   readonly hasTransactions: boolean;
   /** The shortest wait of the alarm rules, or 0 for no alarms. In short runs it is 0, unless a test or a planted bug sets it. */
@@ -289,7 +297,11 @@ function workOf(chance: Chance, length: Length): Pick<Profile, "workers" | "hasD
   return {
     workers: chance.of(share) ? chance.whole(1, 3) : 0,
     hasDelays: chance.of(share),
-    ceilings: { jobsMax: chance.pick([3, 12, 10_000]), delayedMessagesMax: chance.pick([8, 10_000]) },
+    ceilings: {
+      jobsMax: chance.pick([3, 12, 10_000]),
+      delayedMessagesMax: chance.pick([8, 10_000]),
+      sharedWindowMax: chance.pick([2, 12, 10_000]),
+    },
   };
 }
 

@@ -28,6 +28,8 @@ import { Edges } from "./edges/edges.js";
 import type { FaultCounts } from "./faults/fault-kind.js";
 import { Nemesis } from "./faults/nemesis.js";
 import { Strokes } from "./faults/strokes.js";
+import { groupsProfile } from "./groups/plan.js";
+import { GroupWorkload } from "./groups/workload.js";
 import { Lulls } from "./idle-periods/lulls.js";
 import { Group } from "./nodes/group.js";
 import type { Life } from "./nodes/life.js";
@@ -61,8 +63,9 @@ import { type Counts, World } from "./world/world.js";
  * - `both` injects faults for the usual time, and sometimes goes on with a minority. The cluster must then recover.
  * - `black-holes` injects faults briefly. In every run, a member's links then pass only small frames, and the other
  *   members must keep committing large writes. In `both` and `liveness`, only some seeds check that.
+ * - `groups` is like `both`, but its clients are the workers of shared subscriptions. See groups/workload.ts.
  */
-export type Mode = "both" | "safety" | "liveness" | "black-holes";
+export type Mode = "both" | "safety" | "liveness" | "black-holes" | "groups";
 
 export interface RunOptions {
   readonly seed: number;
@@ -108,14 +111,9 @@ const ASKED_MS = 2_500;
 /** The number of ticks for which commands must succeed despite a one-way partition. */
 const BESIDE_A_CUT_TICKS = 60;
 /** The minimum number of ticks for which a fault-free majority must keep serving. The maximum is twice that. */
-const ALONE_TICKS: Readonly<Record<Mode, number>> = { both: 80, safety: 0, liveness: 250, "black-holes": 0 };
-const ALONE_CHANCE: Readonly<Record<Mode, number>> = { both: 0.3, safety: 0, liveness: 1, "black-holes": 0 };
-const HOSTILE_FACTOR: Readonly<Record<Mode, number>> = {
-  both: 1,
-  safety: 2,
-  liveness: 0.3,
-  "black-holes": 0.3,
-};
+const ALONE_TICKS: Partial<Record<Mode, number>> = { both: 80, liveness: 250 };
+const ALONE_CHANCE: Partial<Record<Mode, number>> = { both: 0.3, liveness: 1 };
+const HOSTILE_FACTOR: Partial<Record<Mode, number>> = { safety: 2, liveness: 0.3, "black-holes": 0.3 };
 /** The probability that a learner joins before the check beside a black hole. */
 const LEARNER_CHANCE = 0.25;
 /** The possible filters of the shared subscription. */
@@ -153,6 +151,7 @@ class Simulation {
   readonly #lulls: Lulls;
   readonly #fleet: Fleet | null;
   readonly #tracer: Tracer | null;
+  readonly #groups: GroupWorkload | null;
 
   constructor(mode: Mode, { skipped = [], seams = SOUND, ...options }: RunOptions) {
     const { seed, nodes, length, profile: given, print } = options;
@@ -162,7 +161,8 @@ class Simulation {
       ...drawn,
       hasOldBuilds: true,
       hasBlackHoles: drawn.hasBlackHoles || mode === "black-holes",
-      hostileMs: drawn.hostileMs * HOSTILE_FACTOR[mode],
+      hostileMs: drawn.hostileMs * (HOSTILE_FACTOR[mode] ?? 1),
+      ...(mode === "groups" && groupsProfile(world.chance.stream("groups"))),
       ...given,
     };
     const setting = createSetting(world, profile, seams, skipped);
@@ -231,6 +231,7 @@ class Simulation {
     ];
     this.#tracer = profile.hasTraces ? new Tracer(setting, serving) : null;
     this.#tracer?.start();
+    this.#groups = mode === "groups" ? new GroupWorkload(setting, this.#group, serving) : null;
     const readers = world.chance.stream("readers").whole(1, READERS_MAX);
     this.#readers = named("r", readers).map((name) => new Reader(name, setting, serving));
   }
@@ -253,12 +254,14 @@ class Simulation {
     await this.#goesOnBesideACut();
     await this.#goesOnBesideABlackHole();
     await this.#comesRight();
+    await this.#groups?.finish();
     await this.#lulls.play();
     await this.#edgeChangesMember();
     await this.#edgeIsForgotten();
     await this.#fleet?.raisesWhatIsPlanted();
     await this.#restartsAll();
     await this.#comesRight();
+    await this.#groups?.recheck();
     await this.#fleet?.stir();
     await bootsWithWrongClocks({ setting: this.#setting, group: this.#group, edges: this.#edges });
   }
@@ -272,6 +275,7 @@ class Simulation {
     for (const subscriber of this.#subscribers) subscriber.lost(life);
     for (const client of this.#clients) client.lost(life);
     this.#tabs?.lost(life);
+    this.#groups?.lost(life);
   }
 
   async #until(what: string, isDone: () => boolean, patienceMs = RECOVERY_MS): Promise<void> {
@@ -283,10 +287,10 @@ class Simulation {
   async #goesOnWithAMajority(): Promise<void> {
     const world = this.#world;
     const chance = world.chance.stream("majority");
-    if (world.violation !== null || !chance.of(ALONE_CHANCE[this.#mode])) return;
+    if (world.violation !== null || !chance.of(ALONE_CHANCE[this.#mode] ?? 0)) return;
     const majority = this.#nemesis.spareMajority();
     if (majority === null) return;
-    const ticks = ALONE_TICKS[this.#mode] * chance.between(1, 2);
+    const ticks = (ALONE_TICKS[this.#mode] ?? 0) * chance.between(1, 2);
     await this.#goOnFor(ticks, "a command to a majority that is left alone is committed", majority);
   }
 

@@ -51,6 +51,10 @@ export function isDeadLetter({ topic }: StoredMessage): boolean {
   return topic.name.startsWith("$dead/");
 }
 
+export function isLetterOfGroup({ topic }: StoredMessage): boolean {
+  return topic.name.startsWith("$dead/$share/");
+}
+
 /** Returns the topics and positions that a dead letter came from, including through earlier dead letters. */
 function originsOf(message: StoredMessage): (readonly [topic: string, position: number])[] {
   const said = isDeadLetter(message) ? readMessageProperties(message.properties).userProperties : [];

@@ -19,7 +19,7 @@ import type { Machine } from "../../../src/state-machine/machine.js";
 import type { StoredMessage } from "../../../src/state-machine/message.js";
 import { readMessageProperties } from "../../../src/state-machine/message-properties.js";
 import type { AccessBook } from "../access/access-book.js";
-import { isDeadLetter, isFromBridge, isFromDeleted } from "../checkers/ledger.js";
+import { isDeadLetter, isFromBridge, isFromDeleted, isLetterOfGroup } from "../checkers/ledger.js";
 import { ABANDONED_QUEUE } from "../retention/log-model.js";
 import type { TimeBook } from "../time/time-book.js";
 import type { World } from "../world/world.js";
@@ -101,7 +101,7 @@ export class ConsumerBook implements Moment {
         this.deletedNames.set(effect.topic.name, this.#messages.length);
       } else if (effect.kind === "append") this.#messages.push(...effect.messages);
     }
-    this.#letters = this.#messages.slice(this.#head).filter(isDeadLetter);
+    this.#letters = this.#messages.slice(this.#head).filter((it) => isDeadLetter(it) && !isLetterOfGroup(it));
     for (const model of this.#live.values()) model.expire();
     const origin = `${envelope.origin}/${envelope.incarnation}`;
     for (const [at, command] of envelope.commands.entries()) {

@@ -70,6 +70,7 @@ export const FAULT_KINDS = [
   "subscriber slow across a snapshot",
   "session taken over",
   "connection cut by its client",
+  "group worker crashes",
   "edge dies",
   "worker dies",
   "edge stops cleanly",

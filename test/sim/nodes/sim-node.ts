@@ -101,6 +101,7 @@ export class SimNode {
       : isFirst
         ? FIRST_CLUSTER_VERSION
         : this.#builds.stream("release").pick(RELEASED_CLUSTER_VERSIONS);
+    if (options.arrival === "founds") this.#behaviour = options.setting.profile.firstBuild ?? this.#behaviour;
   }
 
   /** Whether the node is neither running, starting nor stopping. */
@@ -361,7 +362,7 @@ export class SimNode {
       arrival: this.arrival,
       random,
       incarnation: this.#lives,
-      behaviour: this.#behaviour,
+      behaviour: Math.min(this.#behaviour, profile.clusterVersionMax ?? NEWEST_CLUSTER_VERSION),
       join: (member) => join(member, this.#options.door, clock),
       onCrashPoint: (point) => this.#passed(point, scope),
       onExpelled: (code) => this.#expelled(life, code),

@@ -6,7 +6,7 @@ import type { Length, Size } from "../profile.js";
 import type { RunOptions } from "../simulation.js";
 
 export const SIZES: readonly Size[] = [1, 3, 5];
-const MODES = ["both", "safety", "liveness", "black-holes", "power-cuts"] as const;
+const MODES = ["both", "safety", "liveness", "black-holes", "groups", "power-cuts"] as const;
 
 export interface Request {
   readonly first: number;
@@ -56,7 +56,7 @@ export function requestOf(args?: readonly string[]): Request | null {
     first: numberOf(values.seed ?? values.first, values.seed === undefined ? "first" : "seed"),
     seeds: isOne ? 1 : numberOf(values.seeds, "seeds"),
     nodes: mode === "power-cuts" ? 1 : nodes,
-    length: values.short ? "short" : "long",
+    length: values.short || mode === "groups" ? "short" : "long",
     mode,
     hasEdges: values.edges,
     jobs: Math.max(1, numberOf(values.jobs, "jobs")),

@@ -69,7 +69,8 @@ export async function bootsWithWrongClocks(stage: Stage): Promise<void> {
   };
 
   for (const node of group.members) node.upgrade();
-  await until("the upgrade is complete", () => history.machine.clusterVersion === NEWEST_CLUSTER_VERSION);
+  const newest = setting.profile.clusterVersionMax ?? NEWEST_CLUSTER_VERSION;
+  await until("the upgrade is complete", () => history.machine.clusterVersion === newest);
   setClocks(0);
   await datesFollow(0);
   const delay = (key: string, delayMs: number): Promise<void> => {

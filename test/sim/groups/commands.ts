@@ -1,0 +1,21 @@
+/** Builds an operator's commands for a group. Those that need its number return `null` if the process does not list it. */
+import type { Command } from "../../../src/state-machine/command.js";
+import type { PutGroupCommand } from "../../../src/state-machine/shared-subscriptions/commands.js";
+import type { Life } from "../nodes/life.js";
+import { viewOf } from "./operator.js";
+import { filterOf, type GroupPlan } from "./plan.js";
+
+export function putGroup(plan: GroupPlan, seek: PutGroupCommand["seek"]): Command {
+  const workers = plan.namedUser === undefined ? null : [plan.namedUser];
+  return { kind: "put-group", share: plan.share, filter: filterOf(plan), workers, seek };
+}
+
+export function deleteGroup(life: Life, plan: GroupPlan): Command | null {
+  const group = viewOf(life, plan)?.number;
+  return group === undefined ? null : { kind: "delete-group", group };
+}
+
+export function steerLetters(life: Life, plan: GroupPlan, action: "redrive" | "discard"): Command | null {
+  const group = viewOf(life, plan)?.number;
+  return group === undefined ? null : { kind: "steer-group", group, action, target: "letters" };
+}

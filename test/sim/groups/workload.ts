@@ -1,0 +1,196 @@
+/**
+ * The workload of the mode `groups`. Devices publish, workers crash and permissions change during the fault phase.
+ * Afterwards the groups must finish first what their workers may read, and then everything.
+ */
+import { NEWEST_CLUSTER_VERSION } from "../../../src/state-machine/cluster-version.js";
+import type { Group } from "../nodes/group.js";
+import type { Life } from "../nodes/life.js";
+import type { Setting } from "../nodes/setting.js";
+import type { Chance } from "../world/chance.js";
+import { Administrator, CREATE_USERS } from "./administrator.js";
+import { putGroup, steerLetters } from "./commands.js";
+import { type GroupLog, Observations } from "./observations.js";
+import { linked, nameOf, planOf } from "./plan.js";
+import { SCENARIO_STEPS } from "./scenarios.js";
+import { isTrickle, Stage, TRICKLE } from "./stage.js";
+
+const UPGRADE_STEP_MS = 100;
+
+export class GroupWorkload {
+  readonly #stage: Stage;
+  readonly #administrator: Administrator;
+  readonly #chance: Chance;
+  readonly #cluster: Group;
+  #hasBegun = false;
+
+  /** `nodes` returns the processes that currently accept clients. */
+  constructor(setting: Setting, cluster: Group, nodes: () => readonly Life[]) {
+    const { world, profile } = setting;
+    const drawn = planOf(world.chance.stream("group plan"), profile.firstBuild !== undefined);
+    const plan = linked({ ...drawn, ...profile.groups });
+    const doors = world.chance.stream("group doors");
+    const door = (): Life | null => (nodes().length === 0 ? null : doors.pick(nodes()));
+    const context = { setting, plan, seen: new Observations(), door };
+    this.#chance = world.chance.stream("group troubles");
+    this.#cluster = cluster;
+    this.#stage = new Stage(context);
+    this.#administrator = new Administrator(context);
+    world.tell("world", JSON.stringify(plan));
+    this.#setUp();
+    if (profile.firstBuild !== undefined)
+      world.after(this.#chance.between(0, profile.hostileMs - 1_000), () => this.#upgrade());
+  }
+
+  /** Closes the connections to a dead process. */
+  lost(life: Life): void {
+    for (const worker of this.#stage.workers) worker.lost(life);
+  }
+
+  /** Checks the groups once the cluster has recovered, and runs the scenarios. */
+  async finish(): Promise<void> {
+    const stage = this.#stage;
+    const { plan, seen } = stage.context;
+    for (const worker of stage.workers) worker.isFailing = false;
+    await stage.until(() => (this.#hasBegun ? null : "liveness: the groups cannot be set up"));
+    const { history, profile } = stage.context.setting;
+    const newest = profile.clusterVersionMax ?? NEWEST_CLUSTER_VERSION;
+    // A node that was starting during the upgrade still runs the old build.
+    if (history.machine.clusterVersion < newest) for (const node of this.#cluster.members) void node.stop();
+    await stage.until(() =>
+      history.machine.clusterVersion === newest ? null : "liveness: the upgrade does not end",
+    );
+    await this.#finishesWhatIsReadable();
+    await stage.until(() => {
+      const changes = this.#administrator.repairs;
+      if (changes.length === 0) return null;
+      stage.context.door()?.submit({ kind: "change-access", changes }, () => undefined);
+      return "liveness: the permissions cannot be restored";
+    });
+    await stage.settle();
+    for (const scenario of plan.scenarios) {
+      stage.world.tell("world", `scenario: ${scenario}`);
+      await SCENARIO_STEPS[scenario](stage, seen.of(plan.groups[0]));
+      await stage.settle();
+    }
+  }
+
+  /** Checks the groups again, after all nodes have restarted. */
+  async recheck(): Promise<void> {
+    await this.#stage.settle();
+  }
+
+  /** Creates the users and the orders, and starts the workers. The troubles begin once the groups exist. */
+  #setUp(): void {
+    const stage = this.#stage;
+    const { plan, setting } = stage.context;
+    let left = 1;
+    const done = (): void => {
+      left -= 1;
+      if (left > 0) return;
+      for (const part of [...stage.workers, stage.operator]) part.start();
+      this.#begin();
+    };
+    for (const { share: name, levels } of plan.groups) {
+      if (levels === null) continue;
+      left += 1;
+      stage.insist({ kind: "set-share", name, order: "topic", levels }, done);
+    }
+    for (const log of stage.logs.filter(({ plan }) => plan.keptBy === "operator"))
+      stage.insist(putGroup(log.plan, null), () => Object.assign(log, { isKept: true }));
+    stage.insist(
+      { kind: "change-access", changes: CREATE_USERS },
+      done,
+      () => setting.history.book.access.version > 0,
+    );
+  }
+
+  /** Restarts the nodes with the newest build, one after another, while the groups have messages. */
+  #upgrade(): void {
+    const { world } = this.#stage;
+    for (const [at, node] of this.#cluster.nodes.entries())
+      world.after(at * UPGRADE_STEP_MS, () => node.upgrade());
+  }
+
+  #begin(): void {
+    const stage = this.#stage;
+    if (stage.logs.some(({ plan, isKept }) => plan.keptBy !== null && !isKept)) {
+      stage.world.after(20, () => this.#begin());
+      return;
+    }
+    this.#hasBegun = true;
+    stage.devices.start();
+    this.#administrator.start();
+    this.#steer();
+    this.#trouble();
+  }
+
+  /** Now and then redrives a group's dead letters, or moves it back to a message that it has finished. */
+  #steer(): void {
+    const { world, context, logs } = this.#stage;
+    const { troubles } = context.plan;
+    const chance = this.#chance;
+    world.after(chance.around(700), () => {
+      if (world.isCalm) return;
+      this.#steer();
+      const log = chance.pick(logs);
+      const life = context.door();
+      if (life === null) return;
+      const redrive = steerLetters(life, log.plan, "redrive");
+      if (troubles.includes("redrives") && redrive !== null && log.letters.length > 0) {
+        world.tell("op", `redrives ${nameOf(log.plan)}`);
+        log.redrivesMs.push(world.nowMs);
+        life.submit(redrive, () => undefined);
+      }
+      if (!troubles.includes("seeks") || log.plan.keptBy === null || chance.of(0.5)) return;
+      const { ledger } = context.setting;
+      const positions = this.#stage
+        .rulesOf(log)
+        .unfinished()
+        .map(({ id }) => ledger.find(id)!.position - 1);
+      const after = Math.max(0, Math.min(ledger.head, ...positions) - chance.pick([0, 5, 50]));
+      world.tell("op", `moves ${nameOf(log.plan)} back to after ${after}`);
+      log.isRewound = true;
+      life.submit(putGroup(log.plan, { after, messages: chance.pick([0, 10, 500]) }), () => undefined);
+    });
+  }
+
+  /** Now and then makes all workers or one of them fail for a while, or takes them offline. */
+  #trouble(): void {
+    const { world, workers, context } = this.#stage;
+    const chance = this.#chance;
+    world.after(chance.around(700), () => {
+      const trouble = chance.pick(["outages", "broken worker", "absences"] as const);
+      if (world.isCalm) return;
+      if (!context.plan.troubles.includes(trouble)) return this.#trouble();
+      const ms = chance.between(300, 3_000);
+      const hit = trouble === "broken worker" ? [chance.pick(workers)] : [...workers];
+      world.tell("world", `${trouble} for ${Math.round(ms)} ms`);
+      for (const worker of hit)
+        if (trouble === "absences") worker.leave("goes offline", ms);
+        else worker.isFailing = true;
+      world.after(ms, () => {
+        for (const worker of hit) worker.isFailing = false;
+        this.#trouble();
+      });
+    });
+  }
+
+  /** Checks rule 3 under the permissions that the fault phase has left: what some worker may read is not held up. */
+  async #finishesWhatIsReadable(): Promise<void> {
+    const stage = this.#stage;
+    const { plan, setting } = stage.context;
+    const { access } = setting.history.book;
+    if (this.#administrator.repairs.length === 0) return;
+    const isReadable = (log: GroupLog, topic: string): boolean =>
+      stage.workers.some(
+        (it) => it.isSubscribedTo(log.plan) && access.permitsAt(access.version, it.plan.user, "read", topic),
+      );
+    // Poison is set aside only while other messages succeed. Without such traffic it may hold up its own key.
+    const isExcused = (log: GroupLog): boolean =>
+      plan.troubles.includes("poison") && !isReadable(log, `${log.plan.root}/${TRICKLE}/a`);
+    stage.isTrickling = true;
+    await stage.until(() =>
+      stage.lacks("rule 3", (log, topic) => !isTrickle(topic) && isReadable(log, topic) && !isExcused(log)),
+    );
+  }
+}
