@@ -5,6 +5,7 @@ import { BRIDGES } from "./bridge-mutants.js";
 import { COPIES } from "./copy-mutants.js";
 import { DEFAULT_LIMITS } from "./default-limit-mutants.js";
 import { FEED } from "./feed-mutants.js";
+import { GROUPS } from "./group-mutants.js";
 import { IDLE_TOPICS } from "./idle-topic-mutants.js";
 import { KEY_ORDER } from "./key-order-mutants.js";
 import { LOSSES } from "./loss-mutants.js";
@@ -469,9 +470,9 @@ const SHARES: readonly Mutant[] = [
     rule: "MQTT 5.0, 4.8.2: to one of the sessions",
     nodes: 1,
     edits: edit(
-      `${MACHINE}/shared-subscriptions/shared-group.js`,
-      "this.#give(member, item, position, effects);",
-      "for (const to of [member, this.#nextInTurn(qos, false) ?? member]) this.#give(to, item, position, effects);",
+      `${MACHINE}/shared-subscriptions/dispatcher.js`,
+      "give(parts, member, item, item.position, false, effects);",
+      "for (const to of [member, receiverOf(parts, item, audience) ?? member]) give(parts, to, item, item.position, false, effects);",
     ),
     shows: /which is with/,
   },
@@ -480,7 +481,7 @@ const SHARES: readonly Mutant[] = [
     rule: "reliability 12; ARCHITECTURE: QoS 1 of a member that leaves goes to others",
     nodes: 1,
     edits: edit(
-      `${MACHINE}/shared-subscriptions/shared-group.js`,
+      `${MACHINE}/shared-subscriptions/deliveries.js`,
       "const items = member.takeReturnable(willSend);",
       "const items = [];",
     ),
@@ -491,9 +492,9 @@ const SHARES: readonly Mutant[] = [
     rule: "MQTT-3.10.4-2",
     nodes: 1,
     edits: edit(
-      `${MACHINE}/shared-subscriptions/shared-group.js`,
-      "unsubscribe(member) {\n        this.#setTerms(member, false, 0);",
-      "unsubscribe(member) {",
+      `${MACHINE}/shared-subscriptions/shared-groups.js`,
+      "group.members.setTerms(member, false, 0);",
+      "",
     ),
     conditions: SHARE_MEMBERS,
     shows: /and had left it/,
@@ -588,6 +589,7 @@ export const MUTANTS: readonly Mutant[] = [
   ...SESSIONS,
   ...SHARES,
   ...KEY_ORDER,
+  ...GROUPS,
   ...ACCESS,
   ...UPKEEP,
   ...WORK,
