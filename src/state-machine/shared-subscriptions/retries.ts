@@ -11,6 +11,9 @@ import type { Acceptance, SharedMember } from "./shared-member.js";
 import { NO_TRIAL, type UnassignedMessage } from "./shared-records.js";
 import { STRIKES_MAX, type Suspect, workerHashOf } from "./suspects.js";
 
+/** A member gets more suspects at once after it has spent this long on acknowledging fewer. */
+const SLOW_TRIAL_MS = 5_000;
+
 interface Retry {
   readonly item: UnassignedMessage;
   readonly suspect: Readonly<Suspect>;
@@ -74,7 +77,7 @@ export class Retries {
     const member = candidates.find((it) => this.#isReadyFor(it, suspect));
     if (member === undefined) return candidates;
     if (member.count === 0 && suspect.strikes === 0) this.#batching.add(member);
-    if (member.trial.state !== "over")
+    if (member.trial.state === "off")
       this.#parts.members.setTrial(member, { ...member.trial, state: "on", sinceMs: this.#nowMs });
     giveQueued(this.#parts, member, item, this.#head, this.#effects);
     return [];
@@ -142,12 +145,16 @@ export class Retries {
 }
 
 /**
- * Lets a member take more suspects at once if it was slow to acknowledge its last ones. A worker that
- * acknowledges every ten seconds would otherwise need most of an hour for one window of them.
+ * Lets a member take more suspects at once if its trial is taking long. A worker that acknowledges only
+ * periodically would otherwise need a period for each of them, and so minutes for one window.
  */
 export function trialPassed({ members, tally }: GroupParts, member: SharedMember): void {
   const { trial } = member;
-  if (!member.isOnTrial || member.count > 0 || tally.nowMs() - trial.sinceMs <= limits.sharedSlowTrialMs)
-    return;
-  members.setTrial(member, { ...trial, size: Math.min(4 * trial.size, tally.outstandingMax) });
+  const nowMs = tally.nowMs();
+  if (!member.isOnTrial || member.count > 0 || nowMs - trial.sinceMs < SLOW_TRIAL_MS) return;
+  members.setTrial(member, {
+    ...trial,
+    sinceMs: nowMs,
+    size: Math.min(4 * trial.size, tally.outstandingMax),
+  });
 }

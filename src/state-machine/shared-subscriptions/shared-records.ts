@@ -140,7 +140,8 @@ const TRIAL_STATES = ["off", "on", "over"] as const;
 
 /**
  * While a member's trial is "on", it gets only suspects, and up to `size` at a time. A trial is "over" if the
- * member has not responded for too long since `sinceMs`. It then gets all messages as usual. See retries.ts.
+ * member has not responded for too long since `sinceMs`, when the trial began or `size` last grew. The member then
+ * gets all messages as usual. See retries.ts.
  */
 export interface Trial {
   readonly state: (typeof TRIAL_STATES)[number];

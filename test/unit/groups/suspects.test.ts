@@ -123,6 +123,21 @@ it("a worker of two groups gets nothing from one while it has a suspect of the o
   expect(world.held("a")).toEqual([both, both]);
 });
 
+it.each([200, 900, 1_000, 3_000])(
+  "256 suspects delay a worker that acknowledges every %i ms by less than half a minute",
+  (periodMs) => {
+    const [world] = busyWorld(256);
+    crash(world, "a");
+    crash(world, "a");
+    let elapsedMs = 0;
+    for (; world.held("a").length > 0; elapsedMs += periodMs) {
+      world.wait(periodMs);
+      world.ack("a");
+    }
+    expect(elapsedMs).toBeLessThan(30_000);
+  },
+);
+
 it("a worker that acknowledges only every ten seconds gets through 256 suspects in five rounds", () => {
   const [world] = busyWorld(256);
   crash(world, "a");
