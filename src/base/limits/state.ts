@@ -70,8 +70,8 @@ export const stateLimits = {
    * tried again anyway. It keeps a supervisor from restarting the worker so often that it gives up.
    */
   sharedRestMs: 3_000,
-  /** A worker that takes longer to acknowledge a message that was sent alone gets several such messages next. */
-  sharedSlowTrialMs: 1_000,
+  /** A worker gets more of such messages at once after it has spent this long on acknowledging fewer. */
+  sharedSlowTrialMs: 5_000,
   /** How long a worker is kept free for such a message. It is longer than a usual Keep Alive takes to expire. */
   sharedTrialMsMax: 120_000,
   /** The most shared subscriptions of one user that have dead letters, unless an operator has created them. */

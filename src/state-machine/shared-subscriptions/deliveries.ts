@@ -1,6 +1,8 @@
 /** Handles what becomes of the messages that a shared subscription has assigned: responses and disconnects. */
 import type { Drop } from "../drops.js";
+import type { EffectList } from "../effects.js";
 import type { SessionProgress } from "../sessions/commands.js";
+import { give } from "./dispatcher.js";
 import { siblingsOf } from "./group-members.js";
 import { trialPassed } from "./retries.js";
 import type { SharedGroup } from "./shared-group.js";
@@ -129,7 +131,53 @@ export function blame(group: SharedGroup, member: SharedMember, isAlone: boolean
     withdraw(group, member, item);
   }
   // Return the messages at once, or a connection that takes the session over would get them all again.
-  if (hasSuspect) releaseAll(group, member, true);
+  if (hasSuspect) requeueAll(group, member);
+}
+
+/** Call this when a member resumes its session. Messages that it may no longer read must wait in the queue. */
+export function requeueUnreadable(group: SharedGroup, member: SharedMember): void {
+  const { isBarred, restriction } = member;
+  if (!isBarred && restriction === null) return;
+  const mayRead = (item: HeldItem): boolean =>
+    restriction?.mayRead(group.outcomes.topicOf(item) ?? "") === true;
+  if ([...member.items()].some((item) => !item.received && !mayRead(item))) requeueAll(group, member);
+}
+
+/**
+ * Returns a member's messages to the queue, while no connection of it is sending them. Those at QoS 2 stay
+ * reserved for the member (MQTT-4.8.2-4), and its session's in-flight table keeps their packet identifiers.
+ */
+function requeueAll(group: SharedGroup, member: SharedMember): void {
+  if (!member.isSubscribed || member.session.inflight === null) {
+    releaseAll(group, member, true);
+    return;
+  }
+  const { suspects, history } = group.outcomes;
+  const items = member.takeUnreceived();
+  for (const { position, topicId, qos } of items) {
+    history.noteReturned(position);
+    if (qos === 2) suspects.reserve(member, position, topicId);
+  }
+  putBack(group, member, items, () => true);
+}
+
+/**
+ * Assigns a member the queued messages that are reserved for it, or only the one at `position`. Call it before
+ * the member leaves, so that they end like its other QoS 2 messages.
+ */
+export function giveReserved(
+  group: SharedGroup,
+  member: SharedMember,
+  head: number,
+  effects: EffectList,
+  position?: number,
+): void {
+  const { suspects } = group.outcomes;
+  if (suspects.size === 0) return;
+  const isWanted = (at: number): boolean =>
+    suspects.sessionOf(at) === member.session.number && at === (position ?? at);
+  for (const item of group.queue.removeAll((it) => isWanted(it.position)))
+    give(group, member, item, head, true, effects);
 }
 
 /** Drops a disconnected member's QoS 0 messages, which may have been sent and must not be sent twice. */
@@ -180,7 +228,8 @@ function putBack(
     const { position, topicId, messageQos: qos, keyHash } = item;
     const holder = mayBeSent(item) ? member.session.number : 0;
     // After a seek, the message may be read from disk again, in its place among the others.
-    const isOnDisk = stored.has(item) && !outcomes.isRedriven(position);
+    const isOnDisk =
+      stored.has(item) && !outcomes.isRedriven(position) && outcomes.suspects.sessionOf(position) === 0;
     if (!isOnDisk) queue.add(keyedWaiting({ position, topicId, qos, holder }, keyHash));
     queue.countHeld(member, item, -1);
     if (isOnDisk) outcomes.finished(position, false);

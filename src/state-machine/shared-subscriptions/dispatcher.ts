@@ -122,7 +122,7 @@ export function giveQueued(
  * Assigns a message to a subscriber. `asOf` is the newest stream position, which records when that happened.
  * With `holdsQos0`, a message that is sent at QoS 0 stays assigned until the subscriber's node has sent it.
  */
-function give(
+export function give(
   { number: source, tally, members, queue, outcomes }: GroupParts,
   member: SharedMember,
   item: UnassignedMessage,
@@ -133,7 +133,9 @@ function give(
   const { position, topicId, qos: messageQos } = item;
   const { session } = member;
   const again = item.holder === session.number;
-  const qos = Math.min(messageQos, member.qos) as 0 | 1 | 2;
+  // A delivery that has begun at QoS 2 stays there, even if the member has since subscribed with another QoS.
+  const isReserved = again && outcomes.suspects.sessionOf(position) !== 0;
+  const qos = isReserved ? 2 : (Math.min(messageQos, member.qos) as 0 | 1 | 2);
   if (qos === 0 && messageQos !== 0) outcomes.history.noteUnconfirmed(position);
   if (qos === 0 && !holdsQos0) {
     effects.assigned(session, { source, topicId, position, asOf, received: false, again, qos });

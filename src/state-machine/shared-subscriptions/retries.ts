@@ -11,9 +11,6 @@ import type { Acceptance, SharedMember } from "./shared-member.js";
 import { NO_TRIAL, type UnassignedMessage } from "./shared-records.js";
 import { STRIKES_MAX, type Suspect, workerHashOf } from "./suspects.js";
 
-/** A member gets more suspects at once after it has spent this long on acknowledging fewer. */
-const SLOW_TRIAL_MS = 5_000;
-
 interface Retry {
   readonly item: UnassignedMessage;
   readonly suspect: Readonly<Suspect>;
@@ -88,6 +85,13 @@ export class Retries {
     const { queue, members } = this.#parts;
     const { order } = queue.index;
     const audience = queue.audienceOf(item);
+    if (suspect.session !== 0)
+      return this.#workers.filter(
+        (member) =>
+          member.session.number === suspect.session &&
+          !audience.excluded.has(member) &&
+          order?.isNextFor(item, audience, member) !== false,
+      );
     const owner = order?.workerOf(item.keyHash ?? 0, audience)?.member;
     if (owner !== undefined && order?.isNextFor(item, audience, owner) !== true) return [];
     const readers = this.#workers.filter(
@@ -151,7 +155,7 @@ export class Retries {
 export function trialPassed({ members, tally }: GroupParts, member: SharedMember): void {
   const { trial } = member;
   const nowMs = tally.nowMs();
-  if (!member.isOnTrial || member.count > 0 || nowMs - trial.sinceMs < SLOW_TRIAL_MS) return;
+  if (!member.isOnTrial || member.count > 0 || nowMs - trial.sinceMs < limits.sharedSlowTrialMs) return;
   members.setTrial(member, {
     ...trial,
     sinceMs: nowMs,

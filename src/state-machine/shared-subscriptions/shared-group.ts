@@ -175,10 +175,12 @@ export class SharedGroup implements GroupParts {
     if (tally.isStored()) this.ended = { reason, atMs: tally.nowMs() };
   }
 
-  /** Continues after the position `after`, with about `messages` to come. Redriven dead letters stay queued. */
+  /** Continues after the position `after`, with about `messages` to come. Redriven and reserved messages stay queued. */
   seek(after: number, messages: number, head: number): void {
     const { outcomes } = this;
-    for (const { position } of this.queue.removeAll((item) => !outcomes.isRedriven(item.position)))
+    const stays = (position: number): boolean =>
+      outcomes.isRedriven(position) || outcomes.suspects.sessionOf(position) !== 0;
+    for (const { position } of this.queue.removeAll((item) => !stays(item.position)))
       outcomes.finished(position, false);
     this.stored.seek(after, messages, head);
     outcomes.history.beginAfter(after);

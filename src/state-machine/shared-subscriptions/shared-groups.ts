@@ -30,8 +30,10 @@ import {
   blame,
   dropQos0,
   endMember,
+  giveReserved,
   hasOneInFlight,
   releaseAll,
+  requeueUnreadable,
   takeBackUnsent,
 } from "./deliveries.js";
 import { cursorsOf } from "./group-cursors.js";
@@ -260,8 +262,10 @@ export class SharedGroups {
   beforeLeave(session: SessionState, { share, filter }: GroupName, head: number, effects: EffectList): void {
     const group = this.find(share, filter);
     const member = group?.members.of(session);
-    if (group === undefined || member === undefined || group.isKept) return;
-    if (!member.isSubscribed || group.members.subscribers > 1 || member.window === NO_WINDOW) return;
+    if (group === undefined || member === undefined) return;
+    giveReserved(group, member, head, effects);
+    if (group.isKept || !member.isSubscribed || group.members.subscribers > 1 || member.window === NO_WINDOW)
+      return;
     group.members.setWindow(member, NO_WINDOW);
     this.#drain(group, head, effects);
   }
@@ -308,6 +312,7 @@ export class SharedGroups {
     for (const { group, member } of this.#membersOf(session)) {
       const { members } = group;
       group.refreshPermissions(member);
+      requeueUnreadable(group, member);
       if (this.#hasWindows) members.setWindow(member, FIRST_WINDOW);
       if (member.markAgain()) members.touch(member);
       members.updateTurn(member);
@@ -339,11 +344,12 @@ export class SharedGroups {
   }
 
   /** Removes the memberships of a session that has ended. */
-  sessionEnded(session: SessionState, reason: EndReason): void {
+  sessionEnded(session: SessionState, reason: EndReason, effects: EffectList): void {
     this.#noteFull();
     this.#left.delete(session);
     for (const { group, member } of this.#membersOf(session)) {
       const { isCollecting } = group;
+      giveReserved(group, member, this.#state.head, effects);
       endMember(group, member);
       if (isCollecting && !group.isCollecting) this.#end(group, reason);
       this.touch(group);

@@ -123,6 +123,11 @@ export class SharedMember implements HoldingMembership {
     return this.#take(({ qos }) => qos === 1, willSend);
   }
 
+  /** Removes and returns all messages without a PUBREC. */
+  takeUnreceived(): HeldItem[] {
+    return this.#take(() => true, false);
+  }
+
   /**
    * Removes and returns the messages that were assigned to this subscriber but never sent. `begun` lists the
    * stream positions that were sent on the current connection. Messages that were given to an earlier

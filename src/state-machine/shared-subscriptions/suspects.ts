@@ -3,7 +3,7 @@
  * that crash workers. docs/internals/shared-subscriptions.md has the rules. Added in cluster version 12, and
  * stored as:
  *
- *     round provenRound count position... count (position topicId disconnects strikes round atMs worker)...
+ *     round provenRound count position... count (position topicId disconnects strikes round atMs worker session)...
  */
 import type { ByteReader } from "../../base/codec/byte-reader.js";
 import type { ByteWriter } from "../../base/codec/byte-writer.js";
@@ -15,7 +15,16 @@ const DISCONNECTS_HELD_BACK = 2;
 /** The number of strikes at which a message becomes a dead letter. */
 export const STRIKES_MAX = 3;
 
-const FIELDS = ["position", "topicId", "disconnects", "strikes", "round", "atMs", "worker"] as const;
+const FIELDS = [
+  "position",
+  "topicId",
+  "disconnects",
+  "strikes",
+  "round",
+  "atMs",
+  "worker",
+  "session",
+] as const;
 
 /** A message that was in flight at a disconnect, and has not been acknowledged since. */
 export interface Suspect {
@@ -29,6 +38,12 @@ export interface Suspect {
   /** The log time of the last disconnect, and the hash of that worker's client id. */
   atMs: number;
   worker: number;
+  /** The only session to which the message may go, because it may have received it at QoS 2. Otherwise it is 0. */
+  session: number;
+}
+
+function newSuspect(position: number, topicId: number): Suspect {
+  return { position, topicId, disconnects: 0, strikes: 0, round: 0, atMs: 0, worker: 0, session: 0 };
 }
 
 export function workerHashOf({ session }: SharedMember): number {
@@ -59,13 +74,25 @@ export class Suspects {
     return this.#byPosition.get(position);
   }
 
-  /** Returns the messages that are sent alone, oldest first. */
+  /** Returns the messages that were in flight at several disconnects, oldest first. */
   heldBack(): Readonly<Suspect>[] {
-    return this.#sorted().filter(({ position }) => this.isHeldBack(position));
+    return this.#sorted().filter(({ disconnects }) => disconnects >= DISCONNECTS_HELD_BACK);
   }
 
+  /** Returns whether a queued message is handed out by retries.ts, and not with the others. */
   isHeldBack(position: number): boolean {
-    return this.size > 0 && (this.#byPosition.get(position)?.disconnects ?? 0) >= DISCONNECTS_HELD_BACK;
+    const suspect = this.size > 0 ? this.#byPosition.get(position) : undefined;
+    return suspect !== undefined && (suspect.disconnects >= DISCONNECTS_HELD_BACK || suspect.session !== 0);
+  }
+
+  /** Returns the number of the only session to which a message may go, or 0 if it is not reserved. */
+  sessionOf(position: number): number {
+    return this.size > 0 ? (this.#byPosition.get(position)?.session ?? 0) : 0;
+  }
+
+  /** Reserves a QoS 2 message for its member while it waits in the queue. */
+  reserve({ session }: SharedMember, position: number, topicId: number): void {
+    this.#ensure(position, topicId).session = session.number;
   }
 
   /** Returns whether nothing has succeeded since the message was last alone at a disconnect. */
@@ -79,9 +106,7 @@ export class Suspects {
 
   /** Counts a disconnect of `member` against one of its messages. */
   blame(member: SharedMember, position: number, topicId: number, nowMs: number): Suspect {
-    const known = this.#byPosition.get(position);
-    const suspect = known ?? { position, topicId, disconnects: 0, strikes: 0, round: 0, atMs: 0, worker: 0 };
-    this.#byPosition.set(position, suspect);
+    const suspect = this.#ensure(position, topicId);
     suspect.disconnects += 1;
     suspect.atMs = nowMs;
     suspect.worker = workerHashOf(member);
@@ -134,10 +159,16 @@ export class Suspects {
     this.#provenRound = reader.varint();
     this.#earlier = new Set(reader.list(() => reader.varint()));
     reader.list(() => {
-      const suspect = { position: 0, topicId: 0, disconnects: 0, strikes: 0, round: 0, atMs: 0, worker: 0 };
+      const suspect = newSuspect(0, 0);
       for (const field of FIELDS) suspect[field] = reader.varint();
       this.#byPosition.set(suspect.position, suspect);
     });
+  }
+
+  #ensure(position: number, topicId: number): Suspect {
+    const suspect = this.#byPosition.get(position) ?? newSuspect(position, topicId);
+    this.#byPosition.set(position, suspect);
+    return suspect;
   }
 
   #sorted(): Suspect[] {

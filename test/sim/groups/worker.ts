@@ -12,11 +12,6 @@ import { admits, type GroupPlan, nameOf, type WorkerPlan } from "./plan.js";
 const PATIENCE_MS = 3_000;
 const NEVER_EXPIRES = 0xffff_ffff;
 const FAILURE = 0x80;
-/**
- * A persistent session keeps its QoS 2 messages, and with them the earlier ones of their keys. A group cannot send these
- * alone, so a worker with such a session and QoS 2 gets over each poison message after this many crashes.
- */
-const QOS_2_CRASHES_MAX = 5;
 /** The time between two batches of a worker that acknowledges in batches. */
 const BATCH_MS = 1_200;
 
@@ -49,7 +44,6 @@ export class Worker {
   readonly #subscribed = new Set<GroupPlan>();
   /** The QoS 2 messages that wait for PUBREL, by packet identifier. */
   readonly #received = new Map<number, Reading>();
-  readonly #qos2Crashes = new Map<Reading, number>();
   #link: Link | null = null;
   /** The connections that the cluster may not have ended yet. */
   #unreplaced: Connection[] = [];
@@ -331,10 +325,7 @@ export class Worker {
   /** Crashes if the message makes it, and returns whether it did. */
   #crashes(delivery: Delivery): boolean {
     const { reading } = delivery;
-    const { qos, isPersistent } = this.plan;
-    const crashes = this.#qos2Crashes.get(reading) ?? 0;
-    if (!this.isFailing && (reading.kind !== "poison" || crashes === QOS_2_CRASHES_MAX)) return false;
-    if (qos === 2 && isPersistent && !this.isFailing) this.#qos2Crashes.set(reading, crashes + 1);
+    if (!this.isFailing && reading.kind !== "poison") return false;
     delivery.outcome = "crashed";
     this.#context.setting.world.fault("group worker crashes");
     this.leave(`crashes on ${reading.id}`, this.plan.restartMs);

@@ -188,9 +188,14 @@ export class GroupWorkload {
     // Poison is set aside only while other messages succeed. Without such traffic it may hold up its own key.
     const isExcused = (log: GroupLog): boolean =>
       plan.troubles.includes("poison") && !isReadable(log, `${log.plan.root}/${TRICKLE}/a`);
+    // A QoS 2 message may go to no other worker, so it and its key wait while its own worker may not read it.
+    const mayBeReserved = (log: GroupLog, topic: string): boolean =>
+      log.workers.some(
+        (it) => it.qos === 2 && it.isPersistent && !access.permitsAt(access.version, it.user, "read", topic),
+      );
+    const isDue = (log: GroupLog, topic: string): boolean =>
+      !isTrickle(topic) && isReadable(log, topic) && !isExcused(log) && !mayBeReserved(log, topic);
     stage.isTrickling = true;
-    await stage.until(() =>
-      stage.lacks("rule 3", (log, topic) => !isTrickle(topic) && isReadable(log, topic) && !isExcused(log)),
-    );
+    await stage.until(() => stage.lacks("rule 3", isDue));
   }
 }

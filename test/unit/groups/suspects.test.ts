@@ -194,3 +194,49 @@ it("the QoS 2 messages of a session that ends become dead letters, and go to no 
   await world.lead();
   expect([world.letters, world.held("b")]).toEqual([payloads, []]);
 });
+
+it("a QoS 2 message that crashes its only worker is isolated too, and its delivery ends with PUBREL", async () => {
+  const world = new World({}, 0);
+  world.connect("a", { qos: 2 });
+  const [bad, ...others] = world.publish(topics(10), 2);
+  const processed: string[] = [];
+  let crashes = 0;
+  for (let times = 0; times < 30 && world.group.outcomes.dead === null; times += 1) {
+    if (!world.held("a").includes(bad!)) processed.push(...world.ack("a"));
+    else if (++crashes > 0) crash(world, "a", { qos: 2 });
+  }
+  expect(world.session("a")?.shared).toMatchObject([{ position: 1, received: true }]);
+  world.ack("a", [bad!]);
+  await world.lead();
+  while (world.held("a").length > 0) processed.push(...world.ack("a"));
+  expect([crashes, world.letters, processed]).toEqual([5, [bad], others]);
+});
+
+it("QoS 2 suspects go to no other worker, and become dead letters if their session ends", async () => {
+  const world = new World();
+  world.connect("a", { qos: 2 });
+  const payloads = world.publish(topics(3), 2);
+  crash(world, "a", { qos: 2 });
+  world.disconnect("a");
+  world.connect("b", { qos: 2 });
+  world.wait(limits.sharedTrialMsMax);
+  world.restart();
+  expect([world.held("b"), world.group.waiting]).toEqual([[], 3]);
+  world.apply({ kind: "displace-session", clientId: "a", forget: true });
+  await world.lead();
+  expect([world.letters, world.held("b"), world.group.waiting]).toEqual([payloads, [], 0]);
+});
+
+it("messages that a resuming QoS 2 worker may no longer read wait for it, in order", () => {
+  const world = new World({}, 0);
+  world.connect("a", { qos: 2 });
+  const denied = [...world.publish(["x"], 1), ...world.publish(["x"], 2)];
+  const other = world.publish(["y"], 2);
+  world.disconnect("a");
+  world.access("deny", "a", "t/x");
+  world.connect("a", { qos: 2 });
+  expect([world.ack("a"), world.held("a")]).toEqual([other, []]);
+  world.restart();
+  world.access("undeny", "a", "t/x");
+  expect([...world.ack("a"), ...world.ack("a")]).toEqual(denied);
+});

@@ -109,7 +109,7 @@ export function endSession(
 ): void {
   if (session.owner !== null) session.sentThrough = state.head;
   detach(state, session);
-  state.shares.sessionEnded(session, reason);
+  state.shares.sessionEnded(session, reason, effects);
   publishWill(state, session, effects);
   if (session.isPersistent && session.subscriptions.length > 0 && state.clusterVersion >= DROPS_SINCE)
     state.discardedSessions.add(session, { reason, endedAt: state.head, endedAtMs: state.timeMs });

@@ -17,7 +17,7 @@ import type {
   PutGroupCommand,
   SteerGroupCommand,
 } from "../commands.js";
-import { withdraw } from "../deliveries.js";
+import { giveReserved, withdraw } from "../deliveries.js";
 import type { SharedGroup } from "../shared-group.js";
 import { keyedWaiting } from "../shared-records.js";
 
@@ -28,7 +28,7 @@ const IN_FLIGHT: CommandResult = Object.freeze({
   kind: "failed",
   code: "job_queued",
   detail:
-    "a connected worker has the message in flight, so it was not discarded; try again, or disconnect that worker",
+    "the message is in flight to a connected worker, so it was not discarded; try again, or stop that worker",
 });
 const ENDED = invalid("the group has ended, so nothing can be redriven; start a worker, or create the group");
 
@@ -133,8 +133,9 @@ export function applySteerGroup(
   state: State,
   group: SharedGroup,
   { action, target }: SteerGroupCommand,
+  effects: EffectList,
 ): CommandResult {
-  if (typeof target === "number") return steerFailing(state, group, target, action);
+  if (typeof target === "number") return steerFailing(state, group, target, action, effects);
   const { dead } = group.outcomes;
   if (dead === null) return target === "letters" ? DONE : JOB_NOT_FOUND;
   if (action === "redrive" && !group.isCollecting) return ENDED;
@@ -150,21 +151,24 @@ export function applySteerGroup(
 
 /** Retries a message at which workers have disconnected without further delay, or discards it. */
 function steerFailing(
-  { sessions }: State,
+  { sessions, head }: State,
   group: SharedGroup,
   position: number,
   action: SteerGroupCommand["action"],
+  effects: EffectList,
 ): CommandResult {
   const { outcomes, members, queue } = group;
-  const holder = members.holderOf(position);
-  const held = holder?.itemAt(position);
-  if (held === undefined ? !queue.backlog.has(position) : held.received) return JOB_NOT_FOUND;
+  const reservedFor = sessions.byNumber(outcomes.suspects.sessionOf(position));
+  const holder = members.holderOf(position) ?? (reservedFor && members.of(reservedFor));
+  if (!queue.backlog.has(position) && holder?.itemAt(position)?.received !== false) return JOB_NOT_FOUND;
   if (action === "redrive") {
     outcomes.suspects.hurry(position);
     return DONE;
   }
   if (holder?.session.owner) return IN_FLIGHT;
   if (!outcomes.isRedriven(position)) outcomes.drop(position, "undeliverable", "discarded", false);
+  if (holder !== undefined) giveReserved(group, holder, head, effects, position);
+  const held = holder?.itemAt(position);
   if (holder !== undefined && held !== undefined) {
     withdraw(group, holder, held);
     sessions.touch(holder.session, CHANGED_PROGRESS);
