@@ -54,6 +54,12 @@ const CAMPAIGNS: Readonly<Record<string, Campaign>> = {
       "each device's order at Paho workers that join and die, while the leader dies; needs Python's Paho",
     short: ["--devices 1000"],
   },
+  "share-backlog": {
+    file: "load/campaigns/share-backlog/main.js",
+    summary:
+      "five million readings for Paho workers in 512 MiB, and one that crashes them; needs Paho, and root on Linux",
+    short: ["--readings 200000"],
+  },
   "bridge-comparison": {
     file: "load/campaigns/bridge-comparison/main.js",
     summary: "mosquitto's bridge and ours under the same lines and events; needs mosquitto",

@@ -39,8 +39,9 @@ async function play(
     const at = workers.length;
     const nodes = [...addresses.slice(at % addresses.length), ...addresses];
     const level = at % 2 === 0 ? 4 : 5;
+    const filter = "$share/ingest/devices/#";
     workers.push(
-      await startWorker({ name: `worker-${at + 1}`, level, filter: "$share/ingest/devices/#", nodes, file }),
+      await startWorker({ name: `worker-${at + 1}`, level, filter, nodes, file, receiveMaximum: 20 }),
     );
   };
   const publishMore = async (before: string): Promise<void> => {

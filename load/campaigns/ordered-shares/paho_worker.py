@@ -20,7 +20,8 @@ if plan["level"] == 5:
     client = mqtt.Client(mqtt.CallbackAPIVersion.VERSION2, plan["name"], protocol=mqtt.MQTTv5)
     properties = Properties(PacketTypes.CONNECT)
     properties.SessionExpiryInterval = 3600
-    properties.ReceiveMaximum = 20
+    if "receiveMaximum" in plan:
+        properties.ReceiveMaximum = plan["receiveMaximum"]
     options = {"clean_start": False, "properties": properties}
 else:
     client = mqtt.Client(mqtt.CallbackAPIVersion.VERSION2, plan["name"], clean_session=False)
@@ -28,7 +29,10 @@ else:
 
 
 def on_message(_client, _data, message):
-    os.write(arrivals, f"{plan['name']} {message.topic} {message.payload.decode()}\n".encode())
+    payload = message.payload.decode()
+    if payload == plan.get("crashesOn"):
+        os._exit(1)
+    os.write(arrivals, f"{plan['name']} {message.topic} {payload}\n".encode())
 
 
 client.on_connect = lambda *_: client.subscribe(plan["filter"], 1)
@@ -36,6 +40,10 @@ client.on_subscribe = lambda *_: print("subscribed", flush=True)
 client.on_message = on_message
 
 for node in itertools.cycle(plan["nodes"]):
+    if "accountFile" in plan:
+        with open(plan["accountFile"], encoding="utf-8") as file:
+            account = json.load(file)
+        client.username_pw_set(account["name"], account["password"])
     try:
         client.connect(node["host"], node["port"], **options)
         while client.loop() == mqtt.MQTT_ERR_SUCCESS:

@@ -16,6 +16,12 @@ export interface WorkerPlan {
   readonly nodes: readonly Address[];
   /** The file to which all workers append what they receive. */
   readonly file: string;
+  /** The Receive Maximum of an MQTT 5.0 worker. By default, it sets none. */
+  readonly receiveMaximum?: number;
+  /** A file with an `Account` as JSON, which the worker reads before each connection. */
+  readonly accountFile?: string;
+  /** The payload at which the worker exits without acknowledging it. */
+  readonly crashesOn?: string;
 }
 
 export interface Arrivals {
@@ -27,9 +33,14 @@ export interface Arrivals {
   readonly reordered: readonly string[];
 }
 
-export async function startWorker(plan: WorkerPlan): Promise<Child> {
+export function spawnWorker(plan: WorkerPlan): Promise<Child> {
   const script = join(repositoryRoot(), "load", "campaigns", "ordered-shares", "paho_worker.py");
-  const child = await Child.start("python3", [script, JSON.stringify(plan)]);
+  return Child.start("python3", [script, JSON.stringify(plan)]);
+}
+
+/** Starts a worker, and waits until it has subscribed. */
+export async function startWorker(plan: WorkerPlan): Promise<Child> {
+  const child = await spawnWorker(plan);
   await child.waitForLine((line) => line === "subscribed" || undefined, PATIENCE_MS, "its SUBACK");
   return child;
 }
