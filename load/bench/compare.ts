@@ -16,6 +16,7 @@ const SIZES = [
   "windows",
   "writers",
   "bytes",
+  "messages",
   "devices",
   "days",
   "connections",

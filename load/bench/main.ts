@@ -25,6 +25,10 @@ await launch("bench", {
     "ordered-share",
     "the rate of an ordered shared subscription, beside an unordered one",
   ),
+  "share-backlog": comparison(
+    "share-backlog",
+    "a shared subscription drains a backlog, beside NATS JetStream",
+  ),
   resources: comparison("writes,heap,burst", "bytes written to disk, held in memory and allocated"),
   cluster: comparison("cluster", "three nodes beside NATS JetStream, where installed"),
   failover: comparison("failover", "the pause in writes when the leader is killed, beside NATS JetStream"),

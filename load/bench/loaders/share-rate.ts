@@ -3,15 +3,19 @@ import { serveCommands } from "../../lib/loader.js";
 import { openBatchPublisher, openMqttDrain } from "../../lib/mqtt-socket.js";
 import type { Address } from "../../lib/server.js";
 import { waitUntil } from "../../lib/support.js";
+import { cpuMeter } from "../clients/meter.js";
 
 export interface ShareRateArgs extends Address {
   readonly keys: number;
   readonly subscribers: number;
   readonly measureMs: number;
+  readonly pids: readonly number[];
 }
 
 export interface ShareRateReport {
   readonly rate: number;
+  /** The server's CPU time for each message, in microseconds. */
+  readonly cpuEach: number;
   readonly undelivered: number;
   /** The number of messages that did not follow the previous one of their topic. */
   readonly reordered: number;
@@ -23,7 +27,14 @@ const BATCH = 250;
 const WINDOW = 5_000;
 const DRAIN_MS = 30_000;
 
-async function run({ host, port, keys, subscribers, measureMs }: ShareRateArgs): Promise<ShareRateReport> {
+async function run({
+  host,
+  port,
+  keys,
+  subscribers,
+  measureMs,
+  pids,
+}: ShareRateArgs): Promise<ShareRateReport> {
   const next = Array.from({ length: keys }, (_, key) => key);
   let [published, delivered, reordered] = [0, 0, 0];
   const onPayload = (payload: Buffer): void => {
@@ -44,7 +55,7 @@ async function run({ host, port, keys, subscribers, measureMs }: ShareRateArgs):
     Array.from({ length: subscribers }, (_, at) => openMqttDrain({ ...terms, clientId: `subscriber-${at}` })),
   );
   const publisher = await openBatchPublisher({ host, port }, "publisher");
-  const startMs = performance.now();
+  const [server, startMs] = [cpuMeter(pids), performance.now()];
   while (performance.now() - startMs < measureMs) {
     for (const end = published + BATCH; published < end; published++) {
       const payload = Buffer.alloc(PAYLOAD_BYTES);
@@ -56,10 +67,11 @@ async function run({ host, port, keys, subscribers, measureMs }: ShareRateArgs):
   }
   await waitUntil(() => delivered >= published, DRAIN_MS, 1);
   const rate = (1000 * delivered) / (performance.now() - startMs);
+  const cpuEach = (server() / delivered) * 1e6;
   // A message whose PUBACK is lost would go to the subscribers of the next run, so they close in order.
   await Promise.all(sockets.map((socket) => new Promise((resolve) => socket.end().once("close", resolve))));
   publisher.close();
-  return { rate, undelivered: published - delivered, reordered };
+  return { rate, cpuEach, undelivered: published - delivered, reordered };
 }
 
 serveCommands({ run });

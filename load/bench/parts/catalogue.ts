@@ -22,6 +22,7 @@ import { orderedShare } from "./ordered-share.js";
 import { publishers } from "./publishers.js";
 import { burst, heap, writes } from "./resources.js";
 import { series } from "./series.js";
+import { shareBacklog } from "./share-backlog.js";
 import { subscribers } from "./subscribers.js";
 import { denials, revocations } from "./withdrawal.js";
 
@@ -31,6 +32,7 @@ export const PARTS = {
   pairs,
   share,
   "ordered-share": orderedShare,
+  "share-backlog": shareBacklog,
   broadcast,
   "mqtt-fanout": fanout,
   streams,

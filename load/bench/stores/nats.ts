@@ -28,6 +28,7 @@ import {
 } from "../contestants.js";
 import {
   at,
+  type Backlogs,
   type Buckets,
   DIRECT,
   judgeStored,
@@ -228,17 +229,30 @@ export function natsBuckets(keepsAll: boolean): Contestant<Buckets> {
   return { ...contestant, name: `${contestant.name}, ${keepsAll ? "all values kept" : "key-value"}` };
 }
 
+/** Creates a durable consumer of three replicas, and returns its leader. */
+async function addConsumer(nodes: readonly Address[], stream: string, name: string): Promise<Address> {
+  const config = { durable_name: name, ack_policy: AckPolicy.Explicit, num_replicas: NODES };
+  const { cluster } = await ask(at(nodes, 0), ({ consumers }) => consumers.add(stream, config));
+  if (cluster?.leader === undefined) throw new Error("the consumer has no leader");
+  return named(nodes, cluster.leader);
+}
+
+/** Returns a cluster of three nodes with one stream, and a consumer for each crew. */
+export function natsBacklogs(): Contestant<Backlogs> {
+  return contestantOf<Backlogs>((nodes) => ({
+    protocol: "nats",
+    prepare: async ({ stream }) =>
+      named(nodes, await createStream(at(nodes, 0), stream, { subjects: [`${stream}.*`] })),
+    route: ({ stream }, { group }) => addConsumer(nodes, stream, group),
+  }));
+}
+
 /** Returns a cluster of three nodes with a consumer. Its defaults match Jangada's: 1,000 messages in flight, for 30 s each. */
 export function natsQueue(): Contestant<Queue> {
   return contestantOf((nodes) => ({
     protocol: "nats",
     route: async (channel) => named(nodes, await createStream(at(nodes, 0), channel)),
-    async addConsumer(channel) {
-      const config = { durable_name: channel, ack_policy: AckPolicy.Explicit, num_replicas: NODES };
-      const { cluster } = await ask(at(nodes, 0), ({ consumers }) => consumers.add(channel, config));
-      if (cluster?.leader === undefined) throw new Error("the consumer has no leader");
-      return named(nodes, cluster.leader);
-    },
+    addConsumer: (channel) => addConsumer(nodes, channel, channel),
     prove(channel, jobs) {
       const done = async (node: Address): Promise<number> =>
         (await ask(node, ({ consumers }) => consumers.info(channel, channel))).ack_floor.stream_seq;
