@@ -1,17 +1,19 @@
 /**
  * Runs the PostgreSQL example and Telegraf as docs/devices/fleet.md shows them, against a real database. It needs
- * PostgreSQL's programs and `telegraf`, which `.ci/full postgresql` installs.
+ * PostgreSQL's programs, libfaketime and `telegraf`, which `.ci/full postgresql` installs.
  */
 import { execFileSync } from "node:child_process";
 import { mkdirSync, readFileSync, symlinkSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
+import { connectAsync } from "mqtt";
 import { expect, it, onTestFinished } from "vitest";
 import { Jangada } from "../../../clients/js/src/index.js";
 import { Child } from "../../../load/lib/children.js";
 import { Cluster } from "../../../load/lib/cluster.js";
 import { builtFile, repositoryRoot } from "../../../load/lib/paths.js";
 import { type Address, startServer } from "../../../load/lib/server.js";
-import { delay, removeDirectory, temporaryDirectory } from "../../../load/lib/support.js";
+import { ShiftedClock } from "../../../load/lib/shifted-clock.js";
+import { delay, inParallel, removeDirectory, temporaryDirectory } from "../../../load/lib/support.js";
 import { LoopbackTestbed } from "../../../load/lib/testbed.js";
 import { textUnder } from "../../integration/docs/doc-commands.js";
 import { readText } from "../../tidy/source.js";
@@ -43,8 +45,8 @@ async function started(command: string, cwd: string, env: Record<string, string>
   return child;
 }
 
-async function startNode(dataDir: string) {
-  const node = await startServer({ dataDir });
+async function startNode(dataDir: string, launcher: readonly string[] = []) {
+  const node = await startServer({ dataDir, launcher });
   onTestFinished(async () => void (await node.child.stop("SIGKILL")));
   return node;
 }
@@ -244,22 +246,58 @@ it("after the cluster is restored, no message is stored twice, and none is mista
   expect(rows).toEqual([...new Set([...before, ...(await messagesOf(restored))])].sort());
 });
 
-it("two Telegraf instances with the guide's configuration store each device's readings in order", async () => {
+const GUIDE_CONFIG = blockOf("toml");
+/** The guide's configuration without its tuning: QoS 0, a clean session, and a flush every ten seconds. */
+const DEFAULT_CONFIG = GUIDE_CONFIG.replace(
+  /^ *(qos|persistent_session|flush_interval|metric_batch_size) =.*\n/gm,
+  "",
+);
+const GROUP = `$share/ingest/${FILTER}`;
+
+/** Starts a database, and a node with the guide's user and ordered share name, whose clock can be advanced. */
+async function telegrafSite(config: string) {
   const [folder, database] = [project(), await PostgresqlServer.open()];
-  const node = await startNode(join(folder, "data"));
+  const clock = new ShiftedClock(folder);
+  const node = await startNode(join(folder, "data"), clock.launcher);
   const jangada = (...args: string[]): string =>
-    execFileSync(process.execPath, [builtFile("jangada.js"), ...args], { cwd: folder, encoding: "utf8" });
-  const admin = clientOf([urlOf(node.http)], {
-    user: "admin",
-    password: jangada("user", "add", "admin").trim(),
-  });
+    execFileSync("env", [...clock.launcher, process.execPath, builtFile("jangada.js"), ...args], {
+      cwd: folder,
+      encoding: "utf8",
+    });
+  const account = { user: "admin", password: jangada("user", "add", "admin").trim() };
+  const admin = clientOf([urlOf(node.http)], account);
   await admin.users.set(BACKEND.user, { password: BACKEND.password });
   await admin.grants.add(BACKEND.user, "read", "devices/#");
   await admin.shares.set("ingest", { order: "topic", levels: 2 });
-  writeFileSync(join(folder, "telegraf.conf"), blockOf("toml").replace(":1883", `:${node.mqtt.port}`));
+  writeFileSync(join(folder, "telegraf.conf"), config.replace(":1883", `:${node.mqtt.port}`));
   const env = { DATABASE_URL: database.url, JANGADA_USER: BACKEND.user, JANGADA_PASSWORD: BACKEND.password };
   const startWorker = (WORKER_ID: string) =>
     started("telegraf --config telegraf.conf", folder, { ...env, WORKER_ID });
+  /** Publishes the numbers from `first` up to `end` over MQTT, to the devices in turn. */
+  const publish = async (first: number, end: number, qos: 0 | 1): Promise<void> => {
+    const login = { username: account.user, password: account.password, reconnectPeriod: 0 };
+    const client = await connectAsync(`mqtt://${node.mqtt.host}:${node.mqtt.port}`, login, false);
+    await inParallel(end - first, 500, async (at) => {
+      await client.publishAsync(DEVICES[(first + at) % DEVICES.length]!, String(first + at), { qos });
+    });
+    // The acknowledgement shows that the messages before it are stored too.
+    await client.publishAsync("published", "", { qos: 1 });
+    await client.endAsync();
+  };
+  const pass = async (hours: number): Promise<void> => {
+    clock.advance(hours);
+    // A node refuses requests for a moment after its clock has jumped, and this client repeats them.
+    await admin.publish("published", "");
+  };
+  const untilListed = (text: string) => expect.poll(() => jangada("share", "ls"), PATIENCE).toContain(text);
+  return { database, pass, jangada, admin, startWorker, publish, untilListed };
+}
+
+const numbers = (first: number, end: number): number[] =>
+  Array.from({ length: end - first }, (_, at) => first + at);
+
+it("two Telegraf instances with the guide's configuration store each device's readings in order", async () => {
+  const { database, jangada, admin, startWorker } = await telegrafSite(GUIDE_CONFIG);
   const [first] = await Promise.all([startWorker("1"), startWorker("2")]);
   await expect
     .poll(() => jangada("share", "ls"), PATIENCE)
@@ -282,3 +320,66 @@ it("two Telegraf instances with the guide's configuration store each device's re
     ),
   ).toEqual(DEVICES.map(() => inOrder));
 });
+
+it.each([
+  ["the guide's configuration", GUIDE_CONFIG],
+  ["its defaults", DEFAULT_CONFIG],
+])("Telegraf with %s gets a day's readings again after a seek by time", async (_, config) => {
+  const { database, pass, jangada, startWorker, publish, untilListed } = await telegrafSite(config);
+  const expectStored = async (first: number, end: number): Promise<void> => {
+    await expect.poll(() => database.count("heat"), PATIENCE).toBeGreaterThanOrEqual(end - first);
+    await untilListed("backlog 0\t0 in flight\t0 dropped");
+    expect((await database.query("SELECT value FROM heat ORDER BY value")).map(Number)).toEqual(
+      numbers(first, end),
+    );
+  };
+  // At the seek, the first readings are 25 hours old, and the next ones 23 hours.
+  await publish(0, 500, 1);
+  await publish(500, 1_000, 0);
+  await pass(2);
+  await publish(1_000, 12_000, 1);
+  await publish(12_000, 23_000, 0);
+  await pass(23);
+  await startWorker("1");
+  await untilListed("1 worker");
+  await publish(23_000, 24_000, 1);
+  await publish(24_000, 25_000, 0);
+  await expectStored(23_000, 25_000);
+
+  await database.query("TRUNCATE heat");
+  jangada("share", "seek", GROUP, "1d", "--yes");
+  await publish(25_000, 26_000, 1);
+  await expectStored(1_000, 26_000);
+  const previous = "lag(value) OVER (PARTITION BY topic ORDER BY time, value)";
+  expect(await database.count(`(SELECT value < ${previous} AS late FROM heat) AS rows WHERE late`)).toBe(0);
+});
+
+it.each(["200ms", "1s", "10s"])(
+  "two restarts of a Telegraf that flushes every %s make no dead letter, and add few flushes",
+  async (interval) => {
+    const config = GUIDE_CONFIG.replace('flush_interval = "1s"', `flush_interval = "${interval}"`);
+    const { database, admin, startWorker, publish, untilListed } = await telegrafSite(config);
+    // While every insert fails, Telegraf acknowledges nothing.
+    await database.query(`
+      CREATE TABLE heat (time timestamp, topic text, value float);
+      CREATE FUNCTION refuse() RETURNS trigger LANGUAGE plpgsql AS 'BEGIN RAISE disk_full; END';
+      CREATE TRIGGER broken BEFORE INSERT ON heat EXECUTE FUNCTION refuse()`);
+    for (const restart of [1, 2]) {
+      const worker = await startWorker("1");
+      await untilListed("1 worker\t");
+      if (restart === 1) await publish(0, 1_000, 1);
+      await untilListed("256 in flight");
+      await worker.stop("SIGKILL");
+      await untilListed("1 offline");
+    }
+    await database.query("DROP TRIGGER broken ON heat");
+    await startWorker("1");
+    await untilListed("backlog 0\t0 in flight\t0 dropped");
+    expect((await database.query("SELECT value FROM heat ORDER BY value")).map(Number)).toEqual(
+      numbers(0, 1_000),
+    );
+    for await (const { name } of admin.topics.list("$dead/")) expect.unreachable(name);
+    // Each flush is a transaction. One for each message that was in flight would make 256.
+    expect(await database.count("(SELECT DISTINCT xmin::text FROM heat) AS flushes")).toBeLessThan(100);
+  },
+);
