@@ -64,7 +64,15 @@ export type {
   RuleList,
 } from "./administration/retention.js";
 export type { NewRevocation, Revocation, Revocations, RevokedTokens } from "./administration/revocations.js";
-export type { Share, ShareChange, ShareSettings, Shares } from "./administration/shares.js";
+export type {
+  Group,
+  GroupChange,
+  GroupSettings,
+  Share,
+  ShareChange,
+  ShareSettings,
+  Shares,
+} from "./administration/shares.js";
 export type {
   DeletedTopics,
   Retention,

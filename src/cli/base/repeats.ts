@@ -32,6 +32,7 @@ const REMOVALS: Readonly<Record<string, Removal>> = {
     missing: (filter) => `no retention rule has exactly the filter ${filter}`,
   },
   "sessions rm": { code: "session_not_found", missing: (id) => `there is no session ${id}` },
+  "share rm": { code: "share_not_found", missing: (group) => `there is no group ${group}` },
 };
 
 /**

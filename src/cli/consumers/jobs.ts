@@ -1,9 +1,11 @@
-/** The `jangada consumer` subcommands that list, show, redrive and discard failed jobs and dead letters. */
+/** The subcommands of `jangada consumer` and `jangada share` that list, show, redrive and discard failed jobs. */
 
-import { JOB } from "../../../clients/js/src/administration/consumers.js";
+import { consumerRoute } from "../../../clients/js/src/administration/consumers.js";
+import { JOB, type RouteOf } from "../../../clients/js/src/administration/failed-jobs.js";
 import { hasCode, JangadaError } from "../../../clients/js/src/base/errors.js";
-import { consumerPath } from "../../../clients/js/src/jobs/pulling.js";
+import type { Shape } from "../../../clients/js/src/base/shape.js";
 import type * as Wire from "../../../clients/js/src/wire.js";
+import { quoted } from "../../../common/format.js";
 import { ConfigError } from "../../base/errors.js";
 import { formatFields, timeText } from "../base/describe.js";
 import { ClientFailure } from "../base/failure.js";
@@ -21,50 +23,24 @@ const ACT = { ...SEARCH, body: {} } as const;
 
 type Run = Verb<{ readonly json?: boolean; readonly all?: boolean }>["run"];
 
-function jobPath(name: string, id: string, act = ""): string {
-  // Reject "", "." and "..". URL normalization could turn the path into the route that acts on all dead
-  // letters.
-  if (/^\.{0,2}$/.test(id))
-    throw new ConfigError(`${JSON.stringify(id)} is not an id; jangada consumer dead ${name} lists the ids`);
-  return consumerPath(name, `/jobs/${encodeURIComponent(id)}${act}`);
-}
-
 function whenText({ state, diedAt, nextAttemptAt }: Wire.FailedJob): string {
   if (typeof diedAt === "number") return `died ${timeText(diedAt)}`;
   return typeof nextAttemptAt === "number" ? `next ${timeText(nextAttemptAt)}` : state;
 }
-
-export function listJobs(list: "failing" | "dead"): Run {
-  return async (base, [name = ""], given) => {
-    const path = consumerPath(name, `/${list}`);
-    for await (const job of rowsOf<Wire.FailedJob>(base, { path, field: "jobs" }, JOB))
-      await report(given, job, [[job.id, job.topic, `attempts ${job.attempts}`, whenText(job), job.reason]]);
-  };
-}
-
-export const showJob: Run = async (base, [name = "", id = ""], given) => {
-  const job = await call<Wire.JobWithMessage>(base, `GET ${jobPath(name, id)}`, JOB, SEARCH);
-  const { message, preview: _part, ...rest } = job;
-  const { id: _id, topic: _topic, ...own } = message;
-  const set = Object.entries({ ...rest, ...own }).filter(([, value]) => value !== null);
-  await report(given, job, formatFields(Object.fromEntries(set)));
-};
 
 /**
  * Runs `act` for each id. A job that cannot be acted on does not keep the others from their turn, so that a
  * repeated command gets past the jobs that it has dealt with. The command fails at the end.
  */
 async function eachJob(
-  name: string,
   ids: readonly string[],
   action: "redrive" | "discard",
-  act: (path: string, id: string) => Promise<void>,
+  act: (id: string) => Promise<void>,
 ): Promise<void> {
-  const jobs = ids.map((id) => ({ id, path: jobPath(name, id, `/${action}`) }));
   const failed: JangadaError[] = [];
-  for (const { id, path } of jobs)
+  for (const id of ids)
     try {
-      await act(path, id);
+      await act(id);
     } catch (failure) {
       if (ids.length === 1 || !(failure instanceof JangadaError && failure.code.startsWith("job_")))
         throw failure;
@@ -79,32 +55,91 @@ async function eachJob(
     );
 }
 
-export const redrive: Run = async (base, [name = "", ...ids], given) => {
-  if (ids.length > 0)
-    return eachJob(name, ids, "redrive", async (path) => {
-      const job = await call<Wire.FailedJob>(base, `POST ${path}`, JOB, ACT);
-      await report(given, job, [`offered ${job.id} again`]);
-    });
-  const path = consumerPath(name, "/redrive");
-  const response = await call<Wire.Redriven>(base, `POST ${path}`, { redriven: "number" }, ACT);
-  await report(given, response, [`offered ${counted(response.redriven, "dead letter")} again`]);
-};
+interface JobVerbs {
+  readonly listJobs: (list: "failing" | "dead") => Run;
+  readonly showJob: Run;
+  readonly redrive: Run;
+  readonly discard: Run;
+}
 
-export const discard: Run = async (base, [name = "", ...ids], given) => {
-  // Require either ids or `--all`, so that a script with an empty list of ids does not discard everything.
-  if (ids.length > 0 === (given.all === true))
-    throw new ConfigError("consumer discard needs either ids, or --all for all dead letters");
-  if (ids.length > 0)
-    return eachJob(name, ids, "discard", async (path, id) => {
-      try {
-        const job = await call<Wire.FailedJob>(base, `POST ${path}`, JOB, ACT);
-        await report(given, job, [`discarded ${job.id}`]);
-      } catch (failure) {
-        if (!hasCode(failure, "job_not_found")) throw failure;
-        await reportUnchanged(given, `${name} has no unfinished job and no dead letter ${id}`);
-      }
-    });
-  const path = consumerPath(name, "/discard");
-  const response = await call<Wire.Discarded>(base, `POST ${path}`, { discarded: "number" }, ACT);
-  await report(given, response, [`discarded ${counted(response.discarded, "dead letter")}`]);
-};
+/** Returns the subcommands of `command`, whose first argument names a consumer or a group. */
+export function jobVerbs(command: "consumer" | "share", routeOf: RouteOf): JobVerbs {
+  /** Rejects "", "." and "..". URL normalization could turn the path into the route that acts on all dead letters. */
+  function checkIds(name: string, ids: readonly string[]): void {
+    const id = ids.find((it) => /^\.{0,2}$/.test(it));
+    if (id !== undefined)
+      throw new ConfigError(
+        `${JSON.stringify(id)} is not an id; jangada ${command} dead ${quoted(name)} lists the ids`,
+      );
+  }
+
+  function post<Body extends object>(
+    base: URL,
+    name: string,
+    rest: string,
+    shape: NoInfer<Partial<Shape<Body>>>,
+  ): Promise<Body> {
+    const { path, ...query } = routeOf(name, rest);
+    return call<Body>(base, `POST ${path}`, shape, { ...ACT, ...query });
+  }
+
+  const steer = (base: URL, name: string, id: string, action: string): Promise<Wire.FailedJob> =>
+    post<Wire.FailedJob>(base, name, `/jobs/${encodeURIComponent(id)}/${action}`, JOB);
+
+  return {
+    listJobs:
+      (list) =>
+      async (base, [name = ""], given) => {
+        for await (const job of rowsOf<Wire.FailedJob>(
+          base,
+          { ...routeOf(name, `/${list}`), field: "jobs" },
+          JOB,
+        ))
+          await report(given, job, [
+            [job.id, job.topic, `attempts ${job.attempts}`, whenText(job), job.reason],
+          ]);
+      },
+
+    async showJob(base, [name = "", id = ""], given) {
+      checkIds(name, [id]);
+      const { path, ...query } = routeOf(name, `/jobs/${encodeURIComponent(id)}`);
+      const job = await call<Wire.JobWithMessage>(base, `GET ${path}`, JOB, { ...SEARCH, ...query });
+      const { message, preview: _part, ...rest } = job;
+      const { id: _id, topic: _topic, ...own } = message;
+      const set = Object.entries({ ...rest, ...own }).filter(([, value]) => value !== null);
+      await report(given, job, formatFields(Object.fromEntries(set)));
+    },
+
+    async redrive(base, [name = "", ...ids], given) {
+      checkIds(name, ids);
+      if (ids.length > 0)
+        return eachJob(ids, "redrive", async (id) => {
+          const job = await steer(base, name, id, "redrive");
+          await report(given, job, [`offered ${job.id} again`]);
+        });
+      const response = await post<Wire.Redriven>(base, name, "/redrive", { redriven: "number" });
+      await report(given, response, [`offered ${counted(response.redriven, "dead letter")} again`]);
+    },
+
+    async discard(base, [name = "", ...ids], given) {
+      // Require either ids or `--all`, so that a script with an empty list of ids does not discard everything.
+      if (ids.length > 0 === (given.all === true))
+        throw new ConfigError(`${command} discard needs either ids, or --all for all dead letters`);
+      checkIds(name, ids);
+      if (ids.length > 0)
+        return eachJob(ids, "discard", async (id) => {
+          try {
+            const job = await steer(base, name, id, "discard");
+            await report(given, job, [`discarded ${job.id}`]);
+          } catch (failure) {
+            if (!hasCode(failure, "job_not_found")) throw failure;
+            await reportUnchanged(given, `${name} has no unfinished job and no dead letter ${id}`);
+          }
+        });
+      const response = await post<Wire.Discarded>(base, name, "/discard", { discarded: "number" });
+      await report(given, response, [`discarded ${counted(response.discarded, "dead letter")}`]);
+    },
+  };
+}
+
+export const { listJobs, showJob, redrive, discard } = jobVerbs("consumer", consumerRoute);

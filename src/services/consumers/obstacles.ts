@@ -3,9 +3,8 @@ import { filterMatches } from "../../base/topic-names/topic-name.js";
 import type { Consumer } from "../../state-machine/consumers/consumer-view.js";
 import type { StoredMessage } from "../../state-machine/message.js";
 import { readMessageProperties } from "../../state-machine/message-properties.js";
+import { expiryObstacle, quotedTopic } from "../queues/obstacles.js";
 
-/** The length at which a topic's name is cut, so that a dead letter's reason has space for its failure too. */
-const TOPIC_LENGTH_MAX = 100;
 const NOT_REDRIVEN = "not redriven, because ";
 const FAILURE = "; its last failure: ";
 
@@ -19,14 +18,11 @@ export function obstacleTo(
   isFromLetter: boolean,
   nowMs: number,
 ): string | null {
-  const { topic, expiresAtMs, properties } = message;
-  const hasExpired = expiresAtMs !== 0 && expiresAtMs <= nowMs;
-  if (!hasExpired && consumer.reads(topic.name)) return null;
-  const name = JSON.stringify(topic.name.slice(0, TOPIC_LENGTH_MAX));
-  // Only two kinds of dead letter expire: a request, and one whose content was erased with its topic.
-  if (hasExpired && isFromLetter && readMessageProperties(properties).responseTopic === "")
-    return `its payload was erased when the topic ${name} was deleted`;
-  if (hasExpired) return "the message has expired";
+  const { topic } = message;
+  const expiry = expiryObstacle(message, isFromLetter, nowMs);
+  if (expiry === null && consumer.reads(topic.name)) return null;
+  if (expiry !== null) return expiry;
+  const name = quotedTopic(message);
   return consumer.settings.filters.some((filter) => filterMatches(filter, topic.name))
     ? `the consumer may not read the topic ${name}`
     : `the consumer's filters no longer match the topic ${name}`;

@@ -40,6 +40,7 @@ import type { ViewsByMember } from "./members/member-views.js";
 import { History, type HistorySources } from "./statistics/history.js";
 import { type LagSources, Lags, type LagTable, NO_LAG } from "./statistics/lags.js";
 import { type Metered, STEP_MS } from "./statistics/meters.js";
+import { UnreadCounter } from "./statistics/unread.js";
 
 export interface OverviewSources extends LagSources, HistorySources {
   readonly status: () => NodeStatus;
@@ -247,6 +248,15 @@ export class Overview {
       clients: [...new Set([...busiest, ...slowest])].map(rowOf),
       clientCount: now.clients + meters.httpPublishers.size,
     };
+  }
+
+  /** Counts the stored messages that match `filter` after the position `after`. Many topics make it an estimate. */
+  async messagesAfter(filter: string, after: number): Promise<number> {
+    let count = 0;
+    await new UnreadCounter(this.#sources).count([{ cursors: new Map([[filter, after]]) }], (_, unread) => {
+      count = unread.messages;
+    });
+    return count;
   }
 
   /** Makes the current time the overview's `lastBackupAt`. */

@@ -12,7 +12,7 @@ import type { StoredBacklog } from "./stored-backlog.js";
 import type { Suspects } from "./suspects.js";
 
 export type SharedMemberView = Readonly<
-  Pick<SharedMember, "qos" | "isSubscribed" | "count" | "isBarred" | "restriction">
+  Pick<SharedMember, "qos" | "isSubscribed" | "count" | "isBarred" | "restriction" | "itemAt">
 > & { readonly session: Session };
 
 export interface GroupLettersView {

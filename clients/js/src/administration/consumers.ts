@@ -1,10 +1,9 @@
 /** Manages consumers, which include webhooks and bridges, and their failed jobs. */
 
-import { JangadaError } from "../base/errors.js";
+import type { JangadaError } from "../base/errors.js";
 import { checkOptions } from "../base/options.js";
 import { shaped } from "../base/shape.js";
 import { consumerPath } from "../jobs/pulling.js";
-import { checkedRecord, type PublisherOptions, TopicMessage } from "../messages/message.js";
 import type { Request } from "../requests/exchange.js";
 import {
   awaitRemoval,
@@ -15,24 +14,24 @@ import {
   type Send,
   signalOf,
 } from "../requests/managing.js";
-import { publisherQuery, withPublisher } from "../streams/publisher-option.js";
-import type * as Wire from "../wire.js";
 import type {
   Consumer,
   ConsumerChange,
   ConsumerSettings,
-  FailedJob,
   WebhookTest,
   WebhookTestResult,
 } from "./consumer-types.js";
+import { FailedJobs, type RouteOf } from "./failed-jobs.js";
 
 export const CONSUMER = { name: "string", filters: "object", lag: "number" } as const;
-export const JOB = { id: "string", topic: "string", attempts: "number" } as const;
 
-export class Consumers {
+export const consumerRoute: RouteOf = (name, rest) => ({ path: consumerPath(name, rest) });
+
+export class Consumers extends FailedJobs {
   readonly #send: Send;
 
   constructor(send: Send) {
+    super(send, "consumers", consumerRoute);
     this.#send = send;
   }
 
@@ -109,75 +108,6 @@ export class Consumers {
     });
   }
 
-  /** Yields the jobs that have failed and will be retried, oldest first. */
-  async *failing(
-    name: string,
-    options: PublisherOptions & Cancellable = {},
-  ): AsyncGenerator<FailedJob, void, void> {
-    yield* this.#jobs(consumerPath(name, "/failing"), options);
-  }
-
-  /**
-   * Yields a consumer's dead letters, oldest first. Those that have been requeued or discarded are left out.
-   */
-  async *dead(
-    name: string,
-    options: PublisherOptions & Cancellable = {},
-  ): AsyncGenerator<FailedJob, void, void> {
-    yield* this.#jobs(consumerPath(name, "/dead"), options);
-  }
-
-  /** Returns a failing, in-progress or dead-lettered job, with its message. Throws `job_not_found`. */
-  async job(
-    name: string,
-    id: string,
-    options: PublisherOptions & Cancellable = {},
-  ): Promise<FailedJob & { readonly message: TopicMessage }> {
-    const request = { path: jobPath(name, id), query: publisherQuery(options), signal: options.signal };
-    const response = await this.#send({ ...request, method: "GET" });
-    const job = withPublisher(shaped<FailedJob & { message: unknown }>(response, JOB), options);
-    return { ...job, message: new TopicMessage(checkedRecord(job.message)) };
-  }
-
-  /** Requeues a dead letter, or retries a failing job immediately. Throws `job_not_found` or `job_undeliverable`. */
-  async redrive(name: string, id: string, options: Cancellable = {}): Promise<void> {
-    const signal = signalOf("consumers.redrive", options, "removes");
-    await awaitRemoval(this.#post(jobPath(name, id, "/redrive"), signal), "job_not_found");
-  }
-
-  /** Permanently discards a failing job or a dead letter. Throws `job_not_found` or `job_queued`. */
-  async discard(name: string, id: string, options: Cancellable = {}): Promise<void> {
-    const signal = signalOf("consumers.discard", options, "removes");
-    await awaitRemoval(this.#post(jobPath(name, id, "/discard"), signal), "job_not_found");
-  }
-
-  /**
-   * Requeues all dead letters of a consumer, and resolves with their count. If it cannot deliver some, it keeps
-   * those, requeues the others, and throws `job_undeliverable`.
-   */
-  async redriveAll(name: string, options: Cancellable = {}): Promise<number> {
-    const signal = signalOf("consumers.redriveAll", options, "takes many");
-    const response = await this.#post(consumerPath(name, "/redrive"), signal);
-    return shaped<Wire.Redriven>(response, { redriven: "number" }).redriven;
-  }
-
-  /** Permanently discards all dead letters of a consumer, and resolves with their count. */
-  async discardAll(name: string, options: Cancellable = {}): Promise<number> {
-    const signal = signalOf("consumers.discardAll", options, "takes many");
-    const response = await this.#post(consumerPath(name, "/discard"), signal);
-    return shaped<Wire.Discarded>(response, { discarded: "number" }).discarded;
-  }
-
-  async *#jobs(path: string, options: PublisherOptions & Cancellable): AsyncGenerator<FailedJob, void, void> {
-    const request = { path, query: publisherQuery(options), signal: options.signal };
-    for await (const job of paged<FailedJob>(this.#send, request, "jobs", JOB))
-      yield withPublisher(job, options);
-  }
-
-  #post(path: string, signal: AbortSignal | undefined): Promise<unknown> {
-    return this.#send({ method: "POST", path, signal });
-  }
-
   /**
    * Sends a request that creates or updates a consumer. Retries on `consumer_changed`, which a node returns
    * after repeated conflicts with concurrent updates, as when many instances of a program start at once.
@@ -186,15 +116,4 @@ export class Consumers {
     const write = { ...request, path: consumerPath(name), temporaryCode: "consumer_changed" };
     return shaped<Consumer>(await this.#send(write), CONSUMER);
   }
-}
-
-/**
- * Returns the URL path `consumers/NAME/jobs/ID`, followed by `rest`. Rejects the ids "", "." and "..", which
- * would address a different route. For example, `jobs/../discard` resolves to `discard`, which discards all
- * dead letters.
- */
-function jobPath(name: string, id: string, rest = ""): string {
-  if (typeof id !== "string" || /^\.{0,2}$/.test(id))
-    throw new JangadaError("invalid_request", `${JSON.stringify(id)} is not the id of a job`);
-  return consumerPath(name, `/jobs/${encodeURIComponent(id)}${rest}`);
 }

@@ -11,10 +11,19 @@ const SHARED_SUBSCRIPTION_PREFIX = /^\$share\/[^/]*\//;
 
 /**
  * Returns whether a monitoring route may show a topic name, filter or shared subscription to a client. The
- * client must have permission to read every topic that the name matches.
+ * client must have permission to read every topic that the name matches; see `maySeeGroup` for the exception.
  */
 export function mayName(permissions: Permissions, name: string): boolean {
-  return permissions.mayRead(name.replace(SHARED_SUBSCRIPTION_PREFIX, ""));
+  const filter = name.replace(SHARED_SUBSCRIPTION_PREFIX, "");
+  return filter === name ? permissions.mayRead(name) : maySeeGroup(permissions, filter);
+}
+
+/**
+ * Returns whether a monitoring route may show the shared subscriptions with this filter. A deny rule on only some
+ * of its topics does not hide them, so what is shown of a shared subscription must not name its topics.
+ */
+export function maySeeGroup(permissions: Permissions, filter: string): boolean {
+  return permissions.hasReadGrant(filter) && !permissions.hides(filter);
 }
 
 /**

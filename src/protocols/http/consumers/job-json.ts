@@ -1,10 +1,10 @@
 /**
- * The JSON with which HTTP responses describe a message that a consumer has failed to process. The message is
- * either still being retried, or has become a dead letter.
+ * The JSON with which HTTP responses describe a message that a consumer or a shared subscription has failed to
+ * process. The message is either still being retried, or has become a dead letter.
  */
 import * as z from "zod";
 import type { NodeBroker } from "../../../replica/broker.js";
-import type { FailedJob } from "../../../services/consumers/failed-jobs.js";
+import type { FailedJob } from "../../../services/queues/failed-jobs.js";
 import { publisherFields } from "../../publisher-json.js";
 import { eventId, publisherSchema, timestamp } from "../message/envelope.js";
 
@@ -20,7 +20,7 @@ export const jobSchema = z
     state: z
       .enum(["waiting", "open", "held", "dead"])
       .describe(
-        "The job's state. `open`: an attempt is in progress. `held`: the destination has accepted no message since this job last failed, so it may be down.",
+        "The job's state. `open`: an attempt is in progress. `held`: the destination, or the workers of a shared subscription, have accepted no message since this job last failed, so they may be down.",
       ),
     attempts: z.int().min(0),
     reason: z.string().describe("The reason for the job's most recent failure."),

@@ -1,33 +1,39 @@
-/** Searches a consumer's failed jobs for an HTTP request, and reports those that a redrive cannot deliver. */
+/**
+ * Searches the failed jobs of a consumer or a shared subscription for an HTTP request, and reports those that a
+ * redrive cannot deliver.
+ */
 import type { FastifyReply } from "fastify";
 import { formatCount } from "../../../../common/format.js";
 import { systemScheduler } from "../../../../common/scheduler.js";
 import { JangadaError } from "../../../base/errors.js";
-import type { FailedJobSearch, RedriveForecast } from "../../../services/consumers/failed-jobs.js";
-import type { Consumer } from "../../../state-machine/consumers/consumer-view.js";
+import { queueOfConsumer } from "../../../services/consumers/failed-jobs.js";
+import type { FailedJobSearch, RedriveForecast } from "../../../services/queues/failed-jobs.js";
+import type { JobQueue } from "../../../services/queues/job-queue.js";
 import type { HttpContext } from "../context.js";
 import { notFound } from "./consumer-access.js";
 
-/** A request to a route below /consumers/NAME. */
-export interface Named {
-  readonly params: { readonly name: string };
-  readonly reply: Pick<FastifyReply, "raw">;
-}
+type Reply = Pick<FastifyReply, "raw">;
 
+/** Returns the search for a request to a route below /consumers/NAME. */
 export function searchOf(
-  { broker, consumers }: HttpContext,
-  { params: { name }, reply }: Named,
+  context: HttpContext,
+  { params: { name }, reply }: { readonly params: { readonly name: string }; readonly reply: Reply },
 ): FailedJobSearch {
+  const { consumers } = context;
   const number = consumers.byName(name)?.number;
-  const consumer = (): Consumer => {
+  return searchIn(context, reply, () => {
     const found = consumers.byName(name);
     if (found === undefined || found.number !== number) throw notFound(name);
-    return found;
-  };
-  consumer();
+    return queueOfConsumer(found);
+  });
+}
+
+/** Returns a search that ends if the client disconnects. Throws if `queue` does not exist. */
+export function searchIn({ broker }: HttpContext, reply: Reply, queue: () => JobQueue): FailedJobSearch {
+  queue();
   return {
     broker,
-    consumer,
+    queue,
     isDue: () => systemScheduler.isDue(),
     async nextTurn() {
       await systemScheduler.nextTurn();

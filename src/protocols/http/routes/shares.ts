@@ -10,70 +10,13 @@ import {
   settingsOf,
 } from "../../../services/overview/clients/shares.js";
 import { ORDERED_SHARES_SINCE } from "../../../state-machine/cluster-version.js";
-import { SHARE_ORDERS } from "../../../state-machine/shared-subscriptions/commands.js";
 import { assertSupported } from "../access/changes.js";
+import { maySeeGroup } from "../access/readable-topics.js";
 import { awaitConsistency, consistency } from "../consistency.js";
 import { requestPermissionsOf, submitAsAdmin } from "../context.js";
 import { keyOfCursor, nextCursor, pageOf, pageQuery } from "../request/query.js";
+import { groupSchema, orderSchema, settingsSchema } from "../shares/group-json.js";
 import { countSchema, positive, type Route, route, WRITE_ERRORS } from "./route.js";
-
-const order = z
-  .enum(SHARE_ORDERS)
-  .describe(
-    "With `topic`, the messages of each key go to one worker, in order. With `none`, the workers take turns.",
-  );
-
-const settingsSchema = z
-  .object({
-    order,
-    levels: positive
-      .nullable()
-      .describe("The number of leading topic levels that form a key. Null for the whole topic name."),
-  })
-  .meta({ id: "ShareSettings" });
-
-const dropsSchema = z
-  .object({
-    total: countSchema,
-    backlogFull: countSchema.describe("Messages that were dropped because the backlog was full."),
-    noWorker: countSchema.describe(
-      "Messages that no worker could take, and that were not queued because they or all workers had QoS 0.",
-    ),
-    workerLeft: countSchema.describe(
-      "Unacknowledged QoS 2 messages of a session that ended, and the messages that the last worker left behind.",
-    ),
-    undeliverable: countSchema.describe(
-      "Messages of QoS 1 or 2 that had expired or been deleted, or that their worker rejected or could not receive.",
-    ),
-  })
-  .meta({ id: "ShareDrops" });
-
-const workerSchema = z
-  .object({
-    clientId: z.string(),
-    connected: z.boolean(),
-    qos: countSchema.max(2),
-    inFlight: countSchema.describe("The number of messages that the worker has not acknowledged."),
-  })
-  .meta({ id: "ShareWorker" });
-
-const groupSchema = z
-  .object({
-    filter: z.string().describe("The topic filter, without `$share/NAME/`."),
-    connected: countSchema.describe("The number of connected workers."),
-    offline: countSchema.describe("The number of workers that are offline and have a persistent session."),
-    workers: z
-      .array(workerSchema)
-      .describe(`Up to ${LISTED_MAX} workers, those with the most unacknowledged messages first.`),
-    backlog: countSchema.describe("The number of messages that wait for a worker."),
-    inFlight: countSchema.describe("The number of messages that workers have not acknowledged."),
-    drops: dropsSchema
-      .nullable()
-      .describe(
-        `The messages that the group has dropped since it began. A message that was passed to a worker at QoS 0 is not tracked. Null below cluster version ${ORDERED_SHARES_SINCE}, where counting starts.`,
-      ),
-  })
-  .meta({ id: "ShareGroup" });
 
 const shareSchema = settingsSchema
   .extend({
@@ -125,7 +68,7 @@ export const shareRoutes: readonly Route[] = [
       const byName = await groupsByName(context.broker.state);
       const { state } = context.broker;
       const current = permissions();
-      const mayRead = (filter: string): boolean => current.mayRead(filter);
+      const mayRead = (filter: string): boolean => maySeeGroup(current, filter);
       const isVisible = (name: string): boolean =>
         state.shares.settings.byName.has(name) ||
         (byName.get(name) ?? []).some(({ filter }) => mayRead(filter));
@@ -154,7 +97,7 @@ export const shareRoutes: readonly Route[] = [
     },
     body: z
       .strictObject({
-        order,
+        order: orderSchema,
         levels: positive
           .max(limits.topicLevelsMax)
           .nullish()

@@ -48,6 +48,8 @@ import { delayedRoutes } from "../routes/delayed.js";
 import { deleteTopicsRoute } from "../routes/delete-topics.js";
 import { denyRuleRoutes } from "../routes/deny-rules.js";
 import { filterRoutes } from "../routes/filters.js";
+import { groupJobRoutes } from "../routes/group-jobs.js";
+import { groupRoutes } from "../routes/groups.js";
 import { guardRoutes } from "../routes/guarded-routes.js";
 import { historyRoutes } from "../routes/history.js";
 import { jobRoutes } from "../routes/jobs.js";
@@ -116,6 +118,8 @@ const ROUTES: readonly Route[] = [
   ...operatorRoutes,
   ...sessionRoutes,
   ...shareRoutes,
+  ...groupRoutes,
+  ...groupJobRoutes,
   ...clientRoutes,
   ...clientSearchRoutes,
   ...traceRoutes,

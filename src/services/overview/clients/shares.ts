@@ -4,11 +4,18 @@ import { isWildcard } from "../../../base/topic-names/topic-name.js";
 import type { StateQueries } from "../../../replica/broker.js";
 import { ORDERED_SHARES_SINCE } from "../../../state-machine/cluster-version.js";
 import type { SharedGroupView } from "../../../state-machine/shared-subscriptions/group-view.js";
+import {
+  connectedWorkers,
+  droppedBy,
+  type ReadablePart,
+  readablePart,
+  withheldIn,
+} from "../../shares/group-status.js";
 
 /** The most groups that are listed for one name, and the most workers for one group. */
 export const LISTED_MAX = 100;
 
-type ShareState = Pick<StateQueries, "shares" | "clusterVersion">;
+type ShareState = Pick<StateQueries, "shares" | "clusterVersion" | "calendar">;
 type MayRead = (filter: string) => boolean;
 
 /** Returns the groups of each share name that is in use or has an order. */
@@ -40,11 +47,10 @@ export function describeShare(
     .filter(({ filter }) => mayRead(filter))
     .sort((one, other) => other.waiting - one.waiting || one.number - other.number)
     .slice(0, LISTED_MAX);
-  const isCounting = state.clusterVersion >= ORDERED_SHARES_SINCE;
   return {
     name,
     ...settings,
-    groups: listed.map((group) => describeGroup(group, isCounting)),
+    groups: listed.map((group) => describeGroup(state, group)),
     unlistedGroups: all.length - listed.length,
     warnings:
       settings.order === "none"
@@ -53,29 +59,39 @@ export function describeShare(
   };
 }
 
-function describeGroup(group: SharedGroupView, isCounting: boolean) {
-  const { filter, waiting } = group;
-  const { dropped } = group.outcomes;
+export function describeGroup({ clusterVersion, calendar }: ShareState, group: SharedGroupView) {
+  const { filter, waiting, ended, outcomes } = group;
   const members = [...group.members.all()];
   const subscribed = members.filter(({ isSubscribed }) => isSubscribed);
-  const connected = subscribed.filter(({ session }) => session.owner !== null).length;
-  const total = Object.values(dropped).reduce((sum, count) => sum + count);
+  const connected = connectedWorkers(group);
+  const reading = (part: ReadablePart): number => connected.filter((it) => readablePart(it) === part).length;
   return {
     filter,
-    connected,
-    offline: subscribed.length - connected,
+    connected: connected.length,
+    offline: subscribed.length - connected.length,
+    restricted: reading("some"),
+    unauthorized: reading("none"),
     workers: subscribed
       .sort((one, other) => other.count - one.count || one.session.number - other.session.number)
       .slice(0, LISTED_MAX)
-      .map(({ session, qos, count }) => ({
-        clientId: session.clientId,
-        connected: session.owner !== null,
-        qos,
-        inFlight: count,
+      .map((member) => ({
+        clientId: member.session.clientId,
+        connected: member.session.owner !== null,
+        qos: member.qos,
+        inFlight: member.count,
+        mayRead: member.session.owner === null ? null : readablePart(member),
       })),
+    namedWorkers: [...group.workers],
+    permanent: group.isKept,
+    ended: ended && { at: calendar.dateOf(ended.atMs), reason: ended.reason },
     backlog: waiting,
+    backlogExact: !group.stored.isEstimate,
+    withheld: withheldIn(group),
     inFlight: members.reduce((sum, { count }) => sum + count, 0),
-    drops: isCounting ? { total, ...dropped } : null,
+    failing: outcomes.suspects.heldBack().length,
+    dead: outcomes.dead?.counts.dead ?? 0,
+    deadTopic: group.deadTopic,
+    drops: clusterVersion >= ORDERED_SHARES_SINCE ? { total: droppedBy(group), ...outcomes.dropped } : null,
   };
 }
 

@@ -1,0 +1,205 @@
+/**
+ * The /share routes, which show, create, move and remove one shared subscription. Those for its failed messages
+ * are in group-jobs.ts.
+ */
+import * as z from "zod";
+import { isGroupName, isUserName } from "../../../base/access/check.js";
+import { invalid } from "../../../base/errors.js";
+import { limits } from "../../../base/limits/limits.js";
+import { describeGroup, settingsOf } from "../../../services/overview/clients/shares.js";
+import { nameOfGroup } from "../../../services/shares/group-status.js";
+import { problemOfFilter } from "../../../state-machine/consumers/consumer-view.js";
+import type { SharedGroupView } from "../../../state-machine/shared-subscriptions/group-view.js";
+import { maySeeGroup } from "../access/readable-topics.js";
+import { awaitConsistency, consistency } from "../consistency.js";
+import { type HttpContext, requestPermissionsOf, submitAsAdmin } from "../context.js";
+import { START_FORMS, startPositionOf, startSchema } from "../request/start-position.js";
+import {
+  assertGroupsSupported,
+  existingGroup,
+  findGroup,
+  type GroupName,
+  groupNotFound,
+  groupQuery,
+  parseGroup,
+} from "../shares/group-access.js";
+import { groupDetailsSchema } from "../shares/group-json.js";
+import { type Call, type Json, type Route, route, WRITE_ERRORS } from "./route.js";
+
+type Details = Json<typeof groupDetailsSchema>;
+
+const CHANGE_ERRORS = ["invalid_filter", "upgrade_pending", ...WRITE_ERRORS] as const;
+
+const workersSchema = z
+  .array(
+    z
+      .string()
+      .refine((name) => isUserName(name) || isGroupName(name), "must be the name of a user or a @group"),
+    `must be a list of up to ${limits.consumerWorkersMax} users and groups, such as ["ana", "@billing"]`,
+  )
+  .max(limits.consumerWorkersMax)
+  .nullish()
+  .describe(
+    "The users and @groups that may be workers, besides administrators. They still need a grant for the filter. With null or an empty list, any client with that grant may.",
+  );
+
+function detailsOf({ broker: { state } }: HttpContext, group: SharedGroupView): Details {
+  return { name: nameOfGroup(group), ...settingsOf(state, group.share), ...describeGroup(state, group) };
+}
+
+interface Change {
+  /** The named workers, or `undefined` to keep them. */
+  readonly workers: readonly string[] | null | undefined;
+  /** The request's field that says where the group continues, and its value. */
+  readonly start: readonly [field: string, given: string | undefined];
+}
+
+/** Makes a group permanent, and changes it. */
+async function put(
+  context: HttpContext,
+  { request, reply }: Pick<Call, "request" | "reply">,
+  name: GroupName,
+  { workers, start: [field, given] }: Change,
+): Promise<Details> {
+  const { filter } = name;
+  const seekTo = async (place: string): Promise<{ after: number; messages: number }> => {
+    const after = await startPositionOf(context, reply.raw, [filter], field, place);
+    return { after, messages: await context.monitoring.overview.messagesAfter(filter, after) };
+  };
+  await submitAsAdmin(context, request, {
+    kind: "put-group",
+    ...name,
+    workers: workers === undefined ? null : [...new Set(workers)],
+    seek: given === undefined ? null : await seekTo(given),
+  });
+  return detailsOf(context, existingGroup(context, name));
+}
+
+/** Notes a change in the audit log, and returns the group that it names. */
+function begin(context: HttpContext, request: Call["request"], group: string, body: object): GroupName {
+  const name = parseGroup(group);
+  context.audit.note(request, [
+    `group ${JSON.stringify(group)}`,
+    ...Object.entries(body).map(([field, value]) => `${field} ${JSON.stringify(value)}`),
+  ]);
+  assertGroupsSupported(context);
+  return name;
+}
+
+export const groupRoutes: readonly Route[] = [
+  route({
+    operationId: "showGroup",
+    method: "GET",
+    path: "/share",
+    tag: "sessions",
+    summary: "Shows one MQTT shared subscription (a group), if the client may read its filter",
+    requires: "monitor",
+    query: { ...groupQuery, consistency },
+    response: { status: 200, description: "The group, which may have ended.", body: groupDetailsSchema },
+    errors: ["invalid_filter", "share_not_found", "no_leader"],
+    async handle({ query, request }, context) {
+      const name = parseGroup(query.group);
+      const permissions = await requestPermissionsOf(context, request);
+      await awaitConsistency(context, query);
+      if (!maySeeGroup(permissions(), name.filter)) throw groupNotFound(name);
+      return detailsOf(context, existingGroup(context, name));
+    },
+  }),
+
+  route({
+    operationId: "putGroup",
+    method: "PUT",
+    path: "/share",
+    atOnce: 2,
+    tag: "sessions",
+    summary:
+      "Creates a group that lasts without workers, or makes an existing one last and replaces its named workers; an existing group keeps its backlog",
+    requires: "admin",
+    query: groupQuery,
+    body: z
+      .strictObject({
+        from: startSchema
+          .optional()
+          .describe(`Where a group starts that is new or has ended: ${START_FORMS}. Defaults to \`latest\`.`),
+        workers: workersSchema,
+      })
+      .meta({ id: "NewShareGroup" }),
+    response: { status: 201, description: "The group was created, or had ended.", body: groupDetailsSchema },
+    otherResponses: [
+      { status: 200, description: "The existing group was updated.", body: groupDetailsSchema },
+    ],
+    errors: ["invalid_cursor", ...CHANGE_ERRORS],
+    async handle(call, context) {
+      const { query, body, request, reply } = call;
+      const name = begin(context, request, query.group, body);
+      const isNew = findGroup(context, name)?.isCollecting !== true;
+      const problem = isNew ? problemOfFilter(name.filter) : null;
+      if (problem !== null) throw invalid(problem.replace("a consumer", "a group"));
+      if (!isNew) reply.code(200);
+      const start = ["from", isNew ? body.from : undefined] as const;
+      return put(context, call, name, { workers: body.workers ?? [], start });
+    },
+  }),
+
+  route({
+    operationId: "changeGroup",
+    method: "PATCH",
+    path: "/share",
+    atOnce: 2,
+    tag: "sessions",
+    summary:
+      "Moves a group to replay or skip messages, or changes its named workers; it then lasts without workers",
+    requires: "admin",
+    query: groupQuery,
+    body: z
+      .strictObject({
+        seek: startSchema
+          .optional()
+          .describe(`Where the group continues: ${START_FORMS}. A replay includes messages with QoS 0.`),
+        workers: workersSchema,
+      })
+      .meta({ id: "ShareGroupChange" }),
+    response: { status: 200, description: "The updated group.", body: groupDetailsSchema },
+    errors: ["invalid_cursor", "share_not_found", ...CHANGE_ERRORS],
+    async handle(call, context) {
+      const { query, body, request } = call;
+      const name = begin(context, request, query.group, body);
+      existingGroup(context, name);
+      return put(context, call, name, { workers: body.workers, start: ["seek", body.seek] });
+    },
+  }),
+
+  route({
+    operationId: "deleteGroup",
+    method: "DELETE",
+    path: "/share",
+    tag: "sessions",
+    summary:
+      "Removes a group, which ends it once it has no workers; for a group that has ended, forgets its counts and dead letters",
+    requires: "admin",
+    query: groupQuery,
+    response: {
+      status: 200,
+      description: "What is left of the group.",
+      body: z
+        .object({
+          group: groupDetailsSchema
+            .nullable()
+            .describe(
+              "The group if it still has workers, or has ended and has drops or dead letters to show.",
+            ),
+        })
+        .meta({ id: "ShareGroupRemoval" }),
+    },
+    errors: ["share_not_found", ...CHANGE_ERRORS],
+    async handle({ query, request }, context) {
+      const name = begin(context, request, query.group, {});
+      await submitAsAdmin(context, request, {
+        kind: "delete-group",
+        group: existingGroup(context, name).number,
+      });
+      const left = findGroup(context, name);
+      return { group: left === undefined ? null : detailsOf(context, left) };
+    },
+  }),
+];

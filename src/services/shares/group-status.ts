@@ -1,0 +1,42 @@
+/** Derives the facts about a shared subscription that its listing, its health checks and traces have in common. */
+import type { StoredMessage } from "../../state-machine/message.js";
+import type {
+  SharedGroupView,
+  SharedMemberView,
+} from "../../state-machine/shared-subscriptions/group-view.js";
+
+/** How many of a group's topics a connected worker may get. */
+export const READABLE_PARTS = ["all", "some", "none"] as const;
+export type ReadablePart = (typeof READABLE_PARTS)[number];
+
+/** Returns a group's name as clients subscribe to it. */
+export function nameOfGroup({ share, filter }: Pick<SharedGroupView, "share" | "filter">): string {
+  return `$share/${share}/${filter}`;
+}
+
+export function connectedWorkers({ members }: SharedGroupView): SharedMemberView[] {
+  return [...members.all()].filter(({ isSubscribed, session }) => isSubscribed && session.owner !== null);
+}
+
+export function readablePart({ isBarred, restriction }: SharedMemberView): ReadablePart {
+  if (isBarred) return "none";
+  return restriction === null ? "all" : "some";
+}
+
+/** Returns how many messages are known to wait because workers are connected, and none of them may read them. */
+export function withheldIn(group: SharedGroupView): number {
+  const workers = connectedWorkers(group);
+  if (workers.length === 0) return 0;
+  return workers.every(({ isBarred }) => isBarred) ? group.waiting : group.unreadable;
+}
+
+export function droppedBy({ outcomes }: SharedGroupView): number {
+  return Object.values(outcomes.dropped).reduce((sum, count) => sum + count);
+}
+
+/** Returns whether a message that matches the group's filter waits for a worker, in memory or on disk. */
+export function isInBacklog({ queue, stored }: SharedGroupView, message: StoredMessage): boolean {
+  const { position, topic, qos } = message;
+  const isDue = qos > 0 || position <= stored.replayThrough;
+  return queue.backlog.has(position) || (isDue && stored.has({ position, topicId: topic.id }));
+}
