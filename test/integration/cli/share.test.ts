@@ -64,7 +64,7 @@ it.each([
   ["'ingest/x/#' --order topic", /is not a share name.*give ingest$/],
   ["'$share/' --order topic", /is not a share name/],
   [`${"n".repeat(257)} --order topic`, /1 to 256 bytes/],
-  ["ingest", /needs --order topic or --order none/],
+  ["ingest", /needs --order topic, --order none or --worker/],
   ["ingest --order none --levels 2", /only with --order topic/],
   ["ingest --levels 0", /--levels/],
 ])("share set %s is refused with the remedy", async (args, message) => {
@@ -103,7 +103,7 @@ it("ls shows a group's workers, backlog and drops", async () => {
   await expect
     .poll(() => listed("counted"), { timeout: 10_000 })
     .toEqual([
-      "$share/counted/counted/#\tunordered\t1 worker\tbacklog 0\t0 in flight\t3 dropped (no worker: 2, undeliverable: 1)",
+      "$share/counted/counted/#\tunordered\t1 worker\tbacklog 0\t0 in flight\t2 dropped (no worker: 2)\t1 dead letter",
     ]);
 });
 

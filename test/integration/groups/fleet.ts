@@ -1,12 +1,13 @@
 /** A node with a fleet of trucks and the MQTT workers of one shared subscription. */
 import mqtt, { type IClientOptions, type IPublishPacket, type MqttClient } from "mqtt";
 import { onTestFinished } from "vitest";
+import { Jangada } from "../../../clients/js/src/index.js";
 import type { ShareGroup, SharePage } from "../../../clients/js/src/wire.js";
 import { autoClose } from "../../support/cleanup.js";
 import { startTestNode, type TestNode } from "../../support/test-node.js";
 import { jangada } from "../cli/in-process.js";
 
-const GROUP = "$share/ingest/trucks/#";
+export const GROUP = "$share/ingest/trucks/#";
 
 /** What a worker does with a message: acknowledge it, refuse it with a reason code, crash, or never respond. */
 type Reaction = "ack" | number | "crash" | "hang";
@@ -29,8 +30,8 @@ export class Fleet {
     this.#node = node;
   }
 
-  static async start(): Promise<Fleet> {
-    const fleet = new Fleet(await autoClose(startTestNode()));
+  static async start(...options: Parameters<typeof startTestNode>): Promise<Fleet> {
+    const fleet = new Fleet(await autoClose(startTestNode(...options)));
     fleet.#rootPassword = await fleet.admin("user add admin");
     fleet.password = await fleet.admin("user add worker");
     await fleet.admin("grant worker read 'trucks/#'");
@@ -41,11 +42,31 @@ export class Fleet {
     return (await jangada(line, { JANGADA_DATA_DIR: this.#node.dataDir })).out.trim();
   }
 
+  get dataDir(): string {
+    return this.#node.dataDir;
+  }
+
+  /** Returns the body of a GET request, by default an administrator's. */
+  async get(path: string, user = "admin", password = this.#rootPassword): Promise<string> {
+    const authorization = `Basic ${btoa(`${user}:${password}`)}`;
+    return (await fetch(`${this.#node.url}${path}`, { headers: { authorization } })).text();
+  }
+
+  /** Returns a client of the HTTP API, by default an administrator's. */
+  client(user = "admin", password = this.#rootPassword): Jangada {
+    return new Jangada(this.#node.url, { user, password });
+  }
+
+  /** Adds a user with read grants, and returns its client. */
+  async reader(user: string, ...filters: string[]): Promise<Jangada> {
+    const password = await this.admin(`user add ${user}`);
+    for (const filter of filters) await this.admin(`grant ${user} read '${filter}'`);
+    return this.client(user, password);
+  }
+
   /** The group as GET /shares describes it. */
   async group(): Promise<ShareGroup | undefined> {
-    const authorization = `Basic ${btoa(`admin:${this.#rootPassword}`)}`;
-    const response = await fetch(`${this.#node.url}/shares`, { headers: { authorization } });
-    return ((await response.json()) as SharePage).shares[0]?.groups[0];
+    return (JSON.parse(await this.get("/shares")) as SharePage).shares[0]?.groups[0];
   }
 
   /** Publishes `count` readings in turn for these trucks. A payload is `TRUCK:NUMBER`. Returns the payloads. */
