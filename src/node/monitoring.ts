@@ -50,6 +50,7 @@ import { fallingBehindProblems, leaderChangeProblems } from "../services/overvie
 import { backlogProblems } from "../services/overview/health/storage.js";
 import { droppedProblems, overloadProblems } from "../services/overview/health/traffic.js";
 import { registerConsumerMetrics } from "../services/overview/metrics/consumer-metrics.js";
+import { registerGroupMetrics } from "../services/overview/metrics/group-metrics.js";
 import { NodeMetrics } from "../services/overview/metrics/node-metrics.js";
 import { registerProblemMetrics } from "../services/overview/metrics/problem-metrics.js";
 import { Overview, type OverviewSources } from "../services/overview/overview.js";
@@ -146,6 +147,7 @@ export function startMonitoring(
   serving.brokers.onPublish = (messages) => meters.applied(messages);
   registerLagGauge(metrics, overview.lags, clock, roleOf(links) === "member");
   registerConsumerMetrics(metrics, () => machine().consumers.all(), overview, clock);
+  registerGroupMetrics(metrics, () => machine().shares.byNumber.values());
   registerProblemMetrics(metrics, overview, links, clock);
   metrics.total(
     "dropped_log_lines",

@@ -8,7 +8,9 @@ import type { ByteReader } from "../base/codec/byte-reader.js";
 import type { ByteWriter } from "../base/codec/byte-writer.js";
 import { type Drop, dropAt, NO_DROPS, readDrops, withDrop, writeDrops } from "./drops.js";
 
-export type QueueHistoryView = Readonly<Pick<QueueHistory, "since" | "unconfirmedThrough" | "drops">>;
+export type QueueHistoryView = Readonly<
+  Pick<QueueHistory, "since" | "unconfirmedThrough" | "returnedThrough" | "drops">
+>;
 
 export class QueueHistory {
   /** The history covers the messages after this position. The queue began there, or its filters changed. */
@@ -20,7 +22,7 @@ export class QueueHistory {
   unconfirmedThrough = 0;
   drops = NO_DROPS;
   /** Messages up to this position may have been delivered once, and then returned to the queue. */
-  #returnedThrough = 0;
+  returnedThrough = 0;
   readonly #isRecording: () => boolean;
 
   constructor(isRecording: () => boolean) {
@@ -28,7 +30,7 @@ export class QueueHistory {
   }
 
   get isEmpty(): boolean {
-    return this.since + this.unconfirmedThrough + this.#returnedThrough + this.drops.length === 0;
+    return this.since + this.unconfirmedThrough + this.returnedThrough + this.drops.length === 0;
   }
 
   beginAfter(position: number): void {
@@ -42,14 +44,14 @@ export class QueueHistory {
   }
 
   noteReturned(position: number): void {
-    if (position > this.#returnedThrough && this.#isRecording()) this.#returnedThrough = position;
+    if (position > this.returnedThrough && this.#isRecording()) this.returnedThrough = position;
   }
 
   noteDrop(drop: Drop): void {
     if (!this.#isRecording()) return;
     // A rejection and a dead letter are outcomes of a delivery, so an earlier attempt does not change them.
     const isOutcome = drop.reason === "rejected" || drop.reason === "dead_letter";
-    const isCertain = drop.isCertain && (isOutcome || drop.after >= this.#returnedThrough);
+    const isCertain = drop.isCertain && (isOutcome || drop.after >= this.returnedThrough);
     this.drops = withDrop(this.drops, { ...drop, isCertain });
   }
 
@@ -71,14 +73,14 @@ export class QueueHistory {
 
   write(writer: ByteWriter): void {
     writer.varint(this.since);
-    writer.varint(this.#returnedThrough);
+    writer.varint(this.returnedThrough);
     writer.varint(this.unconfirmedThrough);
     writeDrops(writer, this.drops);
   }
 
   read(reader: ByteReader): void {
     this.since = reader.varint();
-    this.#returnedThrough = reader.varint();
+    this.returnedThrough = reader.varint();
     this.unconfirmedThrough = reader.varint();
     this.drops = readDrops(reader);
   }

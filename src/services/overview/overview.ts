@@ -8,7 +8,7 @@ import type { MemoryUse } from "../../base/limits/limits.js";
 import { version } from "../../base/runtime/package.js";
 import { isImportedTopic } from "../../base/topic-names/imported-topic.js";
 import type { NodeStatus } from "../../replica/broker.js";
-import { NEWEST_CLUSTER_VERSION } from "../../state-machine/cluster-version.js";
+import { NEWEST_CLUSTER_VERSION, STORED_GROUPS_SINCE } from "../../state-machine/cluster-version.js";
 import { isEdge, nodeOfProcess, nodeOfWorker } from "../../state-machine/effects.js";
 import {
   addedRates,
@@ -23,6 +23,8 @@ import { highest, TopN } from "./base/top-n.js";
 import { clusterVersionProblems } from "./health/cluster-version.js";
 import { consumerProblems, consumerRows } from "./health/consumers.js";
 import { catchUpProblems, type Diagnosis, diagnose } from "./health/diagnosis.js";
+import { GroupEndings } from "./health/group-endings.js";
+import { groupProblems } from "./health/groups.js";
 import { missingFieldProblems } from "./health/missing-fields.js";
 import {
   type DiskUse,
@@ -79,6 +81,7 @@ export class Overview {
   readonly #sources: OverviewSources;
   readonly #history: History;
   readonly #stoppedDelays: StoppedDelays;
+  readonly #groupEndings: GroupEndings;
 
   constructor(sources: OverviewSources) {
     this.#sources = sources;
@@ -86,6 +89,7 @@ export class Overview {
     this.stalled = new StalledConsumers(sources);
     this.#history = new History(sources);
     this.#stoppedDelays = new StoppedDelays(sources.clock);
+    this.#groupEndings = new GroupEndings(sources.machine);
   }
 
   /**
@@ -96,6 +100,7 @@ export class Overview {
     this.#sources.meters.step();
     this.lags.step();
     this.stalled.step();
+    this.#groupEndings.step();
     return this.#history.step();
   }
 
@@ -169,12 +174,10 @@ export class Overview {
     const reports = [...byNode.values()];
     const clients = reports.flatMap((report) => report.clients);
     const slow = highest(clients, ROWS, ({ lag }) => lag);
-    const waiting = [...this.lags.ofSharedSubscriptions()].map(([name, lag]) => ({
-      name: mayRead(name) ? name : "",
-      ...lag,
-    }));
-    const shares = highest(waiting, ROWS, ({ name, lag }) => (name === "" ? 0 : lag));
-    const unnamed = highest(waiting, 1, ({ name, lag }) => (name === "" ? lag : 0));
+    const groupLags = this.lags.ofSharedSubscriptions();
+    const waiting = [...groupLags].flatMap(([name, lag]) => (mayRead(name) ? { name, ...lag } : []));
+    const shares = highest(waiting, ROWS, ({ lag }) => lag);
+    this.#groupEndings.step();
     const consumers = [...machine().consumers.all()];
     const sections = this.#sources.sections?.(mayRead) ?? [];
     const nowMs = machine().calendar.logTimeOf(clock.nowMs());
@@ -188,7 +191,13 @@ export class Overview {
       ...clusterVersionProblems(machine().clusterVersion, byNode),
       ...floodProblems(reports),
       ...sharedIds,
-      ...slowProblems(slow, [...shares, ...unnamed]),
+      ...slowProblems(slow),
+      ...groupProblems([...machine().shares.byNumber.values()], groupLags, {
+        nowMs,
+        isStored: machine().clusterVersion >= STORED_GROUPS_SINCE,
+        endings: this.#groupEndings,
+        mayName: mayRead,
+      }),
       ...(await this.#stoppedDelays.problems(machine())),
       ...consumerProblems(consumers, consumerLags, { nowMs, isAdmin, stalled: this.stalled }),
       ...(isAdmin ? missingFieldProblems(machine().alarms.all(), nowMs) : []),

@@ -5,6 +5,9 @@ import type {
   SharedMemberView,
 } from "../../state-machine/shared-subscriptions/group-view.js";
 
+/** The disconnects that a message may cause among other messages, before it is sent alone. */
+const BATCH_DISCONNECTS = 2;
+
 /** How many of a group's topics a connected worker may get. */
 export const READABLE_PARTS = ["all", "some", "none"] as const;
 export type ReadablePart = (typeof READABLE_PARTS)[number];
@@ -28,6 +31,24 @@ export function withheldIn(group: SharedGroupView): number {
   const workers = connectedWorkers(group);
   if (workers.length === 0) return 0;
   return workers.every(({ isBarred }) => isBarred) ? group.waiting : group.unreadable;
+}
+
+/** Returns whether workers are connected, and none of them may read a topic. */
+export function isWithheld(group: SharedGroupView, topic: string): boolean {
+  const workers = connectedWorkers(group);
+  return workers.length > 0 && workers.every((it) => it.isBarred || it.restriction?.mayRead(topic) === false);
+}
+
+/**
+ * Returns whether workers keep disconnecting while no message succeeds. That shows when several messages wait
+ * for a success, or when one has had more attempts than a bad message gets among good ones.
+ */
+export function isStuck({ outcomes: { suspects } }: SharedGroupView): boolean {
+  const resting = suspects.heldBack().filter((suspect) => suspects.awaitsSuccess(suspect));
+  return (
+    resting.length > 1 ||
+    resting.some(({ disconnects, strikes }) => disconnects - strikes > BATCH_DISCONNECTS)
+  );
 }
 
 export function droppedBy({ outcomes }: SharedGroupView): number {

@@ -45,6 +45,6 @@ test("a problem about a client includes the client's protocol", () => {
   const rates = { messagesIn: 3_000, bytesIn: 0, messagesOut: 0 };
   const client = { node: "2", id: "x", edge: "sse", user: "", lag: 1_000_000, lagTrend: null, rates };
   const report = { now: rates, clients: [client], clientCount: 200 } as NodeReport;
-  const problems = [...rules.floodProblems([report]), ...rules.slowProblems(report.clients, [])];
+  const problems = [...rules.floodProblems([report]), ...rules.slowProblems(report.clients)];
   expect(problems).toMatchObject([{ edge: "sse" }, { edge: "sse" }]);
 });

@@ -29,7 +29,7 @@ const BELOW_TOPIC: ReadonlySet<string | undefined> = new Set([
 /** Matches the paths that are safe to quote in an error message: short, printable ASCII. */
 const REPEATABLE = /^[\x21-\x7e]{1,200}$/;
 const ONLY_DEAD_LETTERS =
-  "only the cluster writes to a topic under $dead/: a worker gives a message up by acknowledging it as `dead`";
+  "only the cluster writes to a topic under $dead/: a worker gives a message up by acknowledging it as `dead`, or in MQTT with a failure code";
 const EXAMPLE = { inPath: "/topics/room%2F1/messages", inQuery: "/topic/messages?topic=room/1" };
 
 /**

@@ -11,7 +11,7 @@ import {
   shellPrintfExpression,
 } from "../../../../common/format.js";
 import { ANONYMOUS } from "../../../base/access/model.js";
-import { limits, type MemoryUse } from "../../../base/limits/limits.js";
+import type { MemoryUse } from "../../../base/limits/limits.js";
 import { isEdge, nodeOfProcess, nodeOfWorker } from "../../../state-machine/effects.js";
 import type { ClientRow, Lag, NodeReport, OverviewProblem } from "../base/report.js";
 
@@ -283,12 +283,14 @@ export function trendOf({ lagTrend }: Lag): string {
   return `, ${whole(Math.abs(lagTrend))} ${lagTrend > 0 ? "more" : "fewer"} each second`;
 }
 
-/**
- * Returns the `jangada user limit` command to suggest for a user. The name is escaped, because a backtick
- * would end the displayed command early and a leading dash would be parsed as a flag.
- */
+/** Quotes a name for a suggested command. A backtick is escaped, because it would end the displayed command early. */
+export function shellWord(name: string): string {
+  return quoted(name).replaceAll("`", () => `'${shellPrintfExpression("`")}'`);
+}
+
+/** Returns the `jangada user limit` command to suggest for a user, whose name must not be parsed as a flag. */
 function limitCommand(user: string, flag: string): string {
-  const name = quoted(user).replaceAll("`", () => `'${shellPrintfExpression("`")}'`);
+  const name = shellWord(user);
   return `jangada user limit ${user.startsWith("-") ? `${flag} -- ${name}` : `${name} ${flag}`}`;
 }
 
@@ -313,14 +315,8 @@ export function* floodProblems(reports: readonly NodeReport[]): Iterable<Overvie
   }
 }
 
-/**
- * Yields a warning for each client and shared subscription that is far behind in reading its messages. A
- * shared subscription has the name "" if the viewer may not read its filter.
- */
-export function* slowProblems(
-  clients: readonly ClientRow[],
-  shares: readonly (Lag & { name: string })[],
-): Iterable<OverviewProblem> {
+/** Yields a warning for each client that is far behind in reading its messages. */
+export function* slowProblems(clients: readonly ClientRow[]): Iterable<OverviewProblem> {
   for (const client of clients) {
     const { node, id, address, lag, lagExact, rates } = client;
     const isGrowing = (client.lagTrend ?? 0) > rates.messagesOut;
@@ -333,12 +329,6 @@ export function* slowProblems(
       remedy: `Check the program at ${address} and its network, narrow its filters, or spread the work over a shared subscription.`,
     });
   }
-  for (const share of shares.filter(({ lag }) => lag >= SLOW.messages))
-    yield problem("slow_share", share.lag > HIGH * limits.sharedBacklogMax, {
-      subject: share.name,
-      cause: `${whole(share.lag)} messages wait in ${share.name || "a shared subscription"}${trendOf(share)}. Beyond ${whole(limits.sharedBacklogMax)} the oldest are lost.`,
-      remedy: "Add subscribers to the shared subscription, or find out why they acknowledge slowly.",
-    });
 }
 
 /** Reports a node with `--additional-cluster-secret-file`, at which a replaced secret may still work. */

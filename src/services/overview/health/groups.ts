@@ -1,0 +1,155 @@
+/** Pure functions that report the health of shared subscriptions, which are also called groups, for GET /overview. */
+import { formatCount } from "../../../../common/format.js";
+import { endCauseText } from "../../../../common/group-texts.js";
+import { limits } from "../../../base/limits/limits.js";
+import type { SharedGroupView } from "../../../state-machine/shared-subscriptions/group-view.js";
+import { connectedWorkers, isStuck, nameOfGroup, withheldIn } from "../../shares/group-status.js";
+import type { Lag, OverviewProblem } from "../base/report.js";
+import { type LagTable, NO_LAG } from "../statistics/lags.js";
+import type { GroupEndings } from "./group-endings.js";
+import { HIGH, HOUR_MS, problem, SLOW, shellWord, trendOf, whole } from "./problems.js";
+
+/** The most groups that are named for each kind of problem, since one outage may affect thousands. */
+const NAMED_MAX = 5;
+
+interface Asked {
+  /** The present log time. */
+  readonly nowMs: number;
+  /** Whether backlogs are on disk. Below cluster version 12, a group drops what does not fit into its queue. */
+  readonly isStored: boolean;
+  readonly endings: Pick<GroupEndings, "has">;
+  /** Whether the viewer may see a group's name. The problems of other groups are listed without it. */
+  readonly mayName: (name: string) => boolean;
+}
+
+/** A group, as the viewer may see it. */
+interface Subject {
+  readonly group: SharedGroupView;
+  /** Its name at the start of a sentence, and as the argument of a command. */
+  readonly title: string;
+  readonly argument: string;
+  readonly lag: Lag;
+}
+
+interface Rule {
+  applies(group: SharedGroupView, asked: Asked): boolean;
+  describe(subject: Subject, asked: Asked): OverviewProblem;
+}
+
+/** Yields the problems of groups. For each kind, it names those with the longest backlog. */
+export function* groupProblems(
+  groups: readonly SharedGroupView[],
+  lags: LagTable,
+  asked: Asked,
+): Iterable<OverviewProblem> {
+  for (const { applies, describe } of RULES) {
+    const hit = groups
+      .filter((group) => applies(group, asked))
+      .sort((one, other) => other.waiting - one.waiting);
+    const named = hit.filter((group) => asked.mayName(nameOfGroup(group))).slice(0, NAMED_MAX);
+    const unnamed = hit.find((group) => !asked.mayName(nameOfGroup(group)));
+    const listed = unnamed === undefined ? named : [...named, unnamed];
+    for (const group of listed) {
+      const name = nameOfGroup(group);
+      const isNamed = group !== unnamed;
+      const title = isNamed ? `Group ${name}` : "A shared subscription";
+      const lag = lags.get(name) ?? NO_LAG;
+      const found = describe({ group, title, argument: isNamed ? shellWord(name) : "GROUP", lag }, asked);
+      const more = group === listed.at(-1) ? hit.length - listed.length : 0;
+      const others =
+        more > 0 ? ` The same goes for ${formatCount(more, "more group")} (\`jangada share ls\`).` : "";
+      yield { ...found, ...(isNamed ? { subject: name } : { topics: [] }), cause: found.cause + others };
+    }
+  }
+}
+
+function backlogOf({ group, lag }: Subject): string {
+  return `a backlog of ${lag.lagExact ? "" : "about "}${formatCount(group.waiting, "message")}${trendOf(lag)}`;
+}
+
+function isAbandoned({ isKept, members }: SharedGroupView): boolean {
+  return isKept && members.subscribers === 0;
+}
+
+/** Returns whether the leader has found a gap in the backlog. A replay may begin before the oldest message. */
+function hasLostBacklog({ outcomes, stored }: SharedGroupView, { nowMs }: Asked): boolean {
+  return outcomes.history.drops.some(
+    ({ reason, messages, after, atMs }) =>
+      reason === "removed" && messages === 0 && after >= stored.replayThrough && nowMs - atMs < HOUR_MS,
+  );
+}
+
+const RULES: readonly Rule[] = [
+  {
+    applies: isStuck,
+    describe: (subject) =>
+      problem("share_failing", false, {
+        cause: `${subject.title} has ${backlogOf(subject)}. Its workers keep disconnecting before they acknowledge, and no other message succeeds, so nothing is set aside.`,
+        remedy: `Check the workers, and what they depend on. If a message is the cause, find it with \`jangada share failing ${subject.argument}\`, and discard it with \`jangada share discard\`.`,
+      }),
+  },
+  {
+    applies: (group) => withheldIn(group) > 0,
+    describe: ({ group, title, argument }) =>
+      problem("share_unauthorized", false, {
+        cause: `${title} has ${formatCount(withheldIn(group), "message")} that no connected worker may read.`,
+        remedy: `They wait until one may. Check the group's named workers (\`jangada share show ${argument}\`), their grants, and \`jangada deny ls\`. To give the messages up, delete their topics.`,
+      }),
+  },
+  {
+    applies: ({ outcomes }) => (outcomes.dead?.counts.dead ?? 0) > 0,
+    describe: ({ group, title, argument }) =>
+      problem("dead_letters", false, {
+        topics: [group.deadTopic],
+        cause: `${title} has ${formatCount(group.outcomes.dead?.counts.dead ?? 0, "dead letter")}.`,
+        remedy: `List them (\`jangada share dead ${argument}\`), remove the cause, and run \`jangada share redrive ${argument}\`. \`jangada share discard\` gives them up.`,
+      }),
+  },
+  {
+    applies: (group, { endings, nowMs, isStored }) =>
+      isStored && !group.isKept && group.ended?.reason !== "removed" && endings.has(group, nowMs),
+    describe({ group: { ended, outcomes }, title, argument }) {
+      const why = ended === null ? "it had no worker left" : endCauseText(ended.reason);
+      return problem("share_ended", false, {
+        cause: `${title} ended in the last hour, because ${why}. It has dropped ${formatCount(outcomes.dropped.workerLeft, "message")} that way, and collects none while it has no worker.`,
+        remedy: `Make it last with \`jangada share add ${argument}\`, or give its workers persistent sessions. \`jangada share seek\` replays the messages that are still stored.`,
+      });
+    },
+  },
+  {
+    applies: hasLostBacklog,
+    describe: ({ title }) =>
+      problem("share_lost", true, {
+        cause: `${title} found in the last hour that retention had removed messages of its backlog.`,
+        remedy:
+          "Raise `--session-backlog-bytes`, or keep its workers running so that the backlog stays smaller.",
+      }),
+  },
+  {
+    applies: (group) => isAbandoned(group) && group.waiting > 0,
+    describe: (subject) =>
+      problem("share_without_workers", false, {
+        cause: `${subject.title} has no workers, and ${backlogOf(subject)}.`,
+        remedy: `Start its workers. If it is not used any more, run \`jangada share rm ${subject.argument}\`, since it holds its backlog on disk.`,
+      }),
+  },
+  {
+    // More workers do not help a group that has one of the other causes for its backlog.
+    applies: (group) =>
+      group.waiting >= SLOW.messages &&
+      group.waiting - withheldIn(group) >= SLOW.messages &&
+      !isAbandoned(group) &&
+      !isStuck(group),
+    describe(subject, { isStored }) {
+      const { group, title } = subject;
+      const limit = isStored ? "" : ` Beyond ${whole(limits.sharedBacklogMax)} the oldest are lost.`;
+      return problem("slow_share", !isStored && group.waiting > HIGH * limits.sharedBacklogMax, {
+        cause: `${title} has ${backlogOf(subject)}.${limit}`,
+        remedy:
+          connectedWorkers(group).length === 0
+            ? "Start its workers, which are all offline."
+            : "Add workers to the group, or find out why they acknowledge slowly.",
+      });
+    },
+  },
+];

@@ -1,0 +1,30 @@
+/**
+ * The metrics of what goes wrong in shared subscriptions. They are sums over all groups, because a group's name
+ * includes a filter that the reader of the metrics may not be allowed to see.
+ */
+import type { Metrics } from "../../../base/runtime/metrics.js";
+import type { SharedGroupView } from "../../../state-machine/shared-subscriptions/group-view.js";
+import { withheldIn } from "../../shares/group-status.js";
+
+const GAUGES: readonly (readonly [name: string, help: string, read: (group: SharedGroupView) => number])[] = [
+  [
+    "shared_dead_messages",
+    "Dead letters of shared subscriptions that have not been redriven or discarded",
+    ({ outcomes }) => outcomes.dead?.counts.dead ?? 0,
+  ],
+  [
+    "shared_failing_messages",
+    "Unfinished messages of shared subscriptions at which workers have repeatedly disconnected",
+    ({ outcomes }) => outcomes.suspects.heldBack().length,
+  ],
+  [
+    "shared_withheld_messages",
+    "Messages of shared subscriptions that wait because no connected worker may read them",
+    withheldIn,
+  ],
+];
+
+export function registerGroupMetrics(metrics: Metrics, all: () => Iterable<SharedGroupView>): void {
+  for (const [name, help, read] of GAUGES)
+    metrics.gauge(name, help, () => [...all()].reduce((sum, group) => sum + read(group), 0));
+}
