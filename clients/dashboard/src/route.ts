@@ -72,7 +72,7 @@ export interface Route {
   readonly client: string;
   /** The event id of the message whose trace the Clients tab shows. */
   readonly trace: string;
-  /** The name of the selected consumer, webhook or bridge. */
+  /** The name of the selected consumer, webhook, bridge or shared subscription. */
   readonly consumer: string;
   /** The text in the view's search box. */
   readonly search: string;

@@ -186,9 +186,12 @@ function Reader({ kind, client, share, filter, consumer = "" }: Delivery): VNode
         </a>
       </>
     );
+  const name = `$share/${share}/${filter ?? "…"}`;
+  const group = <bdi>{name}</bdi>;
   return (
     <>
-      {kind === "shared" && <bdi>{`$share/${share}/${filter ?? "…"}`}</bdi>}
+      {kind === "shared" &&
+        (filter === undefined ? group : <a href={hashOf("work", { consumer: name })}>{group}</a>)}
       {kind === "shared" && client !== undefined && ", held by "}
       {client !== undefined && (
         <a href={hashOf("clients", { client })}>

@@ -9,6 +9,8 @@ import { unlessGone } from "../unchanged.js";
 export type Mapping = Api.BridgeMapping;
 export type Consumer = Api.Consumer;
 
+export type Group = Api.ShareGroupDetails;
+
 export type FailedJob = Api.FailedJob;
 export type Delayed = Api.DelayedMessage;
 
@@ -35,6 +37,16 @@ async function page<Row, List extends string>(
     `${list}?limit=${limit}&${query}`,
   );
   return { rows: response[list], next: response.next };
+}
+
+/** Returns whether a name is that of a shared subscription. No consumer's name begins with `$`. */
+export const isGroup = (name: string): boolean => name.startsWith("$share/");
+
+/** Returns the path and query of a consumer's or a group's route. `rest` is the end of the path. */
+function routeOf(name: string, rest = "", query: Readonly<Record<string, string>> = {}): string {
+  if (isGroup(name)) return `share${rest}?${new URLSearchParams({ group: name, ...query })}`;
+  const search = String(new URLSearchParams(query));
+  return `${pathOf(name)}${rest}${search && `?${search}`}`;
 }
 
 function pathOf(name: string): string {
@@ -66,8 +78,8 @@ export const work = {
   remove: (name: string): Promise<unknown> =>
     unlessGone(request("DELETE", pathOf(name)), "consumer_not_found", `there is no consumer ${name}`),
   redrive: (name: string): Promise<unknown> =>
-    request("POST", `${pathOf(name)}/redrive`, undefined, AbortSignal.timeout(REDRIVE_MS_MAX)),
-  discard: (name: string): Promise<unknown> => request("POST", `${pathOf(name)}/discard`),
+    request("POST", routeOf(name, "/redrive"), undefined, AbortSignal.timeout(REDRIVE_MS_MAX)),
+  discard: (name: string): Promise<unknown> => request("POST", routeOf(name, "/discard")),
   /** Fetches one page of a consumer's failing jobs or dead letters, oldest first. */
   failedJobs: async (
     name: string,
@@ -75,12 +87,8 @@ export const work = {
     cursor: string,
     withPublisher: boolean,
   ): Promise<Page<FailedJob>> => {
-    const query = new URLSearchParams({
-      limit: String(PAGE_JOBS),
-      cursor,
-      ...(withPublisher && { publisher: "true" }),
-    });
-    const { jobs, next } = await read<Api.FailedJobPage>(`${pathOf(name)}/${list}?${query}`);
+    const query = { limit: String(PAGE_JOBS), cursor, ...(withPublisher && { publisher: "true" }) };
+    const { jobs, next } = await read<Api.FailedJobPage>(routeOf(name, `/${list}`, query));
     return { rows: jobs, next };
   },
   /**
@@ -89,7 +97,7 @@ export const work = {
    * that the node need not search that queue.
    */
   steer: (name: string, { id, letterId }: FailedJob, verb: "redrive" | "discard"): Promise<unknown> => {
-    const sent = request("POST", `${pathOf(name)}/jobs/${encodeURIComponent(letterId ?? id)}/${verb}`);
+    const sent = request("POST", routeOf(name, `/jobs/${encodeURIComponent(letterId ?? id)}/${verb}`));
     return verb === "redrive"
       ? sent
       : unlessGone(sent, "job_not_found", `${id} is already done or discarded`);
@@ -114,6 +122,11 @@ export const work = {
       rows: [],
       next: null,
     },
+  group: (name: string): Promise<Group> => read(routeOf(name)),
+  changeGroup: (name: string, change: Api.ShareGroupChange): Promise<unknown> =>
+    request("PATCH", routeOf(name), change),
+  removeGroup: (name: string): Promise<unknown> =>
+    unlessGone(request("DELETE", routeOf(name)), "share_not_found", `there is no group ${name}`),
   delayed: (topic: string, cursor: string): Promise<Page<Delayed>> => page("delayed", { topic, cursor }),
   cancel: ({ topic, key }: Delayed): Promise<unknown> =>
     unlessGone(

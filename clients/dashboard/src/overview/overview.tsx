@@ -127,7 +127,13 @@ function Rankings({ nodes, edges = [], publishers, subscribers, slow, shares, to
       {shares.length > 0 && (
         <Card
           caption="Shared subscriptions"
-          columns={[{ name: "Subscription", cell: ({ name }) => <Name text={name} /> }, LAG]}
+          columns={[
+            {
+              name: "Subscription",
+              cell: ({ name }) => <Name text={name} href={hashOf("work", { consumer: name })} />,
+            },
+            LAG,
+          ]}
           rows={shares}
           keyOf={({ name }) => name}
           empty=""

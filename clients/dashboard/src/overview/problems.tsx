@@ -15,14 +15,15 @@ const OPEN_MAX = 5;
 export const countOfProblems = (count: number): string => (count === 1 ? "1 problem" : `${count} problems`);
 
 /**
- * Matches the kinds of cluster health problem that concern one consumer. The dashboard links such a problem
- * to that consumer's page. `OF_CLIENT` does the same for clients.
+ * Matches the kinds of cluster health problem that concern one consumer or shared subscription. The dashboard
+ * links such a problem to its page. `OF_CLIENT` does the same for clients.
  */
-const OF_CONSUMER = /^(?:bridge_down|endpoint_down|dead_letters|slow_consumer|consumer_.*)$/;
+const OF_CONSUMER =
+  /^(?:bridge_down|endpoint_down|dead_letters|slow_consumer|consumer_.*|slow_share|share_.*)$/;
 const OF_CLIENT = /^(?:flooding_client|slow_client|shared_client_id)$/;
 
 function pageOf({ kind, subject, edge, node }: Problem): string | undefined {
-  if (OF_CONSUMER.test(kind)) return hashOf("work", { consumer: subject });
+  if (OF_CONSUMER.test(kind) && subject !== "") return hashOf("work", { consumer: subject });
   if (!OF_CLIENT.test(kind) || subject === "") return undefined;
   // A node of release 1.0.0 does not report the client's protocol, so search for its id instead.
   if (edge === undefined) return hashOf("clients", { search: subject });

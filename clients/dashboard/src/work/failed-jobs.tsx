@@ -1,4 +1,4 @@
-/** The lists of a consumer's failed jobs: those that are still being retried, and the dead letters. */
+/** The lists of a consumer's or a group's failed jobs: those that are still being retried, and the dead letters. */
 import type { Identity } from "@jangada/client";
 import type { VNode } from "preact";
 import { useCallback } from "preact/hooks";
@@ -6,7 +6,7 @@ import { formatBytes, formatNumber } from "../../../../common/format.js";
 import { describePublisher } from "../../../../common/publisher-text.js";
 import { ConfirmButton } from "../confirm-button.js";
 import { deadTopicOf, type FailedJob, work } from "../consumers/api.js";
-import { type ActionProps, ago, spanOf, usePaged } from "../consumers/parts.js";
+import { ago, spanOf, usePaged } from "../consumers/parts.js";
 import { Name } from "../name.js";
 import { useRunAction } from "../notice.js";
 import { shownPayload } from "../payload.js";
@@ -20,7 +20,13 @@ import { hashOf } from "../route.js";
  */
 const RELOAD_MS = { failing: 3_000, dead: 30_000 };
 
-export function FailingJobs({ consumer: { name }, onChanged }: ActionProps): VNode | null {
+interface QueueProps {
+  /** A consumer, or a shared subscription, which names the topic of its dead letters. */
+  readonly consumer: { readonly name: string; readonly dead: number; readonly deadTopic?: string };
+  readonly onChanged: () => void;
+}
+
+export function FailingJobs({ consumer: { name }, onChanged }: QueueProps): VNode | null {
   const load = useCallback((cursor: string) => work.failedJobs(name, "failing", cursor, true), [name]);
   const { result, failure, refresh, isFirst, pager } = usePaged(load, RELOAD_MS.failing);
   if (failure === null && isFirst && !result?.rows.length) return null;
@@ -43,12 +49,11 @@ export function FailingJobs({ consumer: { name }, onChanged }: ActionProps): VNo
 }
 
 export function DeadLetters({
-  consumer: { name, dead },
+  consumer: { name, dead, deadTopic: topic = deadTopicOf(name) },
   identity,
   onChanged,
-}: ActionProps & { readonly identity: Identity }): VNode {
+}: QueueProps & { readonly identity: Identity }): VNode {
   const runAction = useRunAction();
-  const topic = deadTopicOf(name);
   const mayAct = mayManage(identity);
   const act = (task: () => Promise<unknown>, done: string): Promise<void> =>
     runAction(task, done).then(onChanged);
@@ -90,7 +95,7 @@ export function DeadLetters({
 }
 
 interface ListProps {
-  /** The consumer's name. */
+  /** The name of the consumer or the group. */
   readonly name: string;
   /** Called after a job is retried or discarded. `null` for a read-only user, which hides those buttons. */
   readonly onChanged: (() => void) | null;

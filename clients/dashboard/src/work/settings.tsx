@@ -1,5 +1,5 @@
 /** Shows a consumer's settings, omitting those that do not apply to its kind or that the user may not see. */
-import { Fragment, type VNode } from "preact";
+import { type ComponentChildren, Fragment, type VNode } from "preact";
 import { formatNumber, formatSpan } from "../../../../common/format.js";
 import { PRESETS } from "../../../../common/notification-presets.js";
 import { Tags } from "../access/parts.js";
@@ -74,6 +74,21 @@ export function Settings({ consumer }: { readonly consumer: Consumer }): VNode {
     }),
   };
   return (
+    <SettingsList rows={rows}>
+      An administrator can change all of them with <code>jangada consumer set</code>.
+    </SettingsList>
+  );
+}
+
+/** Lists settings, with `children` as a note below them. */
+export function SettingsList({
+  rows,
+  children,
+}: {
+  readonly rows: Rows;
+  readonly children: ComponentChildren;
+}): VNode {
+  return (
     <section aria-labelledby="settings">
       <h2 id="settings">Settings</h2>
       <dl class="settings">
@@ -87,9 +102,7 @@ export function Settings({ consumer }: { readonly consumer: Consumer }): VNode {
         )}
       </dl>
       <p class="foot">
-        <small>
-          An administrator can change all of them with <code>jangada consumer set</code>.
-        </small>
+        <small>{children}</small>
       </p>
     </section>
   );

@@ -1,11 +1,13 @@
 /** The list of MQTT shared subscriptions, with their order, workers, backlog and drops. */
 import type { VNode } from "preact";
 import { formatNumber } from "../../../../common/format.js";
-import type { Share, ShareDrops, ShareGroup } from "../../../js/src/wire.js";
+import { dropCauseTexts } from "../../../../common/group-texts.js";
+import type { Share, ShareGroup, ShareSettings } from "../../../js/src/wire.js";
 import { work } from "../consumers/api.js";
 import { usePaged } from "../consumers/parts.js";
 import { type Column, Grid } from "../grid.js";
 import { Name } from "../name.js";
+import { hashOf } from "../route.js";
 
 /** One group of a share name. A row without a group stands for a name's unlisted groups, or says that it has none. */
 interface Row {
@@ -13,16 +15,9 @@ interface Row {
   readonly group?: ShareGroup;
 }
 
-const DROP_CAUSES = [
-  ["backlogFull", "backlog full"],
-  ["noWorker", "no worker"],
-  ["workerLeft", "worker left"],
-  ["undeliverable", "undeliverable"],
-] as const;
-
 const nameOf = ({ share, group }: Row): string => `$share/${share.name}/${group?.filter ?? "…"}`;
 
-function orderOf({ share: { order, levels } }: Row): string {
+export function orderText({ order, levels }: ShareSettings): string {
   if (order === "none") return "none";
   return levels === null ? "by topic" : `by ${levels} level${levels === 1 ? "" : "s"}`;
 }
@@ -34,26 +29,53 @@ function workersOf({ share: { unlistedGroups }, group }: Row): string {
   return `${formatNumber(connected)} connected${offline > 0 ? `, ${formatNumber(offline)} offline` : ""}`;
 }
 
-function Drops({ drops }: { readonly drops: ShareDrops }): VNode {
-  const causes = DROP_CAUSES.filter(([cause]) => drops[cause] > 0);
-  const words = causes.map(([cause, text]) => `${text}: ${formatNumber(drops[cause])}`).join(", ");
+export function backlogText({ backlog, backlogExact }: ShareGroup): string {
+  return `${backlogExact === false ? "~" : ""}${formatNumber(backlog)}`;
+}
+
+function stateOf({ ended, connected, failing, withheld }: ShareGroup): readonly [word: string, tone: string] {
+  if (ended) return ["ended", "warning"];
+  if (failing > 0) return ["failing", "failure"];
+  if (withheld > 0) return ["unauthorized", "failure"];
+  return connected === 0 ? ["no worker", "warning"] : ["active", "alive"];
+}
+
+export function GroupState({ group }: { readonly group: ShareGroup }): VNode {
+  const [word, tone] = stateOf(group);
+  return <span class={`badge ${tone}`}>{word}</span>;
+}
+
+/** A number that is highlighted unless it is 0. */
+function Trouble({ count, title }: { readonly count: number; readonly title?: string }): VNode {
   return (
-    <span class={drops.total > 0 ? "failure" : undefined} title={words}>
-      {formatNumber(drops.total)}
+    <span class={count > 0 ? "failure" : undefined} title={title}>
+      {formatNumber(count)}
     </span>
   );
 }
 
 const COLUMNS: readonly Column<Row>[] = [
-  { name: "Subscription", cell: (row) => <Name text={nameOf(row)} /> },
-  { name: "Order", cell: orderOf },
+  {
+    name: "Subscription",
+    cell: (row) => (
+      <Name text={nameOf(row)} {...(row.group && { href: hashOf("work", { consumer: nameOf(row) }) })} />
+    ),
+  },
+  { name: "State", cell: ({ group }) => (group ? <GroupState group={group} /> : "-") },
+  { name: "Order", cell: ({ share }) => orderText(share) },
   { name: "Workers", cell: workersOf },
-  { name: "Backlog", isNumber: true, cell: ({ group }) => (group ? formatNumber(group.backlog) : "-") },
+  { name: "Backlog", isNumber: true, cell: ({ group }) => (group ? backlogText(group) : "-") },
   { name: "In flight", isNumber: true, cell: ({ group }) => (group ? formatNumber(group.inFlight) : "-") },
+  { name: "Dead", isNumber: true, cell: ({ group }) => (group ? <Trouble count={group.dead} /> : "-") },
   {
     name: "Dropped",
     isNumber: true,
-    cell: ({ group }) => (group?.drops ? <Drops drops={group.drops} /> : "-"),
+    cell: ({ group }) =>
+      group?.drops ? (
+        <Trouble count={group.drops.total} title={dropCauseTexts(group.drops).join(", ")} />
+      ) : (
+        "-"
+      ),
   },
 ];
 

@@ -1,17 +1,20 @@
 /**
  * The Work tab: the lists of consumers, shared subscriptions and delayed messages, or the page of one
- * consumer.
+ * consumer or shared subscription.
  */
 import type { VNode } from "preact";
+import { isGroup } from "../consumers/api.js";
 import { mayManage, mayMonitor } from "../permissions.js";
 import { hashOf } from "../route.js";
 import type { ViewProps } from "../view.js";
 import { ConsumerPage } from "./consumer-page.js";
 import { Consumers, OwnConsumers } from "./consumers.js";
 import { DelayedMessages } from "./delayed.js";
+import { GroupPage } from "./group-page.js";
 import { Shares } from "./shares.js";
 
 export function WorkView({ route: { consumer, search }, identity }: ViewProps): VNode {
+  if (isGroup(consumer)) return <GroupPage key={consumer} name={consumer} identity={identity} />;
   if (consumer !== "") return <ConsumerPage key={consumer} name={consumer} identity={identity} tab="work" />;
   return (
     <div class="stack">
