@@ -228,6 +228,19 @@ groups:
         annotations:
           summary: "the consumer {{ $labels.consumer }} has {{ $value }} dead letters"
 
+      - alert: JangadaShareDeadLetters
+        expr: max by (job, namespace) (last_over_time(jangada_shared_dead_messages[3m])) > 0
+        labels: { severity: ticket }
+        annotations:
+          summary: "shared subscriptions have {{ $value }} dead letters; jangada share ls names them"
+
+      - alert: JangadaShareNotDelivering
+        expr: max by (job, namespace, kind) (jangada:problems{kind=~"share_failing|share_unauthorized|share_ended|share_without_workers"})
+        for: 15m
+        labels: { severity: ticket }
+        annotations:
+          summary: "a shared subscription has the problem {{ $labels.kind }}; jangada doctor names it, with the remedy"
+
       - alert: JangadaLoginServiceFailing
         expr: max without (kind, severity) (jangada:node_problems{kind="login_service", severity="critical"})
         for: 2m

@@ -169,6 +169,8 @@ const CASES: readonly Case[] = [
   ["ConsumerUnauthorized", "the gauge says so", withAll(ofConsumer({ unauthorized: 1 }))],
   ["ConsumerStalled", "the gauge says so", withAll(ofConsumer({ stalled: 1 }))],
   ["DeadLetters", "there is one", withAll(ofConsumer({ dead_messages: 1 }))],
+  ["ShareDeadLetters", "there is one", withAll({ jangada_shared_dead_messages: 1 })],
+  ["ShareNotDelivering", "its workers keep crashing", withClusterProblem("warning share_failing")],
   ["", "a login service fails for one user", withNodeProblem("warning login_service")],
   ["", "a warning has no rule", withNodeProblem("warning flooding_client")],
   ["CriticalProblem", "a critical problem has no rule", withNodeProblem("critical ceiling")],
