@@ -1,6 +1,6 @@
 /**
  * The named schemas of /openapi.json, by openapi-typescript. `npm run suite snippets -- wire --update` writes this file.
- * Hash of the schemas and these types: 3fffbeadb29a65a9055a2ff212ba9ceeb4343b99210cd0c936039732b88d1d21
+ * Hash of the schemas and these types: d38b5a24f4519bd2205f3a11486100066a381fdc7de6e50ca6582296608de0e6
  */
 export interface components {
     schemas: {
@@ -65,7 +65,7 @@ export interface components {
             readonly type: string;
             readonly title: string;
             readonly status: number;
-            readonly code: "invalid_topic" | "invalid_filter" | "invalid_request" | "invalid_cursor" | "forbidden" | "login_required" | "login_failed" | "not_authorized" | "user_exists" | "user_not_found" | "grant_not_found" | "deny_rule_not_found" | "issuer_not_found" | "revocation_not_found" | "revocations_full" | "access_full" | "upgrade_pending" | "quota_exceeded" | "rate_limited" | "misdirected_request" | "topic_not_found" | "topic_exists" | "session_not_found" | "session_displaced" | "too_many_sessions" | "consumer_not_found" | "consumer_exists" | "consumer_changed" | "consumer_pushed" | "job_not_found" | "job_queued" | "job_undeliverable" | "too_many_consumers" | "alarm_not_found" | "too_many_alarms" | "rule_not_found" | "too_many_rules" | "message_not_found" | "retained_not_found" | "retained_not_json" | "precondition_failed" | "lease_lost" | "delayed_not_found" | "no_reply" | "client_not_connected" | "not_found" | "method_not_allowed" | "upgrade_required" | "payload_too_large" | "batch_too_large" | "too_many_topics" | "too_many_connections" | "too_many_subscriptions" | "retained_full" | "delayed_full" | "retention_full" | "idempotency_conflict" | "unsupported_media_type" | "not_acceptable" | "member_unknown" | "member_exists" | "member_removed" | "change_pending" | "quorum_at_risk" | "give_up_refused" | "transfer_failed" | "no_leader" | "outcome_unknown" | "not_ready" | "overloaded" | "disk_full" | "memory_full" | "shutting_down" | "internal";
+            readonly code: "invalid_topic" | "invalid_filter" | "invalid_request" | "invalid_cursor" | "forbidden" | "login_required" | "login_failed" | "not_authorized" | "user_exists" | "user_not_found" | "grant_not_found" | "deny_rule_not_found" | "issuer_not_found" | "revocation_not_found" | "revocations_full" | "access_full" | "upgrade_pending" | "quota_exceeded" | "rate_limited" | "misdirected_request" | "topic_not_found" | "topic_exists" | "session_not_found" | "session_displaced" | "too_many_sessions" | "consumer_not_found" | "consumer_exists" | "consumer_changed" | "consumer_pushed" | "job_not_found" | "job_queued" | "job_undeliverable" | "too_many_consumers" | "share_not_found" | "alarm_not_found" | "too_many_alarms" | "rule_not_found" | "too_many_rules" | "message_not_found" | "retained_not_found" | "retained_not_json" | "precondition_failed" | "lease_lost" | "delayed_not_found" | "no_reply" | "client_not_connected" | "not_found" | "method_not_allowed" | "upgrade_required" | "payload_too_large" | "batch_too_large" | "too_many_topics" | "too_many_connections" | "too_many_subscriptions" | "retained_full" | "delayed_full" | "retention_full" | "idempotency_conflict" | "unsupported_media_type" | "not_acceptable" | "member_unknown" | "member_exists" | "member_removed" | "change_pending" | "quorum_at_risk" | "give_up_refused" | "transfer_failed" | "no_leader" | "outcome_unknown" | "not_ready" | "overloaded" | "disk_full" | "memory_full" | "shutting_down" | "internal";
             readonly detail: string;
             /** For status 412, the part of the transaction that failed, such as `if[0]`. */
             readonly part?: string;
@@ -948,7 +948,7 @@ export interface components {
         };
         readonly Consumer: {
             readonly name: string;
-            /** The consumer's topic filters. Its workers see all of them; other clients see only those that they may read in full. */
+            /** The consumer's topic filters. Its workers see those that are not denied to them; other clients see only those that they may read in full. */
             readonly filters: readonly string[];
             /** The URL of the webhook or bridge, with possible secrets masked. Non-administrators see `***`. Null for a pull consumer. */
             readonly to: string | null;
@@ -1092,7 +1092,7 @@ export interface components {
             /** The event id of the dead letter, if the job is one or was redriven from one. */
             readonly letterId: string | null;
             readonly topic: string;
-            /** The job's state. `open`: an attempt is in progress. `held`: the destination has accepted no message since this job last failed, so it may be down. */
+            /** The job's state. `open`: an attempt is in progress. `held`: the destination, or the workers of a shared subscription, have accepted no message since this job last failed, so they may be down. */
             readonly state: "waiting" | "open" | "held" | "dead";
             readonly attempts: number;
             /** The reason for the job's most recent failure. */
@@ -1113,7 +1113,7 @@ export interface components {
             /** The event id of the dead letter, if the job is one or was redriven from one. */
             readonly letterId: string | null;
             readonly topic: string;
-            /** The job's state. `open`: an attempt is in progress. `held`: the destination has accepted no message since this job last failed, so it may be down. */
+            /** The job's state. `open`: an attempt is in progress. `held`: the destination, or the workers of a shared subscription, have accepted no message since this job last failed, so they may be down. */
             readonly state: "waiting" | "open" | "held" | "dead";
             readonly attempts: number;
             /** The reason for the job's most recent failure. */
@@ -1498,12 +1498,32 @@ export interface components {
             readonly connected: number;
             /** The number of workers that are offline and have a persistent session. */
             readonly offline: number;
+            /** The number of connected workers that may read only some of the topics. */
+            readonly restricted: number;
+            /** The number of connected workers that may read none of the topics, or are not among `namedWorkers`. */
+            readonly unauthorized: number;
             /** Up to 100 workers, those with the most unacknowledged messages first. */
             readonly workers: readonly components["schemas"]["ShareWorker"][];
+            /** The users and @groups that may be workers, besides administrators. If empty, any reader may. */
+            readonly namedWorkers: readonly string[];
+            /** Whether an operator has created the group, so that it lasts without workers. */
+            readonly permanent: boolean;
+            /** When and why the group ended. Null while it collects messages. */
+            readonly ended: components["schemas"]["ShareEnd"] | null;
             /** The number of messages that wait for a worker. */
             readonly backlog: number;
+            /** False while `backlog` is an estimate, which it is during a replay. */
+            readonly backlogExact: boolean;
+            /** How many messages of `backlog` are known to wait because no connected worker may read them. */
+            readonly withheld: number;
             /** The number of messages that workers have not acknowledged. */
             readonly inFlight: number;
+            /** The number of unfinished messages at which workers have repeatedly disconnected. */
+            readonly failing: number;
+            /** The number of dead letters that have not been redriven or discarded. */
+            readonly dead: number;
+            /** The topic of the group's dead letters. */
+            readonly deadTopic: string;
             /** The messages that the group has dropped since it began. A message that was passed to a worker at QoS 0 is not tracked. Null below cluster version 11, where counting starts. */
             readonly drops: components["schemas"]["ShareDrops"] | null;
         };
@@ -1513,16 +1533,24 @@ export interface components {
             readonly qos: number;
             /** The number of messages that the worker has not acknowledged. */
             readonly inFlight: number;
+            /** How many of the group's topics the worker may get. Null while it is offline. */
+            readonly mayRead: ("all" | "some" | "none") | null;
+        };
+        readonly ShareEnd: {
+            /** A Unix timestamp in milliseconds. */
+            readonly at: number;
+            /** The last worker unsubscribed, its session expired, it connected with a clean start, or its session was removed; or an operator `removed` the group. */
+            readonly reason: "unsubscribed" | "session_expired" | "clean_start" | "session_removed" | "removed";
         };
         readonly ShareDrops: {
             readonly total: number;
-            /** Messages that were dropped because the backlog was full. */
+            /** Messages that were dropped because the backlog was full, so that retention removed them. */
             readonly backlogFull: number;
             /** Messages that no worker could take, and that were not queued because they or all workers had QoS 0. */
             readonly noWorker: number;
-            /** Unacknowledged QoS 2 messages of a session that ended, and the messages that the last worker left behind. */
+            /** The backlog that the group had when it ended, and unacknowledged messages that could not go to another worker. */
             readonly workerLeft: number;
-            /** Messages of QoS 1 or 2 that had expired or been deleted, or that their worker rejected or could not receive. */
+            /** Messages that had expired or been deleted, that their worker could not receive, or that an operator discarded while they were failing. */
             readonly undeliverable: number;
         };
         readonly NewShareSettings: {
@@ -1551,6 +1579,67 @@ export interface components {
             readonly order: "none" | "topic";
             /** The number of leading topic levels that form a key. Null for the whole topic name. */
             readonly levels: number | null;
+        };
+        readonly ShareGroupDetails: {
+            /** The group, as in `$share/NAME/FILTER`. */
+            readonly name: string;
+            /** With `topic`, the messages of each key go to one worker, in order. With `none`, the workers take turns. */
+            readonly order: "none" | "topic";
+            /** The number of leading topic levels that form a key. Null for the whole topic name. */
+            readonly levels: number | null;
+            /** The topic filter, without `$share/NAME/`. */
+            readonly filter: string;
+            /** The number of connected workers. */
+            readonly connected: number;
+            /** The number of workers that are offline and have a persistent session. */
+            readonly offline: number;
+            /** The number of connected workers that may read only some of the topics. */
+            readonly restricted: number;
+            /** The number of connected workers that may read none of the topics, or are not among `namedWorkers`. */
+            readonly unauthorized: number;
+            /** Up to 100 workers, those with the most unacknowledged messages first. */
+            readonly workers: readonly components["schemas"]["ShareWorker"][];
+            /** The users and @groups that may be workers, besides administrators. If empty, any reader may. */
+            readonly namedWorkers: readonly string[];
+            /** Whether an operator has created the group, so that it lasts without workers. */
+            readonly permanent: boolean;
+            /** When and why the group ended. Null while it collects messages. */
+            readonly ended: components["schemas"]["ShareEnd"] | null;
+            /** The number of messages that wait for a worker. */
+            readonly backlog: number;
+            /** False while `backlog` is an estimate, which it is during a replay. */
+            readonly backlogExact: boolean;
+            /** How many messages of `backlog` are known to wait because no connected worker may read them. */
+            readonly withheld: number;
+            /** The number of messages that workers have not acknowledged. */
+            readonly inFlight: number;
+            /** The number of unfinished messages at which workers have repeatedly disconnected. */
+            readonly failing: number;
+            /** The number of dead letters that have not been redriven or discarded. */
+            readonly dead: number;
+            /** The topic of the group's dead letters. */
+            readonly deadTopic: string;
+            /** The messages that the group has dropped since it began. A message that was passed to a worker at QoS 0 is not tracked. Null below cluster version 11, where counting starts. */
+            readonly drops: components["schemas"]["ShareDrops"] | null;
+        };
+        readonly NewShareGroup: {
+            /** Where a group starts that is new or has ended: `earliest`, `latest`, after an event id, or at a time such as `1d` (ago) or `2030-01-31T18:00:00Z`. Defaults to `latest`. */
+            readonly from?: string;
+            /** The users and @groups that may be workers, besides administrators. They still need a grant for the filter. With null or an empty list, any client with that grant may. */
+            readonly workers?: readonly string[] | null;
+        };
+        readonly ShareGroupChange: {
+            /** Where the group continues: `earliest`, `latest`, after an event id, or at a time such as `1d` (ago) or `2030-01-31T18:00:00Z`. A replay includes messages with QoS 0. */
+            readonly seek?: string;
+            /** The users and @groups that may be workers, besides administrators. They still need a grant for the filter. With null or an empty list, any client with that grant may. */
+            readonly workers?: readonly string[] | null;
+        };
+        readonly ShareGroupRemoval: {
+            /** The group if it still has workers, or has ended and has drops or dead letters to show. */
+            readonly group: components["schemas"]["ShareGroupDetails"] | null;
+        };
+        readonly ShareRedriven: {
+            readonly redriven: number;
         };
         readonly ClientPage: {
             readonly clients: readonly components["schemas"]["Client"][];
@@ -2495,10 +2584,16 @@ export type SharePage = components['schemas']['SharePage'];
 export type Share = components['schemas']['Share'];
 export type ShareGroup = components['schemas']['ShareGroup'];
 export type ShareWorker = components['schemas']['ShareWorker'];
+export type ShareEnd = components['schemas']['ShareEnd'];
 export type ShareDrops = components['schemas']['ShareDrops'];
 export type NewShareSettings = components['schemas']['NewShareSettings'];
 export type ShareChange = components['schemas']['ShareChange'];
 export type ShareSettings = components['schemas']['ShareSettings'];
+export type ShareGroupDetails = components['schemas']['ShareGroupDetails'];
+export type NewShareGroup = components['schemas']['NewShareGroup'];
+export type ShareGroupChange = components['schemas']['ShareGroupChange'];
+export type ShareGroupRemoval = components['schemas']['ShareGroupRemoval'];
+export type ShareRedriven = components['schemas']['ShareRedriven'];
 export type ClientPage = components['schemas']['ClientPage'];
 export type Client = components['schemas']['Client'];
 export type ClientList = components['schemas']['ClientList'];
