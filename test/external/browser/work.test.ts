@@ -114,9 +114,50 @@ it("shared subscriptions are listed with their order, workers, backlog, drops an
   for (const qos of [0, 1, 1] as const) await careless.publishAsync("devices/1/heat", "20", { qos });
   await expect
     .poll(() => row("ingest").locator(".number").allTextContents(), PATIENCE)
-    .toEqual(["2", "0", "1"]);
+    .toEqual(["2", "0", "0", "1"]);
   await shows(row("unused"), "by topicnone");
   await shows(page.locator(".shares .warning"), `${MARKUP} subscribed to $share/${LONG}/plant/# with QoS 0`);
+  await judge();
+  expect(said).toEqual([]);
+});
+
+it("a group's page redrives and discards its dead letters, replays its messages, and removes it", async () => {
+  const group = `$share/fleet/trucks/${LONG}/#`;
+  const got: string[] = [];
+  const worker = await mqtt.connectAsync(`mqtt://127.0.0.1:${open.mqtt.port}`, {
+    clientId: MARKUP,
+    protocolVersion: 5,
+    reconnectPeriod: 0,
+    customHandleAcks: (_topic, payload, _packet, respond) =>
+      respond(got.push(String(payload)) <= 2 ? 0x99 : 0),
+  });
+  onTestFinished(() => worker.endAsync(true));
+  await worker.subscribeAsync(group, { qos: 1 });
+  for (const fuel of [1, 2]) await client.publish(`trucks/${LONG}/7`, { fuel });
+  await visit();
+  await page.getByRole("link", { name: group }).click();
+  const letter = (fuel: number): Locator => page.locator(".letters li", { hasText: `"fuel": ${fuel}` });
+  await shows(letter(2), "the worker refused the message with the reason code 0x99");
+  await judge();
+  await letter(1).getByRole("button", { name: "Discard" }).click();
+  await page.getByRole("dialog").getByRole("button", { name: "Discard" }).click();
+  await button("Redrive it").click();
+  await expect.poll(() => got.slice(2), PATIENCE).toEqual(['{"fuel":2}']);
+  await button("Replay or skip").click();
+  await page.getByLabel("Continue at").fill("1h");
+  await page.getByRole("dialog").getByRole("button", { name: "Seek" }).click();
+  await expect.poll(() => got.slice(3), PATIENCE).toEqual(['{"fuel":1}', '{"fuel":2}']);
+  await shows(page.locator(".settings"), "until it is removed");
+  await shows(page.locator(".facts"), "In flight0");
+  await worker.endAsync();
+  await client.publish(`trucks/${LONG}/7`, { fuel: 3 });
+  await shows(page.locator(".facts"), "Backlog1");
+  await button("Remove").click();
+  await page.getByRole("dialog").getByRole("button", { name: "Remove" }).click();
+  await shows(row("fleet"), "ended");
+  await page.getByRole("link", { name: group }).click();
+  await shows(main(), "because an operator removed it");
+  await shows(main(), "worker left: 1");
   await judge();
   expect(said).toEqual([]);
 });

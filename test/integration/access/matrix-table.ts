@@ -72,6 +72,8 @@ export function permits(acts: ReadonlySet<string>, rule: Exclude<RouteRow[0], "p
   return [rule].flat().some((act) => acts.has(act));
 }
 
+const UNKNOWN_GROUP = "group=$share/unknown/unknown";
+
 /** Lists every route. TOPIC and {name} are replaced by the client's topic and consumer. A DELETE gets names that do not exist. */
 export const ROUTES: Readonly<Record<string, RouteRow>> = {
   "GET /healthz": ["public", 200],
@@ -170,6 +172,18 @@ export const ROUTES: Readonly<Record<string, RouteRow>> = {
   "GET /metrics": ["metrics", 200],
   "GET /shares": ["metrics", 200],
   "PUT /shares": ["manage", 200, "name=spare", { order: "topic" }],
+  "GET /share": ["metrics", 404, UNKNOWN_GROUP],
+  "PUT /share": ["manage", 400, UNKNOWN_GROUP, { from: "nowhere" }],
+  "PATCH /share": ["manage", 404, UNKNOWN_GROUP, {}],
+  "DELETE /share": ["manage", 404, UNKNOWN_GROUP],
+  "GET /share/failing": ["manage", 404, UNKNOWN_GROUP],
+  // Of these clients only the administrator may read $dead/, or learn that the group does not exist.
+  "GET /share/dead": ["manage", 404, UNKNOWN_GROUP],
+  "GET /share/jobs/{id}": ["manage", 404, UNKNOWN_GROUP],
+  "POST /share/jobs/{id}/redrive": ["manage", 404, UNKNOWN_GROUP],
+  "POST /share/jobs/{id}/discard": ["manage", 404, UNKNOWN_GROUP],
+  "POST /share/redrive": ["manage", 404, UNKNOWN_GROUP],
+  "POST /share/discard": ["manage", 404, UNKNOWN_GROUP],
   "GET /sessions": ["metrics", 200],
   "GET /sessions/{id}": ["metrics", 404],
   "GET /session": ["metrics", 404, "id=unknown"],

@@ -74,6 +74,8 @@ describe("integer query parameters", () => {
       "GET /retention/preview?bytes",
       "GET /series?last",
       "GET /sessions?limit",
+      "GET /share/dead?limit",
+      "GET /share/failing?limit",
       "GET /shares?limit",
       "GET /stream?last",
       "GET /topic/imported?limit",

@@ -51,6 +51,27 @@ class Shell {
   }
 }
 
+async function groups(shell: Shell): Promise<void> {
+  const group = "$share/billing/orders";
+  await shell.run(`share add ${group}`);
+  await shell.run("pub orders first");
+  const worker = await connectAsync(shell.env["JANGADA_MQTT_URL"] ?? "", {
+    protocolVersion: 5,
+    customHandleAcks: (_topic, _payload, _packet, respond) => respond(0x99),
+  });
+  await worker.subscribeAsync(group, { qos: 1 });
+  await expect.poll(() => shell.run(`share dead ${group}`)).toContain("orders");
+  await worker.endAsync();
+  const [id] = (await shell.run(`share dead ${group}`)).split("\t");
+  await shell.run(`share job ${group} ${id}`, "first");
+  await shell.run(`share failing ${group}`);
+  await shell.run(`share redrive ${group}`, "1 dead letter");
+  await shell.run(`share discard ${group} --all`);
+  await shell.run(`share seek ${group} latest`);
+  await shell.run(`share show ${group}`, "orders");
+  await shell.run(`share rm ${group}`);
+}
+
 async function messages(shell: Shell): Promise<void> {
   await shell.run("topics create heat");
   await shell.run("pub heat 21.5");
@@ -213,6 +234,7 @@ it("every command succeeds with ordinary arguments", { timeout: TIMEOUT_MS }, as
   await shell.run("damage give-up --yes");
   await membership(shell, url);
   await messages(shell);
+  await groups(shell);
   await sessions(shell, mqttUrl);
   await consumers(shell);
   await imports(shell);

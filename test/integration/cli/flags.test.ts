@@ -51,6 +51,8 @@ const CHANGES: readonly string[] = [
   "issuer rm i",
   ...["revoke", "restore"].map((verb) => `token ${verb} --issuer i --id a`),
   "share set s --order topic",
+  ...["add $share/s/t", "seek $share/s/t latest --yes", "rm $share/s/t --yes"].map((verb) => `share ${verb}`),
+  ...["redrive", "discard"].map((verb) => `share ${verb} $share/s/t 1`),
   "ticket t",
   "import rm t",
   "access apply FILE --yes",

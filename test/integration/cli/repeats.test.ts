@@ -23,6 +23,7 @@ function csv(name: string, ...rows: string[]): string {
 
 it.each([
   ["topics delete gone", "there is no topic gone", ["topics create gone"]],
+  ["share rm '$share/gone/a'", "there is no group '$share/gone/a'", ["share add '$share/gone/a'"]],
   ["consumer rm gone", "there is no consumer gone", ["consumer add gone a"]],
   ["retention rm gone", "no retention rule has exactly the filter gone", ["retention set gone --age 1d"]],
   ["alarm rm gone", "there is no alarm rule gone", ["alarm set gone a --silent 1h"]],

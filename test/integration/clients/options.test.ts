@@ -100,6 +100,13 @@ const CHANGES: Readonly<Record<string, readonly unknown[]>> = {
   "revocations.add": [{ issuer: "shop", user: "ana" }],
   "revocations.delete": [{ issuer: "shop", user: "ana" }],
   "shares.set": ["s", { order: "topic" }],
+  "shares.add": ["$share/s/t", {}],
+  "shares.change": ["$share/s/t", {}],
+  "shares.delete": ["$share/s/t"],
+  "shares.redrive": ["$share/s/t", "1"],
+  "shares.discard": ["$share/s/t", "1"],
+  "shares.redriveAll": ["$share/s/t"],
+  "shares.discardAll": ["$share/s/t"],
   "limits.set": ["ana", {}],
   "limits.delete": ["ana"],
   "issuers.set": ["i", {}],
@@ -112,8 +119,13 @@ const READS =
   /^(as|close|whoAmI|trace|reauthenticate|subscribe|presences|position|respond|history|series\w*|retained\w*)$|\.(list|get|read|why|export|failing|dead|job)$/;
 
 it("the table in this file lists every client method that changes state", () => {
-  const methodsOf = (owner: object): string[] =>
-    Object.getOwnPropertyNames(Object.getPrototypeOf(owner)).filter((name) => name !== "constructor");
+  const methodsOf = (owner: object): string[] => {
+    const methods: object = Object.getPrototypeOf(owner);
+    if (methods === Object.prototype) return [];
+    return [...Object.getOwnPropertyNames(methods), ...methodsOf(methods)].filter(
+      (it) => it !== "constructor",
+    );
+  };
   const parts = Object.keys(client).flatMap((part) =>
     methodsOf(client[part]).map((name) => `${part}.${name}`),
   );

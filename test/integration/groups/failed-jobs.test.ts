@@ -1,6 +1,7 @@
 /** Tests how operators list, redrive and discard a shared subscription's failing messages and dead letters. */
 import { expect, it } from "vitest";
 import type { FailedJob } from "../../../clients/js/src/index.js";
+import type { Overview } from "../../../clients/js/src/wire.js";
 import { eventually } from "../../support/eventually.js";
 import { run } from "../cli/support.js";
 import { Fleet, GROUP } from "./fleet.js";
@@ -143,4 +144,21 @@ it("the topic of the dead letters is read and deleted like any other", async () 
   expect(await fleet.admin("topics export trucks/a/fuel")).toMatch(/"deadLetter".*"deadLetter"/s);
   await admin.topics.delete(deadTopic);
   expect([await all(admin.shares.dead(GROUP)), (await fleet.group())?.dead]).toEqual([[], 0]);
+});
+
+it("the overview and the metrics report dead letters, and messages that wait for a permission", async () => {
+  const fleet = await Fleet.start();
+  await refuse(fleet, ["a"], 2);
+  await fleet.admin("deny worker read 'trucks/stolen/#'");
+  await fleet.publish(["stolen"], 3);
+  const { problems }: Overview = JSON.parse(await fleet.get("/overview"));
+  expect(problems.filter(({ subject }) => subject === GROUP).map(({ kind }) => kind)).toEqual([
+    "share_unauthorized",
+    "dead_letters",
+  ]);
+  expect((await fleet.get("/metrics")).match(/^jangada_shared_(dead|failing|withheld).*/gm)).toEqual([
+    "jangada_shared_dead_messages 2",
+    "jangada_shared_failing_messages 0",
+    "jangada_shared_withheld_messages 3",
+  ]);
 });

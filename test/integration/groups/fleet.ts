@@ -46,9 +46,9 @@ export class Fleet {
     return this.#node.dataDir;
   }
 
-  /** Returns the body of a GET request, by default an administrator's. */
-  async get(path: string, user = "admin", password = this.#rootPassword): Promise<string> {
-    const authorization = `Basic ${btoa(`${user}:${password}`)}`;
+  /** Returns the body of an administrator's GET request. */
+  async get(path: string): Promise<string> {
+    const authorization = `Basic ${btoa(`admin:${this.#rootPassword}`)}`;
     return (await fetch(`${this.#node.url}${path}`, { headers: { authorization } })).text();
   }
 

@@ -1,4 +1,6 @@
 /** A table with one valid request for each route that changes state. guards.slow.test.ts fails if a route is missing here. */
+import type { IClientOptions, MqttClient } from "mqtt";
+import { expect } from "vitest";
 import { receiver } from "../../support/endpoints.js";
 import type { Api } from "../consumers/api.js";
 import { ISSUER, PASSWORD } from "../http/access/closed-host.js";
@@ -10,7 +12,7 @@ export interface Scene {
   readonly name: string;
   /** An address that the test owns, and that never responds. */
   readonly silent: string;
-  connect(clientId: string): Promise<unknown>;
+  connect(clientId: string, options?: IClientOptions): Promise<MqttClient>;
 }
 
 export interface Change {
@@ -53,6 +55,32 @@ const onLetter: Row = async ({ api, name }) => {
   await api.add(name, { ackWaitSeconds: 3_600 });
   await api.bury(name, "1");
   return { given: { name, id: (await api.do(`GET /consumers/${name}/dead`)).jobs[0].id } };
+};
+
+const groupOf = (name: string): string => `$share/${name}/${name}`;
+
+const onGroup =
+  (body?: unknown): Row =>
+  async ({ api, name }) => {
+    await api.do(`PUT /share?group=${groupOf(name)}`, {});
+    return { given: { group: groupOf(name) }, body };
+  };
+
+/** Prepares a group with a dead letter. Its worker then leaves, so that a redriven letter stays in the backlog. */
+const onGroupLetter: Row = async (scene) => {
+  const { api, name, connect } = scene;
+  const group = groupOf(name);
+  await onGroup()(scene);
+  const worker = await connect(name, {
+    protocolVersion: 5,
+    customHandleAcks: (_topic, _payload, _packet, respond) => respond(0x99),
+  });
+  await worker.subscribeAsync(group, { qos: 1 });
+  await api.publish(name, "1");
+  await expect.poll(() => api.do(`GET /share?group=${group}`)).toMatchObject({ dead: 1 });
+  await worker.endAsync();
+  await expect.poll(() => api.do(`GET /share?group=${group}`)).toMatchObject({ workers: [] });
+  return { given: { group, id: (await api.do(`GET /share/dead?group=${group}`)).jobs[0].id } };
 };
 
 const onDelay: Row = async ({ api, name }) => {
@@ -115,6 +143,13 @@ export const CHANGES: Readonly<Record<string, Row>> = {
     return { given: { filter: name } };
   },
   setShare: ({ name }) => ({ given: { name }, body: { order: "topic" } }),
+  putGroup: ({ name }) => ({ given: { group: groupOf(name) }, body: {} }),
+  changeGroup: onGroup({ workers: ["root"] }),
+  deleteGroup: onGroup(),
+  redriveGroup: onGroupLetter,
+  discardGroup: onGroupLetter,
+  redriveGroupJob: onGroupLetter,
+  discardGroupJob: onGroupLetter,
   countRemovals: ({ name }) => ({ body: { topic: name }, leavesNoTrace: true }),
   applyRetention: () => ({ leavesNoTrace: true }),
   setAlarm: ({ name }) => ({ given: { name }, body: { filter: name, when: "> 1" } }),

@@ -9,7 +9,7 @@ import { as, ask, type Headers, PASSWORD } from "../http/access/closed-host.js";
 import { deviceAt } from "../requests/stage.js";
 import { middle, server } from "../tls/certificates.js";
 import { ask2, sessionAt } from "../tls/http2-client.js";
-import { CHANGES, type Change } from "./guard-table.js";
+import { CHANGES, type Change, type Scene } from "./guard-table.js";
 
 interface Operation {
   readonly method: string;
@@ -150,7 +150,9 @@ async function stage() {
       return { status, json: status < 400 ? {} : JSON.parse(text) };
     },
   } satisfies Record<string, Send>;
-  return { api, ways, connect: (clientId: string) => clientAt(member, { ...login, clientId }) };
+  const connect: Scene["connect"] = (clientId, options) =>
+    clientAt(member, { ...login, clientId, ...options });
+  return { api, ways, connect };
 }
 
 it.each(["HTTP/1.1", "HTTP/2", "an edge"] as const)(

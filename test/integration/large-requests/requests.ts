@@ -23,6 +23,9 @@ interface Parameter {
   readonly schema: Schema;
 }
 
+/** The shared subscription that the routes under /share are asked about. */
+export const GROUP = "$share/large/#";
+
 export interface Operation {
   readonly method: string;
   readonly path: string;
@@ -65,6 +68,7 @@ function greediest({ name, required, schema }: Parameter, caller: number): unkno
     return schema.enum[(caller % (schema.enum.length + Number(!required))) - Number(!required)];
   if (schema.type === "integer" && name !== "offset") return schema.maximum;
   if (schema.type === "boolean") return true;
+  if (name === "group") return GROUP;
   if (name === "where") return "a != 1";
   if (schema.type === "array") return "#";
   return required ? NAME : undefined;

@@ -1,11 +1,21 @@
 /** Sends the largest possible requests to every route of /openapi.json, on a node with much data and a heap of 256 MiB. */
 import { setMaxListeners } from "node:events";
 import { gzipSync } from "node:zlib";
+import { connectAsync } from "mqtt";
 import { expect, it } from "vitest";
-import { Administrator, basic } from "../../../load/lib/accounts.js";
+import { type Account, Administrator, basic } from "../../../load/lib/accounts.js";
 import { connectPacket } from "../../../load/lib/mqtt-packets.js";
 import { sample } from "../../support/effort.js";
-import { bodiesOf, least, NAME, type Operation, operationsOf, targetOf, variantsOf } from "./requests.js";
+import {
+  bodiesOf,
+  GROUP,
+  least,
+  NAME,
+  type Operation,
+  operationsOf,
+  targetOf,
+  variantsOf,
+} from "./requests.js";
 import {
   type Asked,
   ask,
@@ -90,7 +100,28 @@ async function filled(stage: Stage): Promise<Filled> {
   await put(`/shares?name=${NAME}`, { order: "topic" });
   await send("worker", [subscribe(times(sample(500, 5_000), (at) => `$share/s${at % 50}/${long(at, 900)}`))]);
   await Promise.all(times(sample(50, 1_000), (at) => send(long(at, 250), [])));
+  await put(`/share?group=${encodeURIComponent(GROUP)}`, { from: "earliest" });
+  await refuseFirstMessages(stage, root.account, admin);
   return { ...stage, admin, stranger, job: await failLargeJobs(stage, admin) };
+}
+
+/** Makes dead letters of the group's first messages. The consumer's failed jobs have the same ids. */
+async function refuseFirstMessages({ front }: Stage, account: Account, headers: Headers): Promise<void> {
+  let refused = 0;
+  const worker = await connectAsync(`mqtt://${front.mqtt.host}:${front.mqtt.port}`, {
+    username: account.name,
+    password: account.password,
+    protocolVersion: 5,
+    reconnectPeriod: 0,
+    properties: { receiveMaximum: 1 },
+    customHandleAcks: (_topic, _payload, _packet, respond) => void (refused++ < 8 && respond(0x99)),
+  });
+  await worker.subscribeAsync(GROUP, { qos: 1 });
+  const path = `/share?group=${encodeURIComponent(GROUP)}`;
+  await expect
+    .poll(async () => JSON.parse((await ask(front, { method: "GET", path, headers })).text).dead)
+    .toBe(8);
+  await worker.endAsync(true);
 }
 
 /** Fails half of the consumer's first jobs, and makes the other half dead letters. Returns the id of the last one. */

@@ -134,6 +134,7 @@ const MONITORING: Record<string, Way> = {
   "GET /consumers?limit=1": kept(http.reads),
   "GET /consumers/{name}": kept(http.reads),
   "GET /shares?limit=1000": kept(http.reads),
+  "GET /share?group=$share/keeper/TOPIC": kept(http.readsEach),
   "GET /metrics": kept(http.readsMetrics),
   "GET /retention": kept(http.reads),
   "GET /retention/why?topic=TOPIC": kept(http.readsEach),
@@ -247,6 +248,8 @@ const CONSUMERS: Record<string, Way> = {
     consumer.completes((name, receipt) => ["POST /transactions", { done: [{ consumer: name, receipt }] }]),
   ),
   "GET /consumers/{name}/dead": kept(http.reads, DEAD),
+  "GET /share/dead?group=$share/refusing/FILTER": kept(http.reads, DEAD),
+  "GET /messages?topic=$dead/$share/refusing/%2B": kept(http.reads, DEAD),
   "GET /messages?topic=$dead/keeper": kept(http.reads, DEAD),
   "GET /stream?topic=$dead/keeper&from=earliest": kept(stream.followsStored(), DEAD),
   "MQTT dead letters": kept(

@@ -3,6 +3,7 @@ import { writeFileSync } from "node:fs";
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
 import { makeCertificate, tlsFlags } from "../../../../load/lib/tls.js";
 import { REQUIREMENTS } from "../../../../src/protocols/http/access/requirement.js";
+import { eventually } from "../../../support/eventually.js";
 import { startTestNode, type TestNode } from "../../../support/test-node.js";
 import { ask, Device, http2Fetch, Stage } from "../matrix-stage.js";
 import { ROUTES } from "../matrix-table.js";
@@ -27,6 +28,10 @@ async function fillKeptTopics(): Promise<void> {
     clean: false,
     will,
   });
+  const refusing = await Device.open(stage.cluster.node(1), stage.root.account, {
+    customHandleAcks: (_topic, _payload, _packet, respond) => respond(0x99),
+  });
+  await refusing.subscribe(`$share/refusing/${KEPT}/+`);
   for (const topic of topics) {
     const value = payloadOf(topic);
     await keeper.subscribe(topic);
@@ -38,6 +43,9 @@ async function fillKeptTopics(): Promise<void> {
       readings: [{ time: Date.now() - 3_600_000, value }],
     });
   }
+  const group = encodeURIComponent(`$share/refusing/${KEPT}/+`);
+  await eventually(async () => expect(JSON.parse(await stage.do(`GET /share?group=${group}`)).dead).toBe(2));
+  await refusing.drop();
   const { messages } = JSON.parse(await stage.do("POST /consumers/keeper/pull?max=2"));
   await stage.do("POST /consumers/keeper/ack", {
     dead: messages.map(({ receipt }: { receipt: string }) => receipt),
