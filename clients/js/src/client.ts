@@ -147,7 +147,7 @@ export class Jangada {
   readonly limits: Limits;
   /** Manages the issuers whose tokens (JWTs) the cluster trusts. */
   readonly issuers: Issuers;
-  /** Lists MQTT shared subscriptions, and sets the order that they keep. */
+  /** Manages MQTT shared subscriptions: their order, backlog and failed jobs. */
   readonly shares: Shares;
   /** Revokes tokens (JWTs) before they expire. */
   readonly revocations: Revocations;
