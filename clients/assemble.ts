@@ -34,6 +34,7 @@ const FILES: readonly (readonly [from: string, to: string])[] = [
     "device-time.js",
     "fields.js",
     "format.js",
+    "group-texts.js",
     "notification-presets.js",
     "outage.js",
     "publisher-text.js",
