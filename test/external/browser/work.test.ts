@@ -116,7 +116,7 @@ it("shared subscriptions are listed with their order, workers, backlog, drops an
     .poll(() => row("ingest").locator(".number").allTextContents(), PATIENCE)
     .toEqual(["2", "0", "0", "1"]);
   await shows(row("unused"), "by topicnone");
-  await shows(page.locator(".shares .warning"), `${MARKUP} subscribed to $share/${LONG}/plant/# with QoS 0`);
+  await shows(page.locator(".shares p.warning"), `${MARKUP} subscribed to $share/${LONG}/plant/# with QoS 0`);
   await judge();
   expect(said).toEqual([]);
 });
