@@ -143,7 +143,7 @@ it("a group's page redrives and discards its dead letters, replays its messages,
   await page.getByRole("dialog").getByRole("button", { name: "Discard" }).click();
   await button("Redrive it").click();
   await expect.poll(() => got.slice(2), PATIENCE).toEqual(['{"fuel":2}']);
-  await button("Replay or skip").click();
+  await button("Seek to replay").click();
   await page.getByLabel("Continue at").fill("1h");
   await page.getByRole("dialog").getByRole("button", { name: "Seek" }).click();
   await expect.poll(() => got.slice(3), PATIENCE).toEqual(['{"fuel":1}', '{"fuel":2}']);

@@ -93,7 +93,7 @@ function Actions({ group, onChanged }: { readonly group: Group; readonly onChang
           Make permanent
         </button>
       )}
-      <FormButton label="Seek" title={`Replay or skip messages of ${name}`} action="Seek" onSubmit={seek}>
+      <FormButton label="Seek" title="Seek to replay or skip messages" action="Seek" onSubmit={seek}>
         <Field
           label="Continue at"
           name="place"
