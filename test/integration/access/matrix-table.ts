@@ -172,7 +172,8 @@ export const ROUTES: Readonly<Record<string, RouteRow>> = {
   "GET /metrics": ["metrics", 200],
   "GET /shares": ["metrics", 200],
   "PUT /shares": ["manage", 200, "name=spare", { order: "topic" }],
-  "GET /share": ["metrics", 404, UNKNOWN_GROUP],
+  // The monitor may not read this filter.
+  "GET /share": ["manage", 404, UNKNOWN_GROUP],
   "PUT /share": ["manage", 400, UNKNOWN_GROUP, { from: "nowhere" }],
   "PATCH /share": ["manage", 404, UNKNOWN_GROUP, {}],
   "DELETE /share": ["manage", 404, UNKNOWN_GROUP],

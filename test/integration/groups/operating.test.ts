@@ -108,9 +108,9 @@ it("a group shows what waits for a permission, to a monitor that is denied the s
   expect(group).toMatchObject({ backlog: 3, withheld: 3, restricted: 1, workers: [{ mayRead: "some" }] });
   expect(JSON.stringify(group)).not.toContain("stolen");
   expect((await monitor.shares.list().next()).value?.groups).toHaveLength(1);
-  await expect(stranger.shares.get(GROUP)).rejects.toMatchObject({ code: "share_not_found" });
+  await expect(stranger.shares.get(GROUP)).rejects.toMatchObject({ code: "not_authorized" });
   await fleet.admin("deny monitor read 'trucks/#'");
-  await expect(monitor.shares.get(GROUP)).rejects.toMatchObject({ code: "share_not_found" });
+  await expect(monitor.shares.get(GROUP)).rejects.toMatchObject({ code: "not_authorized" });
 });
 
 it("an ended group says when and why it ended, until it is removed or added again", async () => {

@@ -11,15 +11,15 @@ import { nameOfGroup } from "../../../services/shares/group-status.js";
 import { problemOfFilter } from "../../../state-machine/consumers/consumer-view.js";
 import type { SharedGroupView } from "../../../state-machine/shared-subscriptions/group-view.js";
 import { maySeeGroup } from "../access/readable-topics.js";
+import { accessError } from "../access/requirement.js";
 import { awaitConsistency, consistency } from "../consistency.js";
-import { type HttpContext, requestPermissionsOf, submitAsAdmin } from "../context.js";
+import { type HttpContext, identityOf, requestPermissionsOf, submitAsAdmin } from "../context.js";
 import { START_FORMS, startPositionOf, startSchema } from "../request/start-position.js";
 import {
   assertGroupsSupported,
   existingGroup,
   findGroup,
   type GroupName,
-  groupNotFound,
   groupQuery,
   parseGroup,
 } from "../shares/group-access.js";
@@ -96,12 +96,17 @@ export const groupRoutes: readonly Route[] = [
     requires: "monitor",
     query: { ...groupQuery, consistency },
     response: { status: 200, description: "The group, which may have ended.", body: groupDetailsSchema },
-    errors: ["invalid_filter", "share_not_found", "no_leader"],
+    errors: ["invalid_filter", "not_authorized", "share_not_found", "no_leader"],
     async handle({ query, request }, context) {
       const name = parseGroup(query.group);
       const permissions = await requestPermissionsOf(context, request);
       await awaitConsistency(context, query);
-      if (!maySeeGroup(permissions(), name.filter)) throw groupNotFound(name);
+      if (!maySeeGroup(permissions(), name.filter))
+        throw accessError(
+          await identityOf(context, request),
+          "see this group",
+          "that needs permission to read its filter",
+        );
       return detailsOf(context, existingGroup(context, name));
     },
   }),
