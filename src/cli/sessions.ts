@@ -4,6 +4,7 @@
 
 import { hasCode } from "../../clients/js/src/base/errors.js";
 import type * as Wire from "../../clients/js/src/wire.js";
+import { NO_REMOVALS } from "../../common/removals.js";
 import { oneOf, toggle } from "../config/kinds.js";
 import type { CliCommand, Given } from "./base/command.js";
 import { formatFields, timeText } from "./base/describe.js";
@@ -11,6 +12,7 @@ import { ClientFailure } from "./base/failure.js";
 import { counted, oneLine, print, report } from "./base/output.js";
 import { verbCommand } from "./base/verbs.js";
 import { call, consistencyOf, rowsOf } from "./remote/api.js";
+import { confirmRemovals, countRemovals } from "./remote/confirmation.js";
 import { nodeOptions, selectNode } from "./remote/select-node.js";
 import { lagText } from "./top/overview-text.js";
 
@@ -22,6 +24,10 @@ const options = {
   local: {
     kind: toggle(),
     help: "read this node's local state, which works without a leader but may be stale",
+  },
+  yes: {
+    kind: toggle(),
+    help: "rm: do not ask before ending a shared subscription whose backlog is past its retention",
   },
   json: { kind: toggle(), help: "print one line of JSON for each session" },
   ...nodeOptions,
@@ -37,7 +43,7 @@ export const sessions: CliCommand = verbCommand({
   verbs: {
     ls: { takes: [], flags: ["sort", "local"], run: list },
     show: { takes: ["CLIENT-ID"], flags: ["local"], run: show },
-    rm: { takes: ["CLIENT-ID"], run: remove },
+    rm: { takes: ["CLIENT-ID"], flags: ["yes"], run: remove },
   },
   help: `Subcommands:
   sessions ls               list the sessions
@@ -99,6 +105,17 @@ async function show(base: URL, [id = ""]: readonly string[], given: SessionOptio
 }
 
 async function remove(base: URL, [id = ""]: readonly string[], given: SessionOptions): Promise<void> {
+  // The command names the session's own backlog, but not that of a group which ends with its last worker.
+  await confirmRemovals(given, async () => {
+    const { filters = [] }: { filters?: readonly { filter: string }[] } = await askAbout(
+      base,
+      id,
+      "GET",
+      given,
+    );
+    const isWorker = filters.some(({ filter }) => filter.startsWith("$share/"));
+    return isWorker ? countRemovals(base, { session: id }) : NO_REMOVALS;
+  });
   await askAbout(base, id, "DELETE", given);
   await print(`forgot ${oneLine(id)}\n`);
 }

@@ -16,6 +16,7 @@ import { counted, note, noteWarning, report } from "./base/output.js";
 import { verbCommand } from "./base/verbs.js";
 import { jobVerbs } from "./consumers/jobs.js";
 import { clientOf } from "./remote/api.js";
+import { confirmRemovals, countRemovals } from "./remote/confirmation.js";
 import { jsonOf, open, withRetryAfter } from "./remote/http.js";
 import { nodeOptions, selectNode } from "./remote/select-node.js";
 
@@ -173,11 +174,13 @@ async function seek(
   [name = "", place = ""]: readonly string[],
   given: ShareOptions,
 ): Promise<void> {
+  await confirmRemovals(given, () => countRemovals(base, { group: name, seek: place }));
   const group = await clientOf(base).shares.change(name, { seek: place });
   await reportChange(given, group, `moved ${name} to ${place}, ${backlogText(group)}`);
 }
 
 async function remove(base: URL, [name = ""]: readonly string[], given: ShareOptions): Promise<void> {
+  await confirmRemovals(given, () => countRemovals(base, { group: name }));
   const group = await clientOf(base).shares.delete(name);
   await report(given, { name, group }, [removalText(name, group)]);
 }

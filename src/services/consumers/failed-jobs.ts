@@ -5,8 +5,6 @@ import type { JobQueue } from "../queues/job-queue.js";
 import { traceUnfinished } from "./consumer-trace.js";
 import { obstacleTo } from "./obstacles.js";
 
-export { forecastRedrive } from "../queues/failed-jobs.js";
-
 export function queueOfConsumer(consumer: Consumer): JobQueue {
   return {
     command: "consumer",

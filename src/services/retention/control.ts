@@ -120,6 +120,8 @@ export interface BacklogRelease {
     /** The position after which it continues, if the change moves it. */
     readonly seek?: number | undefined;
   };
+  /** A shared subscription that is moved to continue after the position `seek`, or else removed. */
+  readonly group?: { readonly number: number; readonly seek: number | undefined };
 }
 
 export interface RetentionControl {

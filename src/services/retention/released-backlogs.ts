@@ -12,6 +12,7 @@ import type { Machine } from "../../state-machine/machine.js";
 import type { RetentionPolicy, RetentionSurvey } from "../../store/retention-store.js";
 import type { BacklogRelease } from "./control.js";
 import { NeededMessages } from "./needed-messages.js";
+import { groupCursorsAfter } from "./released-groups.js";
 import { removedBeyond } from "./removals.js";
 
 type Holds = NonNullable<RetentionPolicy["holds"]>;
@@ -49,14 +50,12 @@ export async function removedWithBacklogs(
 }
 
 /** Returns which messages retention must keep for sessions and consumers after `release`. */
-function holdsAfter(
-  { machine, scheduler }: BacklogSources,
-  { endsSession = () => false, consumer }: BacklogRelease,
-): Holds {
+function holdsAfter({ machine, scheduler }: BacklogSources, release: BacklogRelease): Holds {
+  const { endsSession = () => false, consumer } = release;
   const needed = new NeededMessages(() => {
     const { sessions, shares, consumers, topics, head } = machine();
     return {
-      shares,
+      shares: overriding(shares, { cursors: () => groupCursorsAfter(shares, release) }),
       topics,
       head,
       sessions: overriding(sessions, {

@@ -38,7 +38,7 @@ const CHANGES: readonly string[] = [
   "consumer rm c --yes",
   "delayed rm t k",
   "delayed clear t",
-  "sessions rm c",
+  "sessions rm c --yes",
   "presence clients on",
   ...["add 2 127.0.0.1:1", "remove 2", "promote 2", "transfer 2"].map((verb) => `cluster ${verb}`),
   ...["add bo", "rm ana --yes", "passwd ana", "block ana", "unblock ana"].map((verb) => `user ${verb}`),

@@ -67,7 +67,7 @@ describe("sessions show and rm", () => {
     expect(shown.stdout.toString()).toContain("clientId: a/é\nconnected: true\n");
     expect(shown.stdout.toString()).toContain("since: 2023-11-14T22:13:20.000Z\n");
     expect(shown.stdout.toString()).toContain('filters: [{"filter":"x/#","qos":1}]\n');
-    const gone = await run(["sessions", "rm", "a/é", "--url", url]);
+    const gone = await run(["sessions", "rm", "a/é", "--yes", "--url", url]);
     expect([gone.code, gone.stdout.toString()]).toEqual([0, "forgot a/é\n"]);
     expect(seen.map(({ method, url: path }) => `${method} ${path}`)).toEqual([
       "GET /session?id=a%2F%C3%A9",
@@ -106,7 +106,7 @@ it("when an older node has no /session route, sessions rm retries with the clien
     if (number === 1) problem(response, 404, "not_found", "there is no such route");
     else response.writeHead(204).end();
   });
-  expect((await run(["sessions", "rm", "a/b", "--url", url])).code).toBe(0);
+  expect((await run(["sessions", "rm", "a/b", "--yes", "--url", url])).code).toBe(0);
   expect(seen.map((request) => request.url)).toEqual(["/session?id=a%2Fb", "/sessions/a%2Fb"]);
 });
 

@@ -10,12 +10,13 @@ import { ConfirmButton } from "../confirm-button.js";
 import { type Group, work } from "../consumers/api.js";
 import { ago } from "../consumers/parts.js";
 import { FormButton } from "../dialog.js";
-import { Field, type Values } from "../form.js";
+import { assertConfirmed, Field, type Values } from "../form.js";
 import { type Column, Grid } from "../grid.js";
 import { Name } from "../name.js";
 import { useRunAction } from "../notice.js";
 import { mayManage } from "../permissions.js";
 import { Prose } from "../prose.js";
+import { countRemovals, lossText } from "../removals.js";
 import { hashOf, TITLES } from "../route.js";
 import { usePolled } from "../use-polled.js";
 import { DeadLetters, FailingJobs } from "./failed-jobs.js";
@@ -80,6 +81,7 @@ function Actions({ group, onChanged }: { readonly group: Group; readonly onChang
     runAction(() => work.changeGroup(name, {}), `${name} now lasts without workers`).then(onChanged);
   const seek = async (value: Values): Promise<void> => {
     const place = value("place").trim();
+    assertConfirmed(value, place, [lossText(await countRemovals({ group: name, seek: place }))]);
     await work.changeGroup(name, { seek: place });
     await runAction(async () => onChanged(), `moved ${name} to ${place}`);
   };
@@ -103,7 +105,12 @@ function Actions({ group, onChanged }: { readonly group: Group; readonly onChang
         />
       </FormButton>
       {(permanent || ended !== null) && (
-        <ConfirmButton label="Remove" question={removalQuestion(group)} onConfirm={remove} />
+        <ConfirmButton
+          label="Remove"
+          question={removalQuestion(group)}
+          removing={{ group: name }}
+          onConfirm={remove}
+        />
       )}
     </div>
   );

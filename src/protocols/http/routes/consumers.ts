@@ -6,7 +6,7 @@ import type { IncomingMessage } from "node:http";
 import * as z from "zod";
 import { invalid, JangadaError } from "../../../base/errors.js";
 import { limits } from "../../../base/limits/limits.js";
-import { forecastRedrive } from "../../../services/consumers/failed-jobs.js";
+import { forecastRedrive } from "../../../services/queues/failed-jobs.js";
 import type { PutConsumerCommand } from "../../../state-machine/command.js";
 import { type Consumer, isBridgeDestination } from "../../../state-machine/consumers/consumer-view.js";
 import { assertClusterSupportsBridge } from "../../bridge/destination.js";

@@ -18,8 +18,9 @@ import {
   replaceConsumerSettings,
 } from "../consumers/consumer-settings.js";
 import type { HttpContext } from "../context.js";
-import { startPositionOf } from "../request/start-position.js";
+import { startPositionOf, startSchema } from "../request/start-position.js";
 import { assertStored } from "../request/topic-path.js";
+import { findGroup, parseGroup } from "../shares/group-access.js";
 import { countSchema, positive, type Route, route } from "./route.js";
 
 export const removalsShape = {
@@ -47,7 +48,7 @@ export const removalsSchema = z
   .meta({ id: "Removals" })
   .describe("What an action removes for good.");
 
-const SUBJECTS = ["topic", "imported", "user", "session", "consumer"] as const;
+const SUBJECTS = ["topic", "imported", "user", "session", "consumer", "group"] as const;
 
 const actionSchema = z
   .strictObject({
@@ -61,6 +62,13 @@ const actionSchema = z
       .describe("Counts for deleting this consumer, or for changing it if `patch` or `put` is given."),
     patch: patchSchema.optional(),
     put: putSchema.optional(),
+    group: z
+      .string()
+      .optional()
+      .describe(
+        "Counts for removing this shared subscription, `$share/NAME/FILTER`, or for moving it if `seek` is given.",
+      ),
+    seek: startSchema.optional().describe("Where `group` would continue."),
   })
   .meta({ id: "RemovingAction" });
 
@@ -74,14 +82,14 @@ export const countRemovalsRoute: Route = route({
   atOnce: 2,
   tag: "topics",
   summary:
-    "Counts the messages that would go with a topic, imported readings, a user, a session or a consumer; changes nothing",
+    "Counts the messages that would go with a topic, imported readings, a user, a session, a consumer or a group; changes nothing",
   requires: "admin",
   body: actionSchema,
   bodyBytesMax: limits.consumerBodyBytesMax,
   response: {
     status: 200,
     description:
-      "What the action would remove, as counted by this member. A session or consumer takes along the messages that are past their retention and are kept only for it.",
+      "What the action would remove, as counted by this member. A session, consumer or group takes along the messages that are past their retention and are kept only for it.",
     body: removalsSchema,
   },
   errors: ["invalid_topic", "invalid_filter", "invalid_cursor", "no_leader"],
@@ -91,6 +99,7 @@ export const countRemovalsRoute: Route = route({
     const changes = [body.patch, body.put].filter((change) => change !== undefined);
     if (changes.length > (body.consumer === undefined ? 0 : 1))
       throw invalid("give at most one of patch and put, and only with consumer");
+    if (body.seek !== undefined && body.group === undefined) throw invalid("give seek only with group");
     await context.cluster.readBarrier();
     return count(context, reply.raw, body);
   },
@@ -111,6 +120,16 @@ async function count(context: HttpContext, response: ServerResponse, action: Act
   if (user !== undefined) return removedWithUsers(broker, retention, new Set([user]));
   if (session !== undefined)
     return retention.previewRelease({ endsSession: ({ clientId }) => clientId === session });
+  if (action.group !== undefined) {
+    const group = findGroup(context, parseGroup(action.group));
+    if (group === undefined) return NO_REMOVALS;
+    const { number, filter } = group;
+    const seek =
+      action.seek === undefined
+        ? undefined
+        : await startPositionOf(context, response, [filter], "seek", action.seek);
+    return retention.previewRelease({ group: { number, seek } });
+  }
 
   const before = context.consumers.byName(name)?.settings;
   if (before === undefined) return NO_REMOVALS;
