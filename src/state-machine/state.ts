@@ -178,6 +178,7 @@ export class State {
     this.shares = new SharedGroups(
       {
         outstandingMax: options.sharedOutstandingMax ?? limits.sharedOutstandingMax,
+        assignedMax: options.sharedOutstandingMax ?? limits.sharedAssignedMax,
         heldMax: options.sharedHeldMax ?? limits.sharedHeldInStateMax,
         backlogMax: options.sharedBacklogMax ?? limits.sharedBacklogMax,
         waitingMax: options.sharedWaitingMax ?? limits.sharedWaitingInStateMax,

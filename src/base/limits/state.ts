@@ -52,6 +52,11 @@ export const stateLimits = {
    */
   sharedOutstandingMax: 256,
   /**
+   * From cluster version 12, a fast subscriber may be assigned up to this many messages of a backlog, so that it
+   * needs fewer commits. Its node still sends it only `sharedOutstandingMax` at a time.
+   */
+  sharedAssignedMax: 2_048,
+  /**
    * Below cluster version 12, the maximum number of messages that a shared subscription queues while no
    * subscriber can accept more. Beyond it, the oldest are dropped and counted as lost.
    */

@@ -21,11 +21,15 @@ const NOBODY: ReadonlySet<SharedMember> = new Set();
 export class Audiences {
   readonly everyone: Audience = { id: 0, excluded: NOBODY, isEmpty: false, load: 0 };
   readonly #workers: number;
+  readonly #cachedMax: number;
   /** The members that may read only some topics, by their permissions. It is `null` if there are none. */
   #restricted: Map<Permissions, SharedMember[]> | null = null;
   #byReaders: Map<string, Audience> | null = null;
+  #byTopic: Map<string, Audience> | null = null;
 
-  constructor(working: ReadonlySet<SharedMember>) {
+  /** `cachedMax` is the number of topics at which the cache of their audiences is cleared. */
+  constructor(working: ReadonlySet<SharedMember>, cachedMax: number) {
+    this.#cachedMax = cachedMax;
     this.#workers = working.size;
     for (const member of working) {
       const { restriction } = member;
@@ -51,13 +55,23 @@ export class Audiences {
   /** Returns a topic's audience. A deleted topic has no name, and any member may skip its messages. */
   of(topic: string | undefined): Audience {
     if (this.#restricted === null || topic === undefined) return this.everyone;
+    let audience = this.#byTopic?.get(topic);
+    if (audience === undefined) {
+      audience = this.#find(this.#restricted, topic);
+      if (this.#byTopic === null || this.#byTopic.size >= this.#cachedMax) this.#byTopic = new Map();
+      this.#byTopic.set(topic, audience);
+    }
+    return audience;
+  }
+
+  #find(restricted: ReadonlyMap<Permissions, SharedMember[]>, topic: string): Audience {
     let key = "";
-    for (const permissions of this.#restricted.keys()) key += permissions.mayRead(topic) ? "1" : "0";
+    for (const permissions of restricted.keys()) key += permissions.mayRead(topic) ? "1" : "0";
     if (!key.includes("0")) return this.everyone;
     this.#byReaders ??= new Map();
     let audience = this.#byReaders.get(key);
     if (audience === undefined) {
-      const excluded = new Set([...this.#restricted.values()].filter((_, at) => key[at] === "0").flat());
+      const excluded = new Set([...restricted.values()].filter((_, at) => key[at] === "0").flat());
       audience = {
         id: this.#byReaders.size + 1,
         excluded,

@@ -73,7 +73,7 @@ function receiverOf(
 export function hasRoom(parts: GroupParts, member: SharedMember): boolean {
   const { members, tally } = parts;
   if (members.placeOf(member) !== "in" || isHeldFull(parts)) return false;
-  return member.qos > 0 || !tally.isStored() || member.count < Math.min(member.window, tally.outstandingMax);
+  return member.qos > 0 || !tally.isStored() || member.count < members.limitOf(member);
 }
 
 /**
@@ -123,7 +123,7 @@ export function giveQueued(
  * With `holdsQos0`, a message that is sent at QoS 0 stays assigned until the subscriber's node has sent it.
  */
 export function give(
-  { number: source, tally, members, queue, outcomes }: GroupParts,
+  { number: source, members, queue, outcomes }: GroupParts,
   member: SharedMember,
   item: UnassignedMessage,
   asOf: number,
@@ -148,7 +148,7 @@ export function give(
   member.hold(held);
   queue.countHeld(member, held, 1);
   members.touch(member);
-  if (member.count >= Math.min(member.window, tally.outstandingMax)) members.updateTurn(member);
+  if (member.count >= members.limitOf(member)) members.updateTurn(member);
   effects.assigned(session, held);
 }
 

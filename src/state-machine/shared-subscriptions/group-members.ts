@@ -80,7 +80,9 @@ export class GroupMembers {
 
   /** Sets a member's limit on unacknowledged messages. A member that already has more keeps them. */
   setWindow(member: SharedMember, window: number): void {
-    member.window = window < this.#tally.outstandingMax ? window : NO_WINDOW;
+    const { outstandingMax, assignedMax } = this.#tally;
+    const size = Math.min(window, this.#tally.isStored() ? assignedMax : outstandingMax);
+    member.window = size === outstandingMax ? NO_WINDOW : size;
     this.touch(member);
     this.updateTurn(member);
   }
@@ -130,10 +132,15 @@ export class GroupMembers {
 
   /** Returns "in" if a member can take any message, and "busy" if it can take only one with QoS 0. */
   placeOf(member: SharedMember): "in" | "busy" | "out" {
-    const { qos, window } = member;
-    const count = qos === 0 ? 0 : member.count;
-    if (!member.isWorking || window === 0 || count >= this.#tally.outstandingMax) return "out";
-    return count < window ? "in" : "busy";
+    const count = member.qos === 0 ? 0 : member.count;
+    if (!member.isWorking || member.window === 0) return "out";
+    if (count < this.limitOf(member)) return "in";
+    return count < this.#tally.outstandingMax ? "busy" : "out";
+  }
+
+  /** Returns how many unacknowledged messages a member may have. */
+  limitOf({ window }: SharedMember): number {
+    return window === NO_WINDOW ? this.#tally.outstandingMax : window;
   }
 
   /** Removes a member that has unsubscribed and has no messages left. */

@@ -60,7 +60,7 @@ const FIRST_WINDOW = 1;
  */
 export type SharedGroupLimits = Pick<
   SharedTally,
-  "outstandingMax" | "heldMax" | "backlogMax" | "waitingMax"
+  "outstandingMax" | "assignedMax" | "heldMax" | "backlogMax" | "waitingMax"
 > & {
   readonly windowMax: number;
 };
@@ -266,7 +266,7 @@ export class SharedGroups {
     giveReserved(group, member, head, effects);
     if (group.isKept || !member.isSubscribed || group.members.subscribers > 1 || member.window === NO_WINDOW)
       return;
-    group.members.setWindow(member, NO_WINDOW);
+    group.members.setWindow(member, this.#tally.outstandingMax);
     this.#drain(group, head, effects);
   }
 

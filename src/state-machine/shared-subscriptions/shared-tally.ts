@@ -9,6 +9,8 @@ export interface SharedTally {
    */
   readonly outstandingMax: number;
   readonly heldMax: number;
+  /** The most messages that a subscriber may be assigned if its node asks for more than `outstandingMax`. */
+  readonly assignedMax: number;
   /**
    * The maximum number of unassigned messages per shared subscription. `waitingMax` is the limit for all of
    * them together. From cluster version 12, no message is dropped for these limits.

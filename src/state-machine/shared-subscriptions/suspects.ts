@@ -159,7 +159,7 @@ export class Suspects {
     this.#provenRound = reader.varint();
     this.#earlier = new Set(reader.list(() => reader.varint()));
     reader.list(() => {
-      const suspect = newSuspect(0, 0);
+      const suspect: Record<keyof Suspect, number> = newSuspect(0, 0);
       for (const field of FIELDS) suspect[field] = reader.varint();
       this.#byPosition.set(suspect.position, suspect);
     });

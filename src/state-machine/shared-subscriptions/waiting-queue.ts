@@ -174,7 +174,7 @@ export class WaitingQueue {
     const { levels } = this;
     const { suspects } = this.#outcomes;
     const order = levels === null ? null : new KeyOrder(levels, this.#tally, (at) => suspects.isHeldBack(at));
-    const index = { audiences: new Audiences(this.#members.working), order };
+    const index = { audiences: new Audiences(this.#members.working, this.#tally.window()), order };
     this.#index = index;
     this.heldBack.clear();
     if (order !== null) {

@@ -1,7 +1,7 @@
 /** Tests on a whole node that a shared subscription keeps its backlog, and that no message stops it. */
 import { expect, it } from "vitest";
 import { eventually } from "../../support/eventually.js";
-import { Fleet, isInOrder } from "./fleet.js";
+import { Fleet, GROUP, isInOrder } from "./fleet.js";
 
 const TRUCKS = ["stolen", ..."abcdefghi"];
 const sorted = (payloads: readonly string[]): string[] => [...new Set(payloads)].sort();
@@ -62,6 +62,29 @@ it("more readings than a group queues in memory wait for a worker, and arrive in
   await fleet.worker("w");
   await expectProcessed(fleet, all);
   expect(isInOrder(fleet.processed)).toBe(true);
+});
+
+it("a fast worker that stops has at most 256 messages in flight, and the rest of its window goes to the next", async () => {
+  const fleet = await Fleet.start();
+  await fleet.offlineWorker("w");
+  const all = await fleet.publish(TRUCKS, 12_000);
+  const worker = await fleet.connect({ username: "worker", password: fleet.password });
+  let received = 0;
+  const write = worker.stream.write;
+  worker.on("message", (_topic, payload) => {
+    received += 1;
+    if (received <= 5_000) fleet.processed.push(payload.toString());
+    // From here on, the worker reads messages, but its acknowledgements are lost.
+    else worker.stream.write = () => true;
+  });
+  await worker.subscribeAsync(GROUP, { qos: 1 });
+  await eventually(() => expect(received).toBeGreaterThan(5_000), 50);
+  await fleet.worker("next");
+  await eventually(async () => expect((await fleet.group())?.backlog).toBe(0), 50);
+  expect(received).toBeLessThanOrEqual(5_000 + 256);
+  worker.stream.write = write;
+  worker.stream.destroy();
+  await expectProcessed(fleet, all);
 });
 
 it.each(["none", "topic"])(

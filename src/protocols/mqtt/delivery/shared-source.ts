@@ -99,7 +99,10 @@ export class SharedSource {
     const early = this.#queue.flatMap(({ waiting }) => waiting);
     for (const share of this.#queue) this.#keep(share, []);
     this.changed(session);
-    for (const { source, received } of shared) if (received) this.#windows.of(source).given();
+    for (const { source } of shared.filter(({ received }) => received)) {
+      this.#windows.of(source).given();
+      this.#windows.of(source).sent();
+    }
     const given = shared.filter(({ received }) => !received);
     const late = itemsBeyond(early, shared);
     this.add([...given.filter(isFirst), ...given.filter((item) => !isFirst(item)), ...late], 0);
@@ -227,7 +230,7 @@ export class SharedSource {
     const item = share.waiting[0];
     if (item === undefined || share.isReturning || !outbox.isWritable) return false;
     const { source, position, qos, again } = item;
-    if (qos > 0 && outbox.capacity <= 0) return false;
+    if (qos > 0 && (outbox.capacity <= 0 || !share.window.hasRoomInFlight)) return false;
     const message = this.#message(share, item);
     if (message === undefined || this.#returnsUnreadable(share, item, message)) return false;
     const progress = qos === 0 ? null : exchanges.reporter.progressOf(source);
@@ -237,6 +240,7 @@ export class SharedSource {
     if (!this.#sender.offer({ progress, position, message, match, isRetained: false, again, order }))
       return false;
     share.waiting.shift();
+    if (isTracked(item)) share.window.sent();
     this.#releaseFetched(share, position);
     this.#count -= 1;
     if (qos > 0 || !isTracked(item)) return true;
@@ -401,16 +405,14 @@ export class SharedSource {
     this.#isFetching = true;
     // Drop what an earlier read has left, so that a subscription never keeps more than one page.
     for (const position of share.fetched?.keys() ?? []) this.#releaseFetched(share, position);
-    void this.#options.context.broker.messages
-      .firstOf(share.waiting.slice(0, limits.sharedOutstandingMax))
-      .then(
-        (found) => {
-          this.#isFetching = false;
-          this.#keepFetched(share, found);
-          this.#delivery.pump();
-        },
-        (error) => this.#options.onFailed(error),
-      );
+    void this.#options.context.broker.messages.firstOf(share.waiting.slice(0, limits.sharedAssignedMax)).then(
+      (found) => {
+        this.#isFetching = false;
+        this.#keepFetched(share, found);
+        this.#delivery.pump();
+      },
+      (error) => this.#options.onFailed(error),
+    );
   }
 }
 

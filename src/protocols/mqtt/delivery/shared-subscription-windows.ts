@@ -5,17 +5,19 @@
  * The window starts at the client's Receive Maximum, so that a slow client does not hoard messages. That is
  * too small for a fast client, which would run out of messages while waiting for the Raft commit that assigns
  * more. So the window is enlarged by as many messages as the client processes in `limits.sharedAheadMs`.
+ * It exceeds `limits.sharedOutstandingMax` only while the shared subscription has a backlog.
  *
  * When a client leaves a shared subscription, its unsent messages are reassigned.
  */
 
 import { limits } from "../../../base/limits/limits.js";
 import type { Clock } from "../../../base/runtime/clock.js";
-import { SHARED_WINDOWS_SINCE } from "../../../state-machine/cluster-version.js";
+import { SHARED_WINDOWS_SINCE, STORED_GROUPS_SINCE } from "../../../state-machine/cluster-version.js";
 import type { OpenExchange, SessionProgress } from "../../../state-machine/command.js";
 import type { SharedMembership } from "../../../state-machine/sessions/session-view.js";
 import { currentSession, type DeliveryOptions } from "./context.js";
 
+/** The most messages that are in flight to a client, and the usual limit on its window. */
 const SIZE_MAX = limits.sharedOutstandingMax;
 
 /**
@@ -44,6 +46,8 @@ export class SharedSubscriptionWindow {
    */
   #open = 0;
   #unreported = 0;
+  /** How many of the `#open` messages have not been sent yet. */
+  #unsent = 0;
   /**
    * How many messages the client acknowledged during `#busyMs`, the time in which it had messages to process.
    * Together they give its processing rate. Idle time is left out, because it would make the client look
@@ -52,16 +56,29 @@ export class SharedSubscriptionWindow {
   #completed = 0;
   #busyMs = 0;
   #busySinceMs = 0;
+  /** Whether the window can grow, so that the rate must be measured. */
+  #isMeasuring: boolean;
 
   constructor(clock: Clock, receiveMax: number) {
     this.#clock = clock;
     this.#sizeMin = Math.min(receiveMax, SIZE_MAX);
     this.size = this.#sizeMin;
+    this.#isMeasuring = this.#sizeMin < SIZE_MAX;
   }
 
   given(): void {
-    if (this.#open === 0 && this.#sizeMin < SIZE_MAX) this.#busySinceMs = this.#clock.monotonicMs();
+    if (this.#open === 0 && this.#isMeasuring) this.#busySinceMs = this.#clock.monotonicMs();
     this.#open += 1;
+    this.#unsent += 1;
+  }
+
+  sent(): void {
+    this.#unsent -= 1;
+  }
+
+  /** Whether another message may be sent. More may be assigned, but those wait, so that they can be returned. */
+  get hasRoomInFlight(): boolean {
+    return this.#open - this.#unsent < SIZE_MAX;
   }
 
   /** Whether the client has acknowledged all messages that it was assigned. */
@@ -70,6 +87,7 @@ export class SharedSubscriptionWindow {
   }
 
   takenBack(count: number): void {
+    this.#unsent -= count;
     this.#close(count);
   }
 
@@ -91,13 +109,21 @@ export class SharedSubscriptionWindow {
    * acknowledges them. Nothing changes until enough messages or enough time have been measured. Otherwise a
    * few acknowledgements arriving together would make a slow client look fast.
    */
-  beforeReport(): void {
+  beforeReport(sizeMax: number): void {
+    const wasMeasuring = this.#isMeasuring;
     this.#unreported = 0;
-    if (this.#sizeMin === SIZE_MAX) return;
+    this.#isMeasuring = this.#sizeMin < sizeMax;
+    this.size = Math.min(this.size, sizeMax);
+    if (!wasMeasuring || !this.#isMeasuring) {
+      this.#completed = 0;
+      this.#busyMs = 0;
+      this.#busySinceMs = this.#clock.monotonicMs();
+      return;
+    }
     if (this.#open > 0) this.#countBusyTime();
     if (this.#completed <= this.size && this.#busyMs <= 2 * limits.sharedAheadMs) return;
     const ahead = Math.floor((this.#completed * limits.sharedAheadMs) / this.#busyMs);
-    this.size = Math.min(this.#sizeMin + ahead, GROWTH_MAX * this.size, SIZE_MAX);
+    this.size = Math.min(this.#sizeMin + ahead, GROWTH_MAX * this.size, sizeMax);
     this.#completed = 0;
     this.#busyMs = 0;
   }
@@ -105,7 +131,7 @@ export class SharedSubscriptionWindow {
   #close(count: number): void {
     if (this.#open === 0) return;
     this.#open = Math.max(0, this.#open - count);
-    if (this.#open === 0 && this.#sizeMin < SIZE_MAX) this.#countBusyTime();
+    if (this.#open === 0 && this.#isMeasuring) this.#countBusyTime();
   }
 
   #countBusyTime(): void {
@@ -213,7 +239,7 @@ export class SharedSubscriptionWindows {
     for (const membership of memberships) {
       const { source } = membership;
       const window = this.of(source);
-      window.beforeReport();
+      window.beforeReport(this.#sizeMaxOf(source));
       if (this.areInForce && !this.#returning.has(source) && differs(membership, window))
         entries.push(this.#entry(source, window.size));
     }
@@ -238,6 +264,12 @@ export class SharedSubscriptionWindows {
     return reported.length > 0;
   }
 
+  #sizeMaxOf(source: number): number {
+    const { shares, clusterVersion } = this.#options.context.broker.state;
+    const hasBacklog = (shares.byNumber.get(source)?.waiting ?? 0) > limits.sharedAssignedMax;
+    return hasBacklog && clusterVersion >= STORED_GROUPS_SINCE ? limits.sharedAssignedMax : SIZE_MAX;
+  }
+
   #entry(source: number, window: number): SessionProgress {
     const { number, epoch } = this.#options.session;
     return { session: number, epoch, source, through: 0, sentThrough: 0, received: NONE, done: NONE, window };
@@ -245,5 +277,5 @@ export class SharedSubscriptionWindows {
 }
 
 function differs({ window }: SharedMembership, { size }: SharedSubscriptionWindow): boolean {
-  return Math.min(window, SIZE_MAX) !== size;
+  return (Number.isFinite(window) ? window : SIZE_MAX) !== size;
 }
