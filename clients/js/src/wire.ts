@@ -1,6 +1,6 @@
 /**
  * The named schemas of /openapi.json, by openapi-typescript. `npm run suite snippets -- wire --update` writes this file.
- * Hash of the schemas and these types: d38b5a24f4519bd2205f3a11486100066a381fdc7de6e50ca6582296608de0e6
+ * Hash of the schemas and these types: f561b8547e3433957107f750cfa34d55a008d47bf83674423041983157fd2de1
  */
 export interface components {
     schemas: {
@@ -263,6 +263,10 @@ export interface components {
             readonly consumer?: string;
             readonly patch?: components["schemas"]["ConsumerChange"];
             readonly put?: components["schemas"]["ConsumerSettings"];
+            /** Counts for removing this shared subscription, `$share/NAME/FILTER`, or for moving it if `seek` is given. */
+            readonly group?: string;
+            /** Where `group` would continue. */
+            readonly seek?: string;
         };
         readonly ConsumerChange: {
             /** The topic filters to consume. For a bridge, they select the outgoing messages. Only a bridge may have none. */
