@@ -47,11 +47,16 @@ export class Stage {
     return new GroupRules(this.context, log);
   }
 
-  /** Runs until `lacks` returns `null`. Otherwise the run fails with the text that it returns. */
-  async until(lacks: () => string | null): Promise<void> {
+  /**
+   * Runs until `lacks` returns `null`. Otherwise the run fails with the text that it returns. The timeout starts
+   * again whenever `left`, the amount of remaining work, reaches a new minimum.
+   */
+  async until(lacks: () => string | null, left: () => number = () => 0): Promise<void> {
     const { world } = this;
-    const endMs = world.nowMs + PATIENCE_MS;
+    let endMs = world.nowMs + PATIENCE_MS;
+    let leftMin = left();
     while (world.violation === null && lacks() !== null) {
+      if (left() < leftMin) [leftMin, endMs] = [left(), world.nowMs + PATIENCE_MS];
       if (world.nowMs >= endMs) world.fail(`groups, ${lacks()}`);
       await this.sleep(ASK_MS);
     }
@@ -120,7 +125,13 @@ export class Stage {
   /** Waits until every worker is connected and every group has finished all its messages, and then checks the rules. */
   async settle(): Promise<void> {
     this.isTrickling = true;
-    await this.until(() => this.lacks("rules 1 and 2", (_, topic) => !isTrickle(topic)));
+    // A worker that acknowledges periodically needs a period for each message that is tried alone.
+    const isPeriodic = this.workers.some(({ plan }) => plan.style === "batches");
+    const unfinished = (): Reading[] => this.logs.flatMap((log) => this.rulesOf(log).unfinished());
+    await this.until(
+      () => this.lacks("rules 1 and 2", (_, topic) => !isTrickle(topic)),
+      () => (isPeriodic ? unfinished().filter(({ topic }) => !isTrickle(topic)).length : 0),
+    );
     // Poison that is not required to arrive needs other traffic too, and the groups can be idle only without it.
     const begunMs = this.world.nowMs;
     await this.until(() => {
