@@ -11,7 +11,7 @@ import type { LetterPlace } from "../../state-machine/dead-letters/steering.js";
 import type { StoredMessage } from "../../state-machine/message.js";
 import { readMessageProperties } from "../../state-machine/message-properties.js";
 import { FilterSet } from "../../topics/filter-set.js";
-import { messageAt } from "../trace/find-message.js";
+import { messageAt } from "../find-message.js";
 import type { JobQueue, QueuedJob } from "./job-queue.js";
 
 export interface FailedJobSearch {

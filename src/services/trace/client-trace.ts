@@ -6,8 +6,8 @@ import { clientTopicOf } from "../../base/topic-names/topic-name.js";
 import type { StoredMessage } from "../../state-machine/message.js";
 import type { DiscardedSession } from "../../state-machine/sessions/discarded-sessions.js";
 import type { Session } from "../../state-machine/sessions/session-view.js";
+import { newestMessage } from "../find-message.js";
 import { clientStatusOf } from "./client-status.js";
-import { newestMessage } from "./find-message.js";
 import { droppedOffline, sharesTopic, traceSession } from "./session-trace.js";
 import { mayBeShared } from "./shared-trace.js";
 import {

@@ -1,6 +1,6 @@
 /** A simulated operator who keeps looking at the groups' counts, their workers and their dead letters, at any process. */
 import { JangadaError } from "../../../src/base/errors.js";
-import { messageAt } from "../../../src/services/trace/find-message.js";
+import { messageAt } from "../../../src/services/find-message.js";
 import { traceShared } from "../../../src/services/trace/shared-trace.js";
 import { sourceFor } from "../../../src/services/trace/trace.js";
 import type { SharedGroupView } from "../../../src/state-machine/shared-subscriptions/group-view.js";

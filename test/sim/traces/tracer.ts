@@ -10,8 +10,8 @@
 import { JangadaError } from "../../../src/base/errors.js";
 import { filterMatches } from "../../../src/base/topic-names/topic-name.js";
 import { traceConsumer } from "../../../src/services/consumers/consumer-trace.js";
+import { messageAt } from "../../../src/services/find-message.js";
 import { traceClient } from "../../../src/services/trace/client-trace.js";
-import { messageAt } from "../../../src/services/trace/find-message.js";
 import { subscriptionsTo } from "../../../src/services/trace/session-trace.js";
 import { traceShared } from "../../../src/services/trace/shared-trace.js";
 import { sourceFor } from "../../../src/services/trace/trace.js";

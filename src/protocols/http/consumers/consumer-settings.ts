@@ -26,7 +26,7 @@ import { hasBrokerScheme } from "../../bridge/address.js";
 import { BRIDGE_ONLY_FIELDS, makeBridge } from "../../bridge/destination.js";
 import { checkTopics, incomingFilters, mappedFilters } from "../../bridge/topic-checks.js";
 import { describeDestination, makeDestination, readDestination, urlOf } from "../../webhook/destination.js";
-import { START_FORMS, startSchema } from "../request/start-position.js";
+import { START_FORMS, startSchema } from "../stream/start-position.js";
 import { bridgeFields } from "./bridge-fields.js";
 import {
   GIVE_UP_SECONDS,

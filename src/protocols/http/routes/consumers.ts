@@ -35,7 +35,7 @@ import {
 import { redriveFailure, searchOf } from "../consumers/job-search.js";
 import { type HttpContext, identityOf, isExposed, submitAsAdmin } from "../context.js";
 import { keyOfCursor, nextCursor, pageOf, pageQuery } from "../request/query.js";
-import { startPositionOf } from "../request/start-position.js";
+import { startPositionOf } from "../stream/start-position.js";
 import { countSchema, NO_CONTENT, type Route, route, WRITE_ERRORS } from "./route.js";
 
 const NUMBER = /^(?:0|[1-9]\d{0,14})$/;

@@ -14,7 +14,6 @@ import { maySeeGroup } from "../access/readable-topics.js";
 import { accessError } from "../access/requirement.js";
 import { awaitConsistency, consistency } from "../consistency.js";
 import { type HttpContext, identityOf, requestPermissionsOf, submitAsAdmin } from "../context.js";
-import { START_FORMS, startPositionOf, startSchema } from "../request/start-position.js";
 import {
   assertGroupsSupported,
   existingGroup,
@@ -24,6 +23,7 @@ import {
   parseGroup,
 } from "../shares/group-access.js";
 import { groupDetailsSchema } from "../shares/group-json.js";
+import { START_FORMS, startPositionOf, startSchema } from "../stream/start-position.js";
 import { type Call, type Json, type Route, route, WRITE_ERRORS } from "./route.js";
 
 type Details = Json<typeof groupDetailsSchema>;

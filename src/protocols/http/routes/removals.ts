@@ -18,9 +18,9 @@ import {
   replaceConsumerSettings,
 } from "../consumers/consumer-settings.js";
 import type { HttpContext } from "../context.js";
-import { startPositionOf, startSchema } from "../request/start-position.js";
 import { assertStored } from "../request/topic-path.js";
 import { findGroup, parseGroup } from "../shares/group-access.js";
+import { startPositionOf, startSchema } from "../stream/start-position.js";
 import { countSchema, positive, type Route, route } from "./route.js";
 
 export const removalsShape = {

@@ -8,7 +8,7 @@ import { denialReason } from "../../../base/access/refusal-cause.js";
 import { invalid, JangadaError } from "../../../base/errors.js";
 import { clientTopicOf, isWildcard } from "../../../base/topic-names/topic-name.js";
 import { consumerReaders } from "../../../services/consumers/consumer-trace.js";
-import { messageAt, newestMessage } from "../../../services/trace/find-message.js";
+import { messageAt, newestMessage } from "../../../services/find-message.js";
 import {
   type Delivery,
   type DeliveryPage,

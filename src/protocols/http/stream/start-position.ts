@@ -6,8 +6,8 @@ import type { NodeBroker } from "../../../replica/broker.js";
 import { SEEK_LATEST } from "../../../state-machine/command.js";
 import { filterSetOf } from "../../../topics/filter-set.js";
 import { findReplayStart, sinceOf, timeMsOf } from "../../replay-rules.js";
-import { readCursor } from "../stream/cursor.js";
-import type { Warnings } from "./warnings.js";
+import type { Warnings } from "../request/warnings.js";
+import { readCursor } from "./cursor.js";
 
 const START_RULE =
   '"earliest", "latest", the id of a message, or a time such as 1d (ago) or 2030-01-31T18:00:00Z';

@@ -1,8 +1,8 @@
-/** Finds the message to trace. Unlike other reads, these include a message that has expired. */
-import { ALARMS_PREFIX, CLIENTS_PREFIX, DEAD_PREFIX } from "../../base/topic-names/topic-name.js";
-import type { NodeBroker } from "../../replica/broker.js";
-import type { StoredMessage } from "../../state-machine/message.js";
-import { FilterSet } from "../../topics/filter-set.js";
+/** Finds a message to trace or inspect. Unlike other reads, these include a message that has expired. */
+import { ALARMS_PREFIX, CLIENTS_PREFIX, DEAD_PREFIX } from "../base/topic-names/topic-name.js";
+import type { NodeBroker } from "../replica/broker.js";
+import type { StoredMessage } from "../state-machine/message.js";
+import { FilterSet } from "../topics/filter-set.js";
 
 /** The filter `#` does not match the topics that begin with `$`. */
 const ALL_TOPICS = new FilterSet(
