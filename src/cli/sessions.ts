@@ -65,14 +65,13 @@ async function askAbout(
   base: URL,
   id: string,
   method: "GET" | "DELETE",
-  given: SessionOptions,
+  query: Partial<ReturnType<typeof consistencyOf>> = {},
 ): Promise<object> {
   if (id === "")
     throw new ClientFailure(
       "invalid_request",
       "the client id is empty: a client that sends none is given one, which jangada sessions ls shows",
     );
-  const query = consistencyOf(given);
   const byPath = (): Promise<object> =>
     call(base, `${method} sessions/${encodeURIComponent(id)}`, {}, { query });
   if (!UNFIT_FOR_PATHS.test(id)) return byPath();
@@ -100,22 +99,17 @@ function cellsOf(session: Wire.Session): readonly string[] {
 }
 
 async function show(base: URL, [id = ""]: readonly string[], given: SessionOptions): Promise<void> {
-  const session = await askAbout(base, id, "GET", given);
+  const session = await askAbout(base, id, "GET", consistencyOf(given));
   await report(given, session, formatFields(session));
 }
 
 async function remove(base: URL, [id = ""]: readonly string[], given: SessionOptions): Promise<void> {
   // The command names the session's own backlog, but not that of a group which ends with its last worker.
   await confirmRemovals(given, async () => {
-    const { filters = [] }: { filters?: readonly { filter: string }[] } = await askAbout(
-      base,
-      id,
-      "GET",
-      given,
-    );
+    const { filters = [] }: { filters?: readonly { filter: string }[] } = await askAbout(base, id, "GET");
     const isWorker = filters.some(({ filter }) => filter.startsWith("$share/"));
     return isWorker ? countRemovals(base, { session: id }) : NO_REMOVALS;
   });
-  await askAbout(base, id, "DELETE", given);
+  await askAbout(base, id, "DELETE");
   await print(`forgot ${oneLine(id)}\n`);
 }

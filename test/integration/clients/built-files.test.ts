@@ -12,7 +12,7 @@ import { readText } from "../../tidy/source.js";
 
 /** Internals of 1.2.0 that no entry point exported, and whose code has since been replaced. */
 const REMOVED_MODULES = ["batch-sender", "caller", "opaque-tokens", "write-order"];
-const REMOVED_EXPORTS = ["checkDelaySupport", "checkEventSupport", "TIMER_MS_MAX", "unloadListeners"];
+const REMOVED_EXPORTS = ["checkDelaySupport", "checkEventSupport", "JOB", "TIMER_MS_MAX", "unloadListeners"];
 
 const RELEASED = readText("test/integration/clients/built-files-1.2.0.txt")
   .trim()

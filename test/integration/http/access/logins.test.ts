@@ -52,6 +52,7 @@ it("every non-public route rejects a client without credentials or permission, a
     "POST /transactions",
     "DELETE /delayed",
     "DELETE /delayed/all",
+    "GET /share/dead",
   ];
   expect(passed[403]?.sort()).toEqual(
     [
