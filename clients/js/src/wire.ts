@@ -1,6 +1,6 @@
 /**
  * The named schemas of /openapi.json, by openapi-typescript. `npm run suite snippets -- wire --update` writes this file.
- * Hash of the schemas and these types: f561b8547e3433957107f750cfa34d55a008d47bf83674423041983157fd2de1
+ * Hash of the schemas and these types: 086f79e9118934d6b64f418cdd84e889e2cb5fcb054905d250fbac394b9cc5eb
  */
 export interface components {
     schemas: {
@@ -1535,7 +1535,7 @@ export interface components {
             readonly clientId: string;
             readonly connected: boolean;
             readonly qos: number;
-            /** The number of messages that the worker has not acknowledged. */
+            /** The number of messages that are assigned to the worker. It may not have been sent all of them yet. */
             readonly inFlight: number;
             /** How many of the group's topics the worker may get. Null while it is offline. */
             readonly mayRead: ("all" | "some" | "none") | null;

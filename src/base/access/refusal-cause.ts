@@ -9,6 +9,9 @@ import type { Permissions } from "./permissions.js";
  */
 export const DENY_RULE_APPLIES = "a deny rule applies, which no grant overrides";
 
+/** The reason for a client that may read a shared subscription's topics, but may not join it. */
+export const NOT_A_WORKER = "the group has named workers, and this user is not among them";
+
 /**
  * Returns `DENY_RULE_APPLIES` if a deny rule forbids the topic `name`, or a part of it if it is a filter. Use
  * it for a request that needs the permission for every topic that it names.

@@ -4,7 +4,7 @@
  */
 
 import { isSubscriptionDenied, narrowedBytes } from "../../base/access/permissions.js";
-import { denialReason, subscriptionDenialReason } from "../../base/access/refusal-cause.js";
+import { denialReason, NOT_A_WORKER, subscriptionDenialReason } from "../../base/access/refusal-cause.js";
 import { ERROR_CODES, type ErrorCode, JangadaError, NO_MEMORY_FOR_CLIENTS } from "../../base/errors.js";
 import { limits } from "../../base/limits/limits.js";
 import type { UserAccount } from "../../services/security/usage.js";
@@ -194,9 +194,6 @@ function subscribeTo(client: SubscribingClient, request: Request): void {
   client.subscriptions.count();
   sys.watchAt(client);
 }
-
-const NOT_A_WORKER =
-  "the group has named workers, and this user is not among them; `jangada share ls` lists them";
 
 function mayJoinGroup(
   { access, subscriptions }: SubscribingClient,

@@ -24,7 +24,7 @@ import { clusterVersionProblems } from "./health/cluster-version.js";
 import { consumerProblems, consumerRows } from "./health/consumers.js";
 import { catchUpProblems, type Diagnosis, diagnose } from "./health/diagnosis.js";
 import { GroupEndings } from "./health/group-endings.js";
-import { groupProblems } from "./health/groups.js";
+import { groupProblems, isOnlyWorker } from "./health/groups.js";
 import { missingFieldProblems } from "./health/missing-fields.js";
 import {
   type DiskUse,
@@ -191,7 +191,9 @@ export class Overview {
       ...clusterVersionProblems(machine().clusterVersion, byNode),
       ...floodProblems(reports),
       ...sharedIds,
-      ...slowProblems(slow),
+      ...slowProblems(
+        slow.filter(({ edge, id }) => edge !== "mqtt" || !isOnlyWorker(machine().sessions.byClientId(id))),
+      ),
       ...groupProblems([...machine().shares.byNumber.values()], groupLags, {
         nowMs,
         isStored: machine().clusterVersion >= STORED_GROUPS_SINCE,

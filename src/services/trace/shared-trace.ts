@@ -78,7 +78,7 @@ export function traceShared(source: TraceSource, message: StoredMessage, group: 
       ? { ...verdictOfDrop(drop), remedy: "Fix the cause, and run `jangada share redrive GROUP`." }
       : {
           ...unknown("dead_letter"),
-          detail: "The dead letter has since been redriven or discarded.",
+          explanation: "It became a dead letter, which has since been redriven or discarded.",
           remedy: "`jangada share dead GROUP` lists it if it has failed again.",
         };
   // The backlog is discarded when the last subscriber leaves, and nothing is queued until one joins.

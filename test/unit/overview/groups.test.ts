@@ -121,6 +121,16 @@ it("a permanent group without workers is reported once it has a backlog, and not
   expect(world.kinds()).toEqual([]);
 });
 
+it("a short backlog is reported once all workers have been offline for five minutes", () => {
+  const world = new Watched();
+  world.connect("a");
+  world.disconnect("a");
+  world.publish(["x"]);
+  expect(world.kinds()).toEqual([]);
+  world.wait(6 * 60_000);
+  expect(world.kinds()).toEqual(["share_without_workers"]);
+});
+
 it.each([
   ["its backlog", false, ["share_lost"]],
   ["the start of a replay", true, []],
@@ -144,5 +154,5 @@ it("five groups are named for each kind, and the others are counted", () => {
   const problems = world.problems();
   expect(problems).toHaveLength(5);
   expect(problems.at(-1)?.cause).toContain("The same goes for 2 more groups");
-  expect(problems[0]?.remedy.split("`")).toHaveLength(3);
+  expect(problems[0]?.remedy.split("`")).toHaveLength(5);
 });

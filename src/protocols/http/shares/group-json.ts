@@ -49,7 +49,9 @@ const workerSchema = z
     clientId: z.string(),
     connected: z.boolean(),
     qos: count.max(2),
-    inFlight: count.describe("The number of messages that the worker has not acknowledged."),
+    inFlight: count.describe(
+      "The number of messages that are assigned to the worker. It may not have been sent all of them yet.",
+    ),
     mayRead: z
       .enum(READABLE_PARTS)
       .nullable()

@@ -1,7 +1,7 @@
 /** Pure functions that explain in plain language what happened to a client and how to fix it. */
 
 import { escaped, formatCount } from "../../../../common/format.js";
-import { DENY_RULE_APPLIES } from "../../../base/access/refusal-cause.js";
+import { DENY_RULE_APPLIES, NOT_A_WORKER } from "../../../base/access/refusal-cause.js";
 import { ERROR_CODES } from "../../../base/errors.js";
 import type { ClientAdvice, RecordedClientEvent } from "./shapes.js";
 
@@ -201,6 +201,12 @@ function adviceOnCause(event: RecordedClientEvent): ClientAdvice {
   const opening = OPENINGS[kind];
   if (detail === DENY_RULE_APPLIES)
     return { reason: `${opening} because a deny rule applies.`, remedy: DENY_RULE_REMEDY };
+  if (detail === NOT_A_WORKER)
+    return {
+      reason: `${opening} because ${NOT_A_WORKER}.`,
+      remedy:
+        "`jangada share ls` lists the workers, and `jangada share set GROUP --worker USER` changes them.",
+    };
   if (code === "not_authorized" && (kind === "connect_refused" || kind === "disconnected") && detail !== "")
     return { reason: `${opening}. ${sentence(detail)}`, remedy: SESSION_OR_PERMISSION };
   const known = CAUSES[cause === "session_displaced" ? "taken_over" : cause];

@@ -2,15 +2,18 @@
 import { formatCount } from "../../../../common/format.js";
 import { endCauseText } from "../../../../common/group-texts.js";
 import { limits } from "../../../base/limits/limits.js";
+import type { Session } from "../../../state-machine/sessions/session-view.js";
 import type { SharedGroupView } from "../../../state-machine/shared-subscriptions/group-view.js";
 import { connectedWorkers, isStuck, nameOfGroup, withheldIn } from "../../shares/group-status.js";
 import type { Lag, OverviewProblem } from "../base/report.js";
 import { type LagTable, NO_LAG } from "../statistics/lags.js";
 import type { GroupEndings } from "./group-endings.js";
-import { HIGH, HOUR_MS, problem, SLOW, shellWord, trendOf, whole } from "./problems.js";
+import { HIGH, HOUR_MS, MINUTE_MS, problem, SLOW, shellWord, trendOf, whole } from "./problems.js";
 
 /** The most groups that are named for each kind of problem, since one outage may affect thousands. */
 const NAMED_MAX = 5;
+/** How long all workers may be offline, as during a deployment, before even a short backlog is reported. */
+const OFFLINE_MS_MAX = 5 * MINUTE_MS;
 
 interface Asked {
   /** The present log time. */
@@ -67,8 +70,19 @@ function backlogOf({ group, lag }: Subject): string {
   return `a backlog of ${lag.lagExact ? "" : "about "}${formatCount(group.waiting, "message")}${trendOf(lag)}`;
 }
 
-function isAbandoned({ isKept, members }: SharedGroupView): boolean {
-  return isKept && members.subscribers === 0;
+/** Returns whether a session has only shared subscriptions. Its lag is then a problem of those, not its own. */
+export function isOnlyWorker(session: Session | undefined): boolean {
+  const subscriptions = session?.subscriptions ?? [];
+  return subscriptions.length > 0 && subscriptions.every(({ share }) => share !== "");
+}
+
+/** Returns whether a group has no workers, or only some that have been offline for a while. */
+function isAbandoned({ isCollecting, members }: SharedGroupView, { nowMs }: Asked): boolean {
+  const isAway = ({ owner, sinceMs }: Session): boolean =>
+    owner === null && nowMs - sinceMs >= OFFLINE_MS_MAX;
+  return (
+    isCollecting && [...members.all()].every(({ isSubscribed, session }) => !isSubscribed || isAway(session))
+  );
 }
 
 /** Returns whether the leader has found a gap in the backlog. A replay may begin before the oldest message. */
@@ -126,19 +140,19 @@ const RULES: readonly Rule[] = [
       }),
   },
   {
-    applies: (group) => isAbandoned(group) && group.waiting > 0,
+    applies: (group, asked) => group.waiting > 0 && isAbandoned(group, asked),
     describe: (subject) =>
       problem("share_without_workers", false, {
-        cause: `${subject.title} has no workers, and ${backlogOf(subject)}.`,
-        remedy: `Start its workers. If it is not used any more, run \`jangada share rm ${subject.argument}\`, since it holds its backlog on disk.`,
+        cause: `${subject.title} has no connected workers, and ${backlogOf(subject)}.`,
+        remedy: `Start its workers, and see whether \`jangada clients --state refused\` lists them. If it is not used any more, run \`jangada share rm ${subject.argument}\`, since it holds its backlog on disk.`,
       }),
   },
   {
     // More workers do not help a group that has one of the other causes for its backlog.
-    applies: (group) =>
+    applies: (group, asked) =>
       group.waiting >= SLOW.messages &&
       group.waiting - withheldIn(group) >= SLOW.messages &&
-      !isAbandoned(group) &&
+      !isAbandoned(group, asked) &&
       !isStuck(group),
     describe(subject, { isStored }) {
       const { group, title } = subject;
