@@ -98,7 +98,7 @@ const LOADS: Record<string, (n: number) => Command[]> = {
 };
 
 function started(): Driver {
-  const driver = new Driver();
+  const driver = new Driver({ sharedWindowMax: 100_000 });
   driver.recordsPublishers = true;
   driver.apply({ kind: "adopt-behaviour", clusterVersion: NEWEST_CLUSTER_VERSION });
   return driver;
@@ -160,6 +160,8 @@ describe.each(Object.entries(LOADS))("the counted memory of %s", (title, load) =
     expect(Machine.load(driver.records()).size).toMatchObject({ memoryBytes, outsideBytes });
     for (const { clientId } of driver.machine.sessions.page(0, 50))
       driver.apply({ kind: "displace-session", clientId, forget: true });
+    for (const group of [...driver.machine.shares.byNumber.keys()])
+      driver.apply({ kind: "delete-group", group });
     for (const { topic, key } of driver.machine.delayed()) driver.apply({ kind: "cancel-delay", topic, key });
     for (const { number: consumer } of [...driver.machine.consumers.all()])
       driver.apply({ kind: "delete-consumer", consumer });

@@ -14,7 +14,7 @@ const MIB = 1024 * 1024;
 const kept: Driver[] = [];
 
 function started(order: "none" | "topic", workers: number): Driver {
-  const driver = new Driver();
+  const driver = new Driver({ sharedWindowMax: 100_000 });
   kept.push(driver);
   driver.apply({ kind: "adopt-behaviour", clusterVersion: NEWEST_CLUSTER_VERSION });
   driver.apply({ kind: "set-share", name: "ingest", order, levels: 0 });
