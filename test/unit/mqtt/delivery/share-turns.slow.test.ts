@@ -257,13 +257,15 @@ test.each([0, 1] as const)(
 test("a client's shared subscriptions take turns even when their messages are read from disk", async () => {
   const one = new Worker("one", {}, share("jobs", 1), share("mails", 1));
   state.store.recentAbove = 100;
-  for (const topic of ["jobs", "mails"]) node.publish(topic, { count: 5 });
-  for (let reads = 0; reads < 4; reads += 1) {
+  for (const topic of ["jobs", "mails"]) node.publish(topic, { count: 2 });
+  // A turn is one read, which takes all the messages that waited when it began.
+  for (let reads = 0; reads < 3; reads += 1) {
     one.read();
+    node.publish("jobs");
     await state.store.land();
   }
   one.read();
-  expect(one.payloads).toEqual(["m1", "m6", "m2", "m7"]);
+  expect(one.payloads).toEqual(["m1", "m2", "m3", "m4", "m5", "m6"]);
 });
 
 test("before cluster version 6, a client that leaves a shared subscription keeps the messages assigned to it", () => {
