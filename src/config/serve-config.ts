@@ -100,6 +100,7 @@ export interface ServeConfig {
   readonly loginTimeoutMs: number;
   readonly loginCacheMs: number;
   readonly loginConcurrency: number;
+  readonly loginAllowDelayed: boolean;
   readonly autoCreate: boolean;
   /** Whether the log entries that this node appends as the leader store each message's publisher. */
   readonly recordPublishers: boolean;

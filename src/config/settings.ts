@@ -214,6 +214,12 @@ const loginService = {
     defaultValue: 32,
     help: "the maximum number of concurrent requests from this node to the login service; further requests are queued",
   },
+  loginAllowDelayed: {
+    name: "login-allow-delayed",
+    kind: toggle(),
+    defaultValue: false,
+    help: "let the login service's users create schedules, and delayed messages that are due after their authentication expires",
+  },
 } satisfies Partial<Settings>;
 
 /** The settings for creating or joining a cluster, and for the peer listener. */

@@ -88,6 +88,11 @@ export interface BrokerSettings {
    * Default: 32.
    */
   readonly loginConcurrency?: number | undefined;
+  /**
+   * Let the login service's users create schedules, and delayed messages that are due after their authentication
+   * expires. Default: false.
+   */
+  readonly loginAllowDelayed?: boolean | undefined;
   /** The ids and peer addresses of the nodes that start a new cluster together; give each of them the same list. */
   readonly initialCluster?: string | readonly string[] | Readonly<Record<number, string>> | undefined;
   /** Join the cluster of the node at this HTTP address; the new node becomes a voter once it has caught up. */

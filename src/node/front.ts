@@ -467,6 +467,7 @@ function createGate(
     clock,
     authenticator,
     startsOpen: allowAnonymous || isLoopback(host),
+    serviceAllowsDelayed: config.loginAllowDelayed,
   });
   registerUsage(metrics, gate.usage);
   return gate;

@@ -117,6 +117,9 @@ export const RECORDED_EXPIRING_SINCE = 12;
 export const IDLE_TOPICS_SINCE = 12;
 export const FULL_BACKLOGS_SINCE = 12;
 export const STORED_GROUPS_SINCE = 12;
+export const SAFE_ACCESS_SINCE = 12;
+export const REVOKED_CERTIFICATES_SINCE = 12;
+export const CLOCK_LEADS_SINCE = 12;
 
 export function unknownClusterVersion(
   code: "command_version" | "store_version",

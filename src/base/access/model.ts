@@ -103,6 +103,14 @@ export function forbidsDelayed({ settings }: Pick<Issuer, "settings">): boolean 
 }
 
 /**
+ * Returns whether an issuer's tokens may create schedules, and delayed messages that are due after they expire.
+ * The setting exists since cluster version 12.
+ */
+export function allowsDelayed({ settings }: Pick<Issuer, "settings">): boolean {
+  return valueIn(settings, "allowDelayed") === true;
+}
+
+/**
  * Returns the user or group that may revoke an issuer's tokens without being an administrator, or "" if there
  * is none. The setting exists since cluster version 11.
  */

@@ -2,12 +2,13 @@
  * The protocol servers' single entry point to access control: authentication, permissions and change
  * notifications.
  */
-import { ANONYMOUS_IDENTITY, type Identity, OPEN_IDENTITY } from "../../base/access/model.js";
+import { ANONYMOUS_IDENTITY, allowsDelayed, type Identity, OPEN_IDENTITY } from "../../base/access/model.js";
 import { NO_PERMISSIONS, type Permissions } from "../../base/access/permissions.js";
 import type { Cancel, Clock } from "../../base/runtime/clock.js";
 import type { AccessListener, NodeBroker } from "../../replica/broker.js";
 import type { Authenticator, Credentials } from "./credentials.js";
 import { describeRevocation } from "./revoke-tokens.js";
+import { UpgradeSteps } from "./upgrade-steps.js";
 import { UsageTracker } from "./usage.js";
 
 export interface GateOptions {
@@ -20,6 +21,8 @@ export interface GateOptions {
    * has `--allow-anonymous`.
    */
   readonly startsOpen: boolean;
+  /** Whether the login service's users may plan messages beyond their expiry (`--login-allow-delayed`). */
+  readonly serviceAllowsDelayed?: boolean;
 }
 
 /**
@@ -31,6 +34,7 @@ const EXPIRY_LOOK_MS = 60_000;
 export class Gate {
   readonly authenticator: Authenticator;
   readonly usage: UsageTracker;
+  readonly upgradeSteps: UpgradeSteps;
   readonly #options: GateOptions;
   /**
    * Caches the permissions of clients that have no MQTT client id, such as HTTP clients. Their permissions
@@ -41,6 +45,7 @@ export class Gate {
   constructor(options: GateOptions) {
     this.#options = options;
     this.authenticator = options.authenticator;
+    this.upgradeSteps = new UpgradeSteps(() => options.broker.state.clusterVersion);
     this.usage = new UsageTracker(options.clock);
     this.usage.revision = options.broker.state.access.revision;
     this.onChange(() => {
@@ -102,6 +107,13 @@ export class Gate {
     if (!this.admits(identity)) return false;
     const { access } = this.#options.broker.state;
     return [...access.issuers()].some(({ name }) => access.mayRevokeTokens(identity, name));
+  }
+
+  /** Returns whether the administrator lets an identity's delayed messages and schedules outlive it. */
+  mayOutlive({ by, issuer }: Identity): boolean {
+    if (by === "service") return this.#options.serviceAllowsDelayed === true;
+    const stored = this.#options.broker.state.access.issuer(issuer);
+    return stored !== undefined && allowsDelayed(stored);
   }
 
   /** Returns an identity's permissions. An expired or revoked identity has none. */

@@ -35,6 +35,7 @@ export const other: { readonly [Key in keyof ServeConfig]: readonly [string, Ser
   loginTimeoutMs: ["2s", 2_000],
   loginCacheMs: ["5m", 300_000],
   loginConcurrency: ["8", 8],
+  loginAllowDelayed: ["true", true],
   autoCreate: ["false", false],
   recordPublishers: ["false", false],
   durability: ["os", "os"],

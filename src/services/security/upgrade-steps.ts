@@ -1,0 +1,42 @@
+/**
+ * Enforces the access rules that begin with cluster version 12, and remembers the commands that the affected
+ * programs need. `doctor` prints them, so that an operator can run them before the rules begin, or afterwards.
+ */
+import { LRUCache } from "lru-cache";
+import { JangadaError } from "../../base/errors.js";
+import { SAFE_ACCESS_SINCE } from "../../state-machine/cluster-version.js";
+
+export interface UpgradeStep {
+  /** What a client did that the rule forbids, as a clause such as "ana pulls from the consumer jobs". */
+  readonly cause: string;
+  /** The command with which an administrator allows it, with its arguments quoted for a shell. */
+  readonly command: string;
+  /** Returns whether the step is still missing. It is not once the administrator has run the command. */
+  readonly isMissing: () => boolean;
+}
+
+/** Clients choose some of the names in a step, so only the latest ones are kept. */
+const STEPS_MAX = 20;
+
+export class UpgradeSteps {
+  readonly #clusterVersion: () => number;
+  readonly #byCommand = new LRUCache<string, UpgradeStep>({ max: STEPS_MAX });
+
+  constructor(clusterVersion: () => number) {
+    this.#clusterVersion = clusterVersion;
+  }
+
+  /**
+   * Records that a request needs `step`. From cluster version 12, it throws `not_authorized` with `refusal`, which
+   * should name the step. Before, the request may go on.
+   */
+  require(step: UpgradeStep, refusal: string): void {
+    this.#byCommand.set(step.command, step);
+    if (this.#clusterVersion() >= SAFE_ACCESS_SINCE) throw new JangadaError("not_authorized", refusal);
+  }
+
+  /** Returns the steps that this process's clients have needed, and that are still missing. */
+  missing(): UpgradeStep[] {
+    return [...this.#byCommand.values()].filter((step) => step.isMissing());
+  }
+}
