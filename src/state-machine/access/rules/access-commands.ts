@@ -21,6 +21,7 @@ import {
   LOGIN_SERVICES_SINCE,
   PUBLISHER_PERMISSION_SINCE,
   REVOKED_TOKENS_SINCE,
+  SAFE_ACCESS_SINCE,
   TOKEN_GRANTS_SINCE,
 } from "../../cluster-version.js";
 import { dropDelaysOf } from "../../delays/rules/delay-commands.js";
@@ -71,6 +72,9 @@ export function applyLogOut(state: State, { user, cookie, expiresAtMs }: LogOutC
 
 /** Restricts the session to its current permissions, and returns whether its connection may stay open. */
 function mayStayConnected(state: State, session: SessionState): boolean {
+  // A blocked user's session keeps collecting messages, like an offline one, because the block may be lifted.
+  const isBlocked = state.access.user(session.identity.user)?.blocked === true;
+  if (isBlocked && state.clusterVersion >= SAFE_ACCESS_SINCE) return false;
   // Restrict the session's subscriptions to what its user may read. Skip a session from when access control
   // was off ("open"): it has no user yet, and must keep its undelivered messages until a user resumes it.
   const hasLost = session.identity.by !== "open" && restrictToPermissions(state, session);
