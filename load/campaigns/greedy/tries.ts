@@ -47,6 +47,8 @@ export const OUT_OF_REACH: readonly string[] = [
   ...["fill-group", "fill-group-letters", "bury-group"],
   // Only an administrator, or the back end that an issuer names, can revoke tokens.
   ...["revoke-tokens", "restore-tokens"],
+  // A renewed token replaces the identity of its connection, and stores nothing else.
+  "reauthenticate",
   // Only the leader reports that a backlog is full.
   "mark-backlog",
   // These commands belong to webhooks and bridges, which only an administrator can set up.

@@ -35,10 +35,23 @@ export function authenticateConnect(
   onWait: (check: Promise<unknown>) => void,
   onAuthenticated: (identity: Identity) => void,
 ): void {
+  const logIn = (): Identity | Promise<Identity> => {
+    const identity = context.gate.logIn(credentialsOf(context, connect, connection), connection.host);
+    if (identity instanceof Promise) onWait(identity);
+    return identity;
+  };
+  authenticate(connection, logIn, onAuthenticated);
+}
+
+/** Calls `onAuthenticated` with the result of `logIn`, or rejects the connection. Reading pauses while it waits. */
+export function authenticate(
+  connection: Connection,
+  logIn: () => Identity | Promise<Identity>,
+  onAuthenticated: (identity: Identity) => void,
+): void {
   let identity: Identity | Promise<Identity>;
   try {
-    identity = context.gate.logIn(credentialsOf(context, connect, connection), connection.host);
-    if (identity instanceof Promise) onWait(identity);
+    identity = logIn();
   } catch (error) {
     throw toPacketError(error);
   }
@@ -73,6 +86,7 @@ function credentialsOf(
   connect: ConnectPacket,
   { channel }: Connection,
 ): Credentials | null {
+  if (connect.authToken !== "") return { kind: "bearer", token: connect.authToken };
   if (connect.userName === null && connect.password === null) return channel.certificate;
   const user = connect.userName ?? "";
   const password = connect.password ?? new Uint8Array(0);
@@ -246,12 +260,12 @@ function assertQuota(account: UserAccount, kind: "connections" | "subscriptions"
 
 /** The identity of one connection, its current permissions, and its usage of the user's quotas. */
 export class ClientAccess {
-  readonly identity: Identity;
+  identity: Identity;
   permissions: Permissions;
   readonly #gate: Gate;
   readonly #connection: Connection;
-  readonly #cancelExpiry: Cancel;
-  #presence: PresenceHold | null = null;
+  #cancelExpiry: Cancel;
+  #presence: { readonly request: PresenceRequest; readonly hold: PresenceHold } | null = null;
   /** The number of this connection's subscriptions that are counted towards the user's quota. */
   #subscriptions = 0;
 
@@ -262,8 +276,30 @@ export class ClientAccess {
     this.#gate = gate;
     this.#connection = connection;
     this.account.connections += 1;
-    this.#cancelExpiry = gate.atExpiry(identity, () =>
-      connection.refuse("login_expired", "the credentials have expired: connect again with new ones"),
+    this.#cancelExpiry = this.#closeAtExpiry();
+  }
+
+  /** Replaces the identity with another of the same user. Throws `PacketRefused` if that may not be present. */
+  renew(presences: ServerContext["presences"], identity: Identity, clientId: string): void {
+    this.identity = identity;
+    this.permissions = this.#gate.permissionsOf(identity, clientId);
+    this.#cancelExpiry();
+    this.#cancelExpiry = this.#closeAtExpiry();
+    if (this.#presence === null) return;
+    const { request, hold } = this.#presence;
+    if (!this.permissions.mayWrite(request.topic, clientId))
+      throw new PacketRefused(
+        "not_authorized",
+        "the new token may not write the topic of the client's presence",
+      );
+    // The new hold comes first, so that the client is never shown as gone.
+    this.hold(presences, request, clientId);
+    hold.release();
+  }
+
+  #closeAtExpiry(): Cancel {
+    return this.#gate.atExpiry(this.identity, () =>
+      this.#connection.refuse("login_expired", "the credentials have expired: connect again with new ones"),
     );
   }
 
@@ -283,11 +319,14 @@ export class ClientAccess {
   hold(presences: ServerContext["presences"], request: PresenceRequest, clientId: string): void {
     const ended = (): void =>
       this.#connection.refuse("not_authorized", "the permission to write its presence topic was revoked");
-    this.#presence = presences.hold({ ...request, identity: this.identity, clientId, ended });
+    this.#presence = {
+      request,
+      hold: presences.hold({ ...request, identity: this.identity, clientId, ended }),
+    };
   }
 
   end(): void {
-    this.#presence?.release();
+    this.#presence?.hold.release();
     this.#cancelExpiry();
     this.countSubscriptions(0);
     this.account.connections -= 1;

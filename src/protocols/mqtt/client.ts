@@ -22,7 +22,6 @@ import { announcedReasons, departureOf, watchTakeover } from "./departure.js";
 import { KeepAlive, type KeepAliveClient } from "./keep-alive.js";
 import { type PacedClient, Pacer } from "./pacer.js";
 import { decodeAck } from "./packets/acknowledgement.js";
-import { checkAuth } from "./packets/auth.js";
 import { type ConnectFields, protocolOf } from "./packets/connect.js";
 import { decodeDisconnect } from "./packets/disconnect.js";
 import { bodyBytesToBuffer, checkLength, firstByteOf31 } from "./packets/fixed-header.js";
@@ -30,6 +29,7 @@ import { PacketType, PINGRESP, type ProtocolLevel, packetType } from "./packets/
 import { Reason } from "./packets/reason-codes.js";
 import { type MqttRefusal, type MqttRefusalCode, PacketRefused } from "./packets/refusal.js";
 import { MqttPublisher, type PublishingClient } from "./publisher.js";
+import { handleAuth } from "./reauthentication.js";
 import { refusalDisconnect, reportDiscarded } from "./refusal-notices.js";
 import { handleSubscribe } from "./subscribing.js";
 import { fullFilterOf, handleUnsubscribe, type SubscribingClient, Subscriptions } from "./subscriptions.js";
@@ -284,11 +284,8 @@ export class Client
         this.#disconnect(bytes, start, end);
         break;
       case PacketType.Auth:
-        checkAuth(bytes, start, end);
-        throw new PacketRefused(
-          "protocol_violation",
-          "AUTH, although CONNECT named no authentication method (MQTT-4.12.0-7)",
-        );
+        handleAuth(this, bytes, start, end);
+        break;
       default:
         throw new PacketRefused("protocol_violation", "a second CONNECT (MQTT-3.1.0-2)");
     }
@@ -394,7 +391,7 @@ export class Client
    */
   refreshPermissions(): void {
     const { access, subscriptions } = this;
-    const { gate, clock } = this.context;
+    const { gate } = this.context;
     const before = access.permissions;
     access.permissions = gate.permissionsOf(access.identity, this.id);
     // If the client's token or its signing key was withdrawn, its will message must not be published. This has
@@ -409,10 +406,15 @@ export class Client
       this.connection.refuse(...DISPLACED.revoked);
       return;
     }
+    this.permissionsChanged();
+  }
+
+  permissionsChanged(): void {
+    const { access, subscriptions } = this;
     // The user's rate limits may have been raised. Reading `access.account` loads the new limits. If they
     // allow it, resume the client's throttled publishes now.
     if (access.account.waitMs === 0 && this.#pacer?.isEmpty === false)
-      clock.soon(() => this.#pacer?.resume());
+      this.context.clock.soon(() => this.#pacer?.resume());
     subscriptions.narrow(access.permissions);
     subscriptions.applyChanges();
     this.pumpSoon();

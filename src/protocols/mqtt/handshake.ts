@@ -44,6 +44,7 @@ import { LEVEL_5, PacketType, type ProtocolLevel, packetType } from "./packets/p
 import { Reason } from "./packets/reason-codes.js";
 import { type MqttRefusal, PacketRefused } from "./packets/refusal.js";
 import { presenceIn } from "./presence.js";
+import { assertKnownMethod } from "./reauthentication.js";
 import { refusalConnack } from "./refusal-notices.js";
 import { isSysFilter } from "./sys/sys-board.js";
 
@@ -198,10 +199,7 @@ export class Handshake implements PacketHandler {
     }
     this.#clientId =
       connect.clientId === "" ? `jangada-${context.random.tag(ASSIGNED_ID_CHARACTERS)}` : connect.clientId;
-    // No method of enhanced authentication is supported (MQTT-4.12.0-1).
-    if (connect.authMethod !== null) {
-      throw new PacketRefused("bad_authentication_method", "an authentication method that is not served");
-    }
+    assertKnownMethod(context, connect);
     this.#presence = presenceIn(connect);
     assertUnconditionalWill(connect);
     const arrivedMs = context.broker.arrivalMs();
@@ -370,6 +368,7 @@ function connackOf(
     topicAliasMax: limits.topicAliasesMax,
     keepAliveSeconds: ifChanged(connect.keepAliveSeconds, keepAliveSeconds),
     responseInformation: connect.wantsResponseInformation ? responseTopics(clientId) : undefined,
+    authMethod: connect.authMethod ?? undefined,
     userProperties,
     ...response,
   };

@@ -10,6 +10,7 @@
  *     subscribe    session epoch count (flags filter [share] [subscriptionId])... [historyAfter]
  *     unsubscribe  session epoch count (filter share)...
  *     release      session epoch packetId
+ *     reauthenticate  session epoch login
  *     progress     count (flags session epoch [source] [through] [sentThrough] [count received...]
  *                  [count done...] [inflight] [window] [count begun...] [drops])...   (drops.ts)
  *     inflight     through count exchange...   (open-exchange.ts)
@@ -49,6 +50,7 @@ import type {
   OfSession,
   OpenSessionCommand,
   ProgressCommand,
+  ReauthenticateCommand,
   ReleaseCommand,
   SessionProgress,
   SubscribeCommand,
@@ -178,6 +180,15 @@ export const RELEASE_CODEC: CommandCodec<ReleaseCommand> = {
     writePacketId(writer, command.packetId);
   },
   read: (reader) => ({ kind: "release", ...readConnection(reader), packetId: readPacketId(reader) }),
+};
+
+export const REAUTHENTICATE_CODEC: CommandCodec<ReauthenticateCommand> = {
+  code: [0x98, 7],
+  write(writer, command) {
+    writeConnection(writer, command);
+    writeIdentity(writer, command.identity);
+  },
+  read: (reader) => ({ kind: "reauthenticate", ...readConnection(reader), identity: readIdentity(reader) }),
 };
 
 export const PROGRESS_CODEC: CommandCodec<ProgressCommand> = {

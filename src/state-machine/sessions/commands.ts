@@ -180,6 +180,12 @@ export interface ReleaseCommand extends OfSession {
   readonly packetId: number;
 }
 
+/** Gives a connected session a new identity of the same user, after an AUTH packet. Added in cluster version 12. */
+export interface ReauthenticateCommand extends OfSession {
+  readonly kind: "reauthenticate";
+  readonly identity: Identity;
+}
+
 /**
  * Reports which messages an MQTT client has been sent and has acknowledged. One report covers either its
  * ordinary subscriptions, the retained messages for one SUBSCRIBE, or one shared subscription. `received` and
@@ -324,6 +330,7 @@ export type SessionCommand =
   | SubscribeCommand
   | UnsubscribeCommand
   | ReleaseCommand
+  | ReauthenticateCommand
   | ProgressCommand
   | NodeUpCommand
   | NodeDownCommand

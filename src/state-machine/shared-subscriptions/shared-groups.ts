@@ -306,6 +306,12 @@ export class SharedGroups {
       for (const member of group.members.all()) if (group.refreshPermissions(member)) this.touch(group);
   }
 
+  /** Works out again what one connected subscriber may read, after it has renewed its token. */
+  identityChanged(session: SessionState): void {
+    for (const { group, member } of this.#membersOf(session))
+      if (group.refreshPermissions(member)) this.touch(group);
+  }
+
   /** Resumes deliveries to a session that has connected. Its `owner` and `epoch` must already be set. */
   online(session: SessionState): void {
     this.#left.delete(session);

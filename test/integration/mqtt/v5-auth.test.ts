@@ -1,4 +1,4 @@
-/** Tests that enhanced authentication (MQTT 5.0, 4.12) is refused, because no method is supported. */
+/** Tests that unknown authentication methods and misplaced AUTH packets (MQTT 5.0, 4.12) are refused. */
 import { afterEach, beforeEach, expect, it } from "vitest";
 import { bytes, RawClient } from "./support/raw-client.js";
 import { startMqtt, type TestServer } from "./support/server.js";

@@ -295,6 +295,7 @@ const accessCommand: fc.Arbitrary<Command> = fc.oneof(
     will: fc.option(will),
     identity: serviceLogin,
   }),
+  fc.record({ kind: fc.constant("reauthenticate"), ...connection, identity: serviceLogin }),
   fc.record({
     kind: fc.constant("delete-topic"),
     topic: text,

@@ -109,6 +109,10 @@ export class Greedy {
         expirySeconds: this.#chance.pick([0, 1e6, 1e6]),
         will: this.#chance.of(0.3) ? null : willOf(this.#topic(), this.#message()),
       }),
+    reauthenticate: () => {
+      const [session, epoch] = this.#connection();
+      return { kind: "reauthenticate", session, epoch, identity: this.#login() };
+    },
     "close-session": () => close(...this.#connection(), { withWill: true }),
     "displace-session": () => ({
       kind: "displace-session",

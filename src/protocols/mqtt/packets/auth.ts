@@ -1,22 +1,42 @@
-/**
- * Validates AUTH packets (MQTT 5.0, 3.15). Enhanced authentication is not supported, so the packet is parsed
- * only to choose the reason code for rejecting it.
- */
+/** Decodes and encodes AUTH packets (MQTT 5.0, 3.15), with which a client renews its token. */
 import { FieldReader, malformed, protocolError } from "./field-reader.js";
+import { PacketWriter } from "./packet-writer.js";
 import { PROPERTIES_OF, Property, readProperties } from "./properties.js";
-import { ALLOWED_REASONS } from "./reason-codes.js";
+import { PacketType } from "./protocol.js";
+import { ALLOWED_REASONS, Reason } from "./reason-codes.js";
+
+/** The only Authentication Method. Its Authentication Data is a JWT, or a token that a login service accepts. */
+export const TOKEN_METHOD = "token";
+
+/** The AUTH packet that confirms a re-authentication. It repeats the method (MQTT-4.12.0-5). */
+export const AUTH_SUCCESS: Buffer = new PacketWriter()
+  .uint8(Reason.Success)
+  .section(new PacketWriter().uint8(Property.AuthenticationMethod).text(TOKEN_METHOD))
+  .packet(PacketType.Auth << 4);
+
+export interface AuthPacket {
+  readonly reason: number;
+  readonly method: string;
+  /** The Authentication Data as text, or "" if there is none. */
+  readonly token: string;
+}
+
+export function tokenOf(authenticationData: Uint8Array | undefined): string {
+  return authenticationData === undefined ? "" : Buffer.from(authenticationData).toString();
+}
 
 /**
- * Validates an AUTH packet. Throws `PacketRefused` for a reason code that clients may not send
+ * Decodes an AUTH packet. Throws `PacketRefused` for a reason code that clients may not send
  * (MQTT-3.15.2-1), a missing Authentication Method (3.15.2.2.2) or invalid properties.
  */
-export function checkAuth(bytes: Buffer, start: number, end: number): void {
+export function decodeAuth(bytes: Buffer, start: number, end: number): AuthPacket {
   if (start === end) throw protocolError("AUTH with reason Success, which only servers send");
   const reader = new FieldReader(bytes, start, end);
   const reason = reader.uint8();
   if (!ALLOWED_REASONS.clientAuth.has(reason)) throw protocolError(`AUTH with reason ${reason}`);
   const properties = readProperties(reader, PROPERTIES_OF.auth);
   if (!reader.isAtEnd) throw malformed("AUTH with bytes after its properties");
-  if (properties.text(Property.AuthenticationMethod) === undefined)
-    throw protocolError("AUTH without a method");
+  const method = properties.text(Property.AuthenticationMethod);
+  if (method === undefined) throw protocolError("AUTH without a method");
+  return { reason, method, token: tokenOf(properties.binary(Property.AuthenticationData)) };
 }

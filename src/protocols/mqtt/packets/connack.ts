@@ -23,6 +23,8 @@ export interface Connack {
   readonly keepAliveSeconds?: number | undefined;
   readonly responseInformation?: string | undefined;
   readonly serverReference?: string | undefined;
+  /** The Authentication Method of CONNECT, which a successful CONNACK must repeat (MQTT-4.12.0-5). */
+  readonly authMethod?: string | undefined;
   /**
    * The Reason String. It is omitted, along with the user properties, if the packet would exceed the client's
    * Maximum Packet Size (MQTT-3.2.2-19, 3.2.2-20).
@@ -88,6 +90,7 @@ function propertiesOf(connack: Connack): PacketWriter {
   uint16(Property.ServerKeepAlive, connack.keepAliveSeconds);
   text(Property.ResponseInformation, connack.responseInformation);
   text(Property.ServerReference, connack.serverReference);
+  text(Property.AuthenticationMethod, connack.authMethod);
   text(Property.ReasonString, connack.reasonString);
   for (const [name, value] of connack.userProperties ?? []) {
     writer.uint8(Property.UserProperty).text(name).text(value);

@@ -1,8 +1,10 @@
 /** Decodes CONNECT (MQTT 3.1, 3.1.1 and 5.0; section 3.1 of each). */
+
 import { isUtf8 } from "node:buffer";
 import { limits } from "../../../base/limits/limits.js";
 import { isPrintable, isTopicName } from "../../../base/topic-names/topic-name.js";
 import { SESSION_NEVER_EXPIRES, type Will } from "../../../state-machine/command.js";
+import { tokenOf } from "./auth.js";
 import { FieldReader, malformed, protocolError } from "./field-reader.js";
 import {
   hasFormatError,
@@ -45,6 +47,8 @@ export interface ConnectPacket {
   /** Whether the client accepts reason strings and user properties in any packet (MQTT 5.0, 3.1.2.11.7). */
   readonly wantsProblemInformation: boolean;
   readonly authMethod: string | null;
+  /** The Authentication Data as text, or "" if there is none. */
+  readonly authToken: string;
   /** The user properties in their wire encoding, or `undefined` if the packet has none. */
   readonly userProperties?: Uint8Array | undefined;
   readonly userName: string | null;
@@ -83,6 +87,7 @@ function hasFields(connect: ConnectPacket, fields: ConnectFields): boolean {
     connect.receiveMax === fields.receiveMax &&
     connect.packetBytesMax === fields.packetBytesMax &&
     connect.topicAliasMax === fields.topicAliasMax &&
+    connect.authMethod === fields.authMethod &&
     connect.wantsProblemInformation === fields.wantsProblemInformation
   );
 }
@@ -97,6 +102,7 @@ function copyFields(connect: ConnectPacket, wantsVersions: boolean) {
     packetBytesMax: connect.packetBytesMax,
     topicAliasMax: connect.topicAliasMax,
     wantsProblemInformation: connect.wantsProblemInformation,
+    authMethod: connect.authMethod,
     wantsVersions,
   };
 }
@@ -236,6 +242,7 @@ export function decodeConnect(
     wantsResponseInformation: properties.number(Property.RequestResponseInformation) === 1,
     wantsProblemInformation: properties.number(Property.RequestProblemInformation) !== 0,
     authMethod,
+    authToken: tokenOf(properties.binary(Property.AuthenticationData)),
     userProperties: properties.forwarded.length > 0 ? Uint8Array.from(properties.forwarded) : undefined,
     userName,
     password,

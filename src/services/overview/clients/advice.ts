@@ -59,8 +59,8 @@ const CAUSES: Readonly<Record<string, readonly [string, string]>> = {
     "Set its library to MQTT 3.1, 3.1.1 or 5.0.",
   ],
   bad_authentication_method: [
-    "it asks for enhanced authentication, which Jangada does not offer",
-    "Remove the authentication method from its settings, and send a password or a token.",
+    "it asks for an authentication method that is not available",
+    "Set the method to `token`, which needs cluster version 12, or remove it and send a password.",
   ],
   malformed_packet: ["it sent a packet that is not valid MQTT", "Update or correct its MQTT library."],
   protocol_violation: ["it broke a rule of MQTT", "Update or correct its MQTT library."],

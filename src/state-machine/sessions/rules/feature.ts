@@ -15,6 +15,7 @@ import {
   INFLIGHT_TABLE_SINCE,
   PRESENCE_SINCE,
   PUBLISHER_PERMISSION_SINCE,
+  SAFE_ACCESS_SINCE,
   SHARED_WINDOWS_SINCE,
   STORED_GROUPS_SINCE,
 } from "../../cluster-version.js";
@@ -29,6 +30,7 @@ import {
   NODE_UP_CODEC,
   OPEN_SESSION_CODEC,
   PROGRESS_CODEC,
+  REAUTHENTICATE_CODEC,
   RELEASE_CODEC,
   SUBSCRIBE_CODEC,
   UNSUBSCRIBE_CODEC,
@@ -40,10 +42,17 @@ import type {
   SessionCommand,
 } from "../commands.js";
 import type { Session } from "../session-view.js";
-import { OPEN_SESSION_GROWTH, SUBSCRIBE_GROWTH } from "./growth.js";
+import { OPEN_SESSION_GROWTH, REAUTHENTICATE_GROWTH, SUBSCRIBE_GROWTH } from "./growth.js";
 import { SessionLoader } from "./load.js";
 import { applyAdmitEdge, applyNodeDown, applyNodeUp } from "./node-commands.js";
-import { applyClose, applyDisplace, applyOpen, applyProgress, applyRelease } from "./session-commands.js";
+import {
+  applyClose,
+  applyDisplace,
+  applyOpen,
+  applyProgress,
+  applyReauthenticate,
+  applyRelease,
+} from "./session-commands.js";
 import { settleDue } from "./session-lifecycle.js";
 import { applySubscribe, applyUnsubscribe } from "./subscription-commands.js";
 
@@ -121,6 +130,14 @@ export const SESSIONS = {
       growth: NO_GROWTH,
       outlivesDeadline: () => false,
       apply: applyRelease,
+    },
+    reauthenticate: {
+      since: () => SAFE_ACCESS_SINCE,
+      codec: REAUTHENTICATE_CODEC,
+      isAuthorized: isAdmin,
+      growth: REAUTHENTICATE_GROWTH,
+      outlivesDeadline: () => false,
+      apply: applyReauthenticate,
     },
     progress: {
       since: sinceOfProgress,

@@ -10,7 +10,7 @@ import { type Growth, JITTER_BYTES, Needs } from "../../needs.js";
 import { announcementCost } from "../../presence/costs.js";
 import type { State } from "../../state.js";
 import { checkWrite, demandTopic } from "../../topics/rules/growth.js";
-import type { OpenSessionCommand, SubscribeCommand, Will } from "../commands.js";
+import type { OpenSessionCommand, ReauthenticateCommand, SubscribeCommand, Will } from "../commands.js";
 import { identityCost, passCost, sessionCost, subscriptionsCost, willCost } from "../costs.js";
 import type { SessionState } from "../session-state.js";
 import { willBytesOf } from "../sessions.js";
@@ -27,6 +27,15 @@ const FEW_PASSES_BYTES = 16 * 1024;
 
 export const OPEN_SESSION_GROWTH: GrowthRules<OpenSessionCommand> = { disk: () => "takes", check: checkOpen };
 export const SUBSCRIBE_GROWTH: GrowthRules<SubscribeCommand> = { disk: () => "takes", check: checkSubscribe };
+/** A renewed token replaces the old one, so it is accepted on a full disk, and counts only if it is larger. */
+export const REAUTHENTICATE_GROWTH: GrowthRules<ReauthenticateCommand> = {
+  disk: () => "none",
+  check({ sessions }, { session, identity }, needs) {
+    const bytes = identityCost(identity) - identityCost(sessions.byNumber(session)?.identity ?? identity);
+    needs.user = identity.user;
+    if (bytes > 0) needs.memory = { kind: "session", bytes };
+  },
+};
 
 /**
  * Adds to `needs` the memory, disk space and quota that an MQTT CONNECT requires. If the will message names a

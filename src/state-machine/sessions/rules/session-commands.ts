@@ -18,6 +18,7 @@ import type {
   DisplaceSessionCommand,
   OpenSessionCommand,
   ProgressCommand,
+  ReauthenticateCommand,
   ReleaseCommand,
   SessionProgress,
 } from "../commands.js";
@@ -225,6 +226,20 @@ export function applyClose(state: State, command: CloseSessionCommand, effects: 
   });
   state.shares.blame(session);
   endConnection(state, session, effects);
+  return DONE;
+}
+
+/** Replaces a connection's identity. Its subscriptions, its groups and its will then follow the new permissions. */
+export function applyReauthenticate(state: State, command: ReauthenticateCommand): CommandResult {
+  const { identity } = command;
+  const session = connectedSession(state, command);
+  if (session === undefined) return DISPLACED;
+  if (identity.user !== session.identity.user) return { kind: "failed", code: "not_authorized" };
+  if (!state.access.admits(identity)) return { kind: "failed", code: "login_failed" };
+  state.sessions.setIdentity(session, identity);
+  restrictToPermissions(state, session);
+  state.sessions.touch(session, CHANGED_SESSION);
+  state.shares.identityChanged(session);
   return DONE;
 }
 

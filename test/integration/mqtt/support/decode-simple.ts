@@ -1,6 +1,6 @@
 /** Picks the decoder for a packet type, as a connection does. It covers all types except CONNECT and PUBLISH. */
 import { type AckType, decodeAck } from "../../../../src/protocols/mqtt/packets/acknowledgement.js";
-import { checkAuth } from "../../../../src/protocols/mqtt/packets/auth.js";
+import { decodeAuth } from "../../../../src/protocols/mqtt/packets/auth.js";
 import { decodeDisconnect } from "../../../../src/protocols/mqtt/packets/disconnect.js";
 import { PacketType } from "../../../../src/protocols/mqtt/packets/protocol.js";
 import { decodeSubscribe, decodeUnsubscribe } from "../../../../src/protocols/mqtt/packets/subscribe.js";
@@ -15,7 +15,7 @@ export function decodeSimple(level: 4 | 5, type: number, chunk: Buffer, start: n
     case PacketType.Disconnect:
       return decodeDisconnect(level, chunk, start, end);
     case PacketType.Auth:
-      checkAuth(chunk, start, end);
+      decodeAuth(chunk, start, end);
       return "auth";
     case PacketType.Pingreq:
       return "pingreq";

@@ -28,6 +28,7 @@ const PLAIN = {
   wantsResponseInformation: false,
   wantsProblemInformation: true,
   authMethod: null,
+  authToken: "",
   userName: null,
   password: null,
   will: null,
@@ -175,7 +176,11 @@ describe("CONNECT in 5.0", () => {
       "02 00 3c 04 17 00 19 01 00 02 'ab'",
       { wantsProblemInformation: false, wantsResponseInformation: true },
     ],
-    ["enhanced authentication", "02 00 3c 08 15 00 01 'm' 16 00 01 ff 00 02 'ab'", { authMethod: "m" }],
+    [
+      "enhanced authentication",
+      "02 00 3c 08 15 00 01 'm' 16 00 01 't' 00 02 'ab'",
+      { authMethod: "m", authToken: "t" },
+    ],
     ["no client id, and no clean start (3.1.3.1)", "00 00 3c 00 00 00", { clientId: "", cleanStart: false }],
     [
       "a password without a user name (3.1.2.9)",

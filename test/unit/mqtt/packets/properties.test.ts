@@ -1,7 +1,7 @@
 /** Tests every MQTT 5.0 property (2.2.2) in every packet that a client can send, with valid and invalid values. */
 import { describe, expect, it } from "vitest";
 import { decodeAck } from "../../../../src/protocols/mqtt/packets/acknowledgement.js";
-import { checkAuth } from "../../../../src/protocols/mqtt/packets/auth.js";
+import { decodeAuth } from "../../../../src/protocols/mqtt/packets/auth.js";
 import { decodeConnect } from "../../../../src/protocols/mqtt/packets/connect.js";
 import { decodeDisconnect } from "../../../../src/protocols/mqtt/packets/disconnect.js";
 import { readPublish } from "../../../../src/protocols/mqtt/packets/publish.js";
@@ -68,7 +68,7 @@ const carriers: Readonly<Record<string, Carrier>> = {
   AUTH: {
     before: "18",
     after: "",
-    decode: (...range) => ({ checked: checkAuth(...range) }),
+    decode: (...range) => ({ checked: decodeAuth(...range) }),
     may: [0x15, 0x16, 0x1f],
   },
 };
