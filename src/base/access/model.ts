@@ -104,10 +104,10 @@ export function forbidsDelayed({ settings }: Pick<Issuer, "settings">): boolean 
 
 /**
  * Returns whether an issuer's tokens may create schedules, and delayed messages that are due after they expire.
- * The setting exists since cluster version 12.
+ * The setting is stored as `forbidDelayed: false`, for the reason that `storedSettings` gives.
  */
 export function allowsDelayed({ settings }: Pick<Issuer, "settings">): boolean {
-  return valueIn(settings, "allowDelayed") === true;
+  return valueIn(settings, "forbidDelayed") === false;
 }
 
 /**
