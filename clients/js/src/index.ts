@@ -9,6 +9,7 @@ export type {
   GrantReason,
   Grants,
   Issuer,
+  IssuerChange,
   IssuerSettings,
   Issuers,
   Limits,

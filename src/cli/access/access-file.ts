@@ -65,6 +65,7 @@ export interface ParsedFile {
 
 const LISTS: readonly string[] = ["users", "grants", "deny", "limits", "issuers", "groups"];
 const NUMBERS: readonly string[] = LIMIT_NAMES;
+const SWITCHES: readonly string[] = ["blocked", "forbidDelayed", "allowDelayed", "sharedUsers"];
 const NULL = /^(~|null|Null|NULL)$/;
 const QUOTES = 'a value that begins with @, % or # needs quotes, as in "@devices"';
 const CURLY_QUOTED = /^[“„‘].*[”“’]$/;
@@ -104,7 +105,7 @@ type Refuse = (problem: string, at?: object | number) => never;
 function typedText(key: string, text: string): unknown {
   if (LISTS.includes(key) && NULL.test(text)) return [];
   if (key === "passwordHash") return NULL.test(text) ? null : text;
-  if (key === "blocked" || key === "forbidDelayed") return switchOf(text);
+  if (SWITCHES.includes(key)) return switchOf(text);
   if (!NUMBERS.includes(key) || text.trim() === "") return text;
   if (Number.isFinite(Number(text))) return Number(text);
   return (key === "bytesPerSecond" ? parseBytes(text) : undefined) ?? text;

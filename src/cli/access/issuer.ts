@@ -3,6 +3,7 @@
 import type * as Wire from "../../../clients/js/src/wire.js";
 import { ConfigError, JangadaError } from "../../base/errors.js";
 import { path, printable, toggle } from "../../config/kinds.js";
+import { suggestion } from "../../config/nearest.js";
 import { type CliCommand, flagsOf, type Given, jsonOption } from "../base/command.js";
 import { ClientFailure } from "../base/failure.js";
 import { oneLine, report } from "../base/output.js";
@@ -50,7 +51,15 @@ const settings = {
   },
   "forbid-delayed": {
     kind: toggle(),
-    help: "do not let its tokens create, list or cancel delayed messages and schedules, which outlive a token",
+    help: "do not let its tokens create, list or cancel any delayed messages and schedules",
+  },
+  "allow-delayed": {
+    kind: toggle(),
+    help: "let its tokens create schedules, and delayed messages that are due after the token expires",
+  },
+  "shared-users": {
+    kind: toggle(),
+    help: "its users are the same as those with the same names from other issuers or the login service",
   },
   revoker: {
     kind: printable("WHO"),
@@ -58,27 +67,50 @@ const settings = {
     help: "a user or @group that may revoke this issuer's tokens without being an administrator (default: none)",
   },
 };
-const options = { ...settings, json: jsonOption, ...nodeOptions };
+
+/** The flags of the optional settings, and their fields in the HTTP API. */
+const OPTIONAL = {
+  "user-claim": "userClaim",
+  "groups-claim": "groupsClaim",
+  "grants-claim": "grantsClaim",
+  "user-prefix": "userPrefix",
+  "admin-group": "adminGroup",
+  "forbid-delayed": "forbidDelayed",
+  "allow-delayed": "allowDelayed",
+  "shared-users": "sharedUsers",
+  revoker: "revoker",
+} as const;
+const OPTIONAL_FLAGS = Object.keys(OPTIONAL) as readonly (keyof typeof OPTIONAL)[];
+
+const options = {
+  ...settings,
+  unset: { kind: printable("A,B"), help: "set: the settings to remove, such as admin-group,revoker" },
+  json: jsonOption,
+  ...nodeOptions,
+};
 
 type IssuerOptions = Given<typeof options>;
 
 export const issuer: CliCommand = verbCommand({
   name: "issuer",
-  usage: "issuer add|ls|rm [ISSUER]",
+  usage: "issuer add|set|ls|rm [ISSUER]",
   summary: "accept JSON Web Tokens (JWT) from an identity provider",
   options,
   verbs: {
     add: { takes: ["ISSUER"], flags: flagsOf(settings), run: add },
+    set: { takes: ["ISSUER"], flags: [...flagsOf(settings), "unset"], run: set },
     ls: { takes: [], run: list },
     rm: { takes: ["ISSUER"], run: remove },
   },
   help: `Subcommands:
   issuer add ISSUER   accept its tokens; needs --audience, --algorithms, and --keys or --jwks-url
+  issuer set ISSUER   change only the settings that you name; this closes its users' connections
   issuer ls           list the issuers
   issuer rm ISSUER    stop accepting its tokens
 
-ISSUER must equal the iss claim of the tokens. Adding an issuer again replaces its settings. Once
-the first issuer is added, clients must authenticate.`,
+ISSUER must equal the iss claim of the tokens. Once the first issuer is added, clients must
+authenticate. Several issuers need a --user-prefix each, or --shared-users. Adding an issuer again
+replaces its settings, but keeps the restrictions that you omit.`,
   target: selectNode,
 });
 
@@ -95,69 +127,97 @@ async function keysOf(file: string, algorithms: readonly string[]): Promise<unkn
   }
 }
 
-async function add(base: URL, [name = ""]: readonly string[], given: IssuerOptions): Promise<void> {
-  const { audience, keys, "jwks-url": jwksUrl } = given;
-  if (
-    audience === undefined ||
-    given.algorithms === undefined ||
-    (keys === undefined) === (jwksUrl === undefined)
-  )
-    throw new ConfigError("issuer add needs --audience, --algorithms, and either --keys or --jwks-url");
-  const algorithms = splitCommaList(given.algorithms);
+/** Sends the settings that the flags name, with `more` fields, and prints the warnings about them. */
+async function send(
+  base: URL,
+  method: "PUT" | "PATCH",
+  name: string,
+  given: IssuerOptions,
+  more: object,
+): Promise<Wire.TrustedIssuer> {
   const body = {
-    audience,
-    algorithms,
-    keys: keys && (await keysOf(keys, algorithms)),
-    jwksUrl,
-    userClaim: given["user-claim"],
-    groupsClaim: given["groups-claim"],
-    grantsClaim: given["grants-claim"],
-    userPrefix: given["user-prefix"],
-    adminGroup: given["admin-group"],
-    // Omit the field if it is off, because older nodes reject it.
-    forbidDelayed: given["forbid-delayed"] || undefined,
-    revoker: given.revoker,
+    audience: given.audience,
+    algorithms: given.algorithms && splitCommaList(given.algorithms),
+    jwksUrl: given["jwks-url"],
+    ...Object.fromEntries(OPTIONAL_FLAGS.map((flag) => [OPTIONAL[flag], given[flag]])),
+    ...more,
   };
-  const before = (await clientOf(base).issuers.list()).find((row) => row.name === name);
   const asked = { query: { name }, body };
-  const response = await call<Wire.TrustedIssuer>(base, "PUT access/issuers", { closed: "boolean" }, asked);
+  const response = await call<Wire.TrustedIssuer>(
+    base,
+    `${method} access/issuers`,
+    { closed: "boolean" },
+    asked,
+  );
   await noteClosed(base, response);
-  const admins = body.adminGroup ? `, and those with the group ${body.adminGroup} are administrators` : "";
-  const grants = body.grantsClaim ? ` with the grants in their claim ${body.grantsClaim}` : "";
-  await report(given, { name, ...response }, [`tokens of ${name} are accepted${grants}${admins}`]);
   // Warn if `--admin-group`, which takes one group, was given a list such as `a,b`. A comma after an equals
   // sign causes no warning, because an LDAP name such as `cn=a,dc=b` is a single group.
-  if (/^[^=]*,/.test(body.adminGroup ?? ""))
+  if (/^[^=]*,/.test(given["admin-group"] ?? ""))
     await warn(["--admin-group takes one group, so the comma counts as a part of its name"]);
-  if (before?.adminGroup !== undefined && admins === "")
-    await warn([
-      `${before.adminGroup} are no longer administrators; to keep them, add the issuer with --admin-group`,
-    ]);
-  if (before?.grantsClaim !== undefined && grants === "")
-    await warn([
-      "the grants in its tokens no longer apply; to keep them, add the issuer with --grants-claim",
-    ]);
-  if (before?.forbidDelayed && !body.forbidDelayed)
-    await warn([
-      "its tokens may use delayed messages and schedules again; to prevent that, add the issuer with --forbid-delayed",
-    ]);
-  if (before?.revoker !== undefined && !body.revoker)
-    await warn([
-      `${before.revoker} may no longer revoke its tokens; to allow that, add the issuer with --revoker`,
-    ]);
-  if (before !== undefined && body.forbidDelayed) await warn(stoppedDelayWarnings(base));
+  await warn(response.warnings ?? []);
+  if (given["forbid-delayed"] && !response.closed) await warn(stoppedDelayWarnings(base));
+  return response;
+}
+
+async function add(base: URL, [name = ""]: readonly string[], given: IssuerOptions): Promise<void> {
+  const { audience, algorithms, keys, "admin-group": adminGroup, "grants-claim": grantsClaim } = given;
+  if (
+    audience === undefined ||
+    algorithms === undefined ||
+    (keys === undefined) === (given["jwks-url"] === undefined)
+  )
+    throw new ConfigError("issuer add needs --audience, --algorithms, and either --keys or --jwks-url");
+  const more = { keys: keys && (await keysOf(keys, splitCommaList(algorithms))) };
+  const response = await send(base, "PUT", name, given, more);
+  const admins = adminGroup ? `, and those with the group ${adminGroup} are administrators` : "";
+  const grants = grantsClaim ? ` with the grants in their claim ${grantsClaim}` : "";
+  await report(given, { name, ...response }, [`tokens of ${name} are accepted${grants}${admins}`]);
+}
+
+/** Returns the fields that `--unset` removes. Throws `ConfigError` for a setting that cannot be removed. */
+function unsetFields(given: IssuerOptions): Record<string, null> {
+  const fields: Record<string, null> = {};
+  for (const word of splitCommaList(given.unset ?? "")) {
+    const flag = OPTIONAL_FLAGS.find((one) => one === word.replace(/^--/, ""));
+    if (flag === undefined) throw new ConfigError(`flag --unset: takes ${OPTIONAL_FLAGS.join(", ")}`);
+    if (given[flag] !== undefined) throw new ConfigError(`flag --${flag}: not together with --unset ${flag}`);
+    fields[OPTIONAL[flag]] = null;
+  }
+  return fields;
+}
+
+async function set(base: URL, [name = ""]: readonly string[], given: IssuerOptions): Promise<void> {
+  const unset = unsetFields(given);
+  if (given.unset === undefined && flagsOf(settings).every((flag) => given[flag] === undefined))
+    throw new ConfigError("issuer set needs a setting to change, such as --allow-delayed");
+  const issuers = await clientOf(base).issuers.list();
+  const stored = issuers.find((row) => row.name === name);
+  if (stored === undefined) {
+    const similar = suggestion(
+      name,
+      issuers.map((row) => row.name),
+    );
+    throw new ClientFailure("issuer_not_found", oneLine(`there is no issuer ${name}${similar}`));
+  }
+  const algorithms = given.algorithms === undefined ? stored.algorithms : splitCommaList(given.algorithms);
+  const keys = given.keys && (await keysOf(given.keys, algorithms));
+  const response = await send(base, "PATCH", name, given, { keys, ...unset });
+  await report(given, { name, ...response }, [`changed ${name}`]);
 }
 
 async function list(base: URL, _args: readonly string[], given: IssuerOptions): Promise<void> {
   for (const row of await clientOf(base).issuers.list()) {
     const keys = row.jwksUrl ?? (row.keys === undefined ? "shared secret" : "stored keys");
-    const admins = row.adminGroup === undefined ? [] : [`administrators: ${row.adminGroup}`];
-    const grants = row.grantsClaim === undefined ? [] : [`grants claim: ${row.grantsClaim}`];
-    const delayed = row.forbidDelayed ? ["no delayed messages"] : [];
-    const revoker = row.revoker === undefined ? [] : [`revoker: ${row.revoker}`];
-    await report(given, row, [
-      [row.name, row.audience, row.algorithms.join(","), keys, ...admins, ...grants, ...delayed, ...revoker],
-    ]);
+    const details = [
+      row.adminGroup && `administrators: ${row.adminGroup}`,
+      row.grantsClaim && `grants claim: ${row.grantsClaim}`,
+      row.forbidDelayed && "no delayed messages",
+      row.allowDelayed && "delayed messages may outlive tokens",
+      row.revoker && `revoker: ${row.revoker}`,
+      row.userPrefix && `user prefix: ${row.userPrefix}`,
+      row.sharedUsers && "shared users",
+    ].filter((detail) => typeof detail === "string");
+    await report(given, row, [[row.name, row.audience, row.algorithms.join(","), keys, ...details]]);
   }
 }
 

@@ -2,6 +2,7 @@
 import { isUtf8 } from "node:buffer";
 import { createPublicKey } from "node:crypto";
 import { isGroupName, isImpliedGroup, isUserName } from "../../base/access/check.js";
+import type { Issuer } from "../../base/access/model.js";
 import { JangadaError } from "../../base/errors.js";
 import { authenticationLimits } from "../../base/limits/limits.js";
 import { markedEncoding } from "../../config/encoding.js";
@@ -36,6 +37,10 @@ export interface IssuerSettings {
   readonly adminGroup?: string;
   /** Whether the issuer's tokens may not create, list or cancel delayed messages and schedules. */
   readonly forbidDelayed?: boolean;
+  /** Whether the issuer's tokens may create schedules, and delayed messages that are due after they expire. */
+  readonly allowDelayed?: boolean;
+  /** Whether the issuer's users are meant to be the same as those with the same names from other sources. */
+  readonly sharedUsers?: boolean;
   /** The user or `@group` that may revoke the issuer's tokens without being an administrator. */
   readonly revoker?: string;
 }
@@ -48,13 +53,14 @@ const OPTIONAL_TEXTS = [
   "grantsClaim",
   "revoker",
 ] as const;
+const SWITCHES = ["forbidDelayed", "allowDelayed", "sharedUsers"] as const;
 const FIELDS: readonly string[] = [
   "audience",
   "algorithms",
   "keys",
   "jwksUrl",
   ...OPTIONAL_TEXTS,
-  "forbidDelayed",
+  ...SWITCHES,
 ];
 const PEM_BLOCK = /-----BEGIN ([A-Z ]*(?:KEY|CERTIFICATE))-----.*?-----END \1-----/gs;
 
@@ -91,9 +97,30 @@ export function checkIssuer(given: unknown): IssuerSettings {
   )
     refuse("the grants claim must differ from the user claim and the groups claim");
   if (texts.revoker !== undefined) checkRevoker(texts.revoker);
-  const forbidDelayed = given["forbidDelayed"] ?? false;
-  if (typeof forbidDelayed !== "boolean") refuse("forbidDelayed must be true or false");
-  return { audience, algorithms, ...source, ...texts, ...(forbidDelayed && { forbidDelayed }) };
+  const switches: Partial<Record<(typeof SWITCHES)[number], true>> = {};
+  for (const field of SWITCHES) {
+    if (typeof (given[field] ?? false) !== "boolean") refuse(`${field} must be true or false`);
+    if (given[field] === true) switches[field] = true;
+  }
+  if (switches.forbidDelayed && switches.allowDelayed)
+    refuse("give either --forbid-delayed (forbidDelayed) or --allow-delayed (allowDelayed)");
+  return { audience, algorithms, ...source, ...texts, ...switches };
+}
+
+/**
+ * Returns the stored form of an issuer's settings, in which `allowDelayed` is `forbidDelayed: false`. Release
+ * 1.3.0 refuses the tokens of an issuer with an unknown field, but it accepts that value and never stores it.
+ * So the allowance can be given during a rolling upgrade, before the rule that needs it begins.
+ */
+export function storedSettings({ allowDelayed, ...others }: IssuerSettings): string {
+  return JSON.stringify(allowDelayed ? { ...others, forbidDelayed: false } : others);
+}
+
+/** Reads the settings that `storedSettings` has written. */
+export function settingsOf({ settings }: Issuer): IssuerSettings {
+  const stored: IssuerSettings = JSON.parse(settings);
+  const { forbidDelayed, ...others } = stored;
+  return forbidDelayed === false ? { ...others, allowDelayed: true } : stored;
 }
 
 function checkRevoker(name: string): void {

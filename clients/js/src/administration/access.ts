@@ -143,6 +143,9 @@ export interface IssuerSettings
 
 export interface Issuer extends IssuerSettings, Pick<Wire.Issuer, "name"> {}
 
+/** The settings of an issuer to change. `null` removes an optional one. */
+export type IssuerChange = { readonly [Field in keyof IssuerSettings]?: IssuerSettings[Field] | null };
+
 const ISSUERS = "access/issuers";
 
 export class Issuers {
@@ -154,11 +157,18 @@ export class Issuers {
 
   /**
    * Adds or replaces an issuer, so that the cluster trusts tokens whose `iss` claim is `name`. Like the first
-   * user, the first issuer permanently turns on access control.
+   * user, the first issuer permanently turns on access control. An existing issuer keeps the restrictions that
+   * `settings` omits, such as `forbidDelayed`.
    */
   async set(name: string, settings: IssuerSettings, options: Cancellable = {}): Promise<void> {
     const signal = signalOf("issuers.set", options);
     await this.#send({ method: "PUT", path: ISSUERS, query: { name }, ...json(settings), signal });
+  }
+
+  /** Changes only the given settings of an issuer, and closes its users' connections. Throws `issuer_not_found`. */
+  async change(name: string, changes: IssuerChange, options: Cancellable = {}): Promise<void> {
+    const signal = signalOf("issuers.change", options);
+    await this.#send({ method: "PATCH", path: ISSUERS, query: { name }, ...json(changes), signal });
   }
 
   /**

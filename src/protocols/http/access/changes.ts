@@ -16,7 +16,18 @@ import {
 } from "../../../base/access/model.js";
 import type { AccessRules } from "../../../base/access/rules.js";
 import { invalid, JangadaError } from "../../../base/errors.js";
-import { DENY_RULES_SINCE, REVOKED_TOKENS_SINCE } from "../../../state-machine/cluster-version.js";
+import { settingsOf } from "../../../services/security/issuers.js";
+import {
+  DENY_RULES_SINCE,
+  REVOKED_TOKENS_SINCE,
+  SAFE_ACCESS_SINCE,
+} from "../../../state-machine/cluster-version.js";
+
+/** The changes that carry out a request, and what its sender should know about them. */
+export interface Plan {
+  readonly changes: readonly AccessChange[];
+  readonly warnings: readonly string[];
+}
 
 /**
  * Quotes a name if it is empty, or contains whitespace, a quote, a comma or an unprintable character.
@@ -46,6 +57,9 @@ function describeIssuer(issuer: Issuer): string {
   if (claim !== "") powers.push(`tokens carry grants in ${quoteIfNeeded(claim)}`);
   if (revokerOf(issuer) !== "") powers.push(`${quoteIfNeeded(revokerOf(issuer))} may revoke tokens`);
   if (forbidsDelayed(issuer)) powers.push("no delayed messages");
+  const { allowDelayed, sharedUsers } = settingsOf(issuer);
+  if (allowDelayed) powers.push("delayed messages may outlive tokens");
+  if (sharedUsers) powers.push("shared users");
   return `set issuer ${quoteIfNeeded(issuer.name)}${powers.length > 0 ? `: ${powers.join(", ")}` : ""}`;
 }
 
@@ -111,6 +125,8 @@ export function assertApplicable(clusterVersion: number, changes: readonly Acces
   if (changes.some(({ op }) => op === "deny")) assertDenyRulesSupported(clusterVersion);
   if (changes.some((one) => one.op === "set-issuer" && (forbidsDelayed(one) || revokerOf(one) !== "")))
     assertSupported(clusterVersion, REVOKED_TOKENS_SINCE, "an issuer's --forbid-delayed and --revoker");
+  if (changes.some((one) => one.op === "set-issuer" && settingsOf(one).sharedUsers))
+    assertSupported(clusterVersion, SAFE_ACCESS_SINCE, "issuers with --shared-users");
   for (const change of changes) {
     const problem = problemOfChange(change);
     if (problem === null) continue;

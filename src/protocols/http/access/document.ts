@@ -15,12 +15,13 @@ import {
   type UserLimits,
 } from "../../../base/access/model.js";
 import type { AccessRules } from "../../../base/access/rules.js";
-import { invalid, JangadaError } from "../../../base/errors.js";
+import { invalid } from "../../../base/errors.js";
 import { limits as accessLimits } from "../../../base/limits/limits.js";
 import { switchOf } from "../../../config/kinds.js";
-import { checkIssuer, type IssuerSettings, withoutSecrets } from "../../../services/security/issuers.js";
+import { type IssuerSettings, settingsOf, withoutSecrets } from "../../../services/security/issuers.js";
 import { isPasswordHash } from "../../../services/security/passwords.js";
 import { sortedGroups } from "./changes.js";
+import { issuerAsListed } from "./issuer-changes.js";
 
 /**
  * Wraps a schema so that string input is first trimmed, lowercased and converted by `read`. Templates and
@@ -133,9 +134,9 @@ export function limitsRows(rules: AccessRules): (UserLimits & { to: string })[] 
 }
 
 export function issuerRows(rules: AccessRules): (Readonly<IssuerSettings> & { name: string })[] {
-  return sortedBy(rules.issuers(), nameOf).map(({ name, settings }) => ({
-    name,
-    ...withoutSecrets(JSON.parse(settings)),
+  return sortedBy(rules.issuers(), nameOf).map((issuer) => ({
+    name: issuer.name,
+    ...withoutSecrets(settingsOf(issuer)),
   }));
 }
 
@@ -165,31 +166,6 @@ export function withLimits(
   const limits = { ...base };
   for (const name of LIMIT_NAMES) limits[name] = given[name] ?? base[name];
   return limits;
-}
-
-/**
- * Returns the change to the access rules that gives the JWT issuer `name` the settings in `given`. The list
- * is empty if the issuer already has them.
- *
- * Exported settings omit secret keys, and importing them again must not erase those secrets. So if
- * `given.keys` equals the exported form of the stored keys, the stored keys are kept.
- */
-export function issuerChanges(
-  rules: AccessRules,
-  name: string,
-  given: Record<string, unknown>,
-): AccessChange[] {
-  const stored: IssuerSettings | null = JSON.parse(rules.issuer(name)?.settings ?? "null");
-  const keepsKeys =
-    stored?.keys !== undefined &&
-    given["jwksUrl"] === undefined &&
-    isDeepStrictEqual(given["keys"], withoutSecrets(stored).keys);
-  try {
-    const settings = JSON.stringify(checkIssuer(keepsKeys ? { ...given, keys: stored.keys } : given));
-    return isDeepStrictEqual(JSON.parse(settings), stored) ? [] : [{ op: "set-issuer", name, settings }];
-  } catch (error) {
-    throw error instanceof JangadaError ? invalid(`issuer ${quoted(name)}: ${error.message}`) : error;
-  }
 }
 
 function userChanges(stored: User | undefined, row: AccessDocument["users"][number]): AccessChange[] {
@@ -255,7 +231,7 @@ export function changesTo(
 
   for (const name of dropped("issuers", Array.from(rules.issuers(), nameOf), issuers.map(nameOf)))
     changes.push({ op: "remove-issuer", name });
-  for (const { name, ...given } of issuers) changes.push(...issuerChanges(rules, name, given));
+  for (const { name, ...given } of issuers) changes.push(...issuerAsListed(rules, name, given).changes);
 
   if (changes.length > 0 && [users, grants, limits, issuers].every(({ length }) => length === 0))
     throw invalid("the document is empty and would remove all users and grants; begin with an export");

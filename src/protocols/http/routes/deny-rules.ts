@@ -3,8 +3,9 @@ import * as z from "zod";
 import type { AccessChange } from "../../../base/access/model.js";
 import { JangadaError } from "../../../base/errors.js";
 import { assertDenyRulesSupported, warningsOf } from "../access/changes.js";
+import { commitAccessChanges, READ_ERRORS, warningList } from "../access/commit.js";
 import { denyPermission, denyRow, grantFilter, grantRows, subject } from "../access/document.js";
-import { commitAccessChanges, listOfRules, permissionList, READ_ERRORS, warningList } from "./access.js";
+import { listOfRules, permissionList } from "./grants.js";
 import { NO_CONTENT, type Route, route, WRITE_ERRORS } from "./route.js";
 
 const ruleList = z.array(denyRow);

@@ -4,10 +4,10 @@ import type { User } from "../../../base/access/model.js";
 import { invalid, JangadaError } from "../../../base/errors.js";
 import { generatePassword } from "../../../services/security/passwords.js";
 import { describeAccessChange, sortedGroups } from "../access/changes.js";
+import { closedFlag, commitAccessChanges } from "../access/commit.js";
 import { blockedFlag, groupList, sortedBy } from "../access/document.js";
 import type { HttpContext } from "../context.js";
 import { pageQuery } from "../request/query.js";
-import { closedFlag, commitAccessChanges } from "./access.js";
 import { type Json, NO_CONTENT, type Route, route, WRITE_ERRORS } from "./route.js";
 
 const chosenPassword = z.string().min(1, "must not be empty").nullish();
