@@ -53,7 +53,10 @@ export class Administrator {
   /** Adds a cluster's first user, which turns authentication on. */
   static async first(http: HttpAddress | null): Promise<Administrator> {
     if (http === null) throw new Error("does not speak HTTP");
-    return new Administrator(http, JSON.parse(await post(http, "/access/users", { name: "root" })));
+    return new Administrator(
+      http,
+      JSON.parse(await post(http, "/access/users", { name: "root", groups: ["@admins"] })),
+    );
   }
 
   /** Adds a user with a generated password. */

@@ -60,8 +60,8 @@ export function LoginGate({ auth, children }: AdmittedProps): VNode {
       </Form>
       <p class="foot">
         <small>
-          A token from your identity provider works as the password, without a name. To add a user, run this
-          on the node's machine: <code>jangada user add NAME</code>
+          A token from your identity provider works as the password, without a name. To add an administrator,
+          run this on the node's machine: <code>jangada user add NAME --groups @admins</code>
         </small>
       </p>
     </section>

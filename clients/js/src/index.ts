@@ -4,6 +4,7 @@ export type {
   Access,
   AccessDocument,
   ExportedAccess,
+  Forceable,
   Grant,
   Granted,
   GrantReason,

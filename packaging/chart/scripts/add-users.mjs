@@ -57,7 +57,7 @@ async function ensure(role) {
 
 async function main() {
   const hasUsers = (await firstUser()) !== undefined;
-  // The first user becomes an administrator, so it must not be the one for metrics.
+  // The first user turns on authentication, so it must not be the one for metrics.
   if (!hasUsers && !USERS.admin) return;
   if (USERS.admin && (!hasUsers || existsSync(RESTORED))) await ensure("admin");
   rmSync(RESTORED, { force: true });

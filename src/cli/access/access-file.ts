@@ -65,7 +65,13 @@ export interface ParsedFile {
 
 const LISTS: readonly string[] = ["users", "grants", "deny", "limits", "issuers", "groups"];
 const NUMBERS: readonly string[] = LIMIT_NAMES;
-const SWITCHES: readonly string[] = ["blocked", "forbidDelayed", "allowDelayed", "sharedUsers"];
+const SWITCHES: readonly string[] = [
+  "blocked",
+  "hasPassword",
+  "forbidDelayed",
+  "allowDelayed",
+  "sharedUsers",
+];
 const NULL = /^(~|null|Null|NULL)$/;
 const QUOTES = 'a value that begins with @, % or # needs quotes, as in "@devices"';
 const CURLY_QUOTED = /^[“„‘].*[”“’]$/;

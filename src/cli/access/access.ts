@@ -16,19 +16,30 @@ import { call, clientOf } from "../remote/api.js";
 import { confirmRemovals } from "../remote/confirmation.js";
 import { nodeOptions, selectNode } from "../remote/select-node.js";
 import { formatGrant, formatImported, formatSuggestedGrant, importAccess } from "./api.js";
+import { unlessLockedOut } from "./lockout.js";
 import { groupOf, parsePermissions, splitCommaList } from "./names.js";
 import { fileText } from "./read-input.js";
 import { noteClosed, openNodeWarnings, stoppedDelayWarnings, warn } from "./warnings.js";
 
 const options = {
   "client-id": { kind: text("ID"), help: "why: the MQTT client id, for rules with %c" },
-  groups: { kind: text("@A,@B"), help: "why: the groups in the user's token" },
+  groups: {
+    kind: text("@A,@B"),
+    help: "why: the groups to assume, instead of those of the user's connected client",
+  },
   "no-hashes": {
     kind: toggle(),
-    help: "export: leave out the password hashes; apply then keeps the stored ones",
+    help: "export: leave out the password hashes, which is the default",
+  },
+  "with-hashes": {
+    kind: toggle(),
+    help: "export, apply: move users to a new cluster with their password hashes; keep such a file secret",
   },
   "dry-run": { kind: toggle(), help: "apply, import: change nothing, and print what would change" },
-  yes: { kind: toggle(), help: "apply: do not ask before removing users' delayed messages and backlogs" },
+  yes: {
+    kind: toggle(),
+    help: "apply: do not ask before removing users' delayed messages and backlogs, or locking yourself out",
+  },
   passwords: { kind: path("FILE"), help: "import: mosquitto's password_file" },
   acl: { kind: path("FILE"), help: "import: mosquitto's acl_file" },
   anonymous: { kind: toggle(), help: "import: set this if mosquitto ran with allow_anonymous true" },
@@ -45,8 +56,8 @@ export const access: CliCommand = verbCommand({
   options,
   verbs: {
     why: { takes: ["USER", "read|write", "TOPIC"], flags: ["client-id", "groups"], run: why },
-    export: { takes: [], flags: ["no-hashes"], run: exportRules },
-    apply: { takes: ["FILE"], flags: ["dry-run", "yes"], run: apply },
+    export: { takes: [], flags: ["no-hashes", "with-hashes"], run: exportRules },
+    apply: { takes: ["FILE"], flags: ["dry-run", "with-hashes", "yes"], run: apply },
     import: { takes: [], flags: ["dry-run", "passwords", "acl", "anonymous"], run: fromMosquitto },
   },
   help: `Subcommands:
@@ -58,8 +69,13 @@ export const access: CliCommand = verbCommand({
                                               the key deny leaves the deny rules unchanged
   access import --passwords FILE --acl FILE   add the users and rules from mosquitto's files
 
+apply never changes a stored password and never lifts a block, so an old file cannot undo them.
 apply and import are atomic. import lists the lines that work differently in Jangada than in
 mosquitto, such as patterns that it has to grant to each user by name.`,
+  check(_verb, _args, given) {
+    if (given["no-hashes"] === true && given["with-hashes"] === true)
+      throw new ConfigError("flag --with-hashes: not together with --no-hashes");
+  },
   target: selectNode,
 });
 
@@ -89,8 +105,7 @@ async function why(
 }
 
 async function exportRules(base: URL, _args: readonly string[], given: AccessOptions): Promise<void> {
-  const parts = { ...(await clientOf(base).access.export()) };
-  if (given["no-hashes"] === true) parts.users = parts.users.map(({ passwordHash, ...user }) => user);
+  const parts = { ...(await clientOf(base).access.export({ withHashes: given["with-hashes"] })) };
   // Import lazily, so that other commands start without loading the YAML library.
   const { formatAccessFile } = await import("./access-file.js");
   await print(given.json === true ? `${JSON.stringify(parts)}\n` : formatAccessFile(parts));
@@ -105,15 +120,16 @@ async function apply(base: URL, [file = ""]: readonly string[], given: AccessOpt
   await warn(warnings);
   const isDry = given["dry-run"] === true;
   const shape = { changes: "array", closed: "boolean" } as const;
-  const send = (dryRun: boolean): Promise<Wire.AccessChanges> =>
-    call<Wire.AccessChanges>(base, "PUT access", shape, { query: { dryRun }, body }).catch(
+  const withHashes = given["with-hashes"];
+  const send = (dryRun: boolean, force?: boolean): Promise<Wire.AccessChanges> =>
+    call<Wire.AccessChanges>(base, "PUT access", shape, { query: { dryRun, withHashes, force }, body }).catch(
       (failure: unknown) => {
         const isOfFile = failure instanceof ClientFailure && failure.code === "invalid_request";
         throw isOfFile ? new ClientFailure(failure.code, located(failure.message)) : failure;
       },
     );
   if (!isDry) await confirmRemovals(given, async () => (await send(true)).removes ?? NO_REMOVALS);
-  const response = await send(isDry);
+  const response = await unlessLockedOut(given, (force) => send(isDry, force));
   const { changes } = response;
   await noteClosed(base, response);
   const sum = `${counted(changes.length, "change")} ${isDry ? "would be made" : "made"}`;

@@ -32,8 +32,9 @@ export async function findUser(base: URL, name: string): Promise<Wire.User | und
   return value?.name === name ? value : undefined;
 }
 
-export function addUser(base: URL, body: Optional<Wire.NewUser>): Promise<Wire.AddedUser> {
-  return call(base, "POST access/users", { name: "string", groups: "array", closed: "boolean" }, { body });
+export function addUser(base: URL, body: Optional<Wire.NewUser>, force?: boolean): Promise<Wire.AddedUser> {
+  const shape = { name: "string", groups: "array", closed: "boolean" } as const;
+  return call(base, "POST access/users", shape, { query: { force }, body });
 }
 
 export function importAccess(base: URL, body: Optional<Wire.AccessImport>): Promise<Wire.ImportedAccess> {

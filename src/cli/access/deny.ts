@@ -12,7 +12,6 @@ import {
   openNodeWarnings,
   stoppedDelayWarnings,
   syntaxWarnings,
-  unknownNameWarnings,
   warn,
 } from "./warnings.js";
 
@@ -54,13 +53,7 @@ async function add(base: URL, args: readonly string[], given: DenyOptions): Prom
   const asked = parseRule(args);
   const { warnings = [] } = await clientOf(base).denyRules.add(asked.to, asked.rights, asked.filter);
   await report(given, asked, [`denied ${formatPermissions(asked)}`]);
-  await warn(
-    warnings,
-    syntaxWarnings(asked.filter),
-    openNodeWarnings(base),
-    unknownNameWarnings(base, asked.to, false),
-    stoppedDelayWarnings(base),
-  );
+  await warn(warnings, syntaxWarnings(asked.filter), openNodeWarnings(base), stoppedDelayWarnings(base));
 }
 
 async function list(base: URL, [to]: readonly string[], given: DenyOptions): Promise<void> {

@@ -16,7 +16,6 @@ import {
   openNodeWarnings,
   remainingGrantWarnings,
   stoppedDelayWarnings,
-  unknownNameWarnings,
   warn,
 } from "./warnings.js";
 
@@ -53,13 +52,7 @@ ${optionsHelp(options)}`,
     const base = await selectNode(given);
     const { warnings = [] } = await clientOf(base).grants.add(asked.to, asked.rights, asked.filter);
     await report(given, asked, [`granted ${formatPermissions(asked)}`]);
-    await warn(
-      warnings,
-      filterWarnings(asked),
-      openNodeWarnings(base),
-      unknownNameWarnings(base, asked.to),
-      denyRuleWarnings(base, asked),
-    );
+    await warn(warnings, filterWarnings(asked), openNodeWarnings(base), denyRuleWarnings(base, asked));
     return 0;
   },
 };

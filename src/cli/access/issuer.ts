@@ -10,6 +10,7 @@ import { oneLine, report } from "../base/output.js";
 import { verbCommand } from "../base/verbs.js";
 import { call, clientOf } from "../remote/api.js";
 import { nodeOptions, selectNode } from "../remote/select-node.js";
+import { unlessLockedOut } from "./lockout.js";
 import { splitCommaList } from "./names.js";
 import { fileBytes } from "./read-input.js";
 import { noteClosed, stoppedDelayWarnings, warn } from "./warnings.js";
@@ -85,6 +86,7 @@ const OPTIONAL_FLAGS = Object.keys(OPTIONAL) as readonly (keyof typeof OPTIONAL)
 const options = {
   ...settings,
   unset: { kind: printable("A,B"), help: "set: the settings to remove, such as admin-group,revoker" },
+  yes: { kind: toggle(), help: "do not ask before locking yourself out" },
   json: jsonOption,
   ...nodeOptions,
 };
@@ -97,10 +99,10 @@ export const issuer: CliCommand = verbCommand({
   summary: "accept JSON Web Tokens (JWT) from an identity provider",
   options,
   verbs: {
-    add: { takes: ["ISSUER"], flags: flagsOf(settings), run: add },
-    set: { takes: ["ISSUER"], flags: [...flagsOf(settings), "unset"], run: set },
+    add: { takes: ["ISSUER"], flags: [...flagsOf(settings), "yes"], run: add },
+    set: { takes: ["ISSUER"], flags: [...flagsOf(settings), "unset", "yes"], run: set },
     ls: { takes: [], run: list },
-    rm: { takes: ["ISSUER"], run: remove },
+    rm: { takes: ["ISSUER"], flags: ["yes"], run: remove },
   },
   help: `Subcommands:
   issuer add ISSUER   accept its tokens; needs --audience, --algorithms, and --keys or --jwks-url
@@ -142,12 +144,13 @@ async function send(
     ...Object.fromEntries(OPTIONAL_FLAGS.map((flag) => [OPTIONAL[flag], given[flag]])),
     ...more,
   };
-  const asked = { query: { name }, body };
-  const response = await call<Wire.TrustedIssuer>(
-    base,
-    `${method} access/issuers`,
-    { closed: "boolean" },
-    asked,
+  const response = await unlessLockedOut(given, (force) =>
+    call<Wire.TrustedIssuer>(
+      base,
+      `${method} access/issuers`,
+      { closed: "boolean" },
+      { query: { name, force }, body },
+    ),
   );
   await noteClosed(base, response);
   // Warn if `--admin-group`, which takes one group, was given a list such as `a,b`. A comma after an equals
@@ -222,7 +225,7 @@ async function list(base: URL, _args: readonly string[], given: IssuerOptions): 
 }
 
 async function remove(base: URL, [name = ""]: readonly string[], given: IssuerOptions): Promise<void> {
-  await clientOf(base).issuers.delete(name);
+  await unlessLockedOut(given, (force) => clientOf(base).issuers.delete(name, { force }));
   await report(given, { name }, [`removed ${name}`]);
   await warn(stoppedDelayWarnings(base));
 }

@@ -16,6 +16,7 @@ import { call, clientOf } from "../remote/api.js";
 import { confirmRemovals, countRemovals } from "../remote/confirmation.js";
 import { nodeOptions, selectNode } from "../remote/select-node.js";
 import { addUser, denyRulesTo, findUser, formatGrant, grantsTo, usersOf } from "./api.js";
+import { unlessLockedOut } from "./lockout.js";
 import { groupOf, splitCommaList, subjectsOf } from "./names.js";
 import { readNewPassword } from "./read-input.js";
 import {
@@ -24,7 +25,6 @@ import {
   noteClosed,
   openNodeWarnings,
   stoppedDelayWarnings,
-  unknownNameWarnings,
   warn,
 } from "./warnings.js";
 
@@ -50,7 +50,10 @@ const options = {
     help: "limit: the maximum number of messages published per second",
   },
   "bytes-per-second": { kind: bytes(0), help: "limit: the maximum number of bytes published per second" },
-  yes: { kind: toggle(), help: "rm: do not ask before removing the user's delayed messages and backlogs" },
+  yes: {
+    kind: toggle(),
+    help: "do not ask before removing the user's delayed messages and backlogs, or locking yourself out",
+  },
   json: jsonOption,
   ...nodeOptions,
 };
@@ -75,25 +78,26 @@ export const user: CliCommand = verbCommand({
   summary: "manage users, their passwords, groups and limits",
   options,
   verbs: {
-    add: { takes: ["NEW-USER"], flags: ["ask", "no-password", "groups"], run: add, tooMany: ONE_NAME },
+    add: { takes: ["NEW-USER"], flags: ["ask", "no-password", "groups", "yes"], run: add, tooMany: ONE_NAME },
     ls: { takes: [], flags: ["prefix"], run: list },
     show: { takes: ["USER"], run: show },
     rm: { takes: ["USER"], flags: ["yes"], run: remove },
-    passwd: { takes: ["USER"], flags: ["ask", "no-password"], run: passwd, tooMany: ONE_NAME },
-    block: { takes: ["USER"], run: blocking(true) },
+    passwd: { takes: ["USER"], flags: ["ask", "no-password", "yes"], run: passwd, tooMany: ONE_NAME },
+    block: { takes: ["USER"], flags: ["yes"], run: blocking(true) },
     unblock: { takes: ["USER"], run: blocking(false) },
     join: { takes: ["USER", "GROUP"], run: join },
-    leave: { takes: ["USER", "GROUP"], run: leave },
+    leave: { takes: ["USER", "GROUP"], flags: ["yes"], run: leave },
     limit: { takes: ["WHO"], flags: Object.values(LIMIT_FLAGS), run: limit },
   },
   help: `Subcommands:
-  user add USER                 add a user, and print a generated password once; the first user
-                                joins @admins, and from then on clients must authenticate; with a
-                                login service, joining @admins needs --groups @admins
+  user add USER                 add a user, and print a generated password once; from the first
+                                user on, clients must authenticate; an administrator needs
+                                --groups @admins, except for a first user named admin
   user ls                       list the users
   user show USER                show a user with all grants, deny rules and limits that apply
   user rm USER                  remove a user with the user's grants, limits and sessions; if
-                                messages would go too, it asks first, or needs --yes
+                                messages would go too, it asks first, or needs --yes; the name
+                                of a blocked user stays blocked
   user passwd USER              set a new password, and log out clients that used the old one
   user block|unblock USER       disconnect a user and deny all access, even with a token, or allow
                                 access again
@@ -117,8 +121,15 @@ async function existing(base: URL, name: string): Promise<Wire.User> {
   );
 }
 
-function change(base: URL, name: string, body: Wire.UserChange): Promise<Wire.ChangedUser> {
-  return call(base, "PATCH access/users", { name: "string", groups: "array" }, { query: { name }, body });
+function change(
+  base: URL,
+  name: string,
+  given: UserOptions,
+  body: Wire.UserChange,
+): Promise<Wire.ChangedUser> {
+  return unlessLockedOut(given, (force) =>
+    call(base, "PATCH access/users", { name: "string", groups: "array" }, { query: { name, force }, body }),
+  );
 }
 
 /**
@@ -147,7 +158,7 @@ async function add(base: URL, [name = ""]: readonly string[], given: UserOptions
   const password = await passwordOf(name, given);
   let response: Wire.AddedUser;
   try {
-    response = await addUser(base, { name, groups, password });
+    response = await unlessLockedOut(given, (force) => addUser(base, { name, groups, password }, force));
   } catch (failure) {
     // Only a user without a password can be found identical, because a node stores just a password's hash.
     const found =
@@ -162,6 +173,7 @@ async function add(base: URL, [name = ""]: readonly string[], given: UserOptions
     response,
     `added ${name}${response.groups.length > 0 ? ` in ${response.groups.join(", ")}` : ""}`,
   );
+  await warn(response.warnings ?? []);
   if (/[+#/]/.test(name)) await warn(["grants with %u match nothing for a name with +, # or /"]);
   if (name.includes(":"))
     await warn(["a name with a colon works over MQTT, but not in HTTP Basic or with --user"]);
@@ -174,6 +186,7 @@ async function passwd(base: URL, [name = ""]: readonly string[], given: UserOpti
   const response = await change(
     base,
     name,
+    given,
     password === undefined ? { generatePassword: true } : { password },
   );
   await reportPassword(
@@ -213,22 +226,25 @@ async function show(base: URL, [name = ""]: readonly string[], given: UserOption
   ]);
 }
 
+/** Warns that removing a user without a password does not keep it out, unless its name is now blocked. */
+async function* storedOnlyWarnings(base: URL, name: string): AsyncIterable<string> {
+  if ((await findUser(base, name)) === undefined)
+    yield `tokens and certificates for ${name} can still log in, because they need no stored user; jangada user block refuses them`;
+}
+
 async function remove(base: URL, [name = ""]: readonly string[], given: UserOptions): Promise<void> {
   const { hasPassword } = await existing(base, name);
   await confirmRemovals(given, () => countRemovals(base, { user: name }));
-  await call(base, "DELETE access/users", {}, { query: { name } });
+  await unlessLockedOut(given, (force) => call(base, "DELETE access/users", {}, { query: { name, force } }));
   await report(given, { name }, [`removed ${name}`]);
   await warn(stoppedDelayWarnings(base), keptDenyRuleWarnings(base, name));
-  if (!hasPassword)
-    await warn([
-      `tokens for ${name} can still log in, because they need no stored user; jangada user block refuses them`,
-    ]);
+  if (!hasPassword) await warn(storedOnlyWarnings(base, name));
 }
 
 function blocking(blocked: boolean): Run {
   return async (base, [name = ""], given) => {
     const before = await findUser(base, name);
-    await report(given, await change(base, name, { blocked }), [
+    await report(given, await change(base, name, given, { blocked }), [
       `${blocked ? "blocked" : "unblocked"} ${name}`,
     ]);
     if (blocked) await warn(stoppedDelayWarnings(base));
@@ -240,7 +256,9 @@ function blocking(blocked: boolean): Run {
 async function join(base: URL, [name = "", word = ""]: readonly string[], given: UserOptions): Promise<void> {
   const group = groupOf(word);
   const { groups, hasPassword } = await existing(base, name);
-  await report(given, await change(base, name, { groups: [...groups, group] }), [`${name} is in ${group}`]);
+  await report(given, await change(base, name, given, { groups: [...groups, group] }), [
+    `${name} is in ${group}`,
+  ]);
   if (group === ADMINS && !hasPassword)
     await warn([
       `${ADMINS} applies only to password authentication; for tokens, see jangada issuer add --admin-group`,
@@ -261,7 +279,7 @@ async function leave(
     if (subjectsOf(name, groups).includes(group)) throw new ClientFailure("invalid_request", oneLine(why));
     return reportUnchanged(given, why);
   }
-  const response = await change(base, name, { groups: groups.filter((one) => one !== group) });
+  const response = await change(base, name, given, { groups: groups.filter((one) => one !== group) });
   await report(given, response, [`${name} has left ${group}`]);
   await warn(stoppedDelayWarnings(base));
 }
@@ -278,9 +296,9 @@ function limitsLine(row: Wire.ListedLimits): string {
 async function limit(base: URL, [to = ""]: readonly string[], given: UserOptions): Promise<void> {
   const body = Object.fromEntries(LIMIT_NAMES.map((name) => [name, given[LIMIT_FLAGS[name]]]));
   const isChange = Object.values(body).some((value) => value !== undefined);
-  const row = isChange
-    ? await call<Wire.ListedLimits>(base, "PATCH access/limits", { to: "string" }, { query: { to }, body })
+  const { warnings = [], ...row }: Wire.ChangedLimits = isChange
+    ? await call<Wire.ChangedLimits>(base, "PATCH access/limits", { to: "string" }, { query: { to }, body })
     : ((await limitsTo(base, [to]))[0] ?? { to, ...NO_LIMITS });
   await report(given, row, [limitsLine(row)]);
-  if (isChange) await warn(openNodeWarnings(base), unknownNameWarnings(base, to));
+  if (isChange) await warn(openNodeWarnings(base), warnings);
 }

@@ -3,14 +3,14 @@
 import { JangadaError } from "../../../clients/js/src/base/errors.js";
 import type * as Wire from "../../../clients/js/src/wire.js";
 import { covers, expand, overlap } from "../../base/access/filters.js";
-import { ADMINS, ANONYMOUS, BUILT_IN_GROUPS, EVERYONE, USERS } from "../../base/access/model.js";
+import { ADMINS, ANONYMOUS, EVERYONE, USERS } from "../../base/access/model.js";
 import { suggestion } from "../../config/nearest.js";
 import { note, noteWarning } from "../base/output.js";
 import { looksShellExpanded, QUOTING_HINT } from "../base/quoting-hint.js";
 import { call } from "../remote/api.js";
 import { isAuthFailure } from "../remote/credentials.js";
 import { isOpen } from "../remote/node-facts.js";
-import { denyRulesTo, findUser, formatGrant, grantsTo, usersOf } from "./api.js";
+import { denyRulesTo, findUser, formatGrant, grantsTo } from "./api.js";
 import { subjectsOf } from "./names.js";
 
 type Warnings = AsyncIterable<string> | readonly string[];
@@ -30,7 +30,7 @@ export async function warn(...checks: readonly Warnings[]): Promise<void> {
 
 export async function* openNodeWarnings(base: URL): AsyncIterable<string> {
   if (await isOpen(base))
-    yield "the node is still open, so this has no effect yet; jangada user add NAME closes it";
+    yield "the node is still open, so this has no effect yet; jangada user add admin closes it";
 }
 
 /**
@@ -68,23 +68,6 @@ async function* closingWarnings(base: URL): AsyncIterable<string> {
   }
 }
 
-export async function* unknownNameWarnings(
-  base: URL,
-  name: string,
-  suggestsBuiltIn = true,
-): AsyncIterable<string> {
-  if (BUILT_IN_GROUPS.includes(name) || (await findUser(base, name)) !== undefined) return;
-  const known = new Set(BUILT_IN_GROUPS);
-  for await (const user of usersOf(base)) {
-    if (user.groups.includes(name)) return;
-    for (const one of [user.name, ...user.groups]) known.add(one);
-  }
-  const missing = name.startsWith("@") ? `no user is in ${name}` : `there is no user ${name}`;
-  // A built-in group is never suggested for a deny rule, which would then apply to everyone.
-  const similar = [...known].filter((one) => suggestsBuiltIn || !BUILT_IN_GROUPS.includes(one));
-  yield `${missing} yet; until you add one, this counts only for tokens, certificates and responses of a login service with that name${suggestion(name, similar)}`;
-}
-
 type Mistakes = readonly (readonly [isMade: boolean, warning: string])[];
 
 const warningsFor = (mistakes: Mistakes): string[] =>
@@ -98,7 +81,6 @@ export function syntaxWarnings(filter: string): readonly string[] {
       /(^|[/.])(\*+|>)($|[/.])/.test(filter),
       "* and > are plain characters; the wildcards are + (one level) and # (all below)",
     ],
-    [filter.startsWith("$share/"), "a shared subscription is checked by its filter, without $share/NAME/"],
   ]);
 }
 

@@ -98,7 +98,7 @@ function quorumFinding({ leaderId, members }: Wire.Cluster, { problems, toleranc
 function accessFinding(open: boolean, host: string): Finding {
   if (!open) return good("the node is closed: clients may do only what is granted");
   const text = "the node is open, so every client that reaches it may do everything";
-  return isLoopback(host) ? good(text) : warning(`${text}: jangada user add NAME closes it`);
+  return isLoopback(host) ? good(text) : warning(`${text}: jangada user add admin closes it`);
 }
 
 function durabilityFindings({ durability }: Partial<Wire.Node>): readonly Finding[] {

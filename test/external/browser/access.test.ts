@@ -77,11 +77,11 @@ it("the dashboard of a node without users says that it is open to all, and addin
   await open("");
   await page.getByRole("link", { name: "open, no users" }).click();
   await fill({ Name: "root", Password: "first pássword", "Repeat it": "another" });
-  await click("Add the first user");
+  await click("Add the administrator");
   await shows("[role=alert]", "differ");
   await judge("open");
   await fill({ "Repeat it": "first pássword" });
-  await click("Add the first user");
+  await click("Add the administrator");
   await shows("tbody", "@admins");
   expect((await fetch(`${admin.url}/topics`)).status).toBe(401);
 });

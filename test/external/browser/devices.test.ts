@@ -146,5 +146,5 @@ it("on a node without users, adding a device first asks for an administrator to 
   await ui.visit("clients");
   await ui.tap("Add a device");
   await ui.tap("Add an administrator");
-  await ui.shows("main", "Add the first user");
+  await ui.shows("main", "Add the administrator");
 });

@@ -31,7 +31,7 @@ async function generateAndRun(language: string, tour: string, context: TestConte
 
   const client = new Jangada(node.url, LOGIN);
   context.onTestFinished(() => client.close());
-  await new Jangada(node.url).users.create(LOGIN.user, { password: LOGIN.password });
+  await new Jangada(node.url).users.create(LOGIN.user, { password: LOGIN.password, groups: ["@admins"] });
   await client.respond("devices/7/echo", (request) => ({ got: request.json() })).ready;
   await cp(join(import.meta.dirname, "tour"), join(directory, "tour"), { recursive: true });
   await run(`${tour} ${node.url} ${LOGIN.user} '${LOGIN.password}'`);

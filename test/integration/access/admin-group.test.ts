@@ -28,7 +28,7 @@ async function stage(adminGroup: string | undefined, settings: Settings = {}) {
   const node = await started(settings);
   const admin = await Admin.close(node.url);
   const trust = (more: object, name = "idp") =>
-    admin.ask("PUT", `/access/issuers?name=${name}`, { ...PLAIN, ...more });
+    admin.ask("PUT", `/access/issuers?name=${name}`, { ...PLAIN, sharedUsers: name !== "idp", ...more });
   await trust({ adminGroup });
   const manages = async (headers: Headers) => (await ask(node.url, "GET /access/users", headers)).outcome;
   const cookieOf = async (headers: Headers) => ({

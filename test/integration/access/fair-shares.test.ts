@@ -18,7 +18,11 @@ type Users = Record<"root" | "greedy" | "billing", Api>;
 async function usersAt(url: string): Promise<Users> {
   const root = new Api(url, as("root"));
   for (const name of ["root", "greedy", "billing"])
-    await root.do("POST /access/users", { name, password: PASSWORD });
+    await root.do("POST /access/users", {
+      name,
+      password: PASSWORD,
+      groups: name === "root" ? ["@admins"] : [],
+    });
   await root.do("POST /access/grants", { to: "@users", rights: ["read", "write"], filter: "%u/#" });
   return { root, greedy: new Api(url, as("greedy")), billing: new Api(url, as("billing")) };
 }

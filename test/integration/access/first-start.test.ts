@@ -29,7 +29,7 @@ async function connect(address: string, options = {}): Promise<void> {
 it("on a network address, a new node admits only the local admin secret, or everyone with --allow-anonymous", async () => {
   const dataDir = join(newDirectory(), "data");
   const closed = await start({ dataDir, host: "0.0.0.0" });
-  expect(closed.warnings).toMatch(/jangada user add NAME.*--allow-anonymous/);
+  expect(closed.warnings).toMatch(/jangada user add admin.*--allow-anonymous/);
   const local = readLocalSecret(dataDir)!;
   expect(local.http).toBe(closed.node.http.replace("0.0.0.0", "127.0.0.1"));
   expect([".", "groups", "admin.json"].map((name) => statSync(join(dataDir, name)).mode & 0o077)).toEqual([

@@ -136,3 +136,19 @@ test("for every three short prefixes, exactly the issuers that overlap with anot
     expect(new Set(named), chosen.join()).toEqual(new Set(overlapping));
   }
 });
+
+test("issuers that collide are accepted before cluster version 12, and `doctor` names the commands", async () => {
+  const node = await started({ clusterVersionMax: 11 });
+  const admin = await openShop(node, { allowDelayed: true });
+  expect((await admin.trust({}, "other")).warnings).toEqual([expect.stringContaining("--user-prefix")]);
+  const doctor = async () =>
+    (await jangada(`doctor --url ${node.url}`, { JANGADA_DATA_DIR: node.dataDir })).out;
+  expect(await doctor()).toMatch(
+    /users_collide: .*a token of other can name a user of shop.*issuer set other --shared-users/,
+  );
+  const shared = await admin.attempt("PATCH /access/issuers?name=other", { sharedUsers: true });
+  expect(shared.outcome).toBe("upgrade_pending");
+  await admin.call("PATCH /access/issuers?name=other", { userPrefix: "o-" });
+  await admin.call("PATCH /access/issuers?name=shop", { userPrefix: "s-" });
+  await expect.poll(doctor, { timeout: 10_000 }).not.toContain("users_collide");
+}, 30_000);

@@ -26,7 +26,7 @@ const basic = (user: string, password: string) => ({ authorization: `Basic ${bto
 
 test("a revocation matches only its issuer, and only its user or its id", async () => {
   const { node, admin } = await stage();
-  await admin.trust({}, "other");
+  await admin.trust({ sharedUsers: true }, "other");
   const kept = [
     await signed("ana", { iss: "other" }),
     await signed("bia", { iss: "other", jti: "one" }),
@@ -189,7 +189,7 @@ test(
 
 test("a revoker manages only its issuer's revocations, with a password or a token of that issuer", async () => {
   const { node, admin } = await stage({ revoker: "@backends" });
-  await admin.trust({}, "other");
+  await admin.trust({ sharedUsers: true }, "other");
   await admin.call("POST /access/users", { name: "root" });
   const { password } = await admin.call("POST /access/users", { name: "server", groups: ["@backends"] });
   await admin.revoke({ issuer: "other", id: "foreign" });

@@ -35,7 +35,7 @@ async function stage(settings: Settings = {}) {
   const node = await started(settings);
   const admin = await Admin.close(node.url);
   const trust = (more: object = {}, name = "idp") =>
-    admin.ask("PUT", `/access/issuers?name=${name}`, { ...ISSUER, ...more });
+    admin.ask("PUT", `/access/issuers?name=${name}`, { ...ISSUER, sharedUsers: name !== "idp", ...more });
   await trust();
   const publish = async (topic: string, payload: string) =>
     expect((await post(node, topic, payload, asLocalAdministrator(node))).ok).toBe(true);

@@ -25,7 +25,11 @@ function saved(content: string | Buffer): string {
 
 beforeAll(async () => {
   broker = await startTestNode();
-  for (const line of ["user add alice", "user add joão --groups devices", "grant @devices readwrite d/%u/#"])
+  for (const line of [
+    "user add alice --groups @admins",
+    "user add joão --groups devices",
+    "grant @devices readwrite d/%u/#",
+  ])
     await admin(line);
 });
 afterAll(() => broker.close());
@@ -123,7 +127,7 @@ it("JANGADA_TOKEN is accepted until its issuer is removed", async () => {
   await admin(
     `issuer add id --audience j --algorithms EdDSA --keys ${file} --user-claim n --groups-claim g --user-prefix p-`,
   );
-  expect(await out("issuer ls")).toBe("id\tj\tEdDSA\tstored keys\n");
+  expect(await out("issuer ls")).toBe("id\tj\tEdDSA\tstored keys\tuser prefix: p-\n");
   expect(await out(`access apply ${saved(await out("access export"))}`)).toBe("nothing to change\n");
   const token = await new SignJWT({ iss: "id", aud: "j", n: "x", g: ["devices"] })
     .setProtectedHeader({ alg: "EdDSA" })
@@ -136,7 +140,7 @@ it("JANGADA_TOKEN is accepted until its issuer is removed", async () => {
 });
 
 it("applying an edited access export twice changes nothing more, and preserves names such as 007 and null", async () => {
-  const before = await out("access export");
+  const before = await out("access export --with-hashes");
   const edited = (await out("access export --no-hashes"))
     .replace("users:\n", 'users:\n  - name: 007\n  - name: null\n  - name: "a, b: #}"\n')
     .replace("limits: []", "limits:");
@@ -147,7 +151,7 @@ it("applying an edited access export twice changes nothing more, and preserves n
   for (const again of [file, saved(await out("access export")), saved(await out("access export --json"))])
     expect(await out(`access apply ${again}`)).toBe("nothing to change\n");
   await admin(`access apply ${saved(before)}`);
-  expect(await out("access export")).toBe(before);
+  expect(await out("access export --with-hashes")).toBe(before);
 });
 
 it.each([

@@ -33,7 +33,7 @@ async function denyUntilTestEnds(rule: string): Promise<void> {
 
 beforeAll(async () => {
   broker = await startTestNode();
-  await admin("user add alice");
+  await admin("user add alice --groups @admins");
   password = (await out("user add ana --groups guests")).trim();
   await admin("grant @guests read,write house/#");
 });

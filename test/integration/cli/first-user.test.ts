@@ -26,11 +26,11 @@ it("adding the first user turns authentication on; it stays on after a restart, 
   expect(publish("-m", "1")).toMatchObject({ status: 0 });
   expect((await jangada(`doctor --url http://127.0.0.1:${http}`, env)).out).toContain("ok  the node is open");
   expect((await jangada("grant @users read a", env)).notes).toContain("still open");
-  const added = await run(["user", "add", "alice"], { env });
-  expect(added.stderr).toMatch(/closed now.*\n.*added alice in @admins/);
-  const alice = ["-u", "alice", "-P", added.stdout.toString().trimEnd()];
+  const added = await run(["user", "add", "admin"], { env });
+  expect(added.stderr).toMatch(/closed now.*\n.*added admin in @admins/);
+  const admin = ["-u", "admin", "-P", added.stdout.toString().trimEnd()];
   expect(publish("-m", "no")).toMatchObject(refused);
-  expect(publish("-m", "2", ...alice)).toMatchObject({ status: 0 });
+  expect(publish("-m", "2", ...admin)).toMatchObject({ status: 0 });
 
   const subscriber = start(["sub", "a", "--from", "earliest", "--count", "3"], env);
   onTestFinished(() => void subscriber.kill("SIGKILL"));
@@ -40,6 +40,6 @@ it("adding the first user turns authentication on; it stays on after a restart, 
   await once(first, "exit");
   await serve();
   expect(publish("-m", "no")).toMatchObject(refused);
-  expect(publish("-m", "3", ...alice)).toMatchObject({ status: 0 });
+  expect(publish("-m", "3", ...admin)).toMatchObject({ status: 0 });
   expect((await heard).stdout.toString()).toBe("1\n2\n3\n");
 });

@@ -101,7 +101,7 @@ beforeAll(async () => {
   folder = await mkdtemp(join(tmpdir(), "jangada-flags-"));
   await writeFile(join(folder, "file"), "users: []\ngrants: []\n");
   node = await startTestNode();
-  await new Jangada(node.url).users.create("ana", { password: "a long password" });
+  await new Jangada(node.url).users.create("ana", { password: "a long password", groups: ["@admins"] });
   const authorization = `Basic ${btoa("ana:a long password")}`;
   recorder = await standIn(async ({ method, url, headers, body }, response) => {
     if (method === "GET") {

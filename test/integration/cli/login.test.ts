@@ -16,7 +16,7 @@ describe("with authentication on", () => {
     broker = await startTestNode();
     local = { JANGADA_DATA_DIR: broker.dataDir };
     stranger = { JANGADA_URL: broker.url, JANGADA_MQTT_URL: `mqtt://127.0.0.1:${broker.mqttPort}` };
-    await jangada("user add alice", local);
+    await jangada("user add alice --groups @admins", local);
     bob = { ...local, JANGADA_USER: "bob", JANGADA_PASSWORD: (await jangada("user add bob", local)).out };
   });
   afterAll(() => broker.close());

@@ -31,7 +31,7 @@ async function worker(
 beforeAll(async () => {
   const audit = { ...silentLogger, info: (fields: unknown) => void audited.push(fields) };
   broker = await startTestNode({}, { ...silentLogger, audit });
-  password = (await admin("user add root")).out.trim();
+  password = (await admin("user add root --groups @admins")).out.trim();
 });
 afterAll(() => broker.close());
 

@@ -28,7 +28,9 @@ export class Admin {
   /** Turns authentication on by adding the first user, as soon as a new node accepts it. */
   static async close(url: string): Promise<Admin> {
     const admin = new Admin(url);
-    admin.account = await eventually(() => admin.addUser("root"));
+    const root = { name: "root", groups: ["@admins"] };
+    const { password } = await eventually(() => admin.ask<Account>("POST", "/access/users", root));
+    admin.account = { user: root.name, password };
     return admin;
   }
 

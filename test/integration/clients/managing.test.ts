@@ -14,7 +14,7 @@ let root: Jangada;
 beforeAll(async () => {
   node = await startTestNode();
   root = new Jangada(node.url, ROOT);
-  await root.users.set(ROOT.user, { password: ROOT.password, groups: ["@ops"] });
+  await root.users.set(ROOT.user, { password: ROOT.password, groups: ["@admins", "@ops"] });
 });
 afterAll(() => node.close());
 
@@ -112,7 +112,7 @@ it("delayed messages and schedules can be listed across pages, and cleared", asy
 });
 
 describe("users", () => {
-  it("updating the first user's groups keeps that user an administrator", async () => {
+  it("an administrator who sets their own groups stays an administrator", async () => {
     const { groups } = await root.users.set(ROOT.user, { password: ROOT.password, groups: ["@ops"] });
     expect(groups).toEqual(["@admins", "@ops"]);
   });

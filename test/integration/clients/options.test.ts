@@ -110,6 +110,7 @@ const CHANGES: Readonly<Record<string, readonly unknown[]>> = {
   "limits.set": ["ana", {}],
   "limits.delete": ["ana"],
   "issuers.set": ["i", {}],
+  "issuers.change": ["i", {}],
   "issuers.delete": ["i"],
   "access.apply": [{}],
   "imports.add": ["t", []],

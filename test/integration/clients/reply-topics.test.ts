@@ -18,7 +18,8 @@ beforeAll(async () => {
   node = await startTestNode();
   root = new Jangada(node.url, ROOT);
   ana = new Jangada(node.url, ANA);
-  for (const { user, password } of [ROOT, ANA]) await root.users.set(user, { password });
+  await root.users.set(ROOT.user, { password: ROOT.password, groups: ["@admins"] });
+  await root.users.set(ANA.user, { password: ANA.password });
   await root.grants.add("ana", "write", "echo/#");
   for (const filter of ["prices", "replies/#"]) await root.grants.add("ana", "read", filter);
 });

@@ -156,7 +156,11 @@ describe("on a node of its own", () => {
     const { url, close } = await startTestNode();
     onTestFinished(close);
     const add = async (name: string, by: Headers) =>
-      as(name, (await ask(url, "POST /access/users", by, { name })).json.password);
+      as(
+        name,
+        (await ask(url, "POST /access/users", by, { name, groups: name === "root" ? ["@admins"] : [] })).json
+          .password,
+      );
     const root = await add("root", {});
     const ann = await add("ann", root);
     await ask(url, "POST /access/grants", root, { to: "ann", rights: ["write"], filter: "w" });

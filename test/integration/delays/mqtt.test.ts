@@ -147,7 +147,7 @@ it("a will under $delayed/ is dropped, and a subscription there gets nothing", a
 it("a delayed publish needs write permission for its target topic", async () => {
   const { url, mqttPort, close } = await startTestNode();
   onTestFinished(close);
-  const { password } = (await ask(url, "POST /access/users", {}, { name: "root" })).json;
+  const { password } = (await ask(url, "POST /access/users", {}, { name: "root", groups: ["@admins"] })).json;
   const root = { authorization: `Basic ${btoa(`root:${password}`)}` };
   await ask(url, "POST /access/grants", root, {
     to: "@everyone",

@@ -11,7 +11,8 @@ async function withImportBudget(bytes: number): Promise<{ root: Jangada; ana: Ja
   const password = "a long password";
   const root = clientOf(node, { user: "root", password });
   await eventually(() => root.retention.set("$imported/#", { bytes, whenFull: "refuse" }));
-  for (const user of ["root", "ana"]) await root.users.set(user, { password });
+  await root.users.set("root", { password, groups: ["@admins"] });
+  await root.users.set("ana", { password });
   for (const action of ["read", "write"] as const) await root.grants.add("ana", action, "#");
   return { root, ana: clientOf(node, { user: "ana", password }) };
 }

@@ -64,7 +64,7 @@ it("imported readings have the permissions of their topic", async () => {
   const node = await started();
   const password = "a long password";
   const root = clientOf(node, { user: "root", password });
-  await root.users.set("root", { password });
+  await root.users.set("root", { password, groups: ["@admins"] });
   await root.users.set("ana", { password });
   await root.grants.add("ana", "read", "ana/#");
   await root.grants.add("ana", "write", "#");

@@ -58,7 +58,11 @@ it.each([
       (await sendJson(urlOf(node), line, body, admin)).json();
     if (hasUsers) {
       for (const name of ["root", "app", "home"])
-        await ask("POST /access/users", { name, password: PASSWORD });
+        await ask("POST /access/users", {
+          name,
+          password: PASSWORD,
+          groups: name === "root" ? ["@admins"] : [],
+        });
       await ask("POST /access/grants", { to: "@users", rights: ["read", "write"], filter: "#" });
     }
     const connect = (username: string): Promise<MqttClient> => {

@@ -60,7 +60,7 @@ function FirstUser(): VNode {
   const add = async (value: Values): Promise<void> => {
     const name = value("name").trim();
     const password = ownPassword(value);
-    await access.addUser(name, { password });
+    await access.addUser(name, { password, groups: ["@admins"] });
     await jangada.logIn(name, password);
   };
   return (
@@ -70,10 +70,10 @@ function FirstUser(): VNode {
         There are no users: every client that reaches it may read, write and manage everything.
       </p>
       <p class="hint">
-        The first user becomes an administrator and <strong>closes the cluster for good</strong>. Clients
-        without credentials are disconnected.
+        Add an administrator for yourself. This <strong>closes the cluster for good</strong>. Clients without
+        credentials are disconnected.
       </p>
-      <Form action="Add the first user" onSubmit={add}>
+      <Form action="Add the administrator" onSubmit={add}>
         <Field label="Name" name="name" autocomplete="username" required />
         <OwnPassword />
       </Form>

@@ -1,5 +1,6 @@
 /** The table and form for managing the JWT issuers whose tokens the cluster accepts. */
 import type { VNode } from "preact";
+import { useState } from "preact/hooks";
 import { ConfirmButton } from "../confirm-button.js";
 import { FormButton } from "../dialog.js";
 import { Field, type Values } from "../form.js";
@@ -8,7 +9,35 @@ import { Name } from "../name.js";
 import { usePolled } from "../use-polled.js";
 import { access, type Issuer } from "./api.js";
 import { keysIn, wordsIn } from "./input.js";
+import { unlessLockedOut } from "./lockout.js";
 import { useChanges } from "./parts.js";
+import { Warnings } from "./rule-parts.js";
+
+const DELAYED = {
+  "": "until the token expires",
+  forbidDelayed: "forbidden",
+  allowDelayed: "also after the token expires",
+} as const;
+
+function delayedOf({ forbidDelayed, allowDelayed }: Issuer): keyof typeof DELAYED {
+  if (forbidDelayed) return "forbidDelayed";
+  return allowDelayed ? "allowDelayed" : "";
+}
+
+function DelayedField({ selected = "" }: { readonly selected?: string }): VNode {
+  return (
+    <label>
+      Delayed messages and schedules
+      <select name="delayed">
+        {Object.entries(DELAYED).map(([setting, text]) => (
+          <option key={setting} value={setting} selected={setting === selected}>
+            {text}
+          </option>
+        ))}
+      </select>
+    </label>
+  );
+}
 
 function settingsIn(value: Values): object {
   const texts = [
@@ -24,7 +53,8 @@ function settingsIn(value: Values): object {
   return {
     ...Object.fromEntries(texts.filter(([, text]) => text !== "")),
     algorithms: wordsIn(value("algorithms")),
-    ...(value("forbidDelayed") === "" ? {} : { forbidDelayed: true }),
+    ...(value("delayed") === "" ? {} : { [value("delayed")]: true }),
+    ...(value("sharedUsers") === "" ? {} : { sharedUsers: true }),
     ...(value("keys").trim() === "" ? {} : { keys: keysIn(value("keys")) }),
   };
 }
@@ -37,11 +67,37 @@ function claimsOf({ userClaim = "sub", groupsClaim, grantsClaim, userPrefix }: I
 
 export function Issuers(): VNode {
   const { result, failure, refresh } = usePolled(access.issuers, 5_000);
+  const [warnings, setWarnings] = useState<readonly string[]>([]);
   const { act, notify } = useChanges(refresh);
   const set = async (value: Values): Promise<void> => {
     const name = value("name").trim();
-    await access.setIssuer(name, settingsIn(value));
+    const settings = settingsIn(value);
+    const response = await unlessLockedOut(value, name, (force) => access.setIssuer(name, settings, force));
+    setWarnings(response.warnings ?? []);
     await notify(`tokens of ${name} are accepted`);
+  };
+  const actions = (issuer: Issuer): VNode => {
+    const { name, adminGroup } = issuer;
+    const setDelayed = async (value: Values): Promise<void> => {
+      const chosen = value("delayed");
+      const change = { forbidDelayed: chosen === "forbidDelayed", allowDelayed: chosen === "allowDelayed" };
+      setWarnings((await access.changeIssuer(name, change)).warnings ?? []);
+      await notify(`changed ${name}`);
+    };
+    const lockout = adminGroup ? " If you logged in with one of them, you will be locked out." : "";
+    return (
+      <div class="line">
+        <FormButton label="Delays" title={`Delays of ${name}`} action="Save" onSubmit={setDelayed}>
+          <p class="hint">After a change, connections with its tokens end.</p>
+          <DelayedField selected={delayedOf(issuer)} />
+        </FormButton>
+        <ConfirmButton
+          label="Remove"
+          question={`Remove ${name}? Connections with its tokens end.${lockout}`}
+          onConfirm={() => act(() => access.removeIssuer(name, lockout !== ""), `removed ${name}`)}
+        />
+      </div>
+    );
   };
   const columns: readonly Column<Issuer>[] = [
     { name: "Issuer", cell: ({ name }) => <Name text={name} /> },
@@ -51,17 +107,8 @@ export function Issuers(): VNode {
     { name: "Claims", cell: (issuer) => <Name text={claimsOf(issuer)} /> },
     { name: "Administrators", cell: ({ adminGroup }) => <Name text={adminGroup ?? "none"} /> },
     { name: "Revoker", cell: ({ revoker }) => <Name text={revoker ?? "none"} /> },
-    { name: "Delayed messages", cell: ({ forbidDelayed }) => (forbidDelayed ? "forbidden" : "allowed") },
-    {
-      name: "Actions",
-      cell: ({ name }) => (
-        <ConfirmButton
-          label="Remove"
-          question={`Remove ${name}? Connections with its tokens end.`}
-          onConfirm={() => act(() => access.removeIssuer(name), `removed ${name}`)}
-        />
-      ),
-    },
+    { name: "Delayed messages", cell: (issuer) => <Name text={DELAYED[delayedOf(issuer)]} /> },
+    { name: "Actions", cell: actions },
   ];
   return (
     <>
@@ -72,7 +119,7 @@ export function Issuers(): VNode {
             label="Issuer"
             name="name"
             required
-            hint="The iss claim. An issuer of the same name is replaced."
+            hint="The iss claim. An issuer of the same name is replaced, but keeps its restrictions."
           />
           <div class="pairs">
             <Field label="Audience" name="audience" required hint="The aud claim." />
@@ -84,7 +131,7 @@ export function Issuers(): VNode {
             <textarea name="keys" rows={2} spellcheck={false} />
           </label>
           <div class="pairs">
-            <Field label="User claim" name="userClaim" defaultValue="sub" />
+            <Field label="User claim" name="userClaim" placeholder="sub" />
             <Field label="Groups claim" name="groupsClaim" />
           </div>
           <Field
@@ -104,12 +151,14 @@ export function Issuers(): VNode {
             hint="This user or @group may revoke the issuer's tokens. If empty, only administrators may."
           />
           <label class="check">
-            <input type="checkbox" name="forbidDelayed" />
-            Forbid delayed messages and schedules, which outlive a token
+            <input type="checkbox" name="sharedUsers" />
+            The same name from another issuer is the same user
           </label>
+          <DelayedField />
         </FormButton>
       </div>
       {failure !== null && <p class="failure">{failure}</p>}
+      <Warnings warnings={warnings} />
       <Grid
         caption="Issuers"
         columns={columns}

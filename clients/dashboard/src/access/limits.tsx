@@ -10,6 +10,7 @@ import { Name } from "../name.js";
 import { type Polled, usePolled } from "../use-polled.js";
 import { access, type LimitName, type Limits, type LimitsTo, type Usage } from "./api.js";
 import { isFound, PagedGrid, Search, useChanges, WHOLE_LIST_MS } from "./parts.js";
+import { Warnings } from "./rule-parts.js";
 
 const LIMITS: readonly (readonly [name: LimitName, label: string, show: (value: number) => string])[] = [
   ["connections", "Connections", formatNumber],
@@ -41,13 +42,14 @@ export function UserLimits(): VNode {
   const [search, setSearch] = useState("");
   const { result, failure, refresh } = usePolled(access.limits, WHOLE_LIST_MS);
   const usage = usePolled(access.usage, 5_000);
+  const [warnings, setWarnings] = useState<readonly string[]>([]);
   const { act, notify } = useChanges(() => {
     refresh();
     usage.refresh();
   });
   const set = async (to: string, limits: Limits): Promise<void> => {
     if (Object.keys(limits).length === 0) throw new Error("fill in at least one limit");
-    await access.limit(to, limits);
+    setWarnings((await access.limit(to, limits)).warnings ?? []);
     await notify(`set the limits of ${to}`);
   };
   const actions = ({ to, ...limits }: LimitsTo): VNode => (
@@ -96,6 +98,7 @@ export function UserLimits(): VNode {
         </FormButton>
       </div>
       {failure !== null && <p class="failure">{failure}</p>}
+      <Warnings warnings={warnings} />
       <PagedGrid
         key={search}
         caption="Limits for each user on each node"

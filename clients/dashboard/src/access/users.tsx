@@ -12,23 +12,27 @@ import { AddDevice } from "./add-device.js";
 import { access, type ChangedUser, type User } from "./api.js";
 import { UserGrantsButton } from "./grants.js";
 import { groupsIn } from "./input.js";
+import { unlessLockedOut } from "./lockout.js";
 import { type Changes, Pager, Search, useChanges } from "./parts.js";
 import { OtherPassword, OwnPassword, otherPassword, ownPassword } from "./passwords.js";
+import { Warnings } from "./rule-parts.js";
 
 const GROUPS_HINT = "With commas between them. @admins may do everything.";
 
 interface UserChanges extends Changes {
   readonly onPassword: (user: ChangedUser) => void;
+  readonly onWarnings: (warnings: readonly string[]) => void;
 }
 
 export function Users({ me }: { readonly me: string | null }): VNode {
   // `afters` is the stack of pagination cursors: the last user name on each previous page.
   const [{ prefix, afters }, setPlace] = useState({ prefix: "", afters: [] as readonly string[] });
   const [changed, onPassword] = useState<ChangedUser | null>(null);
+  const [warnings, onWarnings] = useState<readonly string[]>([]);
   const after = afters.at(-1) ?? "";
   const load = useCallback(() => access.users(prefix, after), [prefix, after]);
   const { result, failure, refresh } = usePolled(load, 5_000);
-  const changes = { ...useChanges(refresh), onPassword };
+  const changes = { ...useChanges(refresh), onPassword, onWarnings };
   const next = result?.next ?? null;
   const turn = (page: number): void => {
     if (page < afters.length) setPlace({ prefix, afters: afters.slice(0, page) });
@@ -60,6 +64,7 @@ export function Users({ me }: { readonly me: string | null }): VNode {
         <AddDevice isOpenNode={false} onAdded={refresh} />
       </div>
       {failure !== null && <p class="failure">{failure}</p>}
+      <Warnings warnings={warnings} />
       <Grid
         caption="Users by name"
         columns={columns}
@@ -80,14 +85,17 @@ export function Users({ me }: { readonly me: string | null }): VNode {
   );
 }
 
-function NewUsers({ notify, onPassword }: UserChanges): VNode {
+function NewUsers({ notify, onPassword, onWarnings }: UserChanges): VNode {
   const add = async (value: Values): Promise<void> => {
     const name = value("name").trim();
-    onPassword(await access.addUser(name, { groups: groupsIn(value("groups")), ...otherPassword(value) }));
+    const added = await access.addUser(name, { groups: groupsIn(value("groups")), ...otherPassword(value) });
+    onPassword(added);
+    onWarnings(added.warnings ?? []);
     await notify(`added ${name}`);
   };
   const block = async (value: Values): Promise<void> => {
-    const { name } = await access.changeUser(value("name").trim(), { blocked: true });
+    const name = value("name").trim();
+    await unlessLockedOut(value, name, (force) => access.changeUser(name, { blocked: true }, force));
     await notify(`blocked ${name}`);
   };
   return (
@@ -110,11 +118,14 @@ function Actions({
   act,
   notify,
   onPassword,
+  onWarnings,
 }: UserChanges & { readonly user: User; readonly isMe: boolean }): VNode {
   const { name, groups, blocked } = user;
+  // The questions of the buttons contain this warning, so confirming one forces the change.
   const warning = isMe ? " This is your own user: you will be locked out." : "";
   const setGroups = async (value: Values): Promise<void> => {
-    await access.changeUser(name, { groups: groupsIn(value("groups")) });
+    const change = { groups: groupsIn(value("groups")) };
+    await unlessLockedOut(value, change, (force) => access.changeUser(name, change, force));
     await notify(`changed the groups of ${name}`);
   };
   const setPassword = async (value: Values): Promise<void> => {
@@ -128,7 +139,10 @@ function Actions({
     await notify(`changed the password of ${name}`);
   };
   const toggle = (): Promise<void> =>
-    act(() => access.changeUser(name, { blocked: !blocked }), `${blocked ? "unblocked" : "blocked"} ${name}`);
+    act(
+      () => access.changeUser(name, { blocked: !blocked }, isMe),
+      `${blocked ? "unblocked" : "blocked"} ${name}`,
+    );
   return (
     <div class="line">
       <UserGrantsButton user={user} />
@@ -159,7 +173,7 @@ function Actions({
         label="Remove"
         question={`Remove ${name}, with grants, limits and sessions?${warning}`}
         removing={{ user: name }}
-        onConfirm={() => act(() => access.removeUser(name), `removed ${name}`)}
+        onConfirm={() => act(() => access.removeUser(name, isMe).then(onWarnings), `removed ${name}`)}
       />
     </div>
   );

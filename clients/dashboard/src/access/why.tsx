@@ -35,7 +35,7 @@ export function Why(): VNode {
         <Field label="Topic" name="topic" required />
         <div class="pairs">
           <Field label="Client id" name="clientId" hint="For rules with %c." />
-          <Field label="Groups" name="groups" hint="Those of a token." />
+          <Field label="Groups" name="groups" hint="If empty, those of its connected client." />
         </div>
       </Form>
       <div class="decision" aria-live="polite">

@@ -14,6 +14,13 @@ import {
 import type * as Wire from "../wire.js";
 import type { Optional } from "./consumer-types.js";
 
+export interface Forceable extends Cancellable {
+  /** Makes a change that locks the caller out and leaves no administrator, instead of throwing `last_administrator`. */
+  readonly force?: boolean | undefined;
+}
+
+export const FORCEABLE = { ...CANCELLABLE, force: "true or false" } as const;
+
 export type Right = Grant["right"];
 
 export interface Grant extends Wire.Grant {}
@@ -160,24 +167,27 @@ export class Issuers {
    * user, the first issuer permanently turns on access control. An existing issuer keeps the restrictions that
    * `settings` omits, such as `forbidDelayed`.
    */
-  async set(name: string, settings: IssuerSettings, options: Cancellable = {}): Promise<void> {
-    const signal = signalOf("issuers.set", options);
-    await this.#send({ method: "PUT", path: ISSUERS, query: { name }, ...json(settings), signal });
+  async set(name: string, settings: IssuerSettings, options: Forceable = {}): Promise<void> {
+    checkOptions("issuers.set", options, FORCEABLE);
+    const { force, signal } = options;
+    await this.#send({ method: "PUT", path: ISSUERS, query: { name, force }, ...json(settings), signal });
   }
 
   /** Changes only the given settings of an issuer, and closes its users' connections. Throws `issuer_not_found`. */
-  async change(name: string, changes: IssuerChange, options: Cancellable = {}): Promise<void> {
-    const signal = signalOf("issuers.change", options);
-    await this.#send({ method: "PATCH", path: ISSUERS, query: { name }, ...json(changes), signal });
+  async change(name: string, changes: IssuerChange, options: Forceable = {}): Promise<void> {
+    checkOptions("issuers.change", options, FORCEABLE);
+    const { force, signal } = options;
+    await this.#send({ method: "PATCH", path: ISSUERS, query: { name, force }, ...json(changes), signal });
   }
 
   /**
    * Removes an issuer, and revokes the access of clients that authenticated with its tokens. Throws
    * `issuer_not_found`.
    */
-  async delete(name: string, options: Cancellable = {}): Promise<void> {
-    const signal = signalOf("issuers.delete", options, "removes");
-    const removal = this.#send({ method: "DELETE", path: ISSUERS, query: { name }, signal });
+  async delete(name: string, options: Forceable = {}): Promise<void> {
+    checkOptions("issuers.delete", options, FORCEABLE, "removes");
+    const { force, signal } = options;
+    const removal = this.#send({ method: "DELETE", path: ISSUERS, query: { name, force }, signal });
     return awaitRemoval(removal, "issuer_not_found");
   }
 
@@ -211,13 +221,17 @@ export class Access {
   }
 
   /**
-   * Returns all users, grants, deny rules, limits and issuers. The result includes password hashes, but no
-   * shared secrets.
+   * Returns all users, grants, deny rules, limits and issuers. The result has no shared secrets, and has password
+   * hashes only with `withHashes`.
    */
-  async export({ signal }: Cancellable = {}): Promise<ExportedAccess> {
+  async export({
+    withHashes,
+    signal,
+  }: Cancellable & { readonly withHashes?: boolean | undefined } = {}): Promise<ExportedAccess> {
     const response = await this.#send({
       method: "GET",
       path: "access",
+      query: { withHashes },
       signal,
       responseMsMax: DOCUMENT_MS_MAX,
     });
@@ -226,15 +240,29 @@ export class Access {
 
   /**
    * Atomically replaces all access rules, removing any that are not in the document. A document without
-   * `deny` leaves the deny rules unchanged. Resolves with a human-readable list of the changes.
+   * `deny` leaves the deny rules unchanged. It never changes a stored password or lifts a block, and adds users
+   * with their hashes only with `withHashes`. Resolves with a human-readable list of the changes.
    */
   async apply(
     document: AccessDocument,
-    options: Cancellable & { readonly dryRun?: boolean | undefined } = {},
+    options: Forceable & {
+      readonly dryRun?: boolean | undefined;
+      readonly withHashes?: boolean | undefined;
+    } = {},
   ): Promise<readonly string[]> {
-    checkOptions("access.apply", options, { ...CANCELLABLE, dryRun: "true or false" }, "takes many");
-    const { dryRun, signal } = options;
-    const request = { path: "access", query: { dryRun }, signal, responseMsMax: DOCUMENT_MS_MAX };
+    checkOptions(
+      "access.apply",
+      options,
+      { ...FORCEABLE, dryRun: "true or false", withHashes: "true or false" },
+      "takes many",
+    );
+    const { dryRun, withHashes, force, signal } = options;
+    const request = {
+      path: "access",
+      query: { dryRun, withHashes, force },
+      signal,
+      responseMsMax: DOCUMENT_MS_MAX,
+    };
     const response = await this.#send({ method: "PUT", ...request, ...json(document) });
     return shaped<Wire.AccessChanges>(response, { changes: "object" }).changes;
   }

@@ -2,10 +2,12 @@
 
 import { hasCode, JangadaError } from "../base/errors.js";
 import type { Lifetime } from "../base/lifetime.js";
+import { checkOptions } from "../base/options.js";
 import { shaped } from "../base/shape.js";
 import type { Credentials } from "../credentials/credentials.js";
 import { awaitRemoval, type Cancellable, json, paged, type Send, signalOf } from "../requests/managing.js";
 import type * as Wire from "../wire.js";
+import { FORCEABLE, type Forceable } from "./access.js";
 import type { Optional } from "./consumer-types.js";
 
 export interface User extends Wire.User {}
@@ -36,7 +38,7 @@ export class Users {
 
   /**
    * Creates a user, or updates only the settings that differ, so that repeating the call does not log the
-   * user out. The first user joins `@admins` and permanently turns on access control.
+   * user out. The first user permanently turns on access control, and joins `@admins` if it is named `admin`.
    */
   async set(name: string, settings: UserSettings = {}, options: Cancellable = {}): Promise<User> {
     // `set` looks the user up, and then creates or updates it. Track these requests as one operation, so that
@@ -57,7 +59,7 @@ export class Users {
     }
     const { password, groups: given = user.groups, ...others } = settings;
     // Keep administrators in `@admins` when they update their own user, even if `settings.groups` omits that
-    // group. For example, a setup script creates the first user, who joins `@admins` automatically. Running
+    // group. For example, a setup script creates the user `admin`, who joins `@admins` automatically. Running
     // the same script again must not remove that user from the group.
     const keepsAdmin = name === this.#own.user && user.groups.includes(ADMINS);
     const groups = [...new Set(keepsAdmin ? [...given, ADMINS] : given)].sort();
@@ -70,13 +72,20 @@ export class Users {
   }
 
   /**
-   * Creates a user. If `password` is omitted, the node generates one. The first user joins `@admins` and
-   * permanently turns on access control. Throws `user_exists`.
+   * Creates a user. If `password` is omitted, the node generates one. The first user permanently turns on access
+   * control, and joins `@admins` if it is named `admin`. Throws `user_exists`.
    */
-  async create(name: string, settings: UserSettings = {}, options: Cancellable = {}): Promise<ChangedUser> {
-    const signal = signalOf("users.create", options);
+  async create(name: string, settings: UserSettings = {}, options: Forceable = {}): Promise<ChangedUser> {
+    checkOptions("users.create", options, FORCEABLE);
+    const { force, signal } = options;
     checkPassword(settings);
-    const response = await this.#send({ method: "POST", path: PATH, ...json({ ...settings, name }), signal });
+    const response = await this.#send({
+      method: "POST",
+      path: PATH,
+      query: { force },
+      ...json({ ...settings, name }),
+      signal,
+    });
     return { ...userIn(response), hasPassword: settings.password !== null, blocked: false };
   }
 
@@ -84,11 +93,12 @@ export class Users {
    * Updates a user. Setting a password logs the user out, even if the password is unchanged. Throws
    * `user_not_found`.
    */
-  async change(name: string, changes: UserChange, options: Cancellable = {}): Promise<ChangedUser> {
-    const signal = signalOf("users.change", options);
+  async change(name: string, changes: UserChange, options: Forceable = {}): Promise<ChangedUser> {
+    checkOptions("users.change", options, FORCEABLE);
+    const { force, signal } = options;
     checkPassword(changes);
     return userIn(
-      await this.#send({ method: "PATCH", path: PATH, query: { name }, ...json(changes), signal }),
+      await this.#send({ method: "PATCH", path: PATH, query: { name, force }, ...json(changes), signal }),
     );
   }
 
@@ -112,11 +122,12 @@ export class Users {
       if (group === undefined || user.groups.includes(group)) yield user;
   }
 
-  /** Removes a user with its grants, limits and sessions. Throws `user_not_found`. */
-  async delete(name: string, options: Cancellable = {}): Promise<void> {
-    const signal = signalOf("users.delete", options, "removes");
+  /** Removes a user with its grants, limits and sessions. A blocked name stays blocked. Throws `user_not_found`. */
+  async delete(name: string, options: Forceable = {}): Promise<void> {
+    checkOptions("users.delete", options, FORCEABLE, "removes");
+    const { force, signal } = options;
     return awaitRemoval(
-      this.#send({ method: "DELETE", path: PATH, query: { name }, signal }),
+      this.#send({ method: "DELETE", path: PATH, query: { name, force }, signal }),
       "user_not_found",
     );
   }

@@ -24,7 +24,7 @@ const denyEntry = (rule: Record<keyof AccessGrant, string>): string => `deny ${f
 export async function applyAccess(run: ImportRun, plan: Plan, settingsPath: string): Promise<void> {
   const { base, isDry } = run;
   const { auth } = plan;
-  const present = await clientOf(base).access.export();
+  const present = await clientOf(base).access.export({ withHashes: true });
   if (auth.isOpen) {
     if (present.users.length > 0 && !(await isOpen(base)))
       noteWarning(
@@ -167,8 +167,8 @@ async function importSome(
  * loopback would let every client do everything, and would not identify clients by their certificates.
  */
 async function close(run: ImportRun): Promise<void> {
-  const body = { name: ADMINISTRATOR, password: null };
-  if (!run.isDry) await noteClosed(run.base, await addUser(run.base, body));
+  const body = { name: ADMINISTRATOR, password: null, groups: [ADMINS] };
+  if (!run.isDry) await noteClosed(run.base, await addUser(run.base, body, true));
   await run.did(
     `${run.isDry ? "would add" : "added"} the administrator ${ADMINISTRATOR}, because permissions apply only once there is a user; jangada user passwd ${ADMINISTRATOR} gives it a password`,
   );

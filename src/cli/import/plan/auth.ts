@@ -124,7 +124,7 @@ function sayOfAnonymous(
     draft.addVerdict(
       line,
       "opener",
-      "allow-anonymous: true lets every client in, as mosquitto did, and also lets it manage the node over HTTP; jangada user add NAME ends both",
+      "allow-anonymous: true lets every client in, as mosquitto did, and also lets it manage the node over HTTP; jangada user add admin ends both",
     );
   else if (all.isAnonymous) {
     draft.addVerdict(line, "carried", "clients without a name get the grants of @anonymous and @everyone");

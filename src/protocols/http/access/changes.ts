@@ -1,11 +1,8 @@
 /** Validates changes to the access rules, and describes them in human-readable form. */
 
 import { problemOfChange } from "../../../base/access/check.js";
-import { placeholderWarnings } from "../../../base/access/filters.js";
 import {
   type AccessChange,
-  type AccessGrant,
-  ADMINS,
   adminGroupOf,
   forbidsDelayed,
   grantsClaimOf,
@@ -14,7 +11,6 @@ import {
   revokerOf,
   type User,
 } from "../../../base/access/model.js";
-import type { AccessRules } from "../../../base/access/rules.js";
 import { invalid, JangadaError } from "../../../base/errors.js";
 import { settingsOf } from "../../../services/security/issuers.js";
 import {
@@ -136,42 +132,4 @@ export function assertApplicable(clusterVersion: number, changes: readonly Acces
         : problem,
     );
   }
-}
-
-const DENY_WARNINGS_MAX = 20;
-
-/** Returns the ways in which a deny rule does not do what its author probably expects. */
-function denyRuleWarnings(rules: AccessRules, { to, filter }: AccessGrant): string[] {
-  const warnings: string[] = [];
-  const user = rules.user(to);
-  if (to === ADMINS)
-    warnings.push(`a deny rule for ${ADMINS} has no effect, because administrators are exempt`);
-  if (user?.password && user.groups.includes(ADMINS))
-    warnings.push(`a deny rule for ${quoteIfNeeded(to)} has no effect while that user is in ${ADMINS}`);
-  if (filter.replaceAll("%%", "").includes("%c"))
-    warnings.push(
-      "an MQTT client can evade a deny rule with %c by choosing another client id, and for an HTTP client, which has none, the rule denies everything from that level on",
-    );
-  return warnings;
-}
-
-/**
- * Returns the `warnings` field of a response: `others`, and the warnings about new grants and deny rules that
- * are valid but probably unintended. The field is absent if there are none.
- */
-export function warningsOf(
-  rules: AccessRules,
-  changes: readonly AccessChange[],
-  others: readonly string[] = [],
-): { warnings?: string[] } {
-  const filters = changes.flatMap((one) => (one.op === "grant" || one.op === "deny" ? one.filter : []));
-  const ofDenyRules = new Set(
-    changes.flatMap((one) => (one.op === "deny" ? denyRuleWarnings(rules, one) : [])),
-  );
-  const warnings = [
-    ...others,
-    ...placeholderWarnings(filters),
-    ...[...ofDenyRules].slice(0, DENY_WARNINGS_MAX),
-  ];
-  return warnings.length === 0 ? {} : { warnings };
 }

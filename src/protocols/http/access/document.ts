@@ -1,27 +1,10 @@
-/**
- * Represents all access rules as one JSON document. Defines the document's schema, and computes the changes
- * that make the stored rules match a document.
- */
+/** Represents all access rules as one JSON document: its schema, and the export. */
 
-import { isDeepStrictEqual } from "node:util";
 import * as z from "zod";
-import {
-  type AccessChange,
-  type AccessGrant,
-  LIMIT_NAMES,
-  NO_LIMITS,
-  PERMISSIONS,
-  type User,
-  type UserLimits,
-} from "../../../base/access/model.js";
+import { type AccessGrant, LIMIT_NAMES, PERMISSIONS, type UserLimits } from "../../../base/access/model.js";
 import type { AccessRules } from "../../../base/access/rules.js";
-import { invalid } from "../../../base/errors.js";
-import { limits as accessLimits } from "../../../base/limits/limits.js";
 import { switchOf } from "../../../config/kinds.js";
 import { type IssuerSettings, settingsOf, withoutSecrets } from "../../../services/security/issuers.js";
-import { isPasswordHash } from "../../../services/security/passwords.js";
-import { sortedGroups } from "./changes.js";
-import { issuerAsListed } from "./issuer-changes.js";
 
 /**
  * Wraps a schema so that string input is first trimmed, lowercased and converted by `read`. Templates and
@@ -86,10 +69,17 @@ export const documentSchema = z
             .string()
             .nullish()
             .describe(
-              "The password hash. Omit it to keep the stored hash, or send null to remove the password.",
+              "The password hash, for a new user and only with `?withHashes=true`. A stored password is never replaced, but null removes it.",
+            ),
+          hasPassword: blockedFlag
+            .optional()
+            .describe(
+              "If true, a new user gets a password that nobody knows, so that no token can use its name.",
             ),
           groups: groupList.default([]),
-          blocked: blockedFlag.default(false),
+          blocked: blockedFlag
+            .default(false)
+            .describe("If true, blocks the user. A document never lifts a block."),
         })
         .meta({ id: "DocumentUser" }),
     ),
@@ -107,15 +97,8 @@ export const documentSchema = z
 
 export type AccessDocument = z.output<typeof documentSchema>;
 
-/**
- * The maximum number of token issuers in an access document. It is limited because all their keys are
- * validated in one turn of the event loop.
- */
-const ISSUERS_MAX = 10_000;
-
-const quoted = (name: string): string => JSON.stringify(name.slice(0, accessLimits.accessNameBytesMax));
-const nameOf = ({ name }: { readonly name: string }): string => name;
-const keyOfGrant = ({ to, filter, right }: AccessGrant): string => `${to}\0${filter}\0${right}`;
+export const nameOf = ({ name }: { readonly name: string }): string => name;
+export const keyOfGrant = ({ to, filter, right }: AccessGrant): string => `${to}\0${filter}\0${right}`;
 
 /**
  * Returns the rows sorted by key. Compares UTF-16 code units, so that the order is the same in every locale.
@@ -140,10 +123,10 @@ export function issuerRows(rules: AccessRules): (Readonly<IssuerSettings> & { na
   }));
 }
 
-export function documentOf(rules: AccessRules): AccessDocument {
+export function documentOf(rules: AccessRules, withHashes: boolean): AccessDocument {
   const users = sortedBy(rules.users(), nameOf).map(({ name, password, groups, blocked }) => ({
     name,
-    ...(password === "" ? {} : { passwordHash: password }),
+    ...(password !== "" && (withHashes ? { passwordHash: password } : { hasPassword: true })),
     groups: [...groups],
     blocked,
   }));
@@ -166,91 +149,4 @@ export function withLimits(
   const limits = { ...base };
   for (const name of LIMIT_NAMES) limits[name] = given[name] ?? base[name];
   return limits;
-}
-
-function userChanges(stored: User | undefined, row: AccessDocument["users"][number]): AccessChange[] {
-  const { name, passwordHash = stored?.password, blocked } = row;
-  const password = passwordHash ?? "";
-  if (password !== "" && password !== stored?.password && !isPasswordHash(password))
-    throw invalid(`user ${quoted(name)}: passwordHash is no known hash; leave it out and set a password`);
-  const groups = sortedGroups(row.groups);
-  const fields = {
-    ...(password === stored?.password ? {} : { password }),
-    ...(isDeepStrictEqual(groups, stored?.groups ?? []) ? {} : { groups }),
-    ...(blocked === (stored?.blocked ?? false) ? {} : { blocked }),
-  };
-  return Object.keys(fields).length === 0 ? [] : [{ op: "set-user", name, ...fields }];
-}
-
-/**
- * Returns the names in `stored` that are missing from `wanted`, and throws if `wanted` has a duplicate.
- * `part` names the document section for the error message.
- */
-function dropped(part: string, stored: readonly string[], wanted: readonly string[]): string[] {
-  const names = new Set<string>();
-  for (const name of wanted) {
-    if (names.has(name)) throw invalid(`${part}: ${quoted(name)} stands twice; keep one`);
-    names.add(name);
-  }
-  return stored.filter((name) => !names.has(name));
-}
-
-/**
- * Returns the changes that turn the current access rules into those of an imported document. Throws
- * `invalid_request`.
- *
- * Users are removed first, which also deletes their grants and limits. If the document still lists those
- * grants or limits, later changes add them back.
- */
-export function changesTo(
-  rules: AccessRules,
-  { users, grants, deny, limits, issuers }: AccessDocument,
-): AccessChange[] {
-  if (issuers.length > ISSUERS_MAX) throw invalid(`issuers: a document has at most ${ISSUERS_MAX}`);
-  const removed = new Set(dropped("users", Array.from(rules.users(), nameOf), users.map(nameOf)));
-  const changes = Array.from(removed, (name): AccessChange => ({ op: "remove-user", name }));
-  for (const row of users) changes.push(...userChanges(rules.user(row.name), row));
-
-  const missing = new Map(grants.map((grant) => [keyOfGrant(grant), grant]));
-  for (const grant of rules.grants()) {
-    if (!removed.has(grant.to) && !missing.delete(keyOfGrant(grant)))
-      changes.push({ ...grant, op: "revoke" });
-  }
-  for (const grant of missing.values()) changes.push({ ...grant, op: "grant" });
-
-  const unlimited = dropped(
-    "limits",
-    limitsRows(rules).map(({ to }) => to),
-    limits.map(({ to }) => to),
-  );
-  for (const { to, ...given } of [...limits, ...unlimited.map((to) => ({ to }))]) {
-    const wanted = withLimits(NO_LIMITS, given);
-    const stored = removed.has(to) ? NO_LIMITS : rules.limitsTo(to);
-    if (!isDeepStrictEqual(wanted, stored)) changes.push({ op: "set-limits", to, limits: wanted });
-  }
-
-  for (const name of dropped("issuers", Array.from(rules.issuers(), nameOf), issuers.map(nameOf)))
-    changes.push({ op: "remove-issuer", name });
-  for (const { name, ...given } of issuers) changes.push(...issuerAsListed(rules, name, given).changes);
-
-  if (changes.length > 0 && [users, grants, limits, issuers].every(({ length }) => length === 0))
-    throw invalid("the document is empty and would remove all users and grants; begin with an export");
-  return deny === undefined ? changes : changes.concat(denyRuleChanges(rules, deny));
-}
-
-/** Returns the changes that replace the stored deny rules with `wanted`. */
-function denyRuleChanges(rules: AccessRules, wanted: readonly AccessGrant[]): AccessChange[] {
-  const changes: AccessChange[] = [];
-  const missing = new Map(wanted.map((rule) => [keyOfGrant(rule), rule]));
-  for (const rule of rules.denials())
-    if (!missing.delete(keyOfGrant(rule))) changes.push({ ...rule, op: "undeny" });
-  for (const rule of missing.values()) changes.push({ ...rule, op: "deny" });
-  return changes;
-}
-
-/** Warns if the cluster has deny rules that a document leaves in place, because it has no `deny` key. */
-export function documentWarnings(rules: AccessRules, { deny }: AccessDocument): string[] {
-  const [stored] = rules.denials();
-  if (deny !== undefined || stored === undefined) return [];
-  return ["the document has no key deny, so the cluster keeps its deny rules; deny: [] removes them"];
 }

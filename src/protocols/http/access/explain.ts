@@ -34,6 +34,14 @@ export interface Question {
   readonly groups: readonly string[];
 }
 
+/** A client that is connected, or has a persistent session. */
+export interface KnownClient {
+  /** The MQTT client id, or "" for an event stream. */
+  readonly clientId: string;
+  readonly identity: Identity;
+  readonly isConnected: boolean;
+}
+
 export interface Explanation {
   readonly allowed: boolean;
   readonly reason: string;
@@ -69,7 +77,9 @@ function noteOn(rules: AccessRules, { user, groups }: Question, isDenied: boolea
   if (isDenied) return "";
   if (rules.usesLoginService) return "; the login service may add groups and grants, which GET /login shows";
   if (rules.hasTokenGrants) return "; a token may carry more grants, which GET /login shows";
-  return record === undefined ? `; ${user} has no record and needs a token to log in` : "";
+  return record === undefined
+    ? `; ${user} is not a stored user, and its token or certificate may add groups, which --groups assumes`
+    : "";
 }
 
 /** Explains how a deny rule refuses the topic or filter in question, and what a subscription still delivers. */
@@ -99,8 +109,24 @@ function reasonsOfDenial(
   return reasons;
 }
 
-export function explain(rules: AccessRules, gate: Gate, question: Question): Explanation {
-  const { user, right, topic, clientId } = question;
+const CLIENTS_COMPARED_MAX = 100;
+const SOURCES: Partial<Record<Identity["by"], string>> = {
+  token: "its token",
+  certificate: "its certificate",
+  service: "the login service",
+};
+
+/**
+ * Explains a decision for the user's `clients`, if their groups and grants came with their credentials. Otherwise,
+ * or if the question assumes groups, it explains what the stored rules give the user.
+ */
+export function explain(
+  rules: AccessRules,
+  gate: Gate,
+  question: Question,
+  clients: readonly KnownClient[],
+): Explanation {
+  const { user, right, topic } = question;
   if (right === "write" && !isTopicName(topic)) throw new JangadaError("invalid_topic");
   if (!isTopicFilter(topic)) throw new JangadaError("invalid_filter");
   if (user.startsWith("@"))
@@ -108,16 +134,60 @@ export function explain(rules: AccessRules, gate: Gate, question: Question): Exp
   if (gate.isOpen)
     return { allowed: true, reason: "the node is open until the first user is added", grants: [] };
   if (rules.user(user)?.blocked === true) return { allowed: false, reason: `${user} is blocked`, grants: [] };
-  const identity = identityOf(rules, question);
+  const matching = clients.filter(
+    ({ clientId, identity }) =>
+      identity.by in SOURCES &&
+      [clientId, ""].includes(question.clientId) &&
+      rules.subjectsOf(identity).length > 0,
+  );
+  const connected = matching.filter(({ isConnected }) => isConnected);
+  const [client, ...others] = connected.length > 0 ? connected : matching;
+  if (client === undefined || question.groups.length > 0)
+    return decide(rules, identityOf(rules, question), question, (isDenied) =>
+      noteOn(rules, question, isDenied),
+    );
+  const decideFor = (one: KnownClient): Explanation =>
+    decide(rules, one.identity, { ...question, clientId: one.clientId }, () => `; ${describeClient(one)}`);
+  const explanation = decideFor(client);
+  const other = others
+    .slice(0, CLIENTS_COMPARED_MAX)
+    .find((one) => decideFor(one).allowed !== explanation.allowed);
+  if (other === undefined) return explanation;
+  const contrast = `but ${nameOfClient(other)} of ${user} is ${explanation.allowed ? "refused" : "allowed"}`;
+  return { ...explanation, reason: `${explanation.reason}; ${contrast}` };
+}
+
+function nameOfClient({ clientId, isConnected }: KnownClient): string {
+  return clientId === ""
+    ? "an event stream"
+    : `the ${isConnected ? "connected" : "offline"} client ${clientId}`;
+}
+
+function describeClient(client: KnownClient): string {
+  const { by, groups, grants } = client.identity;
+  const own =
+    grants !== undefined && grants.read.length + grants.write.length > 0 ? " and its own grants" : "";
+  return `this holds for ${nameOfClient(client)}, which has ${groups.join(", ") || "no groups"}${own} from ${SOURCES[by]}`;
+}
+
+/** Explains the decision for one identity. `remark` returns the end of the reason. */
+function decide(
+  rules: AccessRules,
+  identity: Identity,
+  question: Question,
+  remark: (isDenied: boolean) => string,
+): Explanation {
+  const { user, right, topic, clientId } = question;
   const permissions = rules.permissionsOf(identity, clientId);
-  if (permissions.isAdmin) return { allowed: true, reason: `${user} is in ${ADMINS}`, grants: [] };
+  const denial = permissions.denialOf(right, topic);
+  const note = remark(denial !== undefined);
+  if (permissions.isAdmin) return { allowed: true, reason: `${user} is in ${ADMINS}${note}`, grants: [] };
 
   const subjects = rules.subjectsOf(identity);
-  const held = grantRows(subjects.flatMap((to) => rules.grantsTo(to))).filter(
+  const own = (identity.grants?.[right] ?? []).map((filter) => ({ to: user, right, filter }));
+  const held = grantRows([...subjects.flatMap((to) => rules.grantsTo(to)), ...own]).filter(
     (grant) => grant.right === right,
   );
-  const denial = permissions.denialOf(right, topic);
-  const note = noteOn(rules, question, denial !== undefined);
   const isAllowed = {
     read: () => permissions.mayRead(topic),
     write: () => permissions.mayWrite(topic, clientId),

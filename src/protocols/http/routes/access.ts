@@ -10,10 +10,14 @@ import { removedWithUsers } from "../../../services/retention/removals.js";
 import { denyTargetOf } from "../../../services/security/mosquitto-acl-deny.js";
 import { importOfMosquitto } from "../../../services/security/mosquitto-files.js";
 import { DENY_RULES_SINCE } from "../../../state-machine/cluster-version.js";
-import { assertApplicable, describeAccessChange, warningsOf } from "../access/changes.js";
+import { assertApplicable, describeAccessChange } from "../access/changes.js";
 import { closedFlag, commitAccessChanges, READ_ERRORS, warningList } from "../access/commit.js";
-import { changesTo, documentOf, documentSchema, documentWarnings } from "../access/document.js";
+import { documentOf, documentSchema } from "../access/document.js";
+import { planOf } from "../access/document-changes.js";
 import { checkCollisions } from "../access/issuer-changes.js";
+import { assertNoLockout, forceFlag, lockoutBy } from "../access/lockout.js";
+import { assertRulesCanMatch, warningsOf } from "../access/rule-checks.js";
+import { endSessionsOfRemoved } from "../access/user-removal.js";
 import { entryLimit } from "../request/json-body.js";
 import { flag } from "../request/query.js";
 import { grantRoutes } from "./grants.js";
@@ -43,13 +47,14 @@ const documentRoutes: readonly Route[] = [
     tag: "access",
     summary: "Exports all users, grants, deny rules, limits and token issuers",
     requires: "admin",
+    query: { withHashes: flag.describe("Includes the password hashes, to move the users to a new cluster.") },
     response: {
       status: 200,
-      description: "The access rules, sorted. They include password hashes, but not HMAC secrets.",
+      description: "The access rules, sorted. They never include HMAC secrets.",
       body: documentSchema,
     },
     errors: READ_ERRORS,
-    handle: (_call, { broker }) => documentOf(broker.state.access),
+    handle: ({ query }, { broker }) => documentOf(broker.state.access, query.withHashes),
   }),
 
   route({
@@ -58,9 +63,15 @@ const documentRoutes: readonly Route[] = [
     path: "/access",
     atOnce: 1,
     tag: "access",
-    summary: "Atomically replaces all access rules with those in a document",
+    summary: "Atomically replaces the access rules with those in a document, but keeps passwords and blocks",
     requires: "admin",
-    query: { dryRun: flag.describe("Lists the changes without applying them.") },
+    query: {
+      dryRun: flag.describe("Lists the changes without applying them."),
+      withHashes: flag.describe(
+        "Adds the users that the cluster lacks with the password hashes in the document.",
+      ),
+      force: forceFlag,
+    },
     body: documentSchema,
     bodyEntries: () =>
       entryLimit(
@@ -84,15 +95,24 @@ const documentRoutes: readonly Route[] = [
         })
         .meta({ id: "AccessChanges" }),
     },
-    errors: ["upgrade_pending", ...WRITE_ERRORS],
-    async handle({ query: { dryRun }, body, request }, context) {
+    errors: ["last_administrator", "upgrade_pending", ...WRITE_ERRORS],
+    async handle({ query: { dryRun, withHashes, force }, body, request }, context) {
       await systemScheduler.nextTurn();
-      const changes = changesTo(context.broker.state.access, body);
-      const collisions = checkCollisions(context.broker.state, changes);
-      if (dryRun) assertApplicable(context.broker.state.clusterVersion, changes);
-      const { closed } = await commitAccessChanges(context, request, dryRun ? [] : changes);
-      const { access } = context.broker.state;
-      const warnings = warningsOf(access, changes, [...documentWarnings(access, body), ...collisions]);
+      const { state } = context.broker;
+      const { changes, warnings: ofPlan } = planOf(state.access, body, withHashes);
+      if (dryRun) assertApplicable(state.clusterVersion, changes);
+      assertRulesCanMatch(state.access, changes);
+      const collisions = checkCollisions(state, changes);
+      const lockout = dryRun ? await lockoutBy(context, request, changes) : undefined;
+      await assertNoLockout(context, request, changes, force || dryRun);
+      const committed = dryRun ? [] : changes;
+      const { closed } = await commitAccessChanges(context, request, committed);
+      await endSessionsOfRemoved(context, committed);
+      const warnings = warningsOf(state.access, changes, [
+        ...(lockout ? [lockout] : []),
+        ...ofPlan,
+        ...collisions,
+      ]);
       const response = { changes: changes.map(describeAccessChange), closed, ...warnings };
       if (!dryRun) return response;
       const users = new Set(changes.flatMap((change) => (change.op === "remove-user" ? [change.name] : [])));

@@ -2,9 +2,10 @@
 import * as z from "zod";
 import type { AccessChange } from "../../../base/access/model.js";
 import { JangadaError } from "../../../base/errors.js";
-import { assertDenyRulesSupported, warningsOf } from "../access/changes.js";
+import { assertDenyRulesSupported } from "../access/changes.js";
 import { commitAccessChanges, READ_ERRORS, warningList } from "../access/commit.js";
 import { denyPermission, denyRow, grantFilter, grantRows, subject } from "../access/document.js";
+import { assertRulesCanMatch, warningsOf } from "../access/rule-checks.js";
 import { listOfRules, permissionList } from "./grants.js";
 import { NO_CONTENT, type Route, route, WRITE_ERRORS } from "./route.js";
 
@@ -51,6 +52,7 @@ export const denyRuleRoutes: readonly Route[] = [
     async handle({ body: { to, rights, filter }, request }, context) {
       const deny = [...new Set(rights)].map((right) => ({ to, right, filter }));
       const changes = deny.map((rule): AccessChange => ({ ...rule, op: "deny" }));
+      assertRulesCanMatch(context.broker.state.access, changes);
       await commitAccessChanges(context, request, changes);
       return { deny, ...warningsOf(context.broker.state.access, changes) };
     },

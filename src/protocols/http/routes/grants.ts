@@ -2,11 +2,12 @@
 import * as z from "zod";
 import { type AccessChange, type AccessGrant, PERMISSIONS } from "../../../base/access/model.js";
 import { JangadaError } from "../../../base/errors.js";
-import { warningsOf } from "../access/changes.js";
 import { commitAccessChanges, READ_ERRORS, warningList } from "../access/commit.js";
 import { denyRow, grantFilter, grantPermission, grantRow, grantRows, subject } from "../access/document.js";
-import { explain } from "../access/explain.js";
-import { NO_CONTENT, type Route, route, WRITE_ERRORS } from "./route.js";
+import { explain, type KnownClient } from "../access/explain.js";
+import { assertRulesCanMatch, warningsOf } from "../access/rule-checks.js";
+import { EventStream } from "../stream/stream.js";
+import { NO_CONTENT, type Route, type RouteContext, route, WRITE_ERRORS } from "./route.js";
 
 const RULES_NAMED_MAX = 20;
 
@@ -28,6 +29,21 @@ export const permissionList = z
   .min(1)
   .transform((list) => list.split(","))
   .pipe(z.array(z.enum(PERMISSIONS, "a permission is read, write or publisher")));
+
+/** Returns a user's MQTT sessions in the whole cluster, and its event streams in this process. */
+function clientsOf({ broker, streams }: RouteContext, user: string): KnownClient[] {
+  const { sessions } = broker.state;
+  const ofMqtt = sessions
+    .page(0, sessions.size)
+    .filter(({ identity }) => identity.user === user)
+    .map(({ clientId, identity, owner }) => ({ clientId, identity, isConnected: owner !== null }));
+  const ofHttp = streams
+    .clients()
+    .flatMap((stream) =>
+      stream instanceof EventStream && stream.identity.user === user ? stream.identity : [],
+    );
+  return [...ofMqtt, ...ofHttp.map((identity) => ({ clientId: "", identity, isConnected: true }))];
+}
 
 const grantList = z.array(grantRow);
 
@@ -71,6 +87,7 @@ export const grantRoutes: readonly Route[] = [
     async handle({ body: { to, rights, filter }, request }, context) {
       const grants = [...new Set(rights)].map((right) => ({ to, right, filter }));
       const changes = grants.map((grant): AccessChange => ({ ...grant, op: "grant" }));
+      assertRulesCanMatch(context.broker.state.access, changes);
       await commitAccessChanges(context, request, changes);
       return { grants, ...warningsOf(context.broker.state.access, changes) };
     },
@@ -126,7 +143,9 @@ export const grantRoutes: readonly Route[] = [
       groups: z
         .preprocess((lists) => [lists].flat().join(","), z.string())
         .optional()
-        .describe("The groups that the user's token would carry, separated by commas."),
+        .describe(
+          "The groups to assume, separated by commas. By default, those of the user's connected client apply.",
+        ),
     },
     response: {
       status: 200,
@@ -147,9 +166,10 @@ export const grantRoutes: readonly Route[] = [
         .meta({ id: "GrantReason" }),
     },
     errors: READ_ERRORS,
-    handle({ query: { user = "", right, topic, clientId = "", groups: list = "" } }, { broker, gate }) {
+    handle({ query: { user = "", right, topic, clientId = "", groups: list = "" } }, context) {
       const groups = list.split(",").filter((group) => group !== "");
-      return explain(broker.state.access, gate, { user, right, topic, clientId, groups });
+      const question = { user, right, topic, clientId, groups };
+      return explain(context.broker.state.access, context.gate, question, clientsOf(context, user));
     },
   }),
 ];

@@ -2,10 +2,12 @@
 import type { IncomingMessage } from "node:http";
 import * as z from "zod";
 import { invalid, JangadaError } from "../../../base/errors.js";
-import { type Plan, warningsOf } from "../access/changes.js";
+import type { Plan } from "../access/changes.js";
 import { closedFlag, commitAccessChanges, READ_ERRORS, warningList } from "../access/commit.js";
 import { issuerRows } from "../access/document.js";
 import { checkCollisions, issuerAsAdded, issuerAsChanged } from "../access/issuer-changes.js";
+import { assertNoLockout, forceFlag } from "../access/lockout.js";
+import { warningsOf } from "../access/rule-checks.js";
 import type { HttpContext } from "../context.js";
 import { type Json, NO_CONTENT, type Route, route, WRITE_ERRORS } from "./route.js";
 
@@ -94,9 +96,11 @@ async function commitIssuer(
   context: HttpContext,
   request: IncomingMessage,
   { changes, warnings }: Plan,
+  force: boolean,
 ): Promise<Json<typeof trustedIssuer>> {
   const { state } = context.broker;
   const collisions = checkCollisions(state, changes);
+  await assertNoLockout(context, request, changes, force);
   const { closed } = await commitAccessChanges(context, request, changes);
   return { closed, ...warningsOf(state.access, changes, [...warnings, ...collisions]) };
 }
@@ -125,7 +129,7 @@ export const issuerRoutes: readonly Route[] = [
     tag: "access",
     summary: "Adds or replaces a trusted token (JWT) issuer",
     requires: "admin",
-    query: { name: issuerName },
+    query: { name: issuerName, force: forceFlag },
     // Accept any object here, because `checkIssuer` validates the settings.
     body: z
       .looseObject({})
@@ -138,9 +142,14 @@ export const issuerRoutes: readonly Route[] = [
       description: "The issuer is now trusted.",
       body: trustedIssuer,
     },
-    errors: ["upgrade_pending", ...WRITE_ERRORS],
+    errors: ["last_administrator", "upgrade_pending", ...WRITE_ERRORS],
     handle: ({ query, body, request }, context) =>
-      commitIssuer(context, request, issuerAsAdded(context.broker.state.access, query.name, body)),
+      commitIssuer(
+        context,
+        request,
+        issuerAsAdded(context.broker.state.access, query.name, body),
+        query.force,
+      ),
   }),
 
   route({
@@ -150,13 +159,18 @@ export const issuerRoutes: readonly Route[] = [
     tag: "access",
     summary: "Changes some settings of an issuer, and closes the connections that use its tokens",
     requires: "admin",
-    query: { name: issuerName },
+    query: { name: issuerName, force: forceFlag },
     body: issuerChange,
     response: { status: 200, description: "The issuer has these settings now.", body: trustedIssuer },
-    errors: ["issuer_not_found", "upgrade_pending", ...WRITE_ERRORS],
+    errors: ["issuer_not_found", "last_administrator", "upgrade_pending", ...WRITE_ERRORS],
     handle({ query, body, request }, context) {
       if (Object.keys(body).length === 0) throw invalid("give at least one setting to change");
-      return commitIssuer(context, request, issuerAsChanged(context.broker.state.access, query.name, body));
+      return commitIssuer(
+        context,
+        request,
+        issuerAsChanged(context.broker.state.access, query.name, body),
+        query.force,
+      );
     },
   }),
 
@@ -167,12 +181,12 @@ export const issuerRoutes: readonly Route[] = [
     tag: "access",
     summary: "Removes an issuer, and revokes the access of clients that authenticated with its tokens",
     requires: "admin",
-    query: { name: issuerName },
+    query: { name: issuerName, force: forceFlag },
     response: NO_CONTENT,
-    errors: ["issuer_not_found", ...WRITE_ERRORS],
-    async handle({ query: { name }, request }, context) {
+    errors: ["issuer_not_found", "last_administrator", ...WRITE_ERRORS],
+    async handle({ query: { name, force }, request }, context) {
       if (context.broker.state.access.issuer(name) === undefined) throw new JangadaError("issuer_not_found");
-      await commitAccessChanges(context, request, [{ op: "remove-issuer", name }]);
+      await commitIssuer(context, request, { changes: [{ op: "remove-issuer", name }], warnings: [] }, force);
     },
   }),
 ];

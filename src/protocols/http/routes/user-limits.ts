@@ -1,7 +1,8 @@
 /** The routes for the limits of users and groups, and for their usage. */
 import * as z from "zod";
-import { commitAccessChanges, READ_ERRORS } from "../access/commit.js";
+import { commitAccessChanges, READ_ERRORS, warningList } from "../access/commit.js";
 import { limitsRows, limitsSchema, sortedBy, subject, withLimits } from "../access/document.js";
+import { warningsOf } from "../access/rule-checks.js";
 import { countSchema, type Route, route, WRITE_ERRORS } from "./route.js";
 
 const userLimit = countSchema.describe("The limit per user on each node. 0 means no limit.");
@@ -41,12 +42,17 @@ export const limitRoutes: readonly Route[] = [
     requires: "admin",
     query: { to: subject.min(1) },
     body: limitsSchema,
-    response: { status: 200, description: "The updated limits.", body: listedLimits },
+    response: {
+      status: 200,
+      description: "The updated limits.",
+      body: listedLimits.extend({ warnings: warningList }).meta({ id: "ChangedLimits" }),
+    },
     errors: WRITE_ERRORS,
     async handle({ query: { to }, body, request }, context) {
       const changed = withLimits(context.broker.state.access.limitsTo(to), body);
-      await commitAccessChanges(context, request, [{ op: "set-limits", to, limits: changed }]);
-      return { to, ...changed };
+      const changes = [{ op: "set-limits", to, limits: changed }] as const;
+      await commitAccessChanges(context, request, changes);
+      return { to, ...changed, ...warningsOf(context.broker.state.access, changes) };
     },
   }),
 

@@ -1,14 +1,27 @@
 /** The /access/users routes, which list, add, update and remove individual users. */
 import * as z from "zod";
-import type { User } from "../../../base/access/model.js";
+import { quoted } from "../../../../common/format.js";
+import { type AccessChange, ADMINS, type User } from "../../../base/access/model.js";
+import type { AccessRules } from "../../../base/access/rules.js";
 import { invalid, JangadaError } from "../../../base/errors.js";
 import { generatePassword } from "../../../services/security/passwords.js";
 import { describeAccessChange, sortedGroups } from "../access/changes.js";
-import { closedFlag, commitAccessChanges } from "../access/commit.js";
+import { closedFlag, commitAccessChanges, warningList } from "../access/commit.js";
 import { blockedFlag, groupList, sortedBy } from "../access/document.js";
+import {
+  assertNoLockout,
+  forceFlag,
+  HOW_TO_ADD_ADMINISTRATOR,
+  leavesAdministrator,
+} from "../access/lockout.js";
+import { endSessionsOfRemoved, freedNameWarnings, removalOf } from "../access/user-removal.js";
 import type { HttpContext } from "../context.js";
 import { pageQuery } from "../request/query.js";
+import { addDataWarnings } from "../request/warnings.js";
 import { type Json, NO_CONTENT, type Route, route, WRITE_ERRORS } from "./route.js";
+
+/** The name that makes a cluster's first user an administrator. */
+const ADMIN = "admin";
 
 const chosenPassword = z.string().min(1, "must not be empty").nullish();
 const generatedPassword = z
@@ -46,6 +59,25 @@ async function hashOf(
   return { hash: chosen === null ? "" : await gate.authenticator.hash(Buffer.from(chosen)) };
 }
 
+/** Warns if a new user is no administrator, although whoever added it may expect that. */
+function newUserWarnings(
+  rules: AccessRules,
+  { name, groups }: User,
+  closed: boolean,
+): { warnings?: string[] } {
+  if (groups.includes(ADMINS)) return {};
+  if (name === ADMIN)
+    return {
+      warnings: [
+        `${ADMIN} is not an administrator, because authentication was already on; jangada user join ${ADMIN} ${ADMINS} makes it one`,
+      ],
+    };
+  if (!closed || leavesAdministrator(rules, [])) return {};
+  return {
+    warnings: [`${name} is not an administrator, and the cluster has none; ${HOW_TO_ADD_ADMINISTRATOR}`],
+  };
+}
+
 export const userRoutes: readonly Route[] = [
   route({
     operationId: "listUsers",
@@ -79,8 +111,9 @@ export const userRoutes: readonly Route[] = [
     method: "POST",
     path: "/access/users",
     tag: "access",
-    summary: "Adds a user; the first user joins @admins and turns on authentication for the cluster",
+    summary: "Adds a user; the first one turns on authentication, and joins @admins if it is named admin",
     requires: "admin",
+    query: { force: forceFlag },
     body: z
       .strictObject({
         name: z.string(),
@@ -99,25 +132,34 @@ export const userRoutes: readonly Route[] = [
           groups: z.array(z.string()),
           password: generatedPassword,
           closed: closedFlag,
+          warnings: warningList,
         })
         .meta({ id: "AddedUser" }),
     },
-    errors: ["user_exists", ...WRITE_ERRORS],
-    async handle({ body: { name, password: chosen, groups: asked = [] }, request }, context) {
+    errors: ["user_exists", "last_administrator", ...WRITE_ERRORS],
+    async handle({ query, body: { name, password: chosen, groups: asked = [] }, request }, context) {
       const { hash, password } = await hashOf(context, chosen);
-      const change = {
-        op: "add-user",
+      const { access } = context.broker.state;
+      if (access.user(name)?.blocked)
+        throw new JangadaError(
+          "user_exists",
+          `the name ${name} is blocked; to use it again, run jangada user unblock ${quoted(name)}, and then user passwd or user rm`,
+        );
+      const isFirst = !access.isClosed;
+      const groups = sortedGroups(isFirst && name === ADMIN ? [...asked, ADMINS] : asked);
+      const change = { op: "add-user", name, password: hash, groups, blocked: false } as const;
+      // The state machine puts the first user into @admins, so set its groups again in the same command.
+      const changes: AccessChange[] = isFirst ? [change, { op: "set-user", name, groups }] : [change];
+      await assertNoLockout(context, request, changes, query.force);
+      const { closed } = await commitAccessChanges(context, request, changes);
+      context.audit.note(request, [describeAccessChange(change)]);
+      return {
         name,
-        password: hash,
-        groups: sortedGroups(asked),
-        blocked: false,
-      } as const;
-      const { closed } = await commitAccessChanges(context, request, [change]);
-      // Respond with the user's stored groups, not the requested ones, because the cluster's first user is
-      // added to @admins automatically.
-      const { groups } = userNamed(context, name);
-      context.audit.note(request, [describeAccessChange({ ...change, groups })]);
-      return { name, groups, password, closed };
+        groups,
+        password,
+        closed,
+        ...newUserWarnings(context.broker.state.access, change, closed),
+      };
     },
   }),
 
@@ -128,7 +170,7 @@ export const userRoutes: readonly Route[] = [
     tag: "access",
     summary: "Changes a user's password or groups, or blocks a user",
     requires: "admin",
-    query: { name: z.string().min(1).describe("The user's name.") },
+    query: { name: z.string().min(1).describe("The user's name."), force: forceFlag },
     body: z
       .strictObject({
         password: chosenPassword.describe(
@@ -157,8 +199,8 @@ export const userRoutes: readonly Route[] = [
         .extend({ password: generatedPassword, closed: closedFlag })
         .meta({ id: "ChangedUser" }),
     },
-    errors: ["user_not_found", ...WRITE_ERRORS],
-    async handle({ query: { name }, body, request }, context) {
+    errors: ["user_not_found", "last_administrator", ...WRITE_ERRORS],
+    async handle({ query: { name, force }, body, request, reply }, context) {
       const { password, generatePassword = false, groups, blocked } = body;
       if (generatePassword && password !== undefined)
         throw invalid("give either password or generatePassword");
@@ -176,7 +218,12 @@ export const userRoutes: readonly Route[] = [
       };
       if (Object.keys(fields).length === 0)
         throw invalid("give password, generatePassword, groups or blocked");
-      const { closed } = await commitAccessChanges(context, request, [{ op: "set-user", name, ...fields }]);
+      const changes = [{ op: "set-user", name, ...fields }] as const;
+      await assertNoLockout(context, request, changes, force);
+      const { access } = context.broker.state;
+      const isFreed = password === null && Boolean(access.user(name)?.password);
+      const { closed } = await commitAccessChanges(context, request, changes);
+      if (isFreed) addDataWarnings(reply.raw, freedNameWarnings(access, name));
       return { ...userJson(userNamed(context, name)), password: secret?.password, closed };
     },
   }),
@@ -186,14 +233,18 @@ export const userRoutes: readonly Route[] = [
     method: "DELETE",
     path: "/access/users",
     tag: "access",
-    summary: "Removes a user with its grants, limits and sessions",
+    summary:
+      "Removes a user with its grants, limits and sessions; a blocked or restricted name stays blocked",
     requires: "admin",
-    query: { name: z.string().min(1).describe("The user's name.") },
+    query: { name: z.string().min(1).describe("The user's name."), force: forceFlag },
     response: NO_CONTENT,
-    errors: ["user_not_found", ...WRITE_ERRORS],
-    async handle({ query, request }, context) {
-      const { name } = userNamed(context, query.name);
-      await commitAccessChanges(context, request, [{ op: "remove-user", name }]);
+    errors: ["user_not_found", "last_administrator", ...WRITE_ERRORS],
+    async handle({ query, request, reply }, context) {
+      const { changes, warnings } = removalOf(context.broker.state.access, userNamed(context, query.name));
+      await assertNoLockout(context, request, changes, query.force);
+      await commitAccessChanges(context, request, changes);
+      await endSessionsOfRemoved(context, changes);
+      addDataWarnings(reply.raw, warnings);
     },
   }),
 ];

@@ -7,7 +7,11 @@ it("the first user turns on authentication, and users can be listed, changed and
   expect((await host.admin("PATCH /access/users?name=typo", { blocked: true })).outcome).toBe(
     "user_not_found",
   );
-  const first = await host.admin("POST /access/users", { name: "root", password: PASSWORD });
+  const first = await host.admin("POST /access/users", {
+    name: "root",
+    password: PASSWORD,
+    groups: ["@admins"],
+  });
   expect([first.status, first.json]).toEqual([201, { name: "root", groups: ["@admins"], closed: true }]);
   const { password, closed } = (await host.admin("POST /access/users", { name: "a/b", groups: ["@x"] })).json;
   expect([closed, (await host.ask("GET /login", as("a/b", password))).json.groups]).toEqual([false, ["@x"]]);

@@ -46,7 +46,7 @@ beforeAll(async () => {
   await writeFile(join(folder, "secret"), SECRET, { mode: 0o600 });
   first = await start(1, null);
   root = await eventually(async () => {
-    const { outcome, json } = await admin("POST /access/users", { name: "root" });
+    const { outcome, json } = await admin("POST /access/users", { name: "root", groups: ["@admins"] });
     expect(outcome).toBe(201);
     return as("root", json.password);
   });
