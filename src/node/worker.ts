@@ -9,6 +9,7 @@ import { chooseMemory } from "../base/runtime/given-memory.js";
 import { createLogger, type Logger, type LogLevel } from "../base/runtime/logger.js";
 import { version } from "../base/runtime/package.js";
 import { keepTickShape } from "../base/runtime/tick-shape.js";
+import { ClientChains } from "../services/security/client-chains.js";
 import type { ServedCertificate } from "../services/security/served-certificate.js";
 import { startEdge } from "./edge-node.js";
 import { StoppedEarly } from "./lifecycle.js";
@@ -56,12 +57,17 @@ function certificateOf(first: SentTls): ServedCertificate {
   let pair = pairIn(first);
   let material = first.material;
   let onChange = (): void => undefined;
+  const clientChains = new ClientChains();
+  clientChains.update(first.authorities);
+  clientChains.onLearned = (pem) => tell({ kind: "intermediate", pem });
   renewTls = (next) => {
+    clientChains.update(next.authorities);
     pair = pairIn(next);
     material = next.material;
     onChange();
   };
   return {
+    clientChains,
     pair: () => pair,
     material: () => material,
     watch(listener) {

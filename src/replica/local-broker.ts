@@ -174,9 +174,10 @@ export class LocalBroker implements NodeBroker {
       return rulesOf(command).withDelays?.(command, (delay) => this.#notEarly(delay)) ?? command;
     const { timeMs: seenMs, clusterVersion } = this.#options.replica.machine;
     const { identity } = command;
-    const open = identity?.token
-      ? { ...command, identity: replicableIdentity(identity, clusterVersion) }
-      : command;
+    const open =
+      identity?.token || identity?.certificates
+        ? { ...command, identity: replicableIdentity(identity, clusterVersion) }
+        : command;
     const timed = open.arrivedMs === undefined ? open : { ...open, seenMs };
     if (!this.state.presences.announcesClients) return timed;
     return this.#withTopicIfCapacity(

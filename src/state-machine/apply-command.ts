@@ -65,7 +65,7 @@ function mayAct(state: State, command: Command, identity: Identity, clientId: st
 function authorizationFailure({ access }: State, identity: Identity): CommandResult {
   if (identity.user === "") return { kind: "failed", code: "login_required" };
   if (access.isRevoked(identity))
-    return { kind: "failed", code: "login_failed", detail: "the token was revoked; get a new one" };
+    return { kind: "failed", code: "login_failed", detail: `the ${identity.by} was revoked; get a new one` };
   if (!access.admits(identity)) return { kind: "failed", code: "login_failed", detail: AUTHENTICATION_ENDED };
   const hasDenyRules = access.subjectsOf(identity).some((subject) => access.denialsTo(subject).length > 0);
   const detail = `the permission was revoked${hasDenyRules ? ", or a deny rule applies" : ": an administrator can grant it"}`;

@@ -49,6 +49,9 @@ export const OUT_OF_REACH: readonly string[] = [
   ...["revoke-tokens", "restore-tokens"],
   // A renewed token replaces the identity of its connection, and stores nothing else.
   "reauthenticate",
+  ...["revoke-tokens", "restore-tokens", "revoke-certificates"],
+  // Only an issuer decides what its tokens show, and the cluster keeps at most eight observations of each issuer.
+  "observe-token",
   // Only the leader reports that a backlog is full.
   "mark-backlog",
   // These commands belong to webhooks and bridges, which only an administrator can set up.

@@ -202,6 +202,14 @@ export interface TokenFacts {
   readonly jti: string;
 }
 
+/** Identifies an X.509 certificate. A serial number is unique only among the certificates of one CA. */
+export interface CertificateId {
+  /** The distinguished name of the CA that issued the certificate, such as `O=Acme, CN=Device CA`. */
+  readonly issuer: string;
+  /** The serial number, as whole bytes in upper-case hexadecimal without leading zero bytes. */
+  readonly serial: string;
+}
+
 /** The authenticated identity of a connection or request. It contains no secrets. */
 export interface Identity {
   readonly by: (typeof AUTHENTICATION_METHODS)[number];
@@ -218,6 +226,13 @@ export interface Identity {
   readonly issuer: string;
   /** Absent for other authentication methods, and in what was stored or signed before cluster version 11. */
   readonly token?: TokenFacts;
+  /**
+   * The client's certificate, followed by those of its intermediate CAs. Revoking any of them ends the identity.
+   * Absent for other authentication methods, and in what was stored or signed before cluster version 12.
+   */
+  readonly certificates?: readonly CertificateId[];
+  /** Present if the node could not tell which intermediate CAs belong in `certificates`. It is not replicated. */
+  readonly hasPartialChain?: true;
   /**
    * Present if `groups` may be incomplete. It is the revision of the access rules up to which no group with a
    * deny rule is missing. The identity is not accepted after a later such rule. This field is not replicated.

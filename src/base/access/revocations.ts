@@ -1,19 +1,30 @@
-/** The table of revoked tokens. Only the state machine modifies it. */
-import type { Identity } from "./model.js";
+/** The table of revoked tokens and client certificates. Only the state machine modifies it. */
+import type { CertificateId, Identity } from "./model.js";
+import { TokenObservations } from "./token-observations.js";
 
-/** What a revocation names: all of a user's earlier tokens, or one token. Their order is part of the stored format. */
-export const REVOCATION_KINDS = ["user", "id"] as const;
+/**
+ * What a revocation names: all of a user's earlier tokens, one token, or one certificate (since cluster version 12).
+ * Their order is part of the stored format.
+ */
+export const REVOCATION_KINDS = ["user", "id", "serial"] as const;
 
-/** Identifies a revocation. An issuer has at most one for each user, and one for each token. */
+/** The `issuer` of a revocation that applies to a serial number whichever CA issued it. */
+export const ANY_CA = "";
+
+/** A target that stands for several certificates, when clients are told that they must check their access again. */
+export const SEVERAL_CERTIFICATES: RevocationTarget = { issuer: ANY_CA, by: "serial", key: "" };
+
+/** Identifies a revocation. An issuer has at most one for each user, and one for each token or certificate. */
 export interface RevocationTarget {
+  /** The name of the token's issuer, or of the certificate's CA. */
   readonly issuer: string;
   readonly by: (typeof REVOCATION_KINDS)[number];
-  /** The user's name, or the digest of the token's id as in `TokenFacts.jti`. */
+  /** The user's name, the digest of the token's id as in `TokenFacts.jti`, or the serial number. */
   readonly key: string;
 }
 
 export interface Revocation extends RevocationTarget {
-  /** The user's name, or the token's id as it was given, which is kept only for the list of revocations. */
+  /** The user's name, or the token's id as it was given, which is kept only for the list. It is "" for a certificate. */
   readonly name: string;
   /**
    * The date of the revocation. For a user it is a whole second, and tokens that were issued before it are
@@ -27,9 +38,11 @@ export interface Revocation extends RevocationTarget {
 const NONE: readonly Revocation[] = [];
 
 export class Revocations<Entry extends Revocation = Revocation> {
+  readonly observations = new TokenObservations();
   readonly #byKey = new Map<string, Entry>();
   /** The number of revoked token ids of each issuer that has any. */
   readonly #idCounts = new Map<string, number>();
+  #certificateCount = 0;
 
   get size(): number {
     return this.#byKey.size;
@@ -44,8 +57,10 @@ export class Revocations<Entry extends Revocation = Revocation> {
     return this.#byKey.get(keyOfTarget(target));
   }
 
-  /** Returns the revocations that apply to a client's token. A token without `iat` counts as old. */
-  allOf({ by, issuer, user, token }: Identity): readonly Revocation[] {
+  /** Returns the revocations that apply to a client's token or certificate. A token without `iat` counts as old. */
+  allOf({ by, issuer, user, token, certificates }: Identity): readonly Revocation[] {
+    if (certificates !== undefined && this.#certificateCount > 0)
+      return certificates.flatMap((certificate) => this.ofCertificate(certificate));
     if (by !== "token" || this.#byKey.size === 0) return NONE;
     const ofUser = this.get({ issuer, by: "user", key: user });
     const ofId = token?.jti ? this.get({ issuer, by: "id", key: token.jti }) : undefined;
@@ -55,8 +70,18 @@ export class Revocations<Entry extends Revocation = Revocation> {
       : found;
   }
 
-  hasIdsOf(issuer: string): boolean {
-    return this.#idCounts.has(issuer);
+  /** Returns the revocations of a certificate: the one for its CA, and the one for any CA. */
+  ofCertificate({ issuer, serial }: CertificateId): readonly Revocation[] {
+    return [issuer, ANY_CA].flatMap((name) => this.get(targetOfCertificate({ issuer: name, serial })) ?? []);
+  }
+
+  /**
+   * Returns whether an identity may be revoked although `allOf` cannot tell. A cookie or ticket from an older
+   * release records neither its token's id nor its certificate, so any revoked one may be its own.
+   */
+  mayApplyTo(identity: Identity): boolean {
+    if (identity.by === "token") return identity.token === undefined && this.#idCounts.has(identity.issuer);
+    return this.#certificateCount > 0 && lacksCertificates(identity);
   }
 
   /** Adds a revocation, or replaces the one with the same target. */
@@ -70,6 +95,7 @@ export class Revocations<Entry extends Revocation = Revocation> {
   }
 
   #count({ issuer, by }: RevocationTarget, change: 1 | -1): void {
+    if (by === "serial") this.#certificateCount += change;
     if (by !== "id") return;
     const count = (this.#idCounts.get(issuer) ?? 0) + change;
     if (count === 0) this.#idCounts.delete(issuer);
@@ -82,7 +108,20 @@ export function keyOfTarget({ issuer, by, key }: RevocationTarget): string {
   return [issuer, by, key].join("\n");
 }
 
-/** Returns whether a token belongs to the user, or has the id, that a revocation names. */
+export function targetOfCertificate({ issuer, serial }: CertificateId): RevocationTarget {
+  return { issuer, by: "serial", key: serial };
+}
+
+function lacksCertificates({ by, certificates, hasPartialChain }: Identity): boolean {
+  return by === "certificate" && (certificates === undefined || hasPartialChain === true);
+}
+
+/** Returns whether an identity has the user or the token id that a revocation names, or may have its certificate. */
 export function isTargetOf({ issuer, by, key }: RevocationTarget, identity: Identity): boolean {
+  if (by === "serial")
+    return (
+      lacksCertificates(identity) ||
+      (identity.certificates?.some(({ serial }) => key === "" || serial === key) ?? false)
+    );
   return identity.issuer === issuer && key === (by === "user" ? identity.user : identity.token?.jti);
 }

@@ -107,7 +107,10 @@ export const authenticationLimits = {
    */
   ticketGroupBytesMax: 300,
 
-  /** The clock skew allowed when a token's `nbf` (not before) claim is checked. */
+  /** The maximum number of certificates that one request revokes. `jangada certs revoke` sends a CRL in parts. */
+  certificatesPerRequestMax: 1_000,
+
+  /** The lead of an issuer's clock that is allowed for when a token's `nbf` claim is checked, or a user is revoked. */
   issuerAheadMs: 60_000,
   /**
    * The maximum number of signing keys per token issuer. It bounds the cost of verifying a JWT without a key

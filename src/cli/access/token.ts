@@ -24,7 +24,11 @@ const options = {
     isGuard: true,
     help: "revoke, restore: the user whose tokens are meant, including the issuer's --user-prefix",
   },
-  id: { kind: printable("JTI"), isGuard: true, help: "revoke, restore: the jti claim of one token" },
+  id: {
+    kind: printable("JTI"),
+    isGuard: true,
+    help: "revoke, restore: the jti claim of one token (uti for Entra)",
+  },
   until: {
     kind: printable("TIME"),
     isGuard: true,
@@ -61,7 +65,7 @@ messages and schedules. The user's later tokens work if they have an iat claim. 
   jangada token revoke --issuer shop --user ana --until 1d
 
 Here --user names the owner of the tokens. To authenticate with a password, set JANGADA_USER.`,
-  advice: [[["jti"], "did you mean --id?"]],
+  advice: [[["jti", "uti"], "did you mean --id?"]],
   check(verb, _args, { issuer, user, id }) {
     if (verb === "ls") return;
     if (user !== undefined && id !== undefined)

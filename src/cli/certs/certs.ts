@@ -1,5 +1,6 @@
 /**
- * `jangada certs`: manages a private certificate authority (CA) in a local folder. It needs no running node.
+ * `jangada certs`: manages a private certificate authority (CA) in a local folder, which needs no running node.
+ * It also revokes certificates in a cluster.
  */
 
 import { generateKeyPairSync, type KeyObject, X509Certificate } from "node:crypto";
@@ -17,14 +18,17 @@ import { ConfigError } from "../../base/errors.js";
 import { count, path, printable, text, toggle } from "../../config/kinds.js";
 import {
   certsFailure,
+  keepReplaced,
   readAuthority,
   readCertificate,
   readKey,
   refuseExisting,
+  stemOf,
   writePair,
 } from "./folder.js";
 import type { Holder } from "./issue.js";
-import { checkUser, clientGroups, fileNameOf, namesIn, serverNames } from "./names.js";
+import { clientGroups, namesIn, serverNames } from "./names.js";
+import { checkSelection, listRevoked, NODE_FLAGS, restore, revoke, revokeOptions } from "./revoke.js";
 
 const DAY_MS = 86_400_000;
 const DEFAULTS = { dir: "certs", names: "localhost,127.0.0.1,::1", days: 365 } as const;
@@ -49,19 +53,27 @@ const options = {
     help: "use RSA keys for this CA and all its certificates, for devices that do not support ECDSA",
   },
   dir: { kind: path(), help: `the CA's folder (default: ${DEFAULTS.dir})` },
+  ...revokeOptions,
 };
 
 type CertsOptions = Given<typeof options>;
 
 export const certs: CliCommand = verbCommand({
   name: "certs",
-  usage: "certs init|client|renew [CLIENT]",
-  summary: "create a private CA, and TLS certificates for nodes and clients (mTLS)",
+  usage: "certs SUBCOMMAND [CLIENT]",
+  summary: "create a private CA and TLS certificates (mTLS), and revoke certificates",
   options,
   verbs: {
     init: { takes: [], flags: ["names", "rsa", "days", "dir"], run: init },
     client: { takes: ["CLIENT"], flags: ["groups", "days", "dir"], run: client },
     renew: { takes: ["[CLIENT]"], flags: ["names", "groups", "days", "dir"], run: renew },
+    revoke: {
+      takes: ["[CLIENT]"],
+      flags: ["serial", "issuer", "file", "crl", "dir", ...NODE_FLAGS],
+      run: revoke,
+    },
+    revoked: { takes: [], flags: NODE_FLAGS, run: listRevoked },
+    restore: { takes: [], flags: ["serial", "issuer", "file", ...NODE_FLAGS], run: restore },
   },
   help: `Subcommands:
   certs init             create a CA (ca.pem, ca.key) and a certificate for the nodes (server.pem,
@@ -69,11 +81,16 @@ export const certs: CliCommand = verbCommand({
   certs client CLIENT    create clients/CLIENT.pem and its key, which authenticate as the user
                          CLIENT
   certs renew [CLIENT]   renew the nodes' certificate, or a client's, with the same CA and key
+  certs revoke [CLIENT]  revoke the client's certificates in the whole cluster, or those of
+                         --serial, --file or --crl
+  certs revoked          list the revoked certificates
+  certs restore          undo the revocation of --serial or --file
 
 A renewed certificate keeps its names or groups unless you give new ones. The command never
-overwrites a CA or a key.`,
+overwrites a CA or a key. Revoking needs a running node, and works for any CA.`,
   advice: [[["host", "hosts", "hostname", "san", "domain", "ip", "address"], "did you mean --names?"]],
-  check(_verb, args, given) {
+  check(verb, args, given) {
+    if (verb === "revoke" || verb === "restore") checkSelection(verb, args, given);
     if (args.length === 0 && (given.days ?? 0) > SERVER_DAYS_MAX)
       throw new ConfigError(
         `flag --days: at most ${SERVER_DAYS_MAX} for a server, or Apple's systems refuse it`,
@@ -136,11 +153,12 @@ async function renew(directory: string, [user]: readonly string[], given: CertsO
   const subject = old?.toLegacyObject().subject;
   // Check that the certificate to renew really belongs to `user`. On a case-insensitive file system, opening
   // `alice.pem` may have read the certificate of a different user named `Alice`.
-  if (subject?.CN !== user)
+  if (old === undefined || subject?.CN !== user)
     throw certsFailure(
       `${stem}.pem is missing or another user's; check --dir, or make it with jangada certs client`,
     );
   const groups = given.groups === undefined ? [subject.O ?? []].flat() : clientGroups(given.groups);
+  keepReplaced(directory, user, old);
   await write(directory, { user, groups }, given);
 }
 
@@ -166,12 +184,6 @@ function isIssued(directory: string, holder: Holder, given: CertsOptions): boole
     );
   const { subject } = certificate.toLegacyObject();
   return subject.CN === holder.user && isSame([subject.O ?? []].flat(), holder.groups);
-}
-
-function stemOf(directory: string, user?: string): string {
-  if (user === undefined) return join(directory, "server");
-  checkUser(user);
-  return join(directory, "clients", fileNameOf(user));
 }
 
 async function write(

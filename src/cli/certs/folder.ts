@@ -3,19 +3,32 @@
  * `.pem` or `.key` extension. Errors are thrown as `ClientFailure`.
  */
 import { createPrivateKey, type KeyObject, randomUUID, X509Certificate } from "node:crypto";
-import { existsSync, mkdirSync, renameSync, rmSync, writeFileSync } from "node:fs";
+import { existsSync, mkdirSync, readdirSync, renameSync, rmSync, writeFileSync } from "node:fs";
 import { dirname, join } from "node:path";
 import { asError } from "../../../common/errors.js";
 import { yamlText } from "../../config/encoding.js";
 import { readUpTo } from "../../config/paths.js";
+import { readCertificateId } from "../../services/security/certificate-ids.js";
 import { ClientFailure } from "../base/failure.js";
 import { oneLine } from "../base/output.js";
 import type { Authority } from "./issue.js";
+import { checkUser, fileNameOf } from "./names.js";
 
 const FILE_BYTES_MAX = 1024 * 1024;
 
 export function certsFailure(message: string): ClientFailure {
   return new ClientFailure("certs_failed", oneLine(message));
+}
+
+export function stemOf(directory: string, user?: string): string {
+  if (user === undefined) return join(directory, "server");
+  checkUser(user);
+  return join(directory, "clients", fileNameOf(user));
+}
+
+/** Returns the folder with a client's renewed and revoked certificates, each named after its serial number. */
+function replacedFolderOf(directory: string, user: string): string {
+  return join(directory, "replaced", fileNameOf(user));
 }
 
 function read<Value>(file: string, what: string, parse: (pem: string) => Value): Value | undefined {
@@ -56,6 +69,40 @@ export function readAuthority(directory: string): Authority {
   if (Date.parse(certificate.validTo) < Date.now())
     throw certsFailure(`${stem}.pem has expired; jangada certs init with another --dir makes a new CA`);
   return { pem: certificate.toString(), key };
+}
+
+export function readReplaced(directory: string, user: string): X509Certificate[] {
+  const folder = replacedFolderOf(directory, user);
+  const names = existsSync(folder) ? readdirSync(folder).filter((name) => name.endsWith(".pem")) : [];
+  return names.sort().flatMap((name) => readCertificate(join(folder, name.slice(0, -".pem".length))) ?? []);
+}
+
+/** Keeps a copy of a client's certificate that is about to be renewed, so that it can still be revoked. */
+export function keepReplaced(directory: string, user: string, certificate: X509Certificate): void {
+  const { serial } = readCertificateId(certificate.raw);
+  writePair(join(replacedFolderOf(directory, user), serial), String(certificate), undefined);
+}
+
+/**
+ * Moves a client's revoked certificate and its key out of the way, so that the next one gets a new key. Returns the
+ * folder that they are in now, or `undefined` if the client had no current certificate.
+ */
+export function retire(directory: string, user: string): string | undefined {
+  const stem = stemOf(directory, user);
+  const certificate = readCertificate(stem);
+  if (certificate?.toLegacyObject().subject?.CN !== user) return undefined;
+  const folder = replacedFolderOf(directory, user);
+  const { serial } = readCertificateId(certificate.raw);
+  try {
+    mkdirSync(folder, { recursive: true });
+    for (const extension of [".key", ".pem"])
+      if (existsSync(stem + extension)) renameSync(stem + extension, join(folder, serial + extension));
+  } catch (error) {
+    throw certsFailure(
+      `the certificate is revoked, but was not moved (${asError(error).message}); delete ${stem}.pem and its key before you make a new one`,
+    );
+  }
+  return folder;
 }
 
 export function refuseExisting(stem: string, remedy: string): void {

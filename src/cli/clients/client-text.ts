@@ -64,6 +64,9 @@ function factLines({ connection, session, will, events }: Report): readonly stri
   const isOffline = connection === null && (session?.node ?? null) === null;
   const facts = {
     user: connection?.user ?? (last?.user || session?.user),
+    certificate:
+      session?.certificate &&
+      `serial number ${session.certificate.serial}, from ${session.certificate.issuer}`,
     address: connection?.address,
     protocol: connection?.protocol && `${connection.protocol}${connection.encrypted ? " with TLS" : ""}`,
     "keep-alive":

@@ -19,6 +19,8 @@ export interface ChildOptions {
   /** Called when the worker's `phase` changes. */
   readonly onChange: (child: Child) => void;
   readonly onReturned: (listener: number, server: Server) => void;
+  /** Called with an intermediate CA that the worker has learned from a client. */
+  readonly onIntermediate: (pem: string) => void;
   /** Called when the worker reports that it has received SIGTERM. */
   readonly onTerminated: (child: Child) => void;
 }
@@ -169,6 +171,7 @@ export class Child implements DispatchTarget, Borrower {
     } else if (message.kind === "returned") {
       if (server !== undefined) this.#options.onReturned(message.listener, server);
     } else if (message.kind === "log") this.#log(message.line);
+    else if (message.kind === "intermediate") this.#options.onIntermediate(message.pem);
     else if (message.kind === "terminated") this.#options.onTerminated(this);
     else if (message.kind === "failed") {
       this.reason = message.reason;

@@ -9,6 +9,7 @@ import type { ClusterSecret } from "../../config/secret-file.js";
 import type { BoundAddress, PortName } from "../../protocols/listen/sharing.js";
 import type { TlsService } from "../../protocols/listen/tls-service.js";
 import type { CertificatePair } from "../../services/security/certificate-files.js";
+import type { KnownAuthorities } from "../../services/security/client-chains.js";
 import type { PrivateAddress } from "./private-port.js";
 
 /**
@@ -20,6 +21,7 @@ export interface SentTls {
   readonly pair: Omit<CertificatePair, "chain">;
   readonly chain: readonly string[];
   readonly material: TlsService["material"];
+  readonly authorities: KnownAuthorities;
 }
 
 export interface WorkerStartParams {
@@ -65,6 +67,8 @@ export type FromWorker =
   | { readonly kind: "counts"; readonly accepted: Readonly<Record<number, number>>; readonly closed: number }
   /** Gives a borrowed listening server back to the main process. The server is attached to the message. */
   | { readonly kind: "returned"; readonly listener: number }
+  /** Carries an intermediate CA that a client has sent, which the other workers need to resume its TLS session. */
+  | { readonly kind: "intermediate"; readonly pem: string }
   /** Carries one JSON log line, for the main process to write. */
   | { readonly kind: "log"; readonly line: string }
   | { readonly kind: "terminated" }
@@ -80,7 +84,7 @@ export function deserializeFromIpc<Value>(serialized: Serialized<Value>): Value 
 
 export function sentTls({ certificate, material }: TlsService): SentTls {
   const { chain, ...pair } = certificate.pair();
-  return { pair, chain: chain.map(String), material };
+  return { pair, chain: chain.map(String), material, authorities: certificate.clientChains.known };
 }
 
 export function pairIn({ pair, chain: [first = "", ...others] }: SentTls): CertificatePair {

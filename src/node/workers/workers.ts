@@ -2,6 +2,7 @@
  * Starts, replaces and stops a node's worker processes. `node:cluster` is not used because it closes a port
  * when the last worker dies, and leaves a connection hanging if it was being passed to a dying worker.
  */
+import { X509Certificate } from "node:crypto";
 import type { Socket } from "node:net";
 import { setTimeout as sleep } from "node:timers/promises";
 import { asError } from "../../../common/errors.js";
@@ -107,6 +108,7 @@ export class Workers implements Pick<ProtocolServer, "stopAccepting" | "stop"> {
         if (child.phase === "starting" || child.isServing)
           child.tell({ kind: "tls", tls: serializeForIpc(sentTls(tls)) });
     };
+    tls.certificate.clientChains.onLearned = tls.onRenewed;
   }
 
   /**
@@ -187,6 +189,7 @@ export class Workers implements Pick<ProtocolServer, "stopAccepting" | "stop"> {
       logger,
       onChange: (changed) => this.#changed(changed),
       onReturned: (listener, server) => this.dispatcher.returned(listener, server),
+      onIntermediate: (pem) => this.#options.tls?.certificate.clientChains.learn(new X509Certificate(pem)),
       onTerminated: (terminated) => clock.after(SAME_SIGNAL_MS, () => terminated.stop()),
     });
     this.#slots.set(number, {

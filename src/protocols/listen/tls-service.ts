@@ -49,10 +49,12 @@ export class TlsService {
   readonly #listeners = new WeakMap<Socket, HandshakeListener>();
   readonly #handshakes = { full: 0, resumed: 0 };
   readonly #timers: readonly Cancel[];
+  readonly #clock: Clock;
   #open = 0;
 
   constructor(certificate: ServedCertificate, { clock, tlsClientCa }: ServedCertificateOptions) {
     this.certificate = certificate;
+    this.#clock = clock;
     this.queue = new HandshakeQueue(clock);
     this.silent = new SilentConnections(clock);
     const requestCert = tlsClientCa !== null;
@@ -121,7 +123,7 @@ export class TlsService {
       socket.allowHalfOpen = true;
       // Destroy the socket on errors, because Node leaves it open after a corrupt TLS record.
       socket.on("error", () => socket.destroy());
-      if (options.requestCert) noteCertificate(socket);
+      if (options.requestCert) noteCertificate(socket, this.certificate.clientChains, this.#clock.nowMs());
       this.#takeListener(socket)?.secured(socket);
     });
     server.on("tlsClientError", (error: NodeJS.ErrnoException, socket) => {

@@ -12,7 +12,7 @@ import type { Metrics } from "../../base/runtime/metrics.js";
 import { isSameSecret } from "../../base/runtime/same-secret.js";
 import { certificateIdentity } from "./client-certificate.js";
 import { readCookie, writeCookie } from "./cookies.js";
-import type { Authenticator, Credentials, Withdrawals } from "./credentials.js";
+import type { Authenticator, Credentials, TokenListener, Withdrawals } from "./credentials.js";
 import { GroupDigests } from "./group-digests.js";
 import { HashThread } from "./hash-thread.js";
 import { LOCAL_SECRET_PREFIX } from "./local-secret.js";
@@ -94,6 +94,10 @@ class NodeAuthenticator implements OwnAuthenticator {
 
   get withdrawals(): Withdrawals {
     return this.#tokens;
+  }
+
+  onToken(listener: TokenListener): void {
+    this.#tokens.onToken = listener;
   }
 
   verify(credentials: Credentials, address: string): Identity | Promise<Identity> {

@@ -14,7 +14,7 @@ export function isRoot({ subject, issuer }: X509Certificate): boolean {
   return subject === issuer;
 }
 
-function hasIssued(issuer: X509Certificate, certificate: X509Certificate): boolean {
+export function hasIssued(issuer: X509Certificate, certificate: X509Certificate): boolean {
   return certificate.checkIssued(issuer) && certificate.verify(issuer.publicKey);
 }
 

@@ -115,7 +115,10 @@ export function pairOf(certFile: TlsFile, keyFile: TlsFile): CertificatePair {
 export function authoritiesOf(file: TlsFile): X509Certificate[] {
   const certificates = certificatesIn(file);
   if (blocksIn(file, "X509 CRL").length > 0)
-    refuse(file, "revocation lists are not checked; take the list out and use `jangada user block NAME`");
+    refuse(
+      file,
+      "a node reads no revocation list from this file; take it out, and load it with `jangada certs revoke --crl FILE`",
+    );
   if (!certificates.some((certificate) => certificate.ca || isRoot(certificate)))
     refuse(
       file,

@@ -2,16 +2,21 @@
  * Client certificate (mTLS) authentication. The certificate's common name (CN) becomes the user, and each
  * organization (O) becomes a group.
  */
+import { X509Certificate } from "node:crypto";
 import type { Duplex } from "node:stream";
 import type { TLSSocket } from "node:tls";
 import { isUserName } from "../../base/access/check.js";
-import { ANONYMOUS_IDENTITY, type Identity } from "../../base/access/model.js";
+import { ANONYMOUS_IDENTITY, type CertificateId, type Identity } from "../../base/access/model.js";
 import type { AccessRules } from "../../base/access/rules.js";
 import { JangadaError } from "../../base/errors.js";
+import { readCertificateId } from "./certificate-ids.js";
+import type { ClientChains } from "./client-chains.js";
 import type { ClientCertificate } from "./credentials.js";
+import { DerError } from "./der.js";
 import { conferredGroups } from "./token-claims.js";
 
 const EXPIRED = "or its issuer has expired; issue a new one";
+const NOT_DER = "NOT_DER";
 const CAUSES: Readonly<Record<string, string>> = {
   CERT_HAS_EXPIRED: EXPIRED,
   CERT_NOT_YET_VALID: "is not valid yet; check the clocks of the node and of the authority",
@@ -21,25 +26,66 @@ const CAUSES: Readonly<Record<string, string>> = {
   UNABLE_TO_GET_ISSUER_CERT:
     "has an issuer in --tls-client-ca that has expired, is not valid yet or is not meant for clients; renew that issuer",
   INVALID_PURPOSE: "is not meant for clients; issue one with the extended key usage clientAuth",
+  [NOT_DER]: "or one of its intermediates is not encoded in DER; issue it again",
 };
 
-const shown = new WeakMap<Duplex, ClientCertificate>();
+const shown = new WeakMap<object, ClientCertificate>();
 
 /**
  * Records the socket's client certificate. Call this when the TLS handshake completes. A resumed session has
  * the certificate and verification result of its original handshake.
  */
-export function noteCertificate(socket: TLSSocket): void {
+export function noteCertificate(socket: TLSSocket, chains: ClientChains, nowMs: number): void {
   const { raw, subject, valid_to: validTo } = socket.getPeerCertificate();
   // Check that a certificate is present: `authorized` is also true for a resumed TLS 1.3 session without one.
   if (raw === undefined) return;
+  const chain = socket.authorized ? chainOf(socket, raw, chains, nowMs) : null;
   shown.set(socket, {
     kind: "certificate",
-    failure: socket.authorized ? null : String(socket.authorizationError),
+    failure: chain !== null ? null : socket.authorized ? NOT_DER : String(socket.authorizationError),
+    chain: chain ?? {},
     commonNames: [subject?.CN ?? []].flat(),
     organizations: [subject?.O ?? []].flat(),
     expiresAtMs: Date.parse(validTo),
   });
+}
+
+/**
+ * Returns the ids of a verified certificate and its intermediate CAs. Returns `null` if one of them is in BER, which
+ * OpenSSL accepts. Such a certificate could not be revoked.
+ */
+function chainOf(
+  socket: TLSSocket,
+  raw: Buffer,
+  chains: ClientChains,
+  nowMs: number,
+): ClientCertificate["chain"] | null {
+  const above = chains.above(new X509Certificate(raw), () => sentWith(socket), nowMs);
+  try {
+    const certificates = [raw, ...(above ?? []).map((authority) => authority.raw)].map(idOf);
+    return above === null ? { certificates, hasPartialChain: true } : { certificates };
+  } catch (error) {
+    if (error instanceof DerError) return null;
+    throw error;
+  }
+}
+
+function idOf(der: Buffer): CertificateId {
+  const { issuer, serial } = readCertificateId(der);
+  return { issuer, serial };
+}
+
+/** Returns the certificates that the client has sent above its own. Node links a root to itself. */
+function sentWith(socket: TLSSocket): X509Certificate[] {
+  const links = new Set([socket.getPeerCertificate(true)]);
+  for (const { issuerCertificate } of links) if (issuerCertificate) links.add(issuerCertificate);
+  return [...links].slice(1).map(({ raw }) => new X509Certificate(raw));
+}
+
+/** Gives the stand-in socket of an HTTP/2 stream the certificate of its connection. */
+export function shareCertificate(connection: Duplex, standIn: object): void {
+  const certificate = shown.get(connection);
+  if (certificate !== undefined) shown.set(standIn, certificate);
 }
 
 export function certificateOf(socket: Duplex): ClientCertificate | null {
@@ -52,7 +98,7 @@ export function certificateIdentity(
   rules: AccessRules,
   nowMs: number,
 ): Identity {
-  const { failure, commonNames, organizations, expiresAtMs } = certificate;
+  const { failure, commonNames, organizations, expiresAtMs, chain } = certificate;
   if (failure !== null) {
     const remedy =
       "use one from an authority in --tls-client-ca, and send its intermediates with it; where that file lists an intermediate, its root alone is not enough";
@@ -67,7 +113,15 @@ export function certificateIdentity(
   if (rules.user(user)?.password)
     refuse(`names ${JSON.stringify(user)}, a user with a password; send the password, or use another name`);
   const groups = conferredGroups(organizations);
-  return { ...ANONYMOUS_IDENTITY, by: "certificate", user, groups, revision: rules.revision, expiresAtMs };
+  return {
+    ...ANONYMOUS_IDENTITY,
+    by: "certificate",
+    user,
+    groups,
+    revision: rules.revision,
+    expiresAtMs,
+    ...chain,
+  };
 }
 
 function refuse(cause: string): never {

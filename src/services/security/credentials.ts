@@ -1,5 +1,5 @@
 /** The authentication interface, which resolves the credentials that a client presents to an identity. */
-import type { Identity } from "../../base/access/model.js";
+import type { Identity, TokenFacts } from "../../base/access/model.js";
 import type { AccessListener } from "../../replica/broker.js";
 
 export interface ClientCertificate {
@@ -9,7 +9,12 @@ export interface ClientCertificate {
   readonly commonNames: readonly string[];
   readonly organizations: readonly string[];
   readonly expiresAtMs: number;
+  /** The certificates whose revocation ends the client's access. Empty if `failure` is set. */
+  readonly chain: Pick<Identity, "certificates" | "hasPartialChain">;
 }
+
+/** Learns of each token that is about to be accepted. The client waits for the promise, if one is returned. */
+export type TokenListener = (issuer: string, token: TokenFacts) => Promise<void> | null;
 
 export type Credentials =
   /**
@@ -55,6 +60,8 @@ export interface Authenticator {
    * if a later attempt may succeed.
    */
   verify(credentials: Credentials, address: string): Identity | Promise<Identity>;
+  /** Sets the single listener for verified tokens. */
+  onToken?(listener: TokenListener): void;
   /** Hashes a user-chosen password for storage. */
   hash(password: Uint8Array): Promise<string>;
   /** Returns a cookie value that every node accepts as this identity until `expiresAtMs`. */

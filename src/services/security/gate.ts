@@ -8,11 +8,12 @@ import type { Cancel, Clock } from "../../base/runtime/clock.js";
 import type { AccessListener, NodeBroker } from "../../replica/broker.js";
 import type { Authenticator, Credentials } from "./credentials.js";
 import { describeRevocation } from "./revoke-tokens.js";
+import { TokenObserver } from "./token-observer.js";
 import { UpgradeSteps } from "./upgrade-steps.js";
 import { UsageTracker } from "./usage.js";
 
 export interface GateOptions {
-  readonly broker: Pick<NodeBroker, "state" | "listenToAccess">;
+  readonly broker: Pick<NodeBroker, "state" | "listenToAccess" | "submit" | "nowMs">;
   readonly authenticator: Authenticator;
   /** The clock whose wall-clock time (`nowMs`) determines when identities expire. */
   readonly clock: Clock;
@@ -46,6 +47,8 @@ export class Gate {
     this.#options = options;
     this.authenticator = options.authenticator;
     this.upgradeSteps = new UpgradeSteps(() => options.broker.state.clusterVersion);
+    const observer = new TokenObserver(options.broker, options.clock);
+    this.authenticator.onToken?.((issuer, token) => observer.observe(issuer, token));
     this.usage = new UsageTracker(options.clock);
     this.usage.revision = options.broker.state.access.revision;
     this.onChange(() => {
@@ -77,17 +80,15 @@ export class Gate {
   }
 
   admits(identity: Identity): boolean {
-    if (this.#isExpired(identity) || (identity.by === "token" && this.isWithdrawn(identity))) return false;
+    const isRevocable = identity.by === "token" || identity.by === "certificate";
+    if (this.#isExpired(identity) || (isRevocable && this.isWithdrawn(identity))) return false;
     return this.#options.broker.state.access.admits(identity);
   }
 
-  /**
-   * Returns whether an identity's token was revoked, or its signing key was withdrawn. A cookie or ticket from
-   * an older release does not record its token's id, so any revoked id of the issuer may be that one.
-   */
+  /** Returns whether an identity's token or certificate was revoked, or its token's signing key was withdrawn. */
   isWithdrawn(identity: Identity): boolean {
     const { access } = this.#options.broker.state;
-    if (identity.token === undefined && access.revocations.hasIdsOf(identity.issuer)) return true;
+    if (access.revocations.mayApplyTo(identity)) return true;
     return access.isRevoked(identity) || this.authenticator.withdrawals?.isWithdrawn(identity) === true;
   }
 
@@ -95,7 +96,9 @@ export class Gate {
   whyRefused(identity: Identity): string | undefined {
     const { access } = this.#options.broker.state;
     const [revocation] = access.revocations.allOf(identity);
-    if (revocation !== undefined) return describeRevocation(revocation, identity);
+    if (revocation !== undefined) return describeRevocation(revocation, identity, this.nowMs());
+    if (identity.hasPartialChain && access.revocations.mayApplyTo(identity))
+      return "the client certificate's intermediate CAs cannot be checked for revocations; connect again with a new TLS session, and send only its current intermediates, in order";
     if (!access.mayMissDenial(identity)) return undefined;
     return identity.groupsAsOf === 0
       ? "the token's issuer left its groups out, so the deny rules of groups cannot be checked; have it send only the application's groups, or use roles"

@@ -17,6 +17,7 @@ import {
   readTlsFile,
   type TlsFile,
 } from "./certificate-files.js";
+import { ClientChains } from "./client-chains.js";
 
 export interface ServedCertificateOptions {
   readonly tlsCert: string;
@@ -91,6 +92,7 @@ export interface Reloaded {
 }
 
 export interface ServedCertificate {
+  readonly clientChains: ClientChains;
   pair(): CertificatePair;
   /**
    * Returns the options for a TLS context. `ticketKeys` is set only in a worker, which gets it from the main
@@ -117,11 +119,17 @@ export async function loadCertificate(options: ServedCertificateOptions): Promis
       ? null
       : new Watched(
           async (): Promise<[TlsFile]> => [await readTlsFile("--tls-client-ca", tlsClientCa)],
-          (file) => clientAuthoritiesIn(file, logger),
+          (file) => listedAuthoritiesIn(file, logger),
         );
   let pair = await pairFiles.first();
   // Default to an empty CA list, because Node would otherwise load and trust the public CAs.
-  let authorities = (await caFile?.first()) ?? [];
+  let authorities: X509Certificate[] = [];
+  const clientChains = new ClientChains();
+  const takeListed = (listed: X509Certificate[]): void => {
+    authorities = clientAuthorities(listed);
+    clientChains.update({ listed: listed.map(String), learned: [] });
+  };
+  takeListed((await caFile?.first()) ?? []);
   let ca = trustedPems(authorities, "clientAuth", clock.nowMs());
   const warn = expiryWarner(options);
   let onChange = (): void => {};
@@ -134,13 +142,12 @@ export async function loadCertificate(options: ServedCertificateOptions): Promis
       onChange();
       logger.info(factsOf(pair), "the new TLS certificate is served");
     });
-    const caFailure = await caFile?.look(logger, (next) => {
-      authorities = next;
-    });
+    const listedBefore = clientChains.known.listed.join();
+    const caFailure = await caFile?.look(logger, takeListed);
     // Recompute the trusted CAs even if the file is unchanged, since an intermediate may have expired or
     // become valid.
     const trusted = trustedPems(authorities, "clientAuth", clock.nowMs());
-    if (trusted.join() !== ca.join()) {
+    if (trusted.join() !== ca.join() || clientChains.known.listed.join() !== listedBefore) {
       ca = trusted;
       onChange();
       logger.info({ authorities: ca.length }, "the new client CA is used");
@@ -159,6 +166,7 @@ export async function loadCertificate(options: ServedCertificateOptions): Promis
     return looking;
   };
   return {
+    clientChains,
     pair: () => pair,
     material: () => ({ cert: pair.cert, key: pair.key, ca }),
     watch(listener) {
@@ -175,7 +183,7 @@ export async function loadCertificate(options: ServedCertificateOptions): Promis
   };
 }
 
-function clientAuthoritiesIn(file: TlsFile, logger: Logger): X509Certificate[] {
+function listedAuthoritiesIn(file: TlsFile, logger: Logger): X509Certificate[] {
   const listed = authoritiesOf(file);
   const trusted = clientAuthorities(listed);
   const above = listed.filter((one) => !trusted.includes(one)).map(({ subject }) => subject);
@@ -186,7 +194,7 @@ function clientAuthoritiesIn(file: TlsFile, logger: Logger): X509Certificate[] {
     );
   for (const { subject } of rootsInDoubt(listed))
     logger.warn({ authority: subject }, `this root ${ROOT_IN_DOUBT}`);
-  return trusted;
+  return listed;
 }
 
 /**

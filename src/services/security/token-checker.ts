@@ -14,6 +14,7 @@ import type { Metrics } from "../../base/runtime/metrics.js";
 import type { AccessListener } from "../../replica/broker.js";
 import { createAuthCache } from "./auth-cache.js";
 import { AuthenticationQueue } from "./authentication-queue.js";
+import type { TokenListener } from "./credentials.js";
 import { sourceOf } from "./guess-limiter.js";
 import { checkIssuer, type IssuerSettings } from "./issuers.js";
 import { Jwks } from "./jwks.js";
@@ -88,6 +89,7 @@ export function readToken(text: string): Token | null {
 }
 
 export class TokenChecker {
+  onToken: TokenListener = () => null;
   readonly #rules: () => AccessRules;
   readonly #clock: Clock;
   readonly #log: RateLimitedLog;
@@ -157,7 +159,7 @@ export class TokenChecker {
     for (const { source } of this.#signers.values()) source.close();
   }
 
-  #identityOf({ issuer, bearer }: Verified, revision: number): Identity {
+  #identityOf({ issuer, bearer }: Verified, revision: number): Identity | Promise<Identity> {
     if (bearer.expiresAtMs <= this.#clock.nowMs()) throw badToken(EXPIRED);
     if ((this.#rules().user(bearer.user)?.password ?? "") !== "") {
       throw badToken(
@@ -165,7 +167,9 @@ export class TokenChecker {
       );
     }
     const token = bearer.token && { token: withPlausibleTime(bearer.token, this.#clock.nowMs()) };
-    return { by: "token", ...bearer, ...token, issuer, revision };
+    const identity: Identity = { by: "token", ...bearer, ...token, issuer, revision };
+    const observed = bearer.token && this.onToken(issuer, bearer.token);
+    return observed?.then(() => identity) ?? identity;
   }
 
   async #verify(token: Token, signer: Signer, address: string): Promise<Verified> {

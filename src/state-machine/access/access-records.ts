@@ -6,6 +6,7 @@
  *     a/s/<name>   revision changes   (a user or group, with its limits, grants and deny rules)
  *     a/i/<name>   revision changes   (a token issuer)
  *     a/o/<name>   endsBefore untilMs count (cookie revision)...   (logouts, since cluster version 6)
+ *     a/t/<name>   count (kind leadMs endsAtMs)...   (observations of an issuer's tokens, since cluster version 12)
  *
  * - `revision` is a version number of the access rules, and `key` is the cluster's signing key. For a
  *   group, it is that of its latest deny rule, or 0.
@@ -19,15 +20,18 @@
 import type { UserLogouts } from "../../base/access/logouts.js";
 import { type AccessChange, NO_LIMITS } from "../../base/access/model.js";
 import type { AccessRules } from "../../base/access/rules.js";
+import type { StoredObservation } from "../../base/access/token-observations.js";
 import type { ByteReader } from "../../base/codec/byte-reader.js";
 import type { RecordBatch } from "../records/record-batch.js";
 import { corruptStateError, openRecord, RECORD_VERSION, type StateRecord } from "../records/records.js";
-import { readChanges, writeChanges } from "./codec.js";
+import { readChanges, readObservation, writeChanges, writeObservation } from "./codec.js";
 
 const HEAD = "a";
 const SUBJECT = "a/s/";
 const ISSUER = "a/i/";
 const LOGOUTS = "a/o/";
+const OBSERVATIONS = "a/t/";
+const OBSERVATIONS_VERSION = 12;
 const CLOSURES = ["open", "closed", "service"] as const;
 
 export class AccessRecords {
@@ -52,6 +56,10 @@ export class AccessRecords {
     this.#changed.add(HEAD).add(LOGOUTS + user);
   }
 
+  touchObservations(issuer: string): void {
+    this.#changed.add(OBSERVATIONS + issuer);
+  }
+
   writeChanges(out: RecordBatch): void {
     for (const key of this.#changed) this.#write(out, key);
     this.#changed.clear();
@@ -62,12 +70,19 @@ export class AccessRecords {
     for (const name of this.#rules.subjects()) this.#write(out, SUBJECT + name);
     for (const { name } of this.#rules.issuers()) this.#write(out, ISSUER + name);
     for (const user of this.#rules.logouts.users()) this.#write(out, LOGOUTS + user);
+    for (const issuer of this.#rules.revocations.observations.issuers())
+      this.#write(out, OBSERVATIONS + issuer);
   }
 
   /** Loads an access record; returns false for any other record. */
   take({ key, value }: StateRecord): boolean {
     if (key.startsWith(LOGOUTS)) {
       this.#rules.logouts.set(key.slice(LOGOUTS.length), readLogouts(openRecord(value)));
+      return true;
+    }
+    if (key.startsWith(OBSERVATIONS)) {
+      const observations = readObservations(openRecord(value, OBSERVATIONS_VERSION));
+      this.#rules.revocations.observations.set(key.slice(OBSERVATIONS.length), observations);
       return true;
     }
     if (key !== HEAD && !key.startsWith(SUBJECT) && !key.startsWith(ISSUER)) return false;
@@ -94,6 +109,10 @@ export class AccessRecords {
   #write(out: RecordBatch, key: string): void {
     if (key.startsWith(LOGOUTS)) {
       writeLogouts(out, key, this.#rules.logouts.of(key.slice(LOGOUTS.length)));
+      return;
+    }
+    if (key.startsWith(OBSERVATIONS)) {
+      writeObservations(out, key, this.#rules.revocations.observations.of(key.slice(OBSERVATIONS.length)));
       return;
     }
     const { writer } = out;
@@ -154,6 +173,27 @@ function readLogouts(reader: ByteReader): UserLogouts {
   const recent = reader.list(() => ({ cookie: reader.text(), revision: reader.varint() }));
   reader.end();
   return { recent, endsBefore, untilMs };
+}
+
+function writeObservations(out: RecordBatch, key: string, observations: readonly StoredObservation[]): void {
+  if (observations.length === 0) {
+    out.remove(key);
+    return;
+  }
+  const { writer } = out;
+  writer.byte(OBSERVATIONS_VERSION);
+  writer.varint(observations.length);
+  for (const observation of observations) {
+    writeObservation(writer, observation);
+    writer.varint(observation.endsAtMs);
+  }
+  out.put(key);
+}
+
+function readObservations(reader: ByteReader): StoredObservation[] {
+  const observations = reader.list(() => ({ ...readObservation(reader), endsAtMs: reader.varint() }));
+  reader.end();
+  return observations;
 }
 
 function keyOf(change: AccessChange): string {

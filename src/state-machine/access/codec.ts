@@ -7,6 +7,8 @@
  *     log-out              user cookie expiresAtMs
  *     revoke-tokens        issuer by key name revokedAtMs untilMs
  *     restore-tokens       issuer by key
+ *     revoke-certificates  count (issuer serial)...
+ *     observe-token        issuer kind leadMs
  *     add-user, set-user   flags name [password] [count group...]
  *     grant, revoke        to right filter   (also deny and undeny)
  *     set-limits           to connections subscriptions publishesPerSecond bytesPerSecond
@@ -14,20 +16,23 @@
  *     use-login-service    nothing
  *     the others           name, or key
  *     login                proof [jti iat] user issuer revision count group... [count read... count write...]
+ *                          [count (issuer serial)...]
  *     actor                revision kind [login [cookie]]
  *
- * - The first four rows are commands. The next six are the kinds of `change`, each of which starts with the
+ * - The first six rows are commands. The next six are the kinds of `change`, each of which starts with the
  *   index of its operation in `OPS`. `to` is a user or group, and `right` is the index of a permission in
  *   `PERMISSIONS`.
  * - `login` is a client's identity, and `proof` is its authentication method. The read and write filters are
  *   present only if a login service issued the identity (since version 7), or if it comes from a token that
  *   carries grants, which has its own `proof` (since version 10). Two more values of `proof` mark a token that
- *   has `jti` and `iat` (since version 11).
+ *   has `jti` and `iat` (since version 11). Another marks a client certificate with the issuers and serial
+ *   numbers of its chain (since version 12).
  * - `actor` is the client on whose behalf a command was submitted.
  */
 import {
   type AccessChange,
   AUTHENTICATION_METHODS,
+  type CertificateId,
   type Identity,
   LIMIT_NAMES,
   NO_GRANTS,
@@ -36,6 +41,7 @@ import {
   type User,
 } from "../../base/access/model.js";
 import { REVOCATION_KINDS, type Revocation, type RevocationTarget } from "../../base/access/revocations.js";
+import { OBSERVATION_KINDS, type Observation } from "../../base/access/token-observations.js";
 import type { ByteReader } from "../../base/codec/byte-reader.js";
 import type { ByteWriter } from "../../base/codec/byte-writer.js";
 import type { CommandCodec } from "../../base/codec/command-codec.js";
@@ -43,6 +49,7 @@ import {
   ACCESS_SINCE,
   LOGIN_SERVICES_SINCE,
   REVOCATIONS_SINCE,
+  REVOKED_CERTIFICATES_SINCE,
   REVOKED_TOKENS_SINCE,
   TOKEN_GRANTS_SINCE,
 } from "../cluster-version.js";
@@ -50,7 +57,9 @@ import type {
   ChangeAccessCommand,
   CommandActor,
   LogOutCommand,
+  ObserveTokenCommand,
   RestoreTokensCommand,
+  RevokeCertificatesCommand,
   RevokeTokensCommand,
 } from "./commands.js";
 
@@ -108,6 +117,42 @@ export const RESTORE_TOKENS_CODEC: CommandCodec<RestoreTokensCommand> = {
   write: writeTarget,
   read: (reader) => ({ kind: "restore-tokens", ...readTarget(reader) }),
 };
+
+export const REVOKE_CERTIFICATES_CODEC: CommandCodec<RevokeCertificatesCommand> = {
+  code: [0x98, 3],
+  write: (writer, { certificates }) => writeCertificates(writer, certificates),
+  read: (reader) => ({ kind: "revoke-certificates", certificates: readCertificates(reader) }),
+};
+
+export const OBSERVE_TOKEN_CODEC: CommandCodec<ObserveTokenCommand> = {
+  code: [0x98, 4],
+  write(writer, { issuer, observation }) {
+    writer.text(issuer);
+    writeObservation(writer, observation);
+  },
+  read: (reader) => ({ kind: "observe-token", issuer: reader.text(), observation: readObservation(reader) }),
+};
+
+function writeCertificates(writer: ByteWriter, certificates: readonly CertificateId[]): void {
+  writer.varint(certificates.length);
+  for (const { issuer, serial } of certificates) {
+    writer.text(issuer);
+    writer.text(serial);
+  }
+}
+
+function readCertificates(reader: ByteReader): CertificateId[] {
+  return reader.list(() => ({ issuer: reader.sharedText(), serial: reader.text() }));
+}
+
+export function writeObservation(writer: ByteWriter, { kind, leadMs }: Observation): void {
+  writer.byte(OBSERVATION_KINDS.indexOf(kind));
+  writer.varint(leadMs);
+}
+
+export function readObservation(reader: ByteReader): Observation {
+  return { kind: reader.oneOf(OBSERVATION_KINDS), leadMs: reader.varint() };
+}
 
 function writeTarget(writer: ByteWriter, { issuer, by, key }: RevocationTarget): void {
   writer.text(issuer);
@@ -221,18 +266,20 @@ function readUser(reader: ByteReader): UserFields {
 
 /**
  * The values of an identity's `proof`: the authentication methods, and then the tokens that carry grants, that
- * are identified by an id or a time, or both.
+ * are identified by an id or a time, or both. The last is a certificate with its serial number.
  */
 const PROOFS = [
   ...AUTHENTICATION_METHODS,
   "token-with-grants",
   "identified-token",
   "identified-token-with-grants",
+  "certificate-chain",
 ] as const;
 
 type Proof = (typeof PROOFS)[number];
 
-function proofOf({ by, grants, token }: Identity): Proof {
+function proofOf({ by, grants, token, certificates }: Identity): Proof {
+  if (by === "certificate" && certificates !== undefined) return "certificate-chain";
   if (by !== "token") return by;
   if (token?.iat || token?.jti)
     return grants === undefined ? "identified-token" : "identified-token-with-grants";
@@ -248,7 +295,7 @@ function isIdentified(proof: Proof): proof is Extract<Proof, `identified-${strin
 }
 
 export function writeIdentity(writer: ByteWriter, identity: Identity): void {
-  const { user, issuer, revision, groups, grants = NO_GRANTS, token } = identity;
+  const { user, issuer, revision, groups, grants = NO_GRANTS, token, certificates } = identity;
   const proof = proofOf(identity);
   writer.byte(PROOFS.indexOf(proof));
   if (token !== undefined && isIdentified(proof)) {
@@ -260,13 +307,19 @@ export function writeIdentity(writer: ByteWriter, identity: Identity): void {
   writer.varint(revision);
   writer.texts(groups);
   if (hasGrants(proof)) for (const filters of [grants.read, grants.write]) writer.texts(filters);
+  if (certificates !== undefined && proof === "certificate-chain") writeCertificates(writer, certificates);
+}
+
+function methodOf(proof: Proof): Identity["by"] {
+  if (proof === "certificate-chain") return "certificate";
+  return proof === "token-with-grants" || isIdentified(proof) ? "token" : proof;
 }
 
 export function readIdentity(reader: ByteReader): Identity {
   const proof = reader.oneOf(PROOFS);
   const token = isIdentified(proof) ? { jti: reader.text(), iat: reader.varint() } : undefined;
   const identity: { -readonly [Field in keyof Identity]: Identity[Field] } = {
-    by: proof === "token-with-grants" || isIdentified(proof) ? "token" : proof,
+    by: methodOf(proof),
     user: reader.sharedText(),
     issuer: reader.sharedText(),
     revision: reader.varint(),
@@ -275,6 +328,7 @@ export function readIdentity(reader: ByteReader): Identity {
   };
   if (token !== undefined) identity.token = token;
   if (hasGrants(proof)) identity.grants = { read: reader.texts(), write: reader.texts() };
+  if (proof === "certificate-chain") identity.certificates = readCertificates(reader);
   return identity;
 }
 
@@ -286,23 +340,27 @@ export function readTokenId(reader: ByteReader): string {
 /** Returns the lowest cluster version at which every node can decode an identity. */
 export function sinceOfIdentity(identity: Identity): number {
   const proof = proofOf(identity);
+  if (proof === "certificate-chain") return REVOKED_CERTIFICATES_SINCE;
   if (isIdentified(proof)) return REVOKED_TOKENS_SINCE;
   if (proof === "token-with-grants") return TOKEN_GRANTS_SINCE;
   return proof === "service" ? LOGIN_SERVICES_SINCE : ACCESS_SINCE;
 }
 
 /** The results of `replicableIdentity`. A batch writes an identity once only if its commands share the object. */
-const withoutTokenFacts = new WeakMap<Identity, Identity>();
+const reducedIdentities = new WeakMap<Identity, Identity>();
 
 /**
  * Returns an identity as a cluster of this version can replicate it. Before version 11, that is without its
- * token's id and time, which only the client's own node then knows.
+ * token's id and time, and before version 12 without its certificates. Only the client's own node then knows them.
  */
 export function replicableIdentity(identity: Identity, clusterVersion: number): Identity {
-  if (identity.token === undefined || clusterVersion >= REVOKED_TOKENS_SINCE) return identity;
-  const known = withoutTokenFacts.get(identity);
+  const isTooNew =
+    (identity.token !== undefined && clusterVersion < REVOKED_TOKENS_SINCE) ||
+    (identity.certificates !== undefined && clusterVersion < REVOKED_CERTIFICATES_SINCE);
+  if (!isTooNew) return identity;
+  const known = reducedIdentities.get(identity);
   if (known !== undefined) return known;
-  const { token: _token, ...rest } = identity;
+  const { token: _token, certificates: _certificates, ...rest } = identity;
   const copy = {
     ...rest,
     // The groups of a cookie can change with the access rules.
@@ -310,7 +368,7 @@ export function replicableIdentity(identity: Identity, clusterVersion: number): 
       return identity.groups;
     },
   };
-  withoutTokenFacts.set(identity, copy);
+  reducedIdentities.set(identity, copy);
   return copy;
 }
 

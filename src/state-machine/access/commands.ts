@@ -1,6 +1,7 @@
 /** Defines the access control commands, and the actor: the client on whose behalf a command is submitted. */
-import type { AccessChange, Identity } from "../../base/access/model.js";
+import type { AccessChange, CertificateId, Identity } from "../../base/access/model.js";
 import type { Revocation, RevocationTarget } from "../../base/access/revocations.js";
+import type { Observation } from "../../base/access/token-observations.js";
 
 /** Atomically changes users, grants, deny rules, limits and token issuers. Added in cluster version 4. */
 export interface ChangeAccessCommand {
@@ -22,12 +23,31 @@ export interface RevokeTokensCommand {
   readonly revocation: Revocation;
 }
 
-/** Removes a revocation, so that its tokens work again. Added in cluster version 11. */
+/** Removes a revocation, so that its tokens or its certificate work again. Added in cluster version 11. */
 export interface RestoreTokensCommand extends RevocationTarget {
   readonly kind: "restore-tokens";
 }
 
-export type AccessCommand = ChangeAccessCommand | LogOutCommand | RevokeTokensCommand | RestoreTokensCommand;
+/** Revokes client certificates, or those of intermediate CAs. Added in cluster version 12. */
+export interface RevokeCertificatesCommand {
+  readonly kind: "revoke-certificates";
+  readonly certificates: readonly CertificateId[];
+}
+
+/** Records what a node has seen in a verified token. Added in cluster version 12. */
+export interface ObserveTokenCommand {
+  readonly kind: "observe-token";
+  readonly issuer: string;
+  readonly observation: Observation;
+}
+
+export type AccessCommand =
+  | ChangeAccessCommand
+  | LogOutCommand
+  | RevokeTokensCommand
+  | RestoreTokensCommand
+  | RevokeCertificatesCommand
+  | ObserveTokenCommand;
 
 /**
  * The client on whose behalf a node submits a publish or a management command. Added in cluster version 6.

@@ -47,7 +47,7 @@ class StoredRevocation implements Revocation {
 }
 
 /** Returns the estimated memory of a revocation. Its issuer and key are also part of its key in the table. */
-export function revocationCost({ issuer, key, name }: Revocation): number {
+export function revocationCost({ issuer, key, name }: Pick<Revocation, "issuer" | "key" | "name">): number {
   return COSTS.revocation + textCost(issuer) + 2 * textCost(key) + textCost(name);
 }
 

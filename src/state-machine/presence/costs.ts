@@ -2,6 +2,7 @@
 import type { Identity } from "../../base/access/model.js";
 import { clientTopicOf } from "../../base/topic-names/topic-name.js";
 import { COSTS, newTopicCost, textCost } from "../footprint.js";
+import { certificatesCost } from "../sessions/costs.js";
 import type { RetainedMessages } from "../topics/retained.js";
 import type { Topics } from "../topics/topics.js";
 
@@ -42,7 +43,9 @@ export function announcedBytes(clientId: string, user: string): number {
 /** The memory of an identity without groups and grants, including its token's id and time. */
 const TOKEN_COST = 300;
 
-/** Returns the bytes of memory in which a presence remembers a client's token. */
+/** Returns the bytes of memory in which a presence remembers a client's token or certificate. */
 export function tokenCost(token: Identity | null): number {
-  return token === null ? 0 : TOKEN_COST + textCost(token.user) + textCost(token.issuer);
+  return token === null
+    ? 0
+    : TOKEN_COST + textCost(token.user) + textCost(token.issuer) + certificatesCost(token.certificates);
 }

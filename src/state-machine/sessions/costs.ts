@@ -27,9 +27,20 @@ const LIST_ELEMENT_COST = 12;
 /** The memory of the id and time by which a token can be revoked. */
 const TOKEN_FACTS_COST = 130;
 
+/** The memory of one certificate in an identity, without its texts. */
+const CERTIFICATE_COST = 100;
+
+/** Returns the bytes of memory in which an identity keeps the certificates by which it can be revoked. */
+export function certificatesCost(certificates: Identity["certificates"]): number {
+  let bytes = 0;
+  for (const { issuer, serial } of certificates ?? [])
+    bytes += CERTIFICATE_COST + textCost(issuer) + textCost(serial);
+  return bytes;
+}
+
 /** Returns the bytes of memory that a client's groups and grants use in addition to `sessionCost`. */
-export function identityCost({ groups, grants, token }: Identity): number {
-  let bytes = grants === undefined ? 0 : GRANT_LISTS_COST;
+export function identityCost({ groups, grants, token, certificates }: Identity): number {
+  let bytes = certificatesCost(certificates) + (grants === undefined ? 0 : GRANT_LISTS_COST);
   if (token?.iat || token?.jti) bytes += TOKEN_FACTS_COST;
   for (const list of grants === undefined ? [groups] : [groups, grants.read, grants.write])
     for (const text of list) bytes += LIST_ELEMENT_COST + textCost(text);

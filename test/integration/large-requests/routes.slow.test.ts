@@ -84,6 +84,15 @@ async function filled(stage: Stage): Promise<Filled> {
     expect(status).toBe(201);
   };
   for (let at = 0; at < sample(100, 1_000); at += 50) await Promise.all(times(50, (nth) => revoke(at + nth)));
+  const certificates = times(1_000, (at) => ({
+    issuer: `CN=${"c".repeat(250)}`,
+    serial: `0x${at}`.padEnd(128, "A"),
+  }));
+  const path = "/access/revoked-certificates";
+  expect(
+    (await ask(front, { method: "POST", path, headers: admin, body: JSON.stringify({ certificates }) }))
+      .status,
+  ).toBe(201);
   await put(`/consumers/${NAME}`, { filters: ["#"] });
   for (let at = 0; at < sample(5, 100); at += 1)
     await put(`/consumers/c${at}`, { filters: times(64, (nth) => long(nth, 999)) });

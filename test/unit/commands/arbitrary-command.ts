@@ -332,8 +332,20 @@ const accessCommand: fc.Arbitrary<Command> = fc.oneof(
   fc.record({
     kind: fc.constant("restore-tokens"),
     issuer: text,
-    by: fc.constantFrom("user", "id"),
+    by: fc.constantFrom("user", "id", "serial"),
     key: text,
+  }),
+  fc.record({
+    kind: fc.constant("revoke-certificates"),
+    certificates: fc.array(fc.record({ issuer: text, serial: text }), { maxLength: 3 }),
+  }),
+  fc.record({
+    kind: fc.constant("observe-token"),
+    issuer: text,
+    observation: fc.record({
+      kind: fc.constantFrom("lead", "excessive-lead", "id", "no-id"),
+      leadMs: safeNumber,
+    }),
   }),
 );
 

@@ -73,6 +73,13 @@ export class Greedy {
         ...{ revokedAtMs: 1, untilMs: 2 ** 50 },
       },
     }),
+    "revoke-certificates": () => ({
+      kind: "revoke-certificates",
+      certificates: Array.from({ length: 20 }, () => ({
+        issuer: "i".repeat(256),
+        serial: String(this.#next()).padStart(128, "A"),
+      })),
+    }),
     "set-share": () => ({
       kind: "set-share",
       name: "g0",
@@ -236,6 +243,7 @@ export class Greedy {
     "release-presence": null,
     "end-presence": null,
     "restore-tokens": null,
+    "observe-token": null,
     "remove-retention": null,
     reply: null,
     "report-push": null,

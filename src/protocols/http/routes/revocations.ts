@@ -6,25 +6,29 @@ import type { Warn } from "../../../../common/units.js";
 import type { Identity } from "../../../base/access/model.js";
 import { keyOfTarget, type Revocation } from "../../../base/access/revocations.js";
 import { invalid, JangadaError } from "../../../base/errors.js";
+import { authenticationLimits } from "../../../base/limits/limits.js";
+import type { Clock } from "../../../base/runtime/clock.js";
 import { TopN } from "../../../services/overview/base/top-n.js";
 import type { IssuerSettings } from "../../../services/security/issuers.js";
 import {
+  type IssuerLead,
   type NamedTokens,
   restoreCommandOf,
   revokeCommandOf,
 } from "../../../services/security/revoke-tokens.js";
-import { REVOKED_TOKENS_SINCE } from "../../../state-machine/cluster-version.js";
+import { CLOCK_LEADS_SINCE, REVOKED_TOKENS_SINCE } from "../../../state-machine/cluster-version.js";
 import { SINCE_RULE, sinceOf } from "../../replay-rules.js";
 import { assertSupported, quoteIfNeeded } from "../access/changes.js";
 import { accessError, assertMet, HOW_TO_REVOKE } from "../access/requirement.js";
 import { type HttpContext, identityOf, submitted } from "../context.js";
 import { keyOfCursor, nextCursor, pageOf, pageQuery } from "../request/query.js";
+import { revokedCertificateRoutes } from "./revoked-certificates.js";
 import { type Json, NO_CONTENT, type Route, route, WRITE_ERRORS } from "./route.js";
 
 const DESCRIPTION_LENGTH_MAX = 2_000;
 const ISSUER = "The issuer's name, as in the `iss` claim of its tokens.";
 const USER = "The user whose tokens are revoked, including the issuer's `userPrefix`.";
-const ID = "The `jti` claim of the revoked token.";
+const ID = "The `jti` claim of the revoked token, or `uti` for Entra.";
 /** Matches a whole JWT, whose header is a JSON object in base64url. */
 const WHOLE_TOKEN = /^(?:Bearer )?eyJ[\w-]+\.eyJ[\w-]+\.[\w-]+$/;
 
@@ -110,7 +114,43 @@ function assertCanMatch({ broker }: HttpContext, named: NamedTokens): void {
     );
 }
 
+/** Throws if the issuer's tokens have no id, and warns if that is so for some of them, or is not known. */
+function assertHasIds({ broker }: HttpContext, issuer: string, warn: Warn): void {
+  if (broker.state.clusterVersion < CLOCK_LEADS_SINCE) return;
+  const hasSeen = (kind: "id" | "no-id"): boolean =>
+    broker.state.access.revocations.observations.largest(issuer, kind, broker.nowMs()) !== null;
+  if (hasSeen("no-id") && !hasSeen("id"))
+    throw invalid(
+      'the tokens of this issuer have no id ("jti" or "uti"), so nothing would be revoked; revoke the user instead (--user), or have the issuer add "jti"',
+    );
+  if (hasSeen("no-id"))
+    warn('some tokens of this issuer have no id ("jti" or "uti"), and only revoking their user ends those');
+  else if (!hasSeen("id"))
+    warn(
+      'the cluster has seen no token of this issuer lately, so check that this is the value of "jti" or "uti"',
+    );
+}
+
+/** Returns the lead of an issuer's clock, and warns if it is more than a revocation allows for. */
+function leadOf(
+  { broker, gate }: HttpContext,
+  issuer: string,
+  issuerTime: number | undefined,
+  warn: Warn,
+): IssuerLead {
+  const { observations } = broker.state.access.revocations;
+  const given = issuerTime === undefined ? 0 : issuerTime - gate.nowMs();
+  const excessiveMs = Math.max(given, observations.largest(issuer, "excessive-lead", broker.nowMs()) ?? 0);
+  if (excessiveMs > authenticationLimits.issuerAheadMs)
+    warn(
+      `this issuer has dated a token ${Math.round(excessiveMs / 1_000)} seconds ahead. A token that is dated more than a minute ahead works again shortly before its "iat"; correct the issuer's clock, and revoke that token by its id or block the user`,
+    );
+  return { given, observed: observations.largest(issuer, "lead", broker.nowMs()) ?? 0 };
+}
+
 export const revocationRoutes: readonly Route[] = [
+  ...revokedCertificateRoutes,
+
   route({
     operationId: "listRevocations",
     method: "GET",
@@ -145,7 +185,7 @@ export const revocationRoutes: readonly Route[] = [
         return isPermitted;
       };
       await systemScheduler.each(context.broker.state.access.revocations.all(), (revocation) => {
-        if (!isListed(revocation.issuer)) return;
+        if (revocation.by === "serial" || !isListed(revocation.issuer)) return;
         const key = keyOfTarget(revocation);
         if (key > after) first.offer({ key, revocation });
       });
@@ -179,27 +219,36 @@ export const revocationRoutes: readonly Route[] = [
           .min(1e12, "must be in milliseconds since 1970, as from Date.now()")
           .optional()
           .describe(
-            "With `user`: the current time on the machine that signs the tokens, in milliseconds since 1970. If that clock is ahead of the node's, by up to a minute, its latest tokens are revoked too.",
+            "With `user`: the current time on the machine that signs the tokens, in milliseconds since 1970. The cluster allows for a lead of up to a minute that it has seen in tokens, and this also covers one that it has not seen yet.",
           ),
       })
       .meta({ id: "NewRevocation" }),
     response: {
       status: 201,
       description:
-        "The revocation is in effect. A token with `iat` that is signed from now on works. For that, revoking a user takes up to a second.",
+        "The revocation is in effect. A token with `iat` that is signed from now on works. For that, revoking a user takes up to two seconds.",
       body: revocationSchema,
     },
     errors: ["issuer_not_found", "revocations_full", "upgrade_pending", ...WRITE_ERRORS],
     async handle({ body: { issuer, user, id, until, issuerTime }, request, reply }, context) {
-      const { audit, broker, clock, guard, warnings } = context;
+      const { audit, broker, clock, gate, guard, warnings } = context;
+      const warn = warnings.to(reply.raw);
       const named = namedTokensOf(issuer, user?.toString(), id?.toString());
-      const untilMs = untilMsOf(until, broker.dateMs(), warnings.to(reply.raw));
+      const untilMs = untilMsOf(until, broker.dateMs(), warn);
       const ending = untilMs === 0 ? "" : ` until ${new Date(untilMs).toISOString()}`;
       audit.note(request, [`revoke ${describe(named)}${ending}`]);
       assertMayRevoke(context, await identityOf(context, request), issuer);
       assertRevocable(context);
       assertCanMatch(context, named);
-      const command = await revokeCommandOf(named, untilMs, clock, issuerTime);
+      // Another node may just have observed a token.
+      await guard.catchUp();
+      if ("id" in named) assertHasIds(context, issuer, warn);
+      const lead = "user" in named ? leadOf(context, issuer, issuerTime, warn) : { given: 0, observed: 0 };
+      const calendar: Pick<Clock, "nowMs" | "after"> = {
+        nowMs: () => gate.nowMs(),
+        after: (delayMs, task) => clock.after(delayMs, task),
+      };
+      const command = await revokeCommandOf(named, untilMs, calendar, lead);
       await guard.admit(request, (identity) => {
         assertMayRevoke(context, identity, issuer);
         return submitted(context, command, identity);

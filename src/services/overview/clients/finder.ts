@@ -414,6 +414,7 @@ function sessionFacts(session: Session, { dateOf }: FinderSources) {
   const { identity, isPersistent, sinceMs, expirySeconds, endsAtMs } = session;
   return {
     user: identity.user,
+    ...(identity.certificates?.[0] && { certificate: identity.certificates[0] }),
     kept: isPersistent,
     since: dateOf(sinceMs),
     expirySeconds: expirySeconds === SESSION_NEVER_EXPIRES ? null : expirySeconds,

@@ -261,6 +261,12 @@ export const clientReport = z.object({
         .string()
         .nullable()
         .describe("The node that the client is connected to, or null if it is offline."),
+      certificate: z
+        .object({ issuer: z.string(), serial: z.string() })
+        .optional()
+        .describe(
+          "The CA and the serial number of the client certificate with which the session was last opened.",
+        ),
       kept: z.boolean().describe("Whether this is a persistent session."),
       since: time,
       expirySeconds: z

@@ -4,23 +4,45 @@
  */
 
 import { addsRule } from "../../../base/access/check.js";
+import type { Identity } from "../../../base/access/model.js";
 import type { AccessRules } from "../../../base/access/rules.js";
 import { limits } from "../../../base/limits/limits.js";
-import { REVOCATIONS_SINCE, REVOKED_TOKENS_SINCE } from "../../cluster-version.js";
+import {
+  CLOCK_LEADS_SINCE,
+  REVOCATIONS_SINCE,
+  REVOKED_CERTIFICATES_SINCE,
+  REVOKED_TOKENS_SINCE,
+} from "../../cluster-version.js";
 import { type Feature, isAdmin, NO_GROWTH } from "../../feature.js";
 import { COSTS } from "../../footprint.js";
-import { CHANGE_ACCESS_CODEC, LOG_OUT_CODEC, RESTORE_TOKENS_CODEC, REVOKE_TOKENS_CODEC } from "../codec.js";
+import {
+  CHANGE_ACCESS_CODEC,
+  LOG_OUT_CODEC,
+  OBSERVE_TOKEN_CODEC,
+  RESTORE_TOKENS_CODEC,
+  REVOKE_CERTIFICATES_CODEC,
+  REVOKE_TOKENS_CODEC,
+} from "../codec.js";
 import type { AccessCommand } from "../commands.js";
 import { revocationCost } from "../revocation-records.js";
 import { applyChangeAccess, applyLogOut, isAddition, sinceOfChanges } from "./access-commands.js";
-import { applyRestoreTokens, applyRevokeTokens, endRevocations } from "./revocation-commands.js";
+import {
+  applyRestoreTokens,
+  applyRevokeCertificates,
+  applyRevokeTokens,
+  delayedPublishers,
+  endRevocations,
+  sinceOfRestore,
+} from "./revocation-commands.js";
+import { applyObserveToken } from "./token-observation.js";
 
 interface AccessQueries {
   readonly access: AccessRules;
+  delayedPublishers(): Iterable<Identity>;
 }
 
 const END_REVOCATIONS =
-  "Remove the revocations whose tokens have expired (`jangada token restore`), and give new ones an `--until`.";
+  "Remove the revocations whose tokens or certificates have expired (`jangada token restore`, `jangada certs restore`), and give new ones an `--until`.";
 
 export const ACCESS = {
   commands: {
@@ -61,12 +83,36 @@ export const ACCESS = {
       apply: applyRevokeTokens,
     },
     "restore-tokens": {
-      since: () => REVOKED_TOKENS_SINCE,
+      since: sinceOfRestore,
       codec: RESTORE_TOKENS_CODEC,
-      isAuthorized: ({ access }, identity, { issuer }) => access.mayRevokeTokens(identity, issuer),
+      isAuthorized: (state, identity, { by, issuer }) =>
+        by === "serial" ? isAdmin(state, identity) : state.access.mayRevokeTokens(identity, issuer),
       growth: NO_GROWTH,
       outlivesDeadline: () => false,
       apply: applyRestoreTokens,
+    },
+    "revoke-certificates": {
+      since: () => REVOKED_CERTIFICATES_SINCE,
+      codec: REVOKE_CERTIFICATES_CODEC,
+      isAuthorized: isAdmin,
+      growth: {
+        disk: () => "none",
+        check(_, { certificates }, needs) {
+          for (const { issuer, serial } of certificates)
+            needs.grow("passing", revocationCost({ issuer, key: serial, name: "" }));
+        },
+      },
+      outlivesDeadline: () => false,
+      apply: applyRevokeCertificates,
+    },
+    "observe-token": {
+      since: () => CLOCK_LEADS_SINCE,
+      codec: OBSERVE_TOKEN_CODEC,
+      isAuthorized: isAdmin,
+      // An issuer has at most eight observations, and revoking must work when memory is full.
+      growth: NO_GROWTH,
+      outlivesDeadline: () => true,
+      apply: applyObserveToken,
     },
   },
   stored: ["accessRecords", "revocationRecords"],
@@ -78,7 +124,10 @@ export const ACCESS = {
     COSTS.accessRule * access.size + revocationRecords.memoryBytes,
   nextDueMs: ({ revocationRecords }) => revocationRecords.nextDueMs(),
   runDue: endRevocations,
-  queries: ({ access }): AccessQueries => ({ access }),
+  queries: (state): AccessQueries => ({
+    access: state.access,
+    delayedPublishers: () => delayedPublishers(state),
+  }),
   ceilings: ({ access }) => [
     ["revocations", access.revocations.size, limits.revocationsMax, END_REVOCATIONS],
   ],

@@ -77,11 +77,21 @@ export function applyHold(
   return DONE;
 }
 
-/** Returns as much of a client's identity as a revocation needs, or `null` if it has no token to revoke. */
+/** Returns as much of a client's identity as a revocation needs, or `null` if it has no token or certificate to revoke. */
 export function tokenOf({ clusterVersion }: State, actor: CommandActor | undefined): Identity | null {
-  if (clusterVersion < REVOKED_TOKENS_SINCE || actor?.identity?.by !== "token") return null;
-  const { by, user, issuer, revision, token } = actor.identity;
-  return { by, user, issuer, revision, groups: [], expiresAtMs: 0, ...(token && { token }) };
+  if (clusterVersion < REVOKED_TOKENS_SINCE || !actor?.identity) return null;
+  const { by, user, issuer, revision, token, certificates } = actor.identity;
+  if (by !== "token" && certificates === undefined) return null;
+  return {
+    by,
+    user,
+    issuer,
+    revision,
+    groups: [],
+    expiresAtMs: 0,
+    ...(token && { token }),
+    ...(certificates && { certificates }),
+  };
 }
 
 export function applyReleasePresence(
