@@ -87,9 +87,10 @@ function impliedBy(given: ServeConfig, placeOf: PlaceOf): Partial<ServeConfig> {
   return {
     ...(explicitRetention.length > 0 && { explicitRetention }),
     ...(placeOf("singleNode") === undefined ? { singleNode: isAlone } : {}),
-    // Accept any `Host` header on a non-loopback address, because the node cannot know by which names other
-    // machines reach it.
-    ...(placeOf("httpHosts") === undefined && !isLoopback(given.host) ? { httpHosts: ["*"] } : {}),
+    // An explicit `allow-anonymous: false` closes a node in a container, wherever its ports are published.
+    ...(placeOf("allowAnonymous") !== undefined &&
+      !given.allowAnonymous &&
+      !isLoopback(given.host) && { publishedHost: null }),
   };
 }
 

@@ -15,6 +15,18 @@ export function isLoopback(host: string): boolean {
   return family !== 0 && loopback.check(host, family === 6 ? "ipv6" : "ipv4");
 }
 
+interface Exposure {
+  readonly host: string;
+  readonly publishedHost?: string | null;
+  readonly allowAnonymous?: boolean;
+  readonly isPrivate?: true;
+}
+
+/** Returns whether a node gives every client full access until the first user is added. */
+export function startsOpen({ host, publishedHost, allowAnonymous, isPrivate }: Exposure): boolean {
+  return allowAnonymous === true || (isPrivate !== true && isLoopback(publishedHost ?? host));
+}
+
 /**
  * Returns the host to bind the plaintext ports to. By default, a node with a TLS certificate binds them to
  * loopback only.

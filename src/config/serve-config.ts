@@ -70,6 +70,10 @@ export interface ServeConfig {
   readonly additionalClusterSecretFile: string | null;
   readonly dataDir: string;
   readonly host: string;
+  /** The address on which a container's ports are published, or `null` if clients connect to `host`. */
+  readonly publishedHost: string | null;
+  /** Set for an embedded broker that only its app uses. Even on loopback, other programs must authenticate. */
+  readonly isPrivate?: true;
   readonly mqttPort: number;
   readonly httpPort: number;
   /**
@@ -162,12 +166,11 @@ export interface ServeConfig {
   /** Origins that browsers may call from (CORS); "*" for any. Empty: none. */
   readonly corsOrigins: readonly string[];
   /**
-   * The names accepted in the HTTP `Host` header, in addition to IP addresses, `localhost`, this machine's
-   * name, and the names in the TLS certificate and `corsOrigins`. "*" accepts any name, and is the default
-   * unless `host` is a loopback address.
+   * The names accepted in the HTTP `Host` header, in addition to IP addresses, private names, this machine's
+   * name, and the names in the TLS certificate and `corsOrigins`. "*" accepts any name.
    */
   readonly httpHosts: readonly string[];
 }
 
 /** The name of a `ServeConfig` field that users can set. */
-export type SettingKey = Exclude<keyof ServeConfig, "explicitRetention" | "configuredNodeId">;
+export type SettingKey = Exclude<keyof ServeConfig, "explicitRetention" | "configuredNodeId" | "isPrivate">;

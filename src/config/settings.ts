@@ -98,6 +98,12 @@ const identity = {
     defaultValue: "127.0.0.1",
     help: "the address on which MQTT and HTTP listen; 0.0.0.0 lets other machines connect; on any address other than loopback, clients must authenticate; 127.0.0.1 and localhost also listen on ::1",
   },
+  publishedHost: {
+    name: "published-host",
+    kind: optional(listenAddress()),
+    defaultValue: null,
+    help: "in a container, the address of the machine on which its ports are published; it decides in place of --host whether clients must authenticate from the start",
+  },
   mqttPort: {
     name: "mqtt-port",
     kind: count(0, PORT_MAX, "PORT"),
@@ -114,19 +120,19 @@ const identity = {
     name: "allow-anonymous",
     kind: toggle(),
     defaultValue: false,
-    help: "give unauthenticated clients full access even if --host is not loopback, until the first user is added",
+    help: "give unauthenticated clients full access even if --host is not loopback or they come through a proxy, until the first user is added",
   },
   corsOrigins: {
     name: "cors-origins",
     kind: origins(),
     defaultValue: [],
-    help: "the origins of web pages and apps that may call this node (CORS), separated by commas; wildcards work as in https://*.example.com and http://localhost:*, and * alone allows every origin",
+    help: "the origins of web pages and apps that may call this node (CORS), separated by commas; wildcards work as in https://*.example.com and http://localhost:*, and * alone allows every origin, but only to publish and subscribe while the node has no users",
   },
   httpHosts: {
     name: "http-hosts",
     kind: hostNames(),
     defaultValue: [],
-    help: "additional host names to accept in the HTTP Host header, separated by commas, or * for any name; IP addresses, localhost, this machine's name and the names in --tls-cert and --cors-origins always work; without this setting, a node whose --host is not loopback accepts any name",
+    help: "additional host names to accept in the HTTP Host header, separated by commas, or * for any name; IP addresses, names without a dot or under .localhost, .local, .internal, .home.arpa or .svc, this machine's name and the names in --tls-cert and --cors-origins always work; without this setting, a node that requires authentication accepts any name, unless --host is loopback",
   },
 } satisfies Partial<Settings>;
 

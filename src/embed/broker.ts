@@ -40,7 +40,10 @@ export type BrokerLogger =
 
 export type Role = "leader" | "voter" | "learner" | "edge";
 
-/** The addresses at which programs on this machine can connect to the broker. */
+/**
+ * The addresses at which programs on this machine can connect to the broker. They need credentials, unless the
+ * options name a port or set `allowAnonymous`.
+ */
 export interface Addresses {
   readonly nodeId: string;
   /** The base URL for HTTP, the dashboard and MQTT over WebSocket, such as `http://127.0.0.1:40321`. */

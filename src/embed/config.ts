@@ -8,6 +8,7 @@ import type { GivenMemory } from "../base/limits/limits.js";
 import { defaultConfig, mergeConfig, type ServeConfig } from "../config/config.js";
 import { quoteValue } from "../config/kinds.js";
 import { suggestion } from "../config/nearest.js";
+import { peerSettings } from "../config/peer-address.js";
 import { NAMED_SETTINGS, type NamedSetting } from "../config/settings.js";
 import { Layer } from "../config/sources.js";
 
@@ -46,7 +47,17 @@ export function configOfOptions(
     if (setting === undefined) throw new ConfigError(`unknown option ${quoteValue(option)}${hint(option)}`);
     layer.give(setting, value, `option ${option}`);
   }
-  return mergeConfig({ ...defaultConfig(), ...FREE_PORTS }, [layer], warn);
+  const config = mergeConfig({ ...defaultConfig(), ...FREE_PORTS }, [layer], warn);
+  return isForOthers(config, settings) ? config : Object.freeze({ ...config, isPrivate: true });
+}
+
+/**
+ * Returns whether the app has asked to serve other programs, by naming a port for clients. A peer port counts if
+ * there is no cluster secret, because the other nodes then join without credentials.
+ */
+function isForOthers(config: ServeConfig, settings: Readonly<Record<string, unknown>>): boolean {
+  const takesAnyPeer = peerSettings(config) !== null && config.clusterSecretFile === null;
+  return takesAnyPeer || Object.keys(FREE_PORTS).some((port) => port in settings);
 }
 
 function hint(option: string): string {

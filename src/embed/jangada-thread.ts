@@ -20,6 +20,7 @@ import { localAddress } from "../config/hosts.js";
 import { loadAndStart, logConfigWarnings } from "../node/launch.js";
 import { StoppedEarly } from "../node/lifecycle.js";
 import type { RunningNode } from "../node/node.js";
+import { NO_USERS } from "../services/security/open-node.js";
 import { AuthenticationProxy } from "./authentication.js";
 import type { Addresses } from "./broker.js";
 import { configOfOptions, heapWarnings, withOptionNames } from "./config.js";
@@ -54,8 +55,9 @@ const stopAsked = new Promise<void>((resolve) => {
 
 /**
  * Returns the logger for an embedded broker whose application has supplied none. It discards everything
- * except two warnings, each of which becomes a process warning once:
+ * except three warnings, each of which becomes a process warning once:
  * - The broker requires no authentication, but seems to be exposed through a proxy.
+ * - An MQTT client was refused, because the application has not opened the broker to other programs.
  * - The application's `authenticate` callback has failed.
  */
 function quietLogger(): Logger {
@@ -66,6 +68,8 @@ function quietLogger(): Logger {
   };
   const warn = (facts: object, text: string): void => {
     if (text.startsWith("a proxy seems to pass requests on")) warnOnce("proxy", text);
+    if ("detail" in facts && facts.detail === NO_USERS)
+      warnOnce("closed", `an MQTT client was refused: ${NO_USERS}`);
     if (data.hasAuthenticate && text.startsWith("the login service has failed") && "reason" in facts)
       warnOnce("login", `authenticate has failed: ${facts.reason}. The option logger shows further failures`);
   };

@@ -30,7 +30,7 @@ export type { BrokerSettings } from "./settings.js";
 
 /**
  * Starts an embedded broker, and resolves when it accepts clients. By default it uses a temporary data
- * directory and free loopback ports, and logs nothing. It keeps the process alive until it is closed. If
+ * directory, serves only its own `client`, and logs nothing. It keeps the process alive until it is closed. If
  * startup fails, it cleans up and rejects with `BrokerError`, or with the abort reason of `signal`.
  */
 export async function startBroker(options: BrokerOptions = {}): Promise<Broker> {

@@ -23,7 +23,8 @@ import { systemRandom } from "../base/runtime/random.js";
 import { StallSensor } from "../base/runtime/stall-sensor.js";
 import { systemThreadMeter } from "../base/runtime/thread-times.js";
 import type { ServeConfig } from "../config/config.js";
-import { isLoopback } from "../config/hosts.js";
+import { isLoopback, startsOpen } from "../config/hosts.js";
+import { peerSettings } from "../config/peer-address.js";
 import { type ClusterSecret, loadClusterSecret } from "../config/secret-file.js";
 import { BufferBudget } from "../protocols/buffer-budget.js";
 import { checkDestination, systemAddresses } from "../protocols/dial/addresses.js";
@@ -61,6 +62,8 @@ const OPEN_TO_ALL =
 const NO_USER_YET =
   "clients must log in, and there is no user yet: run `jangada user add NAME` on this machine (in a container with `docker exec`; " +
   "with the node's --data-dir, if it has one), or start with --allow-anonymous to let every client in";
+const NO_SECRET =
+  "clients must log in, but any program on this machine can pose as a member: restart all members with the same --cluster-secret-file";
 
 export interface RunningNode {
   readonly nodeId: string;
@@ -312,10 +315,12 @@ export class Front {
     hasService = this.#authenticationSource !== null,
   ): void {
     const { config, logger } = this.parts;
-    const { host, allowAnonymous } = config;
+    const { host } = config;
     for (const warning of this.#authenticationSource?.warnings ?? []) logger.warn({}, warning);
     if (!isLoopback(host) && !isClosed && !hasService)
-      logger.warn({ host }, allowAnonymous ? OPEN_TO_ALL : NO_USER_YET);
+      logger.warn({ host }, startsOpen(config) ? OPEN_TO_ALL : NO_USER_YET);
+    if ((isClosed || hasService) && config.clusterSecretFile === null && peerSettings(config) !== null)
+      logger.warn({}, NO_SECRET);
   }
 
   onClose(close: () => void): void {
@@ -461,12 +466,11 @@ function createGate(
   authenticator: Authenticator,
   clock: Clock,
 ): Gate {
-  const { host, allowAnonymous } = config;
   const gate = new Gate({
     broker,
     clock,
     authenticator,
-    startsOpen: allowAnonymous || isLoopback(host),
+    startsOpen: startsOpen(config),
     serviceAllowsDelayed: config.loginAllowDelayed,
   });
   registerUsage(metrics, gate.usage);

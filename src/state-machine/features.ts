@@ -20,6 +20,7 @@ import type { State } from "./state.js";
 import { STREAM } from "./stream/rules/feature.js";
 import type { PublishCommand } from "./topics/commands.js";
 import { TOPICS } from "./topics/rules/feature.js";
+import { STREAM_KEY } from "./topics/rules/stream-key.js";
 import { TRANSACTIONS } from "./transactions/rules/feature.js";
 
 /**
@@ -43,6 +44,7 @@ const TABLE = [
   REQUESTS,
   IMPORTS,
   PINS,
+  STREAM_KEY,
 ] as const;
 
 type Listed = (typeof TABLE)[number];

@@ -156,8 +156,9 @@ export async function startHttpHost(
     buffers: new BufferBudget({ monotonicMs: () => 0 }, Number.POSITIVE_INFINITY),
     sockets: new SocketBudget(Number.POSITIVE_INFINITY),
     corsOrigins: [],
-    // Tests may send any Host header.
+    // Tests may send any Host header, and those of a proxy.
     httpHosts: ["*"],
+    allowAnonymous: true,
     serveMqtt: (stream) => stream.destroy(),
     ...overrides,
   });

@@ -65,7 +65,7 @@ export function isTopicName(name: string): boolean {
 
 /**
  * Returns whether a stored topic may have this name. That includes the topics that clients publish to, and
- * the read-only topics for dead letters, alarms, client connection events and dashboard pins.
+ * the read-only topics for dead letters, alarms, client connection events, dashboard pins and the stream key.
  */
 export function isStoredName(name: string): boolean {
   return (
@@ -73,9 +73,15 @@ export function isStoredName(name: string): boolean {
     isDeadTopic(name) ||
     isOwnTopic(name, CLIENTS_PREFIX) ||
     isPinsTopic(name) ||
-    isAlarmTopic(name)
+    isAlarmTopic(name) ||
+    name === STREAM_KEY_TOPIC
   );
 }
+
+/** The topic whose retained message is the key with which apps sign event ids. */
+export const STREAM_KEY_TOPIC = "$streams/key";
+/** The topic that holds that key before cluster version 12. Grants on this name still decide who gets the key. */
+export const OLD_STREAM_KEY_TOPIC = "jangada/fastify/secret";
 
 export const CLIENTS_PREFIX = "$clients/";
 

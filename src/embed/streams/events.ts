@@ -1,7 +1,7 @@
 /** Pure functions that encode messages as Server-Sent Events (WHATWG HTML, 9.2.5). */
 import { isUtf8 } from "node:buffer";
 import type { TopicMessage } from "jangada";
-import { SECRET_TOPIC } from "./secret.js";
+import { OLD_STREAM_KEY_TOPIC, STREAM_KEY_TOPIC } from "../../base/topic-names/topic-name.js";
 import type { StreamEvent } from "./types.js";
 
 /**
@@ -65,9 +65,12 @@ const OTHER_FIELDS = fieldsOtherThan(PUBLIC_FIELDS);
 // The search also sees the fields within `publisher`, of which only `clientId` can follow a comma.
 const OTHER_FIELDS_BUT_PUBLISHER = fieldsOtherThan([...PUBLIC_FIELDS, "publisher", "clientId"]);
 
+const hasRecordOf = (text: string, topic: string): boolean =>
+  text.includes(topic) && text.includes(`,"topic":"${topic}"`);
+
 /** Returns whether any record in `text` holds the secret that signs event ids. */
 export function hasSecretRecord(text: string): boolean {
-  return text.includes(SECRET_TOPIC) && text.includes(`,"topic":"${SECRET_TOPIC}"`);
+  return hasRecordOf(text, STREAM_KEY_TOPIC) || hasRecordOf(text, OLD_STREAM_KEY_TOPIC);
 }
 
 /**

@@ -1,14 +1,10 @@
 /** Provides the secret with which an app signs its SSE event ids. */
-import { randomBytes } from "node:crypto";
 import type { Jangada } from "jangada";
+import { OLD_STREAM_KEY_TOPIC } from "../../base/topic-names/topic-name.js";
 import { BrokerError } from "../broker.js";
 import { BROKER_TIMEOUT_MS, isJangadaError } from "./failures.js";
+import { rawStreamsOf } from "./upstream.js";
 
-/**
- * The topic whose retained message holds the secret for signing SSE event ids. It is used by apps that do not
- * configure a secret of their own.
- */
-export const SECRET_TOPIC = "jangada/fastify/secret";
 const SECRET_LENGTH_MIN = 32;
 /**
  * How long an app caches the secret that signs SSE event ids, before reading it from the broker again. The
@@ -51,25 +47,20 @@ export function storedSecret(client: Jangada, tag: string): Promise<string> {
   return secret;
 }
 
-/** Reads the signing secret from the broker, and creates it if it does not exist. */
+/** The remedies for the errors that a later attempt would get again. */
+const REMEDIES: Readonly<Record<string, string>> = {
+  not_authorized: `grant the app's user read and write on ${OLD_STREAM_KEY_TOPIC}`,
+  not_found: "upgrade the nodes before the app",
+};
+
+/** Asks the broker for the signing secret, which it creates if there is none. */
 async function readSecret(client: Jangada, signal: AbortSignal): Promise<string> {
-  const read = async (): Promise<string> => {
-    const fresh = (stored: unknown) => (isSecret(stored) ? undefined : randomBytes(32).toString("base64url"));
-    return String((await client.update(SECRET_TOPIC, fresh, { signal })).value);
-  };
   try {
-    return await read();
+    return await rawStreamsOf(client).key(signal);
   } catch (cause) {
-    if (!isJangadaError(cause)) throw cause;
-    if (cause.code === "topic_not_found") {
-      // Create the topic that stores the signing secret. Ignore errors: a concurrent request may have created
-      // it first, and any other failure shows up in the `read()` that follows.
-      await client.topics.create(SECRET_TOPIC, {}, { signal }).catch(() => undefined);
-      return await read();
-    }
-    if (cause.code !== "not_authorized" && cause.code !== "invalid_request") throw cause;
+    if (!isJangadaError(cause) || !Object.hasOwn(REMEDIES, cause.code)) throw cause;
     throw new Error(
-      `streams cannot keep their secret in the topic ${SECRET_TOPIC} (${cause.code}): give the option secret`,
+      `streams cannot get their secret from the broker (${cause.code}): ${REMEDIES[cause.code]}, or give the option secret`,
       { cause },
     );
   }

@@ -28,6 +28,7 @@ import type { Gate } from "../../services/security/gate.js";
 import type { Command } from "../../state-machine/command.js";
 import type { CommandResult } from "../../state-machine/effects.js";
 import type { ConnectedClient } from "../protocol-server.js";
+import type { ArrivalCheck } from "./access/arrival-check.js";
 import type { Audit } from "./access/audit.js";
 import { noteDenial } from "./access/denials.js";
 import type { Guard } from "./access/guard.js";
@@ -35,7 +36,7 @@ import { challengeFor } from "./access/headers.js";
 import { assertMet } from "./access/requirement.js";
 import { type HttpProblem, problemOf, sendProblem } from "./problem.js";
 import type { BodyReader } from "./request/body.js";
-import type { Cors, CorsHeaders, HostNames } from "./request/origins.js";
+import type { Cors, CorsHeaders } from "./request/origins.js";
 import type { RequestHead, WholeResponse } from "./request/request-head.js";
 import type { UnknownParameters } from "./request/unknown-parameters.js";
 import type { Warnings } from "./request/warnings.js";
@@ -176,7 +177,7 @@ export interface NodeServices {
 /** The context that routes receive: the node's services, plus helpers that the HTTP server creates. */
 export interface HttpContext extends NodeServices {
   readonly cors: Cors;
-  readonly hostNames: HostNames;
+  readonly arrivals: ArrivalCheck;
   readonly guard: Guard;
   readonly audit: Audit;
   readonly unknownParameters: UnknownParameters;
@@ -195,7 +196,6 @@ export interface HttpContext extends NodeServices {
   readonly isStopping: () => boolean;
 }
 
-const MISDIRECTED = problemOf("misdirected_request");
 const FORBIDDEN = problemOf(
   "forbidden",
   "pages of this origin may not change anything here: name it in --cors-origins; if it is the node's own, let the proxy in front pass Host on",
@@ -247,15 +247,17 @@ export function isReading(method: string | undefined): boolean {
 }
 
 /**
- * Returns the error response for a request with an unknown `Host`, or for a write from an untrusted web
+ * Returns the error response for a request that fails the `ArrivalCheck`, or for a write from an untrusted web
  * origin. Otherwise returns `null`. Pass `isChange` to treat a GET, such as a WebSocket upgrade, as a write.
  */
 export function originProblem(
-  { cors, hostNames }: Pick<HttpContext, "cors" | "hostNames">,
-  { headers, method, url }: RequestHead,
-  isChange = !isReading(method),
+  { cors, arrivals }: Pick<HttpContext, "cors" | "arrivals">,
+  request: RequestHead,
+  isChange = !isReading(request.method),
 ): HttpProblem | null {
-  if (!hostNames.has(headers.host)) return MISDIRECTED;
+  const problem = arrivals.problemOf(request);
+  if (problem !== null) return problem;
+  const { headers, url } = request;
   if (!isChange || !cors.isForeignPage(headers)) return null;
   return url === "/login" || url === "/tickets" ? FORBIDDEN_LOGIN : FORBIDDEN;
 }

@@ -11,6 +11,7 @@ import { constants, type IncomingHttpHeaders as Http2Headers, type ServerHttp2St
 import { Readable } from "node:stream";
 import type { PeerCertificate, TLSSocket } from "node:tls";
 import { certificateOf, noteCertificate } from "../../services/security/client-certificate.js";
+import type { MaybeProxied } from "../listen/proxy-header.js";
 
 /** The connection-specific headers that HTTP/2 forbids (RFC 9113, 8.2.2). */
 const CONNECTION_HEADERS = new Set(["connection", "keep-alive", "transfer-encoding", "upgrade"]);
@@ -33,6 +34,7 @@ export class StreamSocket {
   readonly errored = null;
   readonly remoteAddress: string | undefined;
   readonly remotePort: number | undefined;
+  readonly isProxied: boolean;
   readonly authorized: boolean;
   readonly authorizationError: Error;
   destroyed = false;
@@ -43,6 +45,7 @@ export class StreamSocket {
     this.#connection = connection;
     this.remoteAddress = connection.remoteAddress;
     this.remotePort = connection.remotePort;
+    this.isProxied = (connection as MaybeProxied).isProxied === true;
     this.authorized = connection.authorized;
     this.authorizationError = connection.authorizationError;
     if (certificateOf(connection) !== null) noteCertificate(this as unknown as TLSSocket);

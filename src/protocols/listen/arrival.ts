@@ -232,7 +232,11 @@ export class Arrival implements HandshakeListener {
       // Override the address on the socket itself, so that all later code sees the client's address instead
       // of the proxy's.
       const { address, port } = this.#source;
-      Object.defineProperties(socket, { remoteAddress: { value: address }, remotePort: { value: port } });
+      Object.defineProperties(socket, {
+        remoteAddress: { value: address },
+        remotePort: { value: port },
+        isProxied: { value: true },
+      });
     }
     accept(socket);
   }

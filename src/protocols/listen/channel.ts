@@ -6,8 +6,9 @@ import type { Socket } from "node:net";
 import type { Duplex } from "node:stream";
 import { certificateOf } from "../../services/security/client-certificate.js";
 import type { ClientCertificate } from "../../services/security/credentials.js";
+import type { MaybeProxied } from "./proxy-header.js";
 
-export interface Channel {
+export interface Channel extends MaybeProxied {
   readonly isEncrypted: boolean;
   readonly certificate: ClientCertificate | null;
 }
@@ -21,6 +22,9 @@ export interface LayeredStream {
 export const PLAIN: Channel = { isEncrypted: false, certificate: null };
 
 export function channelOf(socket: Socket, takesCertificate = true): Channel {
-  if (!("encrypted" in socket)) return PLAIN;
-  return { isEncrypted: true, certificate: takesCertificate ? certificateOf(socket) : null };
+  const channel =
+    "encrypted" in socket
+      ? { isEncrypted: true, certificate: takesCertificate ? certificateOf(socket) : null }
+      : PLAIN;
+  return (socket as MaybeProxied).isProxied ? { ...channel, isProxied: true } : channel;
 }

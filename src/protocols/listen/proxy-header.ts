@@ -9,6 +9,11 @@ export interface ProxySource {
   readonly port: number;
 }
 
+/** A socket, which `Arrival` marks if a PROXY header has named its client. */
+export interface MaybeProxied {
+  readonly isProxied?: boolean;
+}
+
 export interface ProxyHeader {
   /** The PROXY header's length in bytes, or 0 if the input does not start with one. */
   readonly length: number;

@@ -13,6 +13,7 @@ import type { Hold as PresenceHold, PresenceRequest } from "../../services/prese
 import { needsNoName } from "../../services/security/authenticator.js";
 import type { Credentials } from "../../services/security/credentials.js";
 import type { Gate } from "../../services/security/gate.js";
+import { awaitsFirstUser, NO_PROXIES, NO_USERS, refusesProxied } from "../../services/security/open-node.js";
 import type { UserAccount } from "../../services/security/usage.js";
 import type { Will } from "../../state-machine/command.js";
 import { nodeOfWorker } from "../../state-machine/effects.js";
@@ -35,6 +36,8 @@ export function authenticateConnect(
   onWait: (check: Promise<unknown>) => void,
   onAuthenticated: (identity: Identity) => void,
 ): void {
+  if (connection.channel.isProxied && refusesProxied(context.gate, context.allowAnonymous))
+    throw new PacketRefused("not_authorized", NO_PROXIES);
   const logIn = (): Identity | Promise<Identity> => {
     const identity = context.gate.logIn(credentialsOf(context, connect, connection), connection.host);
     if (identity instanceof Promise) onWait(identity);
@@ -196,6 +199,7 @@ export function admit(
   const { broker, gate } = context;
   if (!gate.admits(identity)) {
     const code = identity.user === "" ? "login_required" : "login_failed";
+    if (code === "login_required" && awaitsFirstUser(gate)) throw new PacketRefused(code, NO_USERS);
     throw new PacketRefused(code, gate.whyRefused(identity) ?? ERROR_CODES[code]);
   }
   const permissions = gate.permissionsOf(identity, clientId);

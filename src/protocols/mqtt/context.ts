@@ -35,6 +35,8 @@ export interface MqttServerOptions extends TransportOptions {
   readonly clock: Clock;
   readonly random: Random;
   readonly host: string;
+  /** Whether the node serves a proxy's clients while it has no users. */
+  readonly allowAnonymous?: boolean;
   /**
    * The port to listen on, or 0 for any free port. If `null`, the server does not listen and serves only
    * attached streams.

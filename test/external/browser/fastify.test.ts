@@ -17,7 +17,7 @@ const PAGE = `<script>
 it.each(ENGINES)(
   "in %s, an EventSource resumes before its first message, gets no injected event, and closes at the end",
   async (engine) => {
-    const broker = await autoClose(startBroker());
+    const broker = await autoClose(startBroker({ httpPort: 0 }));
     let logout = new AbortController();
     let connections = 0;
     const routes = (app: App) => {

@@ -28,7 +28,7 @@ beforeAll(async () => {
   const { server, origin } = await servePage();
   // Use `localhost`, because the test setup replaces the port of every 127.0.0.1 address in a proxy's configuration.
   otherSite = { server, origin: origin.replace("127.0.0.1", "localhost") };
-  const flags = ["--cors-origins", otherSite.origin];
+  const flags = ["--allow-anonymous", "--cors-origins", otherSite.origin];
   cluster = await Cluster.start({ size: 3, testbed: new LoopbackTestbed(stage.directory), flags });
   const nodes = portsOf(cluster);
   const certificate = certify(stage.directory);

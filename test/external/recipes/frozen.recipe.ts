@@ -21,7 +21,11 @@ let cluster: Cluster;
 let nodes: Ports["nodes"];
 
 beforeAll(async () => {
-  cluster = await Cluster.start({ size: 3, testbed: new LoopbackTestbed(stage.directory) });
+  cluster = await Cluster.start({
+    size: 3,
+    testbed: new LoopbackTestbed(stage.directory),
+    flags: ["--allow-anonymous"],
+  });
   nodes = cluster.nodes.map(({ http, mqtt }) => ({ http: http.port, mqtt: mqtt.port }));
   await stage.build("plain", nodes);
 });

@@ -50,7 +50,7 @@ async function startWaitingNode(): Promise<{ http: number; https: number }> {
 }
 
 beforeAll(async () => {
-  const flags = ["--https-port", "0", ...TLS_FLAGS];
+  const flags = ["--allow-anonymous", "--https-port", "0", ...TLS_FLAGS];
   cluster = await Cluster.start({ size: 2, testbed: new LoopbackTestbed(stage.directory), flags });
   const [down, running] = [cluster.node(1), cluster.node(2)];
   await publishMessage(urlOf(running), "a", "hello");

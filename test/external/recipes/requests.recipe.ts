@@ -46,7 +46,7 @@ function hurried(recipe: string, name: ProxyName): string {
 }
 
 beforeAll(async () => {
-  ready = await startServer({ dataDir: join(stage.directory, "ready") });
+  ready = await startServer({ dataDir: join(stage.directory, "ready"), flags: ["--allow-anonymous"] });
   const [here, http] = [{ http: ready.http.port, mqtt: ready.mqtt.port }, await freePort()];
   await startWaiting(http);
   const away = { http: await freePort(), mqtt: await freePort() };

@@ -14,7 +14,7 @@ const stage = new Stage();
 let node: Server;
 
 beforeAll(async () => {
-  node = await startServer({ dataDir: join(stage.directory, "node") });
+  node = await startServer({ dataDir: join(stage.directory, "node"), flags: ["--allow-anonymous"] });
   // By default, nginx would write its log outside the test's folder.
   await stage.build("one", [{ http: node.http.port, mqtt: node.mqtt.port }], (recipe, name) =>
     name === "nginx" ? recipe.replace("http {", "http {\n  access_log access.log;") : recipe,

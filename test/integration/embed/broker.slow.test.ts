@@ -30,7 +30,7 @@ async function takenPort(): Promise<number> {
 }
 
 it("an embedded broker serves MQTT 5 and HTTP on free loopback ports, and removes its temporary folder on close", async () => {
-  const broker = await started();
+  const broker = await started({ allowAnonymous: true });
   expect([broker.url, broker.mqttUrl].join()).toMatch(
     /^http:\/\/127\.0\.0\.1:\d+,mqtt:\/\/127\.0\.0\.1:\d+$/,
   );
@@ -81,7 +81,7 @@ it("a subscription with a ticket resumes when the broker restarts on another por
 it("a broker serves TLS with worker processes", async () => {
   const tlsCert = join(testDirectory("embed"), "server.pem");
   writeFileSync(tlsCert, server.cert + middle.cert + server.key);
-  const broker = await started({ tlsCert, workers: 2 });
+  const broker = await started({ tlsCert, workers: 2, mqttsPort: 0 });
   await (await mqttAt(broker.mqttsUrl!)).publishAsync("a", "secret", { qos: 1 });
   await eventually(async () => expect(await textsOf(broker, "a")).toEqual(["secret"]));
   expect(broker.httpsUrl).toMatch(/^https:/);

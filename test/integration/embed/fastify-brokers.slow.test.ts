@@ -133,7 +133,7 @@ describe("an embedded broker", () => {
   });
 
   it("sends a gap event when retention has removed messages", async () => {
-    const { url, client } = await serve({}, streaming("short"));
+    const { url, client } = await serve({ httpPort: 0 }, streaming("short"));
     const id = leave(await read(url));
     // Wait until the stream is closed, because a node keeps recent messages in memory while their filter has a reader.
     await expect.poll(() => streamsAt(client.broker!.url)).toEqual([]);

@@ -11,6 +11,7 @@ import { jangada, type StreamChoice, streamTopics, topic } from "jangada/fastify
 import { type Broker, startBroker } from "jangada/server";
 import { afterAll, beforeAll, describe, expect, it, onTestFinished, vi } from "vitest";
 import * as z from "zod";
+import { rawStreamsOf } from "../../../src/embed/streams/upstream.js";
 import { StreamClient } from "../../support/stream-client.js";
 import { until } from "../../support/until.js";
 import {
@@ -30,7 +31,7 @@ const UNKNOWN = 'gap {"reason":"unknown_id"}';
 
 let broker: Broker;
 beforeAll(async () => {
-  broker = await startBroker({ durability: "os" });
+  broker = await startBroker({ durability: "os", httpPort: 0 });
 });
 afterAll(() => broker.close());
 
@@ -113,7 +114,7 @@ describe("a stream", () => {
     );
     const spies = [
       vi.spyOn(client, "createTicket"),
-      vi.spyOn(client, "update"),
+      vi.spyOn(rawStreamsOf(client), "key"),
       vi.spyOn(process, "emitWarning"),
     ];
     // Freeze the clock, so that the cached secret cannot expire on a busy machine.
@@ -176,9 +177,11 @@ describe("a stream's event id", () => {
   );
 
   it("is signed with a secret that no stream delivers", async () => {
-    const reader = await read(await route(() => ({ topics: "jangada/#", from: "earliest", retained: true })));
+    const reader = await read(
+      await route(() => ({ topics: ["jangada/#", "$streams/#"], from: "earliest", retained: true })),
+    );
     await publish("jangada/other", "x");
-    expect(await broker.client.retained("jangada/fastify/secret")).toBeDefined();
+    expect(await broker.client.retained("$streams/key")).toBeDefined();
     expect(await seenUpTo(reader, "x")).toEqual(["x"]);
   });
 });

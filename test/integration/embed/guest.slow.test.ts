@@ -144,7 +144,7 @@ it.each([
   async (flag, NODE_OPTIONS, mib, first = "") => {
     const code = `import v8 from "node:v8"; ${first}
     const skip = () => {};
-    const broker = await startBroker({ memory: "512MiB", logger: { debug: skip, info: skip, warn: say, error: say } });
+    const broker = await startBroker({ memory: "512MiB", httpPort: 0, logger: { debug: skip, info: skip, warn: say, error: say } });
     say(Number(/^jangada_memory_limit_bytes.* (\\d+)/m.exec(await (await fetch(broker.url + "/metrics")).text())[1]));
     await broker.close();`;
     const args = [flag, "--input-type=module", "--eval", PRELUDE + code].filter(Boolean);

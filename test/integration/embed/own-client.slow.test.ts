@@ -70,7 +70,7 @@ const BROWSER = { "user-agent": "Mozilla/5.0", "sec-fetch-mode": "cors" };
 
 it("a host without a logger gets one warning about a proxy in front of the broker", async () => {
   const { stderr } = await host(`
-    const broker = await startBroker();
+    const broker = await startBroker({ httpPort: 0 });
     const headers = { ...${JSON.stringify(BROWSER)}, "sec-fetch-site": "same-origin", referer: "http://localhost:3000/" };
     for (let n = 0; n < 3; n++) await (await fetch(broker.url + "/topics", { headers })).text();
     await broker.close();`);
@@ -78,7 +78,7 @@ it("a host without a logger gets one warning about a proxy in front of the broke
 });
 
 it("a node without authentication reports proxied requests in its overview, but not direct ones", async () => {
-  const broker = await autoClose(startBroker());
+  const broker = await autoClose(startBroker({ allowAnonymous: true }));
   const causesAfter = async (headers: Record<string, string>) => {
     const [response] = await once(get(`${broker.url}/topics`, { headers, agent: false }), "response");
     await response.toArray();
@@ -95,7 +95,7 @@ it("a node without authentication reports proxied requests in its overview, but 
   for (const headers of [{}, { "user-agent": "Mozilla/4.0" }, ofDashboard, ofOtherPage])
     expect(await causesAfter(headers)).toEqual([]);
   const proxied: [Record<string, string>, RegExp][] = [
-    [{ "x-forwarded-for": "192.0.2.1" }, /x-forwarded-for/],
+    [{ "x-forwarded-for": "192.0.2.1" }, /forwarding header/],
     [{ ...ofDashboard, referer: "https://example.org/" }, /another address/],
     [BROWSER, /in the name of a browser/],
     [{ "user-agent": "Mozilla/5.0", host: "localhost:3000" }, /another address/],

@@ -2,8 +2,8 @@
 import { Readable } from "node:stream";
 import { setImmediate as nextTurn } from "node:timers/promises";
 import { expect, it } from "vitest";
+import { OLD_STREAM_KEY_TOPIC as SECRET_TOPIC } from "../../../src/base/topic-names/topic-name.js";
 import { sendConflated } from "../../../src/embed/streams/conflation.js";
-import { SECRET_TOPIC } from "../../../src/embed/streams/secret.js";
 import { signMessages } from "../../../src/embed/streams/sign-messages.js";
 import { SignedIds } from "../../../src/embed/streams/signed-ids.js";
 import { eventsIn, wholeEvents } from "../../../src/embed/streams/upstream.js";

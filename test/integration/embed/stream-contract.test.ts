@@ -24,7 +24,7 @@ let c: string;
 let tests = 0;
 
 beforeAll(async () => {
-  broker = await startBroker({ durability: "os" });
+  broker = await startBroker({ durability: "os", httpPort: 0 });
 });
 afterAll(() => broker.close());
 

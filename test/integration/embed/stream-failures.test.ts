@@ -13,7 +13,7 @@ import { leave, read, seenUpTo } from "./fastify-app.js";
 import { streamHost } from "./stream-hosts.js";
 
 it("a stream reports one gap when the broker's data is replaced, and then resumes at any instance", async () => {
-  const old = await autoClose(startBroker({ durability: "os" }));
+  const old = await autoClose(startBroker({ durability: "os", httpPort: 0 }));
   let broker = old;
   const logger = { debug: vi.fn(), info: vi.fn(), warn: vi.fn(), error: vi.fn() };
   const startApp = async (): Promise<string> => {
@@ -28,7 +28,7 @@ it("a stream reports one gap when the broker's data is replaced, and then resume
   };
   const app = await startApp();
   const before = await read(app);
-  broker = await autoClose(startBroker({ durability: "os" }));
+  broker = await autoClose(startBroker({ durability: "os", httpPort: 0 }));
   await old.close();
   const after = await read(app, leave(await before.ended()));
   await broker.client.publish("t", "1");
@@ -40,7 +40,7 @@ it("a stream reports one gap when the broker's data is replaced, and then resume
 });
 
 it("a dataOnly stream ends when all its messages have expired", async () => {
-  const { client, url } = await autoClose(startBroker({ durability: "os" }));
+  const { client, url } = await autoClose(startBroker({ durability: "os", httpPort: 0 }));
   await client.publish("answer", "old", { end: true });
   // This proxy responds to a stream as a node does after retention has emptied the topic.
   const node = createServer(async (request, response) => {

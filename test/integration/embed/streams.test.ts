@@ -16,7 +16,7 @@ const COUNT = 300;
 
 let broker: Broker;
 beforeAll(async () => {
-  broker = await startBroker({ durability: "os" });
+  broker = await startBroker({ durability: "os", httpPort: 0 });
   for (let n = 0; n < COUNT; n += 1) await broker.client.publish("flood", `${n} `.padEnd(100_000, "x"));
 });
 afterAll(() => broker.close());

@@ -193,6 +193,7 @@ export const CHANGES: Readonly<Record<string, Row>> = {
   reportBackupFailure: () => ({ body: { cause: "a test" }, leavesNoTrace: true }),
   confirmBackup: () => ({ leavesNoTrace: true }),
   erase: () => ({ leavesNoTrace: true }),
+  streamKey: () => ({ leavesNoTrace: true }),
   setPins: ({ name }) => ({ body: { pins: [name] } }),
   checkFiles: () => ({ leavesNoTrace: true }),
   giveUpDamage: () => ({ body: { nodeId: "1", path: "damaged", messages: 1 } }),

@@ -89,7 +89,7 @@ it("the OpenAPI document lists every route of the API", () => {
       ...["GET /damage", "POST /damage/check", "POST /damage/give-up"],
       ...["POST /topics/{topic}/records", "POST /topic/records"],
       ...["POST /topics/{topic}/requests", "POST /topic/requests"],
-      ...["POST /tickets", "GET /pins", "PUT /pins"],
+      ...["POST /tickets", "POST /stream-key", "GET /pins", "PUT /pins"],
       ...["GET /login", "POST /login", "POST /logout", "GET /access", "PUT /access", "POST /access/import"],
       ...["GET", "POST", "PATCH", "DELETE"].map((method) => `${method} /access/users`),
       ...["GET", "POST", "DELETE"].map((method) => `${method} /access/grants`),
@@ -313,14 +313,12 @@ it("the OpenAPI document lists the responses that have a Jangada-Position header
   ]);
 });
 
-it("every operation documents a 421 for an unknown host, and every write a 403", () => {
+it("every operation documents a 421 for an unknown host, and a 403 for a proxy or another site", () => {
   for (const [method, path, { responses }] of operations()) {
     const where = `${method} ${path}`;
     expect([where, responses["421"]?.description]).toEqual([where, "`misdirected_request`"]);
-    if (method !== "get")
-      expect([where, responses["403"]?.description]).toEqual([where, "`forbidden`, `not_authorized`"]);
+    expect([where, responses["403"]?.description]).toEqual([where, "`forbidden`, `not_authorized`"]);
   }
-  expect(operationOf("get", "/topics").responses).not.toHaveProperty("403");
 });
 
 it("membership and leadership changes document their error codes", () => {

@@ -8,6 +8,7 @@ const LISTED = [
   "https://app.example",
   "capacitor://localhost",
   "chrome-extension://abcdefghijklmnop",
+  "app://bundle.example",
   "https://*.example.org",
   "http://localhost:*",
 ];
@@ -91,7 +92,7 @@ it("a preflight for private network access is allowed", async () => {
 it("the Host header may name a listed web origin, but not the listed origin of an app or browser extension", async () => {
   const statusOf = async (name: string): Promise<number> => (await answerTo(host, { Host: name })).status;
   expect(await statusOf("shop.example.org")).toBe(101);
-  expect(await statusOf("abcdefghijklmnop")).toBe(421);
+  expect(await statusOf("bundle.example")).toBe(421);
 });
 
 it("a same-origin page may publish when a proxy has rewritten Host", async () => {

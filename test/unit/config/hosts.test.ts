@@ -1,15 +1,21 @@
-/** Tests which Host names are allowed for a given listen address and --http-hosts setting. */
+/** Tests on which addresses a node starts open, and which names --http-hosts accepts. */
 import { expect, test } from "vitest";
-import { loadConfig } from "../../../src/config/config.js";
+import { loadConfig, type ServeConfig } from "../../../src/config/config.js";
+import { startsOpen } from "../../../src/config/hosts.js";
 
-const OPEN = ["--host=0.0.0.0", "--allow-anonymous"];
-
-test.each<[string, readonly string[], readonly string[]]>([
-  ["on a loopback address, no extra host name is allowed by default", [], []],
-  ["on any other address, every host name is allowed by default", OPEN, ["*"]],
-  ["with --http-hosts, only the given names are allowed", [...OPEN, "--http-hosts=a.example"], ["a.example"]],
-])("%s", (_name, argv, expected) => {
-  expect(loadConfig({ argv, environment: {}, readFile: () => "" })).toMatchObject({ httpHosts: expected });
+test.each([
+  ["", true],
+  ["--host=0.0.0.0", false],
+  ["--host=0.0.0.0 --allow-anonymous", true],
+  ["--host=0.0.0.0 --published-host=127.0.0.1", true],
+  ["--host=0.0.0.0 --published-host=[::1]", true],
+  ["--host=0.0.0.0 --published-host=0.0.0.0", false],
+  ["--host=0.0.0.0 --published-host=127.0.0.1 --no-allow-anonymous", false],
+  ["--published-host=192.0.2.1", false],
+  ["--published-host=192.0.2.1 --allow-anonymous", true],
+])("whether a node with the flags '%s' starts open: %s", (flags, expected) => {
+  const argv = flags.split(" ").filter(Boolean);
+  expect(startsOpen(loadConfig({ argv, environment: {}, readFile: () => "" }) as ServeConfig)).toBe(expected);
 });
 
 test("--http-hosts rejects a name with a port, a scheme or a partial wildcard", () => {

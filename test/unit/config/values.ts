@@ -19,6 +19,7 @@ export const other: { readonly [Key in keyof ServeConfig]: readonly [string, Ser
   additionalClusterSecretFile: ["/run/secrets/next", "/run/secrets/next"],
   dataDir: ["/var/lib/jangada", "/var/lib/jangada"],
   host: ["127.0.0.9", "127.0.0.9"],
+  publishedHost: ["0.0.0.0", "0.0.0.0"],
   mqttPort: ["2883", 2883],
   httpPort: ["9080", 9080],
   tlsCert: ["server.pem", "server.pem"],

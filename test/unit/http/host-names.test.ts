@@ -1,5 +1,5 @@
 /** Tests which `Host` headers a node accepts. */
-import { describe, expect, it } from "vitest";
+import { expect, it } from "vitest";
 import { limits } from "../../../src/base/limits/limits.js";
 import { HostNames } from "../../../src/protocols/http/request/origins.js";
 
@@ -18,6 +18,7 @@ it.each([
   ["Debian's ip6-loopback", "ip6-loopback:8080"],
   ["the machine's own name", "workshop:8080"],
   ["the machine's own name with its original case", "Workshop"],
+  ["host.docker.internal", "host.docker.internal:8080"],
   ["a configured name", "broker.example"],
   ["a configured name with any port", "BROKER.example:1"],
   ["the host of an allowed CORS origin", "app.example"],
@@ -32,23 +33,18 @@ it.each([
   ["a subdomain of a configured name", "evil.broker.example"],
   ["a name that begins like an address", "127.0.0.1.evil.example"],
   ["a name that begins with localhost", "localhost.evil.example"],
-  ["a name that ends with localhost", "evillocalhost"],
+  ["a name that ends with localhost", "a.evillocalhost"],
   ["a name as userinfo before an address", "evil.example@127.0.0.1"],
   ["a name in brackets", "[evil.example]"],
   ["nothing but a port", ":8080"],
   ["a subdomain of the machine's name", "evil.workshop"],
-  ["host.docker.internal", "host.docker.internal:8080"],
 ])("Host check rejects %s", (_name, host) => {
   expect([given.has(host), given.has(host)]).toEqual([false, false]);
 });
 
-describe("any host name is accepted", () => {
-  it.each([
-    ["if the allowed hosts include *", ["*"], []],
-    ["if the CORS origins include *", [], ["*"]],
-  ])("%s", (_name, names, origins) => {
-    expect(new HostNames(names, origins, "workshop").has("evil.example")).toBe(true);
-  });
+it("any host name is accepted if the allowed hosts include *, but not if only the CORS origins do", () => {
+  expect(new HostNames(["*"], [], "workshop").has("evil.example")).toBe(true);
+  expect(new HostNames([], ["*"], "workshop").has("evil.example")).toBe(false);
 });
 
 it("the Host check stays correct after its cache overflows", () => {

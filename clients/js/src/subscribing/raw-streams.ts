@@ -8,7 +8,7 @@ import type { JangadaError } from "../base/errors.js";
 import type { Lifetime } from "../base/lifetime.js";
 import type { Credentials, Fetch } from "../credentials/credentials.js";
 import { checked, checkSchema } from "../messages/schema.js";
-import { withFailover } from "../requests/ask.js";
+import { ask, withFailover } from "../requests/ask.js";
 import { Exchange, type Request } from "../requests/exchange.js";
 import type { Nodes } from "../requests/nodes.js";
 import { SILENCE_MS_MAX, STREAM_ENDED_STATUS } from "../streams/read-stream.js";
@@ -39,6 +39,8 @@ export interface RawStream {
 export interface RawStreams {
   /** Opens one connection, and tries one node after another until one responds. Throws `JangadaError`. */
   open(request: RawRequest): Promise<RawStream>;
+  /** Returns the cluster's key for signing event ids. Throws `JangadaError`. */
+  key(signal: AbortSignal): Promise<string>;
   readonly onClosing: Lifetime["onClosing"];
   readonly queryOf: typeof streamQuery;
   readonly checked: typeof checked;
@@ -54,6 +56,9 @@ export function attachRawStreams(
 ): void {
   const value: RawStreams = {
     open: (request) => open(nodes, { ...credentials, fetch: credentials.fetch ?? request.fetch }, request),
+    key: async (signal) =>
+      ((await ask(nodes, { method: "POST", path: "stream-key", credentials, signal })) as { key: string })
+        .key,
     onClosing: (end) => lifetime.onClosing(end),
     queryOf: streamQuery,
     checked,

@@ -1,11 +1,12 @@
 /**
- * Detects a reverse proxy in front of a node that has no users. That node treats every client as an
- * administrator, including everyone who can reach the proxy.
+ * Warns of a reverse proxy in front of a node that has no users, where `ArrivalCheck` lets its requests pass:
+ * with `--allow-anonymous`, or if the proxy adds no header. Everyone who can reach it is an administrator.
  */
 import type { IncomingMessage } from "node:http";
 import type { Clock } from "../../../base/runtime/clock.js";
 import type { Logger } from "../../../base/runtime/logger.js";
 import type { Gate } from "../../../services/security/gate.js";
+import { isProxied } from "./arrival-check.js";
 
 /**
  * The warning that is logged when a node without authentication seems to be behind a reverse proxy. Do not
@@ -16,14 +17,6 @@ const PROXIED =
   "a proxy seems to pass requests on to this node, which has no users, so each of its visitors is an administrator and reads every topic. " +
   "Stream from your app with jangada/streams instead (docs/web/frameworks.md), or add a user (docs/security/access.md)";
 
-const PROXY_HEADERS = [
-  "forwarded",
-  "via",
-  "x-forwarded-for",
-  "x-forwarded-host",
-  "x-forwarded-proto",
-  "x-real-ip",
-];
 const SHOWN_MS = 3_600_000;
 
 interface Context {
@@ -31,6 +24,7 @@ interface Context {
   readonly clock: Clock;
   readonly logger: Logger;
   readonly listensBeyondLoopback: boolean;
+  readonly allowAnonymous?: boolean;
 }
 
 export class ProxyWatch {
@@ -52,8 +46,8 @@ export class ProxyWatch {
   }
 
   see(request: IncomingMessage): void {
-    const { gate, clock, logger, listensBeyondLoopback } = this.#context;
-    const sign = gate.isOpen ? signOfProxy(request, listensBeyondLoopback) : undefined;
+    const { gate, clock, logger } = this.#context;
+    const sign = gate.isOpen ? signOfProxy(request, this.#context) : undefined;
     if (sign === undefined) return;
     if (this.#last === undefined) logger.warn({ sign }, PROXIED);
     this.#last = { sign, atMs: clock.monotonicMs() };
@@ -62,15 +56,15 @@ export class ProxyWatch {
 
 /**
  * Returns a description of why a request seems to have come through a proxy, or `undefined` if it does not.
- * It looks for headers such as `Via`. Web frameworks' proxies add none, so it also looks for headers that a
- * directly connected browser would not send.
- *
- * With `mayBeMapped`, a different port in `Host` does not count, because a container's port mapping could
- * explain it.
+ * Web frameworks' proxies add no header such as `Via`, so it also looks for headers that a directly connected
+ * browser would not send. Those prove nothing, because an SSH tunnel also changes the port.
  */
-function signOfProxy({ headers, socket }: IncomingMessage, mayBeMapped: boolean): string | undefined {
-  const added = PROXY_HEADERS.find((name) => headers[name] !== undefined);
-  if (added !== undefined) return `it has the header ${added}`;
+function signOfProxy(
+  request: IncomingMessage,
+  { allowAnonymous, listensBeyondLoopback: mayBeMapped }: Context,
+): string | undefined {
+  if (isProxied(request)) return allowAnonymous ? "it has a forwarding header" : undefined;
+  const { headers, socket } = request;
   if (!headers["user-agent"]?.startsWith("Mozilla/")) return undefined;
   const { host, referer, "sec-fetch-site": site, "sec-fetch-mode": mode } = headers;
   // The `User-Agent` is a browser's, but browsers never send `Sec-Fetch-Mode` without `Sec-Fetch-Site` (Fetch

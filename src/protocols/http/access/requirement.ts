@@ -7,6 +7,7 @@ import type { Identity } from "../../../base/access/model.js";
 import { DENY_RULE_APPLIES, denialReason } from "../../../base/access/refusal-cause.js";
 import { AUTHENTICATION_ENDED, JangadaError } from "../../../base/errors.js";
 import type { Gate } from "../../../services/security/gate.js";
+import { awaitsFirstUser, NO_USERS } from "../../../services/security/open-node.js";
 import { DELAYS_FORBIDDEN } from "../../delay-rules.js";
 
 /**
@@ -110,6 +111,7 @@ function requirementErrorOf(
 ): JangadaError {
   if (identity.user !== "" && !gate.admits(identity))
     return new JangadaError("login_failed", gate.whyRefused(identity) ?? AUTHENTICATION_ENDED);
+  if (!gate.admits(identity) && awaitsFirstUser(gate)) return new JangadaError("login_required", NO_USERS);
   const permissions = gate.permissionsOf(identity);
   if (requirement === "read" || requirement === "write")
     return accessError(

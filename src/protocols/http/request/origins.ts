@@ -176,8 +176,11 @@ export function isCrossSite(request: IncomingMessage): boolean {
   return site === undefined ? siteOf(origin) !== siteOf(publicOrigin(request)) : site === "cross-site";
 }
 
-/** Names of the loopback address in common hosts files. */
-const LOOPBACK_NAMES = ["localhost", "localhost.localdomain", "ip6-localhost", "ip6-loopback"];
+/**
+ * Matches the names that public DNS cannot serve: single labels, and those under suffixes for private networks
+ * and Kubernetes. Many hosts files have `localhost.localdomain`.
+ */
+const PRIVATE_NAME = /^[^.]+$|\.(?:localhost|local|internal|home\.arpa|svc)$|^localhost\.localdomain$/;
 
 /**
  * Captures the host of an HTTP or HTTPS origin. App origins such as `capacitor://localhost` do not name a
@@ -189,7 +192,7 @@ const WEB_ORIGIN = /^https?:\/\/(.*)$/;
  * Extracts the normalized host name from a `Host` value: `[::1]:8080` becomes `::1`, and
  * `Broker.example.:8080` becomes `broker.example`.
  */
-function nameIn(host: string): string {
+export function nameIn(host: string): string {
   const name = host
     .replace(/:[\d*]*$/, "")
     .replace(/\.$/, "")
@@ -202,7 +205,7 @@ function nameIn(host: string): string {
  * points their domain at this node, so that browsers let their page call it. Such requests have the
  * attacker's domain in `Host`.
  *
- * IP addresses, `localhost` and the machine's own name are always allowed, because an attacker does not
+ * IP addresses, private names and the machine's own name are always allowed, because an attacker does not
  * control them.
  */
 export class HostNames {
@@ -215,7 +218,7 @@ export class HostNames {
 
   /**
    * Builds the allowlist for the `Host` header from `names`, the hosts of `origins`, `machineName`, and the
-   * names in the TLS certificate. A `*` in `names` or `origins` allows every host.
+   * names in the TLS certificate. A `*` in `names` allows every host.
    */
   constructor(
     names: readonly string[],
@@ -224,11 +227,11 @@ export class HostNames {
     certificate?: ServedCertificate,
   ) {
     this.#certificate = certificate;
-    this.#any = names.includes("*") || origins.includes("*");
+    this.#any = names.includes("*");
     const hosts = this.#any
       ? []
       : [...names, ...origins.flatMap((origin) => WEB_ORIGIN.exec(origin)?.[1] ?? [])];
-    this.#names = new Patterns([...LOOPBACK_NAMES, machineName, ...hosts].map(nameIn));
+    this.#names = new Patterns([machineName, ...hosts].map(nameIn));
   }
 
   /**
@@ -241,7 +244,7 @@ export class HostNames {
     this.#pair = pair;
     if (this.#any || host === undefined || host === "" || this.#accepted.has(host)) return true;
     const name = nameIn(host);
-    const isAllowed = isIP(name) !== 0 || name.endsWith(".localhost") || this.#names.has(name);
+    const isAllowed = isIP(name) !== 0 || PRIVATE_NAME.test(name) || this.#names.has(name);
     if (!isAllowed && !(pair !== undefined && isCertified(pair, name))) return false;
     if (this.#accepted.size >= limits.hostsRememberedMax) this.#accepted.clear();
     this.#accepted.add(host);

@@ -10,6 +10,7 @@ import { ANONYMOUS_IDENTITY } from "../../../base/access/model.js";
 import { assertInvariant, JangadaError } from "../../../base/errors.js";
 import { isJoinProof, JOIN_PROOF_HEADER } from "../../../services/security/join-proof.js";
 import type { AuditActor } from "../access/audit.js";
+import { otherSiteError } from "../access/other-sites.js";
 import { assertMet, isAccessError, type Requirement } from "../access/requirement.js";
 import { redeemTicket } from "../access/ticket-scope.js";
 import { type HttpContext, isReading } from "../context.js";
@@ -137,7 +138,8 @@ export function guardRoutes(app: FastifyInstance, context: HttpContext): void {
     route.onRequest = [
       (request, reply, done) => {
         const hasTicket = isTicketAddress(request.raw);
-        if (context.gate.isOpen && !hasTicket) return done();
+        if (context.gate.isOpen && !hasTicket)
+          return done(otherSiteError(context, request.raw, route.config?.operation?.operationId));
         reply.raw.setHeader("Cache-Control", "no-store");
         // Do not yet authenticate a node that asks to join the cluster. It signs the request body with the
         // cluster secret, and that body has not been read.

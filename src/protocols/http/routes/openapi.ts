@@ -122,8 +122,8 @@ function responseOf({ description, body, headers }: RouteResponse, components: C
  * `originProblem`, `guardRoutes` and `route`).
  */
 function errorsOf({ errors = [], method, requires, params, query, body }: Operation): readonly ErrorCode[] {
-  const codes: ErrorCode[] = [...errors, "misdirected_request"];
-  if (!isReading(method)) codes.push("forbidden", "invalid_request");
+  const codes: ErrorCode[] = [...errors, "misdirected_request", "forbidden"];
+  if (!isReading(method)) codes.push("invalid_request");
   if (requires !== "nothing") codes.push("login_required", "rate_limited");
   if (requires !== "nothing" && requires !== "admission") codes.push("not_authorized");
   if (params ?? query ?? body) codes.push("invalid_request");

@@ -16,7 +16,7 @@ import { limits } from "../../../base/limits/limits.js";
 import { givenBounds } from "../../../base/runtime/given-memory.js";
 import { SeriesCache } from "../../../store/series/cache.js";
 import { alarmRoutes } from "../alarms/alarms.js";
-import { type HttpContext, identityOf, originProblem } from "../context.js";
+import { FORWARDED_REQUESTS, type HttpContext, identityOf, originProblem } from "../context.js";
 import { HistoryReads } from "../history/history-reads.js";
 import { TimeIndex } from "../history/time-index.js";
 import { importRoutes } from "../imports/imports.js";
@@ -75,6 +75,7 @@ import { treeRoutes } from "../routes/tree.js";
 import { assertNoUndeclaredInput, ignoresIdempotencyKey } from "../routes/undeclared-input.js";
 import { userRoutes } from "../routes/users.js";
 import { createStreamFormats } from "../stream/stream-formats.js";
+import { streamKeyRoute } from "../stream/stream-key.js";
 import { pinRoutes } from "../transactions/pins.js";
 import { retainedRoutes } from "../transactions/retained.js";
 import { transactionRoute } from "../transactions/transactions.js";
@@ -98,6 +99,7 @@ const atEdgesToo = (route: Route): Route => ({ ...route, isServedByEdges: true }
 /** All routes except the publish routes and static pages, in the order in which /openapi.json lists them. */
 const ROUTES: readonly Route[] = [
   ...streamRoutes.map(atEdgesToo),
+  atEdgesToo(streamKeyRoute),
   ...topicRoutes,
   ...treeRoutes,
   deleteTopicsRoute,
@@ -483,7 +485,10 @@ export async function buildApp(context: HttpContext, open: OpenResponses): Promi
     originProblem(context, request) ?? (publish.isKnown(request) ? null : addressProblem(routes, request));
   return {
     route(request, response) {
-      const problem = problemBeforeRoute(request);
+      // An edge or a worker process has already checked how its client arrived, with its own settings.
+      const problem = FORWARDED_REQUESTS.has(request)
+        ? addressProblem(routes, request)
+        : problemBeforeRoute(request);
       if (problem !== null) refuseUnread(context, request, response, problem);
       else if (publish.isPublish(request)) {
         context.unknownParameters.report(request, PUBLISH, response);

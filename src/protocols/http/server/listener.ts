@@ -4,35 +4,29 @@
  */
 import { createServer, type IncomingMessage, type Server, type ServerResponse } from "node:http";
 import type { Socket } from "node:net";
-import { hostname } from "node:os";
 import type { TLSSocket } from "node:tls";
 import { limits } from "../../../base/limits/limits.js";
 import { type Logger, silentLogger } from "../../../base/runtime/logger.js";
+import { startsOpen } from "../../../config/hosts.js";
 import { joinPeer } from "../../../config/peer-address.js";
 import { Ports, type TransportOptions } from "../../listen/ports.js";
 import type { SocketBudget } from "../../socket-budget.js";
+import { type ArrivalSettings, hostNamesOf, takesAnyNameIfClosed } from "../access/arrival-check.js";
 import type { HttpContext } from "../context.js";
 import { refuseUnread } from "../linger.js";
 import { type HttpProblem, problemBytes, problemOf } from "../problem.js";
-import { Cors, HostNames } from "../request/origins.js";
+import { Cors } from "../request/origins.js";
 import { Connections, type HttpConnectionOptions, REFUSED_AT_ONCE_MAX } from "./connections.js";
 import { Http2Connections } from "./http2.js";
 import { areListenersAsExpected, type ShortcutOptions, Shortcuts } from "./shortcut.js";
 import { refuseUpgrade, ServerRequest } from "./websocket.js";
 
-export interface HttpListenerOptions extends HttpConnectionOptions, TransportOptions {
-  readonly host: string;
+export interface HttpListenerOptions extends HttpConnectionOptions, TransportOptions, ArrivalSettings {
   /** The TCP port to listen on, or 0 for any free port. */
   readonly port: number;
   /** The limit on open sockets that all protocol servers share. */
   readonly sockets: SocketBudget;
-  /** Origins that browsers may call from; "*" for any. */
-  readonly corsOrigins: readonly string[];
-  /**
-   * Additional allowed `Host` names, or "*" for any. IP addresses, `localhost`, the machine's name and the
-   * hosts of `corsOrigins` are always allowed.
-   */
-  readonly httpHosts?: readonly string[];
+  readonly publishedHost?: string | null;
   /** The timeout for receiving a request's headers. Defaults to `limits.connectTimeoutMs`. */
   readonly headersTimeoutMs?: number;
   readonly logger?: Logger;
@@ -210,12 +204,13 @@ export class HttpListener {
  * `not_ready`.
  */
 function whileStarting(context: HttpListenerOptions & Pick<HttpContext, "cors">): HttpHandler {
-  const { waiting, httpHosts = [], corsOrigins } = context;
-  const hostNames = new HostNames(httpHosts, corsOrigins, hostname(), context.tls?.service.certificate);
+  const { waiting } = context;
+  const hostNames = hostNamesOf(context);
+  const takesAnyName = takesAnyNameIfClosed(context) && !startsOpen(context);
   // Include details only for an allowed `Host`, so that a page using DNS rebinding cannot learn the members'
   // addresses.
   const problemFor = ({ headers }: IncomingMessage): HttpProblem =>
-    waiting !== undefined && hostNames.has(headers.host)
+    waiting !== undefined && (takesAnyName || hostNames.has(headers.host))
       ? problemOf("not_ready", `the node is starting: ${waiting()}`)
       : STARTING;
   return {

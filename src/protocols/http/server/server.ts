@@ -4,11 +4,11 @@
  */
 import type { IncomingMessage } from "node:http";
 import type { Socket } from "node:net";
-import { hostname } from "node:os";
 import type { SharedBudget } from "../../../base/limits/limits.js";
 import { isLoopback } from "../../../config/hosts.js";
 import type { BufferBudget } from "../../buffer-budget.js";
 import type { ProtocolServer } from "../../protocol-server.js";
+import { ArrivalCheck } from "../access/arrival-check.js";
 import { Audit } from "../access/audit.js";
 import { Guard } from "../access/guard.js";
 import { ProxyWatch } from "../access/proxy-watch.js";
@@ -17,7 +17,7 @@ import type { HttpContext, NodeServices } from "../context.js";
 import { refuseUnread, refuseWaiting } from "../linger.js";
 import { problemOf } from "../problem.js";
 import { BodyReader } from "../request/body.js";
-import { Cors, HostNames } from "../request/origins.js";
+import { Cors } from "../request/origins.js";
 import { UnknownParameters } from "../request/unknown-parameters.js";
 import { Warnings } from "../request/warnings.js";
 import { ResponseBudget } from "../response-budget.js";
@@ -80,12 +80,7 @@ export class HttpServer implements ProtocolServer {
       unknownParameters: new UnknownParameters(options.logger, options.clock),
       warnings: new Warnings(options.logger, options.clock),
       clusterSecret: options.clusterSecret ?? null,
-      hostNames: new HostNames(
-        options.httpHosts,
-        options.corsOrigins,
-        hostname(),
-        options.tls?.service.certificate,
-      ),
+      arrivals: new ArrivalCheck(options.gate, options),
       listensBeyondLoopback: !isLoopback(options.host),
       isStopping: () => this.#isStopping,
       bodies: new BodyReader(
@@ -101,7 +96,7 @@ export class HttpServer implements ProtocolServer {
       ),
     };
     this.#listener = listener;
-    this.#proxies = new ProxyWatch(this.#context);
+    this.#proxies = new ProxyWatch({ ...options, ...this.#context });
     this.#streams = new EventStreams(this.#context, options.buffers);
     this.#pulls = new OpenPulls(this.#context);
     this.#webSockets = new WebSockets(this.#context, listener.connections, options.serveMqtt);

@@ -1,7 +1,7 @@
 /** Applies the commands that change alarm rules, and publishes alarm messages. */
 
 import { missingFieldOf } from "../../../base/fields/syntax.js";
-import { filterMatches, isStoredName } from "../../../base/topic-names/topic-name.js";
+import { filterMatches, isStoredName, STREAM_KEY_TOPIC } from "../../../base/topic-names/topic-name.js";
 import { ALARMS_SINCE, MISSING_FIELDS_SINCE } from "../../cluster-version.js";
 import { type CommandResult, DONE, type EffectList, UPGRADE_PENDING } from "../../effects.js";
 import { createMessage } from "../../message.js";
@@ -79,7 +79,7 @@ export function applyWatch(
     // if the filter is exactly its name. That allows an alarm for a topic that never receives a message.
     if (
       topic === undefined
-        ? reading.topic !== filter || !isStoredName(filter)
+        ? reading.topic !== filter || !isStoredName(filter) || filter === STREAM_KEY_TOPIC
         : !filterMatches(filter, topic.name)
     )
       continue;

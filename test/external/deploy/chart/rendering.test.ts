@@ -41,7 +41,7 @@ const EVERYTHING = {
 const NOT_OFFERED =
   `node-id single-node data-dir host mqtt-port http-port allow-anonymous tls-cert tls-key tls-client-ca auto-replace max-cluster-version
   mqtts-port https-port initial-cluster join learner edge-of peer-host peer-port peer-advertise cluster-secret-file
-  additional-cluster-secret-file memory`.split(/\s+/);
+  additional-cluster-secret-file memory published-host`.split(/\s+/);
 
 const directory = temporaryDirectory("rendering");
 afterAll(() => removeDirectory(directory));

@@ -189,7 +189,7 @@ describe("from the registries", () => {
     const app = `
       import { Jangada } from "@jangada/client";
       import { startBroker } from "@rehearsal/jangada/server";
-      const broker = await startBroker();
+      const broker = await startBroker({ httpPort: 0 });
       await broker.client.publish("a", "hello");
       for await (const message of new Jangada(broker.url).subscribe("a", { from: "earliest" })) {
         const text: string = message.text();

@@ -49,6 +49,7 @@ it("every non-public route rejects a client without credentials or permission, a
   const incomplete = [
     "POST /login",
     "POST /tickets",
+    "POST /stream-key",
     "POST /transactions",
     "DELETE /delayed",
     "DELETE /delayed/all",

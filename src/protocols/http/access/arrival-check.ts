@@ -1,0 +1,79 @@
+/**
+ * Decides from how a request has arrived whether the node serves it at all. An open node makes every client an
+ * administrator, so it serves neither a proxy's visitors nor a page that uses DNS rebinding.
+ */
+import { hostname } from "node:os";
+import { isLoopback } from "../../../config/hosts.js";
+import { shellWord } from "../../../services/overview/health/problems.js";
+import type { Gate } from "../../../services/security/gate.js";
+import { NO_PROXIES, refusesProxied, refusesUntil } from "../../../services/security/open-node.js";
+import type { TransportOptions } from "../../listen/ports.js";
+import type { MaybeProxied } from "../../listen/proxy-header.js";
+import { type HttpProblem, problemOf } from "../problem.js";
+import { HostNames, nameIn } from "../request/origins.js";
+import type { RequestHead } from "../request/request-head.js";
+
+export interface ArrivalSettings extends Pick<TransportOptions, "tls"> {
+  readonly host: string;
+  /** Origins that browsers may call from; "*" for any. */
+  readonly corsOrigins: readonly string[];
+  /** The allowed `Host` names besides those that `HostNames` always allows, or "*" for any. */
+  readonly httpHosts?: readonly string[];
+  readonly allowAnonymous?: boolean;
+}
+
+const MISDIRECTED = problemOf("misdirected_request");
+const PROXIED = problemOf("forbidden", NO_PROXIES);
+
+/** Returns whether a request has a header that proxies add, or came with the PROXY protocol. */
+export function isProxied({ headers, socket }: RequestHead): boolean {
+  const added =
+    headers["x-forwarded-for"] ??
+    headers["x-forwarded-host"] ??
+    headers["x-forwarded-proto"] ??
+    headers["x-real-ip"] ??
+    headers.forwarded ??
+    headers.via;
+  return added !== undefined || (socket as MaybeProxied).isProxied === true;
+}
+
+export function hostNamesOf({ httpHosts = [], corsOrigins, tls }: ArrivalSettings): HostNames {
+  return new HostNames(httpHosts, corsOrigins, hostname(), tls?.service.certificate);
+}
+
+/**
+ * Returns whether the node accepts any `Host` while it requires authentication. It then cannot know by which
+ * names other machines or sites call it, and a rebound name gets none of a visitor's credentials.
+ */
+export function takesAnyNameIfClosed({ host, httpHosts = [], corsOrigins }: ArrivalSettings): boolean {
+  return corsOrigins.includes("*") || (httpHosts.length === 0 && !isLoopback(host));
+}
+
+export class ArrivalCheck {
+  readonly #gate: Gate;
+  readonly #names: HostNames;
+  readonly #takesAnyNameIfClosed: boolean;
+  readonly #allowAnonymous: boolean;
+
+  constructor(gate: Gate, settings: ArrivalSettings) {
+    this.#gate = gate;
+    this.#names = hostNamesOf(settings);
+    this.#takesAnyNameIfClosed = takesAnyNameIfClosed(settings);
+    this.#allowAnonymous = settings.allowAnonymous === true;
+  }
+
+  /** Returns the error response for a request that the node does not serve, or else `null`. */
+  problemOf(request: RequestHead): HttpProblem | null {
+    const gate = this.#gate;
+    if (this.#takesAnyNameIfClosed && !gate.isOpen) return null;
+    // The proxy comes first, because adding its name to `--http-hosts` would not be enough.
+    if (isProxied(request) && refusesProxied(gate, this.#allowAnonymous)) return PROXIED;
+    const { host = "" } = request.headers;
+    if (this.#names.has(host)) return null;
+    if (!this.#takesAnyNameIfClosed) return MISDIRECTED;
+    const command = `jangada serve --http-hosts=${shellWord(nameIn(host))}`;
+    const cause =
+      "a client calls a node without users by a public name, which is safe to allow only if it is yours";
+    return refusesUntil(gate, command, cause) ? MISDIRECTED : null;
+  }
+}

@@ -1,0 +1,37 @@
+/** The rules about nodes without users that the HTTP and MQTT servers have in common. */
+import { OPEN_IDENTITY } from "../../base/access/model.js";
+import { JangadaError } from "../../base/errors.js";
+import type { Gate } from "./gate.js";
+
+export const NO_PROXIES =
+  "this node has no users, so it serves no clients through a proxy, whose visitors would all be administrators: " +
+  "run `jangada user add admin` on the node's machine, or start the node with --allow-anonymous";
+
+export const NO_USERS =
+  "clients must log in, and there is no user yet: run `jangada user add admin` on the node's machine, " +
+  "or let every client in with --allow-anonymous (allowAnonymous: true in startBroker)";
+
+/**
+ * Records that a client of an open node needs `command`, for `doctor`. Returns whether to refuse the client,
+ * which is so from cluster version 12.
+ */
+export function refusesUntil(gate: Gate, command: string, cause: string): boolean {
+  try {
+    gate.upgradeSteps.require({ command, cause, isMissing: () => gate.isOpen }, cause);
+    return false;
+  } catch (error) {
+    if (error instanceof JangadaError) return true;
+    throw error;
+  }
+}
+
+/** Returns whether to refuse a client that has come through a proxy. */
+export function refusesProxied(gate: Gate, allowAnonymous = false): boolean {
+  if (allowAnonymous || !gate.isOpen) return false;
+  return refusesUntil(gate, "jangada user add admin", "a proxy passes clients on to a node without users");
+}
+
+/** Returns whether an anonymous client is refused only because the node did not start open. */
+export function awaitsFirstUser(gate: Gate): boolean {
+  return !gate.hasLoginService && gate.admits(OPEN_IDENTITY);
+}
