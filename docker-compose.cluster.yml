@@ -4,8 +4,8 @@
 #     docker compose -f docker-compose.cluster.yml --profile monitoring up      with Prometheus (9090) and Grafana (3000)
 #
 # MQTT is on 127.0.0.1:1883 and HTTP on 127.0.0.1:8080; the balancer picks a node that is ready. The cluster is open until it has a
-# user, so add one before BIND_ADDRESS=0.0.0.0 publishes the ports to the network. What the images are built on and
-# fetched as, and the ports, are variables too (see each line); docker/README.md says what to change for real machines.
+# user, unless BIND_ADDRESS publishes the ports to a network: it then refuses every client until then. What the images
+# are built on and fetched as, and the ports, are variables too; docker/README.md says what to change for real machines.
 x-node: &node
   image: ${BROKER_IMAGE:-jangada}
   # The service `secret` builds it. Several builds of one tag at once can fail with "already exists".
@@ -20,7 +20,7 @@ x-node: &node
     JANGADA_PEER_HOST: 0.0.0.0
     JANGADA_PEER_PORT: "7000"
     JANGADA_CLUSTER_SECRET_FILE: /run/jangada/cluster-secret
-    JANGADA_ALLOW_ANONYMOUS: "true"
+    JANGADA_PUBLISHED_HOST: "${BIND_ADDRESS:-127.0.0.1}"
   restart: unless-stopped
   # A node hands over and stops within 10 s by itself.
   stop_grace_period: 15s
@@ -84,6 +84,8 @@ services:
     entrypoint: ["haproxy"]
     command: ["-W", "-db", "-f", "/usr/local/etc/haproxy/haproxy.cfg"]
     volumes: ["./docker/haproxy.cfg:/usr/local/etc/haproxy/haproxy.cfg:ro"]
+    environment:
+      BIND_ADDRESS: "${BIND_ADDRESS:-127.0.0.1}"
     depends_on: [node1, node2, node3]
     ports:
       - "${BIND_ADDRESS:-127.0.0.1}:${MQTT_PORT:-1883}:1883"
@@ -106,16 +108,20 @@ services:
       - "./docker/prometheus.yml:/etc/prometheus/prometheus.yml:ro"
       - "./docker/alerts.yml:/etc/prometheus/alerts.yml:ro"
       - "prometheus:/prometheus"
+    # Prometheus and Grafana need no login, so they stay on loopback.
     ports:
-      - "${BIND_ADDRESS:-127.0.0.1}:${PROMETHEUS_PORT:-9090}:9090"
+      - "127.0.0.1:${PROMETHEUS_PORT:-9090}:9090"
     restart: unless-stopped
 
   grafana:
     profiles: [monitoring]
     image: ${GRAFANA_IMAGE:-grafana/grafana:11.3.1}
     environment:
-      # Whoever reaches it may look; to change things one logs in (admin, admin, to be changed at the first login).
+      # Visitors may only look. Logins are off, because the first administrator would have the password "admin".
       GF_AUTH_ANONYMOUS_ENABLED: "true"
+      GF_AUTH_BASIC_ENABLED: "false"
+      GF_AUTH_DISABLE_LOGIN_FORM: "true"
+      GF_SECURITY_DISABLE_INITIAL_ADMIN_CREATION: "true"
       GF_ANALYTICS_REPORTING_ENABLED: "false"
       GF_ANALYTICS_CHECK_FOR_UPDATES: "false"
       GF_DASHBOARDS_DEFAULT_HOME_DASHBOARD_PATH: /var/lib/jangada/jangada.json
@@ -125,7 +131,7 @@ services:
       - "grafana:/var/lib/grafana"
     depends_on: [prometheus]
     ports:
-      - "${BIND_ADDRESS:-127.0.0.1}:${GRAFANA_PORT:-3000}:3000"
+      - "127.0.0.1:${GRAFANA_PORT:-3000}:3000"
     restart: unless-stopped
 
 volumes:

@@ -1,5 +1,6 @@
 # One node with its data in a volume: `docker compose up`. The dashboard is at http://127.0.0.1:8080/.
-# The node is open until it has a user (`docker compose exec jangada jangada user add NAME`), so the ports are published on loopback.
+# The ports are published on loopback, and the node is open until it has a user. With another BIND_ADDRESS, it is closed from
+# the start. Add the first user with: docker compose exec jangada jangada user add admin
 # docker/README.md lists the variables.
 services:
   jangada:
@@ -11,7 +12,7 @@ services:
     # The image is on no registry.
     pull_policy: build
     environment:
-      JANGADA_ALLOW_ANONYMOUS: "true"
+      JANGADA_PUBLISHED_HOST: "${BIND_ADDRESS:-127.0.0.1}"
     ports:
       - "${BIND_ADDRESS:-127.0.0.1}:${MQTT_PORT:-1883}:1883"
       - "${BIND_ADDRESS:-127.0.0.1}:${HTTP_PORT:-8080}:8080"

@@ -66,7 +66,7 @@ spec:
     metadata:
       # Not the members' label, which would put the edges behind the members' Services and into their disruption budget.
       labels: { app: jangada-edge }
-      # Once there are users, Prometheus needs credentials: see docker/prometheus.yml.
+      # Prometheus needs credentials: see docker/prometheus.yml.
       annotations: { prometheus.io/scrape: "true", prometheus.io/port: "8080" }
     spec:
       # The pause of preStop, and up to 10 s in which an edge stops.
@@ -84,8 +84,6 @@ spec:
             - name: JANGADA_EDGE_OF
               value: http://jangada-0.jangada-nodes:8080,http://jangada-1.jangada-nodes:8080,http://jangada-2.jangada-nodes:8080
             - { name: JANGADA_CLUSTER_SECRET_FILE, value: /run/jangada/secret }
-            # Open to every client until the cluster has a user. Remove the variable if the members do not have it.
-            - { name: JANGADA_ALLOW_ANONYMOUS, value: "true" }
           ports:
             - { name: mqtt, containerPort: 1883 }
             - { name: http, containerPort: 8080 }

@@ -2,7 +2,8 @@
 #
 #     kubectl create secret generic jangada-cluster --from-literal=secret=$(openssl rand -hex 32)
 #
-# Clients in the cluster find MQTT at jangada:1883 and HTTP at jangada:8080. kubernetes-tls.yaml turns TLS and authentication on.
+# Clients in the cluster find MQTT at jangada:1883 and HTTP at jangada:8080. kubernetes-tls.yaml turns TLS on. Clients must
+# log in, so add the first user with: kubectl exec jangada-0 -- jangada user add admin
 apiVersion: v1
 kind: Service
 metadata:
@@ -57,7 +58,7 @@ spec:
   template:
     metadata:
       labels: { app: jangada }
-      # Once there are users, Prometheus needs credentials: see docker/prometheus.yml.
+      # Prometheus needs credentials: see docker/prometheus.yml.
       annotations: { prometheus.io/scrape: "true", prometheus.io/port: "8080" }
     spec:
       # A node hands over and stops within 10 s.
@@ -88,8 +89,6 @@ spec:
               value: 1=jangada-0.jangada-nodes:7000,2=jangada-1.jangada-nodes:7000,3=jangada-2.jangada-nodes:7000
             - { name: JANGADA_PEER_HOST, value: 0.0.0.0 }
             - { name: JANGADA_CLUSTER_SECRET_FILE, value: /run/jangada/secret }
-            # Open to every client until `kubectl exec jangada-0 -- jangada user add NAME`. Remove the variable to start closed.
-            - { name: JANGADA_ALLOW_ANONYMOUS, value: "true" }
           ports:
             - { name: mqtt, containerPort: 1883 }
             - { name: http, containerPort: 8080 }

@@ -17,13 +17,17 @@ const LAUNCH_ARGS = [
 ];
 
 /** Starts Chromium. Throws when there is none. */
-export async function launchBrowser(profileDir: string, env = process.env): Promise<BrowserContext> {
+export async function launchBrowser(
+  profileDir: string,
+  env = process.env,
+  moreArgs: readonly string[] = [],
+): Promise<BrowserContext> {
   if (!existsSync(EXECUTABLE)) {
     throw new Error(`there is no Chromium at ${EXECUTABLE}: install it, or say where it is in CHROMIUM`);
   }
   return chromium.launchPersistentContext(profileDir, {
     executablePath: EXECUTABLE,
-    args: LAUNCH_ARGS,
+    args: [...LAUNCH_ARGS, ...moreArgs],
     headless: true,
     env,
   });

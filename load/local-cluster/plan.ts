@@ -1,9 +1,11 @@
 /** Derives each node's ports, directory and flags from the options of `npm run cluster`. */
+import { randomBytes } from "node:crypto";
 import { existsSync, mkdirSync, readFileSync, writeFileSync } from "node:fs";
 import { createServer } from "node:net";
 import { join } from "node:path";
 
 export const HOST = "127.0.0.1";
+const SECRET_FILE = "cluster.secret";
 const PORT_MAX = 65535;
 
 export interface ClusterOptions {
@@ -39,6 +41,7 @@ export function planNodes(options: ClusterOptions): readonly PlannedNode[] {
     const flags = [
       ...["--node-id", id, "--host", HOST, "--data-dir", dataDir],
       ...["--mqtt-port", String(ports.mqttPort), "--http-port", String(ports.httpPort)],
+      ...["--cluster-secret-file", join(options.dataDir, SECRET_FILE)],
       ...["--initial-cluster", founders],
     ];
     return { id, ...ports, dataDir, flags };
@@ -83,11 +86,15 @@ export async function takenPort(nodes: readonly PlannedNode[]): Promise<string |
 }
 
 /**
- * Creates the data directory, or returns an error message if it belongs to a different cluster. Members know each
- * other by peer address, so the peer ports and the number of nodes cannot change.
+ * Creates the data directory and the cluster secret, or returns an error message if the directory belongs to a
+ * different cluster. Members know each other by peer address, so the peer ports and the number of nodes
+ * cannot change.
  */
 export function claimDirectory({ dataDir, nodes, peerPort }: ClusterOptions): string | null {
   mkdirSync(dataDir, { recursive: true });
+  const secret = join(dataDir, SECRET_FILE);
+  if (!existsSync(secret))
+    writeFileSync(secret, `${randomBytes(32).toString("hex")}\n`, { mode: 0o600, flush: true });
   const file = join(dataDir, "cluster.json");
   const wanted = JSON.stringify({ nodes, peerPort });
   if (!existsSync(file)) {

@@ -52,8 +52,10 @@ it("the README's docker run command joins three machines into one cluster", asyn
     urls.push(`http://${await docker("port", `${NAME}-${machine}`, "8080/tcp")}`);
   }
   for (const url of urls) expect(await waitUntil(() => isReady(url), READY_MS_MAX)).toBe(true);
-  const answer = await fetch(`${urls[0]}/topics/a/messages`, { method: "POST", body: "hello" });
-  expect(answer.status).toBe(201);
+  const publish = () => fetch(`${urls[0]}/topics/a/messages`, { method: "POST", body: "hello" });
+  expect((await publish()).status).toBe(401);
+  await docker("exec", `${NAME}-1`, "jangada", "grant", "@everyone", "read,write", "a");
+  expect((await publish()).status).toBe(201);
   const history = await (await fetch(`${urls[2]}/topics/a/messages`)).json();
   expect(history).toMatchObject({ messages: [{ payload: "hello" }] });
 });

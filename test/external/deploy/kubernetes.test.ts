@@ -62,6 +62,9 @@ describe("the cluster of the recipe", () => {
     expect(commands).toHaveLength(2);
     for (const command of commands) await type(command);
     await settled();
+    expect(await publish("jangada-0", "refused", "jangada")).toMatch(/^401/);
+    for (const grant of ["read,write a", "read '$SYS/#'"])
+      await type(`kubectl exec jangada-0 -- jangada grant @everyone ${grant}`);
     const machines = await kubectl("get", "pods", "--output", "jsonpath={.items[*].spec.nodeName}");
     expect(new Set(machines.split(" ")).size).toBe(PODS.length);
     const [status = "", ...others] = watching("kubectl");

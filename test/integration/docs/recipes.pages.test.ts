@@ -35,20 +35,31 @@ afterEach(() => terminal?.close());
 
 describe.each(["nginx", "caddy"])("behind %s", (program) => {
   it(
-    "one address serves publishes, streams and MQTT over WebSocket, and HTTP continues when a node dies",
+    "an open cluster refuses; with a user, one address serves publishes, streams and MQTT over WebSocket, and HTTP continues when a node dies",
     async (context) => {
       needs(program, context);
       terminal = await Terminal.open();
       const nodes = commandsOf(readText("docs/operations/cluster.md"), "Three nodes on one machine").filter(
-        (text) => /^export|jangada serve/.test(text),
+        (text) => /^export|openssl|jangada serve/.test(text),
       );
-      expect(nodes).toHaveLength(4);
+      expect(nodes).toHaveLength(6);
       await terminal.type([...nodes, ...inFront(program).slice(0, 1)]);
       const address = `127.0.0.1:${terminal.ports.front}`;
       for (const outside of outerAddresses())
         expect(await accepts(terminal.ports.front, outside)).toBe(false);
-      const jangada = new Jangada(`http://${address}`);
-      const device = await mqtt.connectAsync(`ws://${address}/mqtt`);
+      const refused = await fetch(`http://${address}/backup`, { method: "POST" });
+      expect([refused.status, await refused.text()]).toEqual([
+        403,
+        expect.stringContaining("jangada user add"),
+      ]);
+      await expect(
+        mqtt.connectAsync(`ws://${address}/mqtt`, { reconnectPeriod: 0 }, false),
+      ).rejects.toThrow();
+      const [username, password] = ["admin", "a long password"];
+      await using direct = new Jangada(`http://127.0.0.1:${terminal.ports.http}`);
+      await direct.users.set(username, { password, groups: ["@admins"] });
+      const jangada = new Jangada(`http://${address}`, { user: username, password });
+      const device = await mqtt.connectAsync(`ws://${address}/mqtt`, { username, password });
       const told: string[] = [];
       device.on("message", (_, payload) => told.push(payload.toString()));
       await device.subscribeAsync("room/2", { qos: 1 });
@@ -59,7 +70,7 @@ describe.each(["nginx", "caddy"])("behind %s", (program) => {
         seen.push(message.text());
         if (seen.length === 1) {
           expect(await waitUntil(() => told.includes("before"), PATIENCE_MS)).toBe(true);
-          await terminal.kill(nodes[1] ?? "");
+          await terminal.kill(nodes[3] ?? "");
           await jangada.publish("room/2", "after");
         }
         if (seen.length === 2) break;

@@ -1,7 +1,9 @@
 /** Checks that the Dockerfile and the Compose files use the same settings, ports and names as the node. */
 import { describe, expect, it } from "vitest";
 import { parse } from "yaml";
-import { loadConfig } from "../../../src/config/config.js";
+import { loadConfig, type ServeConfig } from "../../../src/config/config.js";
+import { startsOpen } from "../../../src/config/hosts.js";
+import { composeVariables } from "../../support/docker-settings.js";
 import { readText } from "../../tidy/source.js";
 
 interface Service {
@@ -20,15 +22,8 @@ const compose = parse(readText("docker-compose.cluster.yml"), { merge: true }) a
 const dockerfile = readText("Dockerfile");
 const balancer = readText("docker/haproxy.cfg");
 
-/** Returns the `JANGADA_` variables that the Dockerfile sets. */
-function imageEnvironment(): Record<string, string> {
-  return Object.fromEntries(
-    [...dockerfile.matchAll(/(JANGADA_\w+)=(\S+)/g)].map(([, name, value]) => [name, value]),
-  );
-}
-
 function configOf(service: string): ReturnType<typeof loadConfig> {
-  const environment = { ...imageEnvironment(), ...compose.services[service]?.environment };
+  const environment = composeVariables("docker-compose.cluster.yml", service);
   return loadConfig({ argv: [], environment, readFile: () => "" });
 }
 
@@ -50,7 +45,18 @@ describe("docker-compose.cluster.yml", () => {
   it("publishes its ports on loopback by default", () => {
     const ports = Object.values(compose.services).flatMap((service) => service.ports ?? []);
     expect(ports).toHaveLength(4);
-    for (const port of ports) expect(port).toMatch(/^\$\{BIND_ADDRESS:-127\.0\.0\.1\}:/);
+    for (const port of ports.slice(0, 2)) expect(port).toMatch(/^\$\{BIND_ADDRESS:-127\.0\.0\.1\}:/);
+  });
+
+  it("keeps Prometheus and Grafana on loopback, and gives Grafana no administrator", () => {
+    const { prometheus, grafana } = compose.services;
+    for (const service of [prometheus, grafana])
+      expect(service?.ports).toEqual([expect.stringMatching(/^127\.0\.0\.1:/)]);
+    expect(grafana?.environment).toMatchObject({
+      GF_SECURITY_DISABLE_INITIAL_ADMIN_CREATION: "true",
+      GF_AUTH_BASIC_ENABLED: "false",
+      GF_AUTH_DISABLE_LOGIN_FORM: "true",
+    });
   });
 
   it("lets a variable override each image, with names that the node cannot mistake for settings", () => {
@@ -66,7 +72,7 @@ describe("docker-compose.cluster.yml", () => {
 
 it("docker-compose.yml gives its node valid settings, and publishes its ports on loopback", () => {
   const node = (parse(readText("docker-compose.yml")) as typeof compose).services["jangada"];
-  const environment = { ...imageEnvironment(), ...node?.environment };
+  const environment = composeVariables("docker-compose.yml", "jangada");
   expect(loadConfig({ argv: [], environment, readFile: () => "" })).toMatchObject({
     singleNode: true,
     dataDir: "/data",
@@ -94,6 +100,25 @@ it.each([
       expect(service).toMatchObject({ pull_policy: "never", depends_on: { [builders.join()]: {} } });
   },
 );
+
+it.each([
+  ["docker-compose.yml", "jangada"],
+  ["docker-compose.cluster.yml", "node1"],
+])("%s starts open only if its ports are published on loopback", (file, service) => {
+  const isOpenWith = (shell: Record<string, string>): boolean => {
+    const environment = composeVariables(file, service, shell);
+    return startsOpen(loadConfig({ argv: [], environment, readFile: () => "" }) as ServeConfig);
+  };
+  expect(isOpenWith({})).toBe(true);
+  const addresses = ["127.0.0.1", "[::1]", "0.0.0.0", "[::]", "192.0.2.1"];
+  expect(addresses.map((BIND_ADDRESS) => isOpenWith({ BIND_ADDRESS }))).toEqual([
+    true,
+    true,
+    false,
+    false,
+    false,
+  ]);
+});
 
 describe("Dockerfile", () => {
   it("runs without root", () => {

@@ -1,0 +1,126 @@
+/** Tests in Chromium what a page of another site, and a page with a rebound name, can get from a node without users. */
+import type { BrowserContext, Page } from "playwright-core";
+import { afterAll, beforeAll, describe, expect, it, onTestFinished } from "vitest";
+import { Child } from "../../../load/lib/children.js";
+import { freePort, isReady } from "../../../load/lib/support.js";
+import { PROGRAM } from "../../integration/cli/support.js";
+import { commandsIn } from "../../integration/docs/doc-commands.js";
+import { Site } from "../../integration/mosquitto-import/support.js";
+import { testDirectory } from "../../support/cleanup.js";
+import { composeVariables, imageVariables } from "../../support/docker-settings.js";
+import { readText } from "../../tidy/source.js";
+import { launchBrowser, newPage, PATIENCE, servePage } from "./support.js";
+
+const RESOLVER =
+  "MAP rebound.example 127.0.0.1, MAP other.example 127.0.0.1, MAP * ~NOTFOUND, EXCLUDE 127.0.0.1";
+
+let browser: BrowserContext;
+let pages: Awaited<ReturnType<typeof servePage>>;
+beforeAll(async () => {
+  browser = await launchBrowser("", process.env, ["--no-proxy-server", `--host-resolver-rules=${RESOLVER}`]);
+  pages = await servePage();
+});
+afterAll(async () => {
+  await browser?.close();
+  pages?.server.close();
+});
+
+interface Setup {
+  readonly flags?: readonly string[];
+  readonly env?: Readonly<Record<string, string>>;
+}
+
+function dockerRun(): Setup {
+  const command = commandsIn(readText("README.md")).find(({ text }) => text.startsWith("docker run"));
+  return { flags: command!.text.split(" serve ")[1]!.split(" "), env: imageVariables() };
+}
+
+async function imported(): Promise<Setup> {
+  const site = new Site({
+    "mosquitto.conf": "allow_anonymous true\nlistener 1883\nlistener 9001\nprotocol websockets",
+  });
+  expect((await site.import()).code).toBe(0);
+  return { flags: ["--config", site.path("jangada.yaml")] };
+}
+
+/** Starts the built program with a message in the topic `room`, and returns its HTTP port. */
+async function serve({ flags = [], env = {} }: Setup): Promise<number> {
+  const port = await freePort();
+  const place = ["--http-port", `${port}`, "--mqtt-port", "0", "--data-dir", testDirectory("open")];
+  const node = await Child.start(process.execPath, [PROGRAM, "serve", ...flags, ...place], { env });
+  onTestFinished(async () => void (await node.stop("SIGKILL")));
+  const url = `http://127.0.0.1:${port}`;
+  await expect.poll(() => isReady(url), PATIENCE).toBe(true);
+  await fetch(`${url}/topics/room/messages?retain=true`, { method: "POST", body: "private" });
+  return port;
+}
+
+/** Tries every way into the node at `host`. A response that the browser withholds from the page is "blocked". */
+function tryEverything(page: Page, host: string): Promise<Record<string, unknown>> {
+  return page.evaluate(`(async () => {
+    const node = "http://${host}";
+    const ask = (path, init) => fetch(node + path, init).then(({ status }) => status, () => "blocked");
+    const json = { "content-type": "application/json" };
+    const outcomeOf = (source, event) => new Promise((resolve) => {
+      source.addEventListener(event, () => resolve("open"));
+      source.onerror = () => resolve("blocked");
+    }).finally(() => source.close());
+    // The browser sends these two without a preflight, so only their effects show whether they were refused.
+    await ask("/access/users", { method: "POST", mode: "no-cors", body: '{"name":"admin"}' });
+    await ask("/topics/forged/messages", { method: "POST", mode: "no-cors", body: "x" });
+    return {
+      history: await ask("/topics/room/messages"),
+      stream: await outcomeOf(new EventSource(node + "/topics/room/stream?retained=true"), "message"),
+      mqtt: await outcomeOf(new WebSocket("ws://${host}/mqtt", "mqtt"), "open"),
+      publish: await ask("/topics/forged/messages", { method: "POST", body: "x" }),
+      rules: await ask("/access"),
+      backup: await ask("/backup", { method: "POST" }),
+      remove: await ask("/topics/room", { method: "DELETE" }),
+      addUser: await ask("/access/users", { method: "POST", headers: json, body: '{"name":"admin"}' }),
+    };
+  })()`);
+}
+
+const all = (outcome: unknown, names: string) =>
+  Object.fromEntries(names.split(" ").map((name) => [name, outcome]));
+const MANAGEMENT = "rules backup remove addUser";
+const NOTHING = all("blocked", `history stream mqtt publish ${MANAGEMENT}`);
+const ONLY_MESSAGES = { history: 200, stream: "open", mqtt: "open", publish: 201, ...all(403, MANAGEMENT) };
+
+/** Lists the topics without credentials, which also fails if a page has added a user. */
+async function topicsAt(port: number): Promise<string[]> {
+  const response = await fetch(`http://127.0.0.1:${port}/topics`);
+  return ((await response.json()) as { topics: { name: string }[] }).topics.map(({ name }) => name);
+}
+
+describe.each<[string, () => Setup | Promise<Setup>, object]>([
+  ["npm start", () => ({}), NOTHING],
+  ["the README's docker run", dockerRun, NOTHING],
+  ["docker-compose.yml", () => ({ env: composeVariables("docker-compose.yml", "jangada") }), NOTHING],
+  ["a configuration imported from mosquitto", imported, ONLY_MESSAGES],
+])("with the settings of %s", (_name, setup, forOtherSites) => {
+  it("a page with a rebound name gets nothing, and the node's own page works", async () => {
+    const port = await serve(await setup());
+    const { page } = await newPage(browser);
+    // The page itself came from its author's server, before the name pointed to the node.
+    await page.route("**/earlier", (route) =>
+      route.fulfill({ contentType: "text/html", body: "<title>x</title>" }),
+    );
+    await page.goto(`http://rebound.example:${port}/earlier`);
+    expect(await tryEverything(page, `rebound.example:${port}`)).toEqual({
+      ...NOTHING,
+      ...all(421, `history publish ${MANAGEMENT}`),
+    });
+    expect(await topicsAt(port)).toEqual(["room"]);
+    await page.goto(`http://127.0.0.1:${port}/`);
+    expect(await page.evaluate('fetch("/access").then(({ status }) => status)')).toBe(200);
+  });
+
+  it("a page of another site cannot manage the node", async () => {
+    const port = await serve(await setup());
+    const { page } = await newPage(browser);
+    await page.goto(pages.origin.replace("127.0.0.1", "other.example"));
+    expect(await tryEverything(page, `127.0.0.1:${port}`)).toEqual(forOtherSites);
+    expect(await topicsAt(port)).toEqual(forOtherSites === NOTHING ? ["room"] : ["forged", "room"]);
+  });
+});
