@@ -3,7 +3,7 @@
  * duplicates.
  */
 
-import { DelaySupport, delayedIn, isScheduled } from "../../../clients/js/src/publishing/delays.js";
+import { delayedIn, isScheduled } from "../../../clients/js/src/publishing/delays.js";
 import {
   commit,
   onlyResult,
@@ -19,7 +19,6 @@ import { type CliCommand, optionsHelp, readArguments } from "../base/command.js"
 import { timeText } from "../base/describe.js";
 import { ClientFailure } from "../base/failure.js";
 import { deferOutputErrors, oneLine, print } from "../base/output.js";
-import { cancelDelayed } from "../consumers/delayed.js";
 import { selectNode } from "../remote/select-node.js";
 import { argumentAdvice, readPayloadArgument, topicAndMessage } from "./payload.js";
 import {
@@ -83,10 +82,7 @@ ${optionsHelp(options)}`,
       queryOf(lines === null ? given : { ...given, end: false }),
     );
     const key = givenKey ?? systemRandom.tag(KEY_LENGTH);
-    const support = new DelaySupport();
     deferOutputErrors();
-    if (given.event !== undefined || given.end === true)
-      await support.checkEvents((unused) => cancelDelayed(base, topic, unused));
     if (lines !== null) {
       await publishLines(publisher, lines, { ...given, key, isAgain: givenKey !== undefined });
       // With `--end`, tell subscribers that the stream is finished in an extra, empty message. The last input
@@ -99,10 +95,6 @@ ${optionsHelp(options)}`,
       if (given.patch && !isPatch(payload))
         throw new ConfigError(`flag --patch: ${PATCH_RULE}; --retain without --patch replaces it`);
       await report(patchOrCommit(base, topic, payload, key, given), key, given);
-    } else if (isDelayed(given)) {
-      const payload = await readPayloadArgument("pub", message, given.file);
-      await support.checkDelays((unused) => cancelDelayed(base, topic, unused));
-      await publishOne(publisher, payload, key, given);
     } else await publishOne(publisher, await readPayloadArgument("pub", message, given.file), key, given);
     return 0;
   },

@@ -112,7 +112,6 @@ it("repeating a delayed pub restarts the delay, unless it has an idempotency key
 });
 
 it.each([
-  ["pub a b --delay 1m", "delay_unsupported: the node does not know delays, so nothing was published"],
   ["delayed ls", "has no delays: upgrade it"],
   ["consumer ls", "has no consumers: upgrade it"],
 ])("%s against an older node fails with the cause and posts nothing", async (line, cause) => {

@@ -216,15 +216,6 @@ describe("a delayed publish", () => {
     });
   });
 
-  it("is not sent to an older node, which would publish it at once", async () => {
-    const old = await playNode(refused(404, "not_found"));
-    await expect(new Jangada(old.url).publish("t", "x", { delay: 5 })).rejects.toMatchObject({
-      code: "delay_unsupported",
-      mayBeDone: false,
-    });
-    expect(old.asked).toEqual([expect.stringMatching(/^\/delayed\?/)]);
-  });
-
   it("fails with delay_ignored if the node publishes it at once", async () => {
     const keys: unknown[] = [];
     const noting =
@@ -233,12 +224,7 @@ describe("a delayed publish", () => {
         keys.push(request.headers["idempotency-key"]);
         deed(request, response);
       };
-    const played = await playNode(
-      refused(404, "delayed_not_found"),
-      noting(hangUp),
-      noting(answer(201, waiting)),
-      answer(201, { id: "1" }),
-    );
+    const played = await playNode(noting(hangUp), noting(answer(201, waiting)), answer(201, { id: "1" }));
     const publisher = new Jangada(played.url);
     expect(await publisher.publish("t", "x", { delay: 5 })).toEqual(waiting);
     expect(keys).toEqual([expect.any(String), keys[0]]);

@@ -16,8 +16,6 @@ export type ClientErrorCode =
   | "bad_answer"
   /** The browser did not store the session cookie after `logIn`. */
   | "cookie_refused"
-  /** The node is too old for `delay` and `at`. Nothing was published. */
-  | "delay_unsupported"
   /**
    * The node runs an older release that does not support the method or one of its options. Nothing was
    * published.

@@ -14,7 +14,6 @@ import { unsentReason, type Write } from "../writes/write.js";
 import type { WriteQueue } from "../writes/write-queue.js";
 import { Batch, type Message, mayBeStored, settle } from "./batch.js";
 import { areUniform, BATCH_MESSAGES_MAX, batchLength, isLongBacklog } from "./batch-plan.js";
-import { cancelRequest, type DelaySupport } from "./delays.js";
 import { fitsRecord, type RateLimit, UNLIMITED } from "./publish-records.js";
 import { type Publish, type Published, randomKey } from "./publishing.js";
 import { mayBePublished } from "./requesting.js";
@@ -41,7 +40,6 @@ interface Attempt {
 
 export class Batcher {
   readonly #nodes: Nodes;
-  readonly #support: DelaySupport;
   readonly #messages = new WeakMap<Write, Message>();
   readonly #attempts = new WeakMap<Message, Attempt>();
   readonly #rateLimits = new Map<string | undefined, RateLimit>();
@@ -53,9 +51,8 @@ export class Batcher {
   readonly #abandonedKeys = new Map<string, string>();
   #separateAgainAtMs = 0;
 
-  constructor(nodes: Nodes, support: DelaySupport) {
+  constructor(nodes: Nodes) {
     this.#nodes = nodes;
-    this.#support = support;
   }
 
   /** Sends a message in its turn, unless the request of an earlier message settles it first. */
@@ -224,10 +221,6 @@ export class Batcher {
       other.write.readyAtMs >= one.write.readyAtMs ? other : one;
     const { author } = (isUnloading() ? messages.reduce(newest) : first).write;
     return author.send(async (credentials) => {
-      const cancel = (key: string): Promise<unknown> =>
-        askAt(node, { ...cancelRequest(topicOf(first), key), credentials, signal });
-      const publishes = messages.map(({ publish }) => publish);
-      if (this.#support.isUnknownFor(publishes)) await this.#support.checkEvents(cancel);
       attempt.isInFlight = true;
       return askAt(node, { ...request, credentials, signal });
     }, signals.attempt);

@@ -1,14 +1,10 @@
-/**
- * The options and result of a delayed publish, and the checks that detect nodes too old to support delays.
- */
+/** The options and result of a delayed publish. */
 
-import { hasCode, JangadaError } from "../base/errors.js";
+import { JangadaError } from "../base/errors.js";
 import type { OptionChecks } from "../base/options.js";
 import { shaped } from "../base/shape.js";
-import { isUnloading } from "../browser/page-unload.js";
 import type { Query } from "../requests/address.js";
 import type { Request } from "../requests/exchange.js";
-import { unsupported } from "../streams/stream-options.js";
 import type * as Wire from "../wire.js";
 
 type Start =
@@ -114,70 +110,8 @@ function durationOf(time: number | string | undefined): string | undefined {
   return typeof time === "number" ? `${Math.ceil(time * 1_000)}ms` : time;
 }
 
-/**
- * The number of random bytes in a made-up key for a delayed message, enough that no real message has that
- * key. The client tries to cancel this message to test whether the cluster supports delays.
- */
-const UNUSED_KEY_BYTES = 16;
-
-/**
- * Throws `delay_unsupported` if a node is too old for delayed messages. Such a node would ignore `?delay=`
- * and publish immediately.
- *
- * To find out, this uses `cancel` to cancel a delayed message that does not exist. An old node does not know
- * that route, and answers `not_found`. The answer `delayed_not_found` means that every node in the cluster
- * supports delays. Other errors are rethrown.
- */
-async function checkDelaySupport(cancel: Cancel): Promise<void> {
-  const key = crypto.getRandomValues(new Uint8Array(UNUSED_KEY_BYTES)).join("-");
-  try {
-    await cancel(key);
-  } catch (failure) {
-    if (!(failure instanceof JangadaError)) throw failure;
-    const { code, message, status, retryAfterMs, cause } = failure;
-    if (code === "delayed_not_found") return;
-    // Rethrow the error without its `mayBeDone` flag, which would tell the caller that their message may have
-    // been published. It was not: the request that failed was only a preliminary test for delay support.
-    if (code !== "not_found") throw new JangadaError(code, message, { status, retryAfterMs, cause });
-    const advice = "the node does not know delays, so nothing was published: upgrade all nodes";
-    throw new JangadaError("delay_unsupported", advice, { status });
-  }
-}
-
-type Cancel = (key: string) => Promise<unknown>;
-
 export function cancelRequest(topic: string, key: string): Request {
   return { method: "DELETE", path: "delayed", query: { topic, key } };
-}
-
-/**
- * Checks once that a client's cluster supports delays, and the publish options `event` and `end`, which came in the
- * same release. A page that is being left skips the check, because it would never get the response.
- */
-export class DelaySupport {
-  #isConfirmed = false;
-
-  /** Returns whether `checkEvents` has to pass before these publishes are sent. */
-  isUnknownFor(publishes: readonly { readonly query: Query }[]): boolean {
-    return (
-      !this.#isConfirmed && publishes.some(({ query: { event, end } }) => event !== undefined || end === true)
-    );
-  }
-
-  /** Throws `delay_unsupported` if the cluster is too old. */
-  async checkDelays(cancel: Cancel): Promise<void> {
-    if (this.#isConfirmed || isUnloading()) return;
-    await checkDelaySupport(cancel);
-    this.#isConfirmed = true;
-  }
-
-  /** Throws `unsupported` if the cluster is too old. */
-  checkEvents(cancel: Cancel): Promise<void> {
-    return this.checkDelays(cancel).catch((failure: unknown) => {
-      const isOld = hasCode(failure, "delay_unsupported", "upgrade_pending");
-      throw isOld ? unsupported('"event" and "end", so nothing was published') : failure;
-    });
-  }
 }
 
 /**
@@ -186,7 +120,7 @@ export class DelaySupport {
  */
 export function delayedIn(response: unknown): Delayed {
   if (typeof response === "object" && response !== null && ("id" in response || "firstId" in response)) {
-    const advice = "the message was published at once: an older node took it, or a proxy dropped the query";
+    const advice = "the message was published at once, probably because a proxy dropped the query string";
     throw new JangadaError("delay_ignored", advice, { mayBeDone: true });
   }
   return shaped<Delayed>(response, { topic: "string", key: "string", due: "number" });

@@ -10,7 +10,6 @@ import {
   cancelRequest,
   type Delayed,
   type DelayOptions,
-  DelaySupport,
   delayedIn,
   delayQuery,
   isDelayed,
@@ -48,14 +47,12 @@ const ONE_AT_A_TIME = { isConcurrent: false };
 
 export class Publisher {
   readonly #writer: Writer;
-  readonly #support: DelaySupport;
   readonly #batcher: Batcher;
 
   /** The publisher of a view shares its batches with that of its client, `parent`. */
   constructor(writer: Writer, parent?: Publisher) {
     this.#writer = writer;
-    this.#support = parent === undefined ? new DelaySupport() : parent.#support;
-    this.#batcher = parent === undefined ? new Batcher(writer.nodes, this.#support) : parent.#batcher;
+    this.#batcher = parent === undefined ? new Batcher(writer.nodes) : parent.#batcher;
   }
 
   async publish(topic: string, payload: Payload, options: AnyPublish): Promise<Published | Delayed> {
@@ -119,11 +116,7 @@ export class Publisher {
     const path = topicPath(topic, "/messages");
     return this.#writer.run([topic], options, {
       prepare,
-      send: async (ask, publish, timeoutMs) => {
-        if (this.#support.isUnknownFor([publish]))
-          await this.#support.checkEvents((key) => ask(cancelRequest(topic, key), timeoutMs));
-        return ask({ ...publish, path }, timeoutMs);
-      },
+      send: (ask, publish, timeoutMs) => ask({ ...publish, path }, timeoutMs),
     });
   }
 
@@ -137,7 +130,6 @@ export class Publisher {
       ...ONE_AT_A_TIME,
       prepare,
       send: async (ask, publish, timeoutMs) => {
-        await this.#support.checkDelays((key) => ask(cancelRequest(topic, key), timeoutMs));
         const query = { ...publish.query, ...delayQuery(options) };
         return delayedIn(await ask({ ...publish, path, query }, timeoutMs));
       },
