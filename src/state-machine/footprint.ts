@@ -76,7 +76,7 @@ export const COSTS = Object.freeze({
    * publishes adds `delaysOfTopic`.
    */
   delay: 270,
-  delaysOfTopic: 230,
+  delaysOfTopic: 270,
   /** Bytes per consumer with an empty job table. Each of its filters adds `consumerFilter`. */
   consumer: 2_600,
   consumerFilter: 250,

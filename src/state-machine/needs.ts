@@ -9,10 +9,14 @@ import type { PublishCommand } from "./topics/commands.js";
 /** The messages that a command writes to one topic. A missing topic is created if `autoCreate` is set. */
 export interface TopicWrite extends Pick<PublishCommand, "topic" | "autoCreate" | "messages"> {
   /**
-   * Present if the messages are to be published later. `key` identifies the delayed publish within its topic,
-   * and `bodyBytes` is its encoded size. `refusal` is the error to return if its due time is invalid.
+   * Present if the messages are to be published later. `bodyBytes` is the encoded size of the delayed publish,
+   * and `replaced` is the pending one that it replaces. `refusal` is the error to return if its due time is invalid.
    */
-  readonly delay?: { readonly key: string; readonly bodyBytes: number; readonly refusal: Failed | null };
+  readonly delay?: {
+    readonly bodyBytes: number;
+    readonly replaced: { readonly count: number; readonly bodyBytes: number } | undefined;
+    readonly refusal: Failed | null;
+  };
   /**
    * Whether the broker publishes the messages itself, as for a will message. No client is waiting to be told
    * of a rejection, so they are accepted even if their retention rule has reached its size limit. They still

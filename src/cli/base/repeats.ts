@@ -23,7 +23,8 @@ const REMOVALS: Readonly<Record<string, Removal>> = {
   "consumer rm": { code: "consumer_not_found", missing: (name) => `there is no consumer ${name}` },
   "delayed rm": {
     code: "delayed_not_found",
-    missing: (topic, key) => `no message ${key} waits for ${topic}; it may have been published already`,
+    missing: (topic, key) =>
+      `no message ${key} waits for ${topic}; it may have been published already, or be another user's, which only an administrator can cancel`,
   },
   "import rm": { code: "topic_not_found", missing: (topic) => `${topic} has no imported readings` },
   "issuer rm": { code: "issuer_not_found", missing: (name) => `there is no issuer ${name}` },

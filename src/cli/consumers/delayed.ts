@@ -21,7 +21,7 @@ const options = {
   of: {
     kind: printable("USER"),
     isGuard: true,
-    help: "ls, clear: only the messages published by this user; use @anonymous for unauthenticated clients",
+    help: "only the messages published by this user; use @anonymous for unauthenticated clients",
   },
   stopped: {
     kind: toggle(),
@@ -41,13 +41,15 @@ export const delayedCommand: CliCommand = verbCommand({
   options,
   verbs: {
     ls: { takes: ["[FILTER]"], flags: ["of", "stopped"], run: list },
-    rm: { takes: ["TOPIC", "KEY"], run: remove },
+    rm: { takes: ["TOPIC", "KEY"], flags: ["of"], run: remove },
     clear: { takes: ["[FILTER]"], flags: ["of", "yes"], run: clear },
   },
   help: `Subcommands:
   delayed ls [FILTER]      list topic, key, next due time, size and any schedule, soonest first
   delayed rm TOPIC KEY     cancel a delayed message or a schedule
-  delayed clear [FILTER]   count the messages that match FILTER or --of; --yes cancels them`,
+  delayed clear [FILTER]   count the messages that match FILTER or --of; --yes cancels them
+
+A user lists and cancels only their own messages, and an administrator those of all users.`,
   advice: [[["key", "topic"], "topic and key are arguments: jangada delayed rm lamp/off hall"]],
   check(verb, args, given) {
     if (verb === "clear" && args.length === 0 && given.of === undefined)
@@ -55,10 +57,6 @@ export const delayedCommand: CliCommand = verbCommand({
   },
   target: selectNode,
 });
-
-export function cancelDelayed(base: URL, topic: string, key: string): Promise<object> {
-  return call(base, "DELETE delayed", {}, { query: { topic, key } });
-}
 
 async function list(base: URL, [filter]: readonly string[], given: DelayedOptions): Promise<void> {
   const query = { topic: filter, user: given.of, stopped: given.stopped };
@@ -89,7 +87,7 @@ async function remove(
   [topic = "", key = ""]: readonly string[],
   given: DelayedOptions,
 ): Promise<void> {
-  await cancelDelayed(base, topic, key);
+  await call(base, "DELETE delayed", {}, { query: { topic, key, user: given.of } });
   await report(given, { topic, key }, [`cancelled ${key} of ${topic}`]);
 }
 

@@ -5,14 +5,15 @@
  */
 
 import { DENY_RULE_APPLIES } from "../../base/access/refusal-cause.js";
-import { ERROR_CODES } from "../../base/errors.js";
+import { ERROR_CODES, JangadaError } from "../../base/errors.js";
 import { limits } from "../../base/limits/limits.js";
 import { isReplyTopic } from "../../base/topic-names/topic-name.js";
 import { immediateWrite, type PublishCommand, replyCommand } from "../../state-machine/command.js";
 import type { Failed } from "../../state-machine/effects.js";
 import { createMessage, type OutgoingMessage } from "../../state-machine/message.js";
 import type { Session } from "../../state-machine/sessions/session-view.js";
-import { DELAYS_FORBIDDEN } from "../delay-rules.js";
+import { assertWithinLifetime } from "../delay-lifetime.js";
+import { DELAYS_FORBIDDEN, type DelayTiming } from "../delay-rules.js";
 import type { ClientAccess } from "./authentication.js";
 import { type Conditional, conditionalIn, NOT_CONDITIONAL } from "./conditions.js";
 import { type Connection, Pause } from "./connection.js";
@@ -84,6 +85,15 @@ export interface DeferredPublish extends Pick<PublishPacket, "qos" | "packetId">
  * ending, whose client gets no acknowledgement and may therefore resend the publish.
  */
 export type Handling = "submit" | "submit_last" | "reject";
+
+/** The reason for rejecting a publish. */
+interface Fault extends MessageFault {
+  /**
+   * Whether a delayed message would outlive the client's credentials. The client may write the topic, so it would
+   * take an MQTT 3.1.1 acknowledgement to mean that the message is stored.
+   */
+  readonly outlivesCredentials?: true;
+}
 
 type Idempotency = PublishCommand["idempotency"];
 
@@ -401,9 +411,7 @@ export class MqttPublisher implements PublishWindowOwner {
     const { context, access, id: clientId } = this.#client;
     const { payload, qos, expirySeconds, properties, packetId } = packet;
     const { topic } = target;
-    const timing = access.permissions.mayDelay
-      ? timingOf(target, properties, context.broker.dateMs(), clientWarningLogger(this.#client))
-      : NOT_DELAYABLE;
+    const timing = this.#permittedTiming(target, properties);
     if ("code" in timing) {
       this.#refuse(packet, topic, payload.length, timing);
       return;
@@ -415,6 +423,20 @@ export class MqttPublisher implements PublishWindowOwner {
       access.identity,
     );
     this.#applyBackpressure();
+  }
+
+  #permittedTiming(target: DelayedTopic, properties: Uint8Array): DelayTiming | Fault {
+    const { context, access } = this.#client;
+    if (!access.permissions.mayDelay) return NOT_DELAYABLE;
+    const timing = timingOf(target, properties, context.broker.dateMs(), clientWarningLogger(this.#client));
+    if ("code" in timing) return timing;
+    try {
+      assertWithinLifetime(context.gate, access.identity, timing);
+      return timing;
+    } catch (error) {
+      if (!(error instanceof JangadaError)) throw error;
+      return { code: "not_authorized", detail: error.message, outlivesCredentials: true };
+    }
   }
 
   #commandOf(
@@ -449,7 +471,7 @@ export class MqttPublisher implements PublishWindowOwner {
     context.broker.onceDrained(() => this.#client.unpause(Pause.Saturated));
   }
 
-  #refuse({ qos, packetId }: PublishPacket, topic: string, payloadBytes: number, fault: MessageFault): void {
+  #refuse({ qos, packetId }: PublishPacket, topic: string, payloadBytes: number, fault: Fault): void {
     const type = ackTypeOf(qos);
     const ack = this.#drop({ type, packetId, topic, payloadBytes }, fault);
     if (type !== 0 && ack !== "withheld") this.#window.ack(type, packetId, ack);
@@ -475,11 +497,12 @@ export class MqttPublisher implements PublishWindowOwner {
    * Counts and logs a rejected message, and returns the response. MQTT 3.1.1 has only positive acknowledgements, so it
    * gets none, and the client keeps the message. Only a forbidden one is acknowledged (MQTT-3.3.5-2).
    */
-  #drop(message: ReceivedMessage, { code, detail }: MessageFault): PublishAck | "withheld" {
+  #drop(message: ReceivedMessage, fault: Fault): PublishAck | "withheld" {
+    const { code, detail } = fault;
     if (this.#isCommitted(message)) return RECEIVED;
     const { type, packetId, topic, payloadBytes } = message;
     const { context, level, connect } = this.#client;
-    const isWithheld = type !== 0 && level === LEVEL_3_1_1 && !this.#isForbidden(topic, code);
+    const isWithheld = type !== 0 && level === LEVEL_3_1_1 && !this.#isForbidden(topic, fault);
     if (isWithheld) this.#unacknowledged += 1;
     const facts = {
       detail,
@@ -502,7 +525,8 @@ export class MqttPublisher implements PublishWindowOwner {
   }
 
   /** Returns whether the access rules forbid a rejected message. Its size is checked before its permission. */
-  #isForbidden(topic: string, code: MqttRefusalCode): boolean {
+  #isForbidden(topic: string, { code, outlivesCredentials }: Fault): boolean {
+    if (outlivesCredentials) return false;
     return code === "not_authorized" || (code === "payload_too_large" && !this.#mayPublish(topic));
   }
 

@@ -3,12 +3,13 @@
  * command's type code. `[x]` is optional, and `count x...` is a list preceded by its length.
  *
  *     delay     key delayMs atMs expiry clientId [0x60 schedule] publish
- *     cancel    topic key
+ *     cancel    topic key [user]
  *     recur     count (number dueMs nextMs)..., or 0 delaysThroughMs count (number dueMs nextMs lastMs)...
  *     schedule  startMs everyMs, or startMs 0 cron zone
  *
  * - `expiry` is the message expiry in seconds plus 1, or 0 for never.
  * - `publish` is a complete publish command, with its own type code. Its topic is never omitted.
+ * - `user` is present if the type code has the flag `HAS_USER`.
  * - `schedule` is the part of `delay` that makes it repeat, at a fixed interval or by a cron expression.
  * - `recur` runs the repeating publishes that are due. Its second form also publishes overdue one-time ones.
  */
@@ -28,6 +29,8 @@ const EXPIRY_MAX = 2 ** 32;
  * next byte is the type code of a publish command, so the decoder can tell the two cases apart.
  */
 const HAS_SCHEDULE = 0x60;
+/** A flag in the type code of a cancellation. Added in cluster version 12. */
+const HAS_USER = 0x04;
 
 export const DELAY_CODEC: CommandCodec<DelayCommand> = {
   code: [0x28],
@@ -37,11 +40,19 @@ export const DELAY_CODEC: CommandCodec<DelayCommand> = {
 
 export const CANCEL_DELAY_CODEC: CommandCodec<CancelDelayCommand> = {
   code: [0x30],
-  write(writer, { topic, key }) {
+  flagBits: HAS_USER,
+  write(writer, { topic, key, user }) {
+    if (user !== undefined) writer.addFlags(HAS_USER);
     writer.text(topic);
     writer.text(key);
+    if (user !== undefined) writer.text(user);
   },
-  read: (reader) => ({ kind: "cancel-delay", topic: reader.sharedText(), key: reader.text() }),
+  read: (reader, first) => ({
+    kind: "cancel-delay",
+    topic: reader.sharedText(),
+    key: reader.text(),
+    ...((first & HAS_USER) !== 0 && { user: reader.sharedText() }),
+  }),
 };
 
 export const RECUR_CODEC: CommandCodec<RecurCommand> = {

@@ -2,8 +2,8 @@
 import type { PublishCommand } from "../topics/commands.js";
 
 /**
- * Publishes messages at a later time. It replaces any pending delayed publish with the same topic and key.
- * Added in cluster version 6.
+ * Publishes messages at a later time. It replaces the pending delayed publishes with the same topic and key
+ * that its sender controls (see owners.ts). Added in cluster version 6.
  */
 export interface DelayCommand extends Omit<PublishCommand, "kind"> {
   readonly kind: "delay";
@@ -94,11 +94,16 @@ export interface RecurCommand {
  */
 export const DELAY_CORRECTION_MS_MAX = 100;
 
-/** Cancels a pending delayed publish. Added in cluster version 6. */
+/**
+ * Cancels the pending delayed publishes with a topic and key that its sender controls (see owners.ts). Added in
+ * cluster version 6.
+ */
 export interface CancelDelayCommand {
   readonly kind: "cancel-delay";
   readonly topic: string;
   readonly key: string;
+  /** If set, only this user's is cancelled. "" stands for anonymous clients. Added in cluster version 12. */
+  readonly user?: string;
 }
 
 export type DelayingCommand = DelayCommand | CancelDelayCommand | RecurCommand;

@@ -8,6 +8,9 @@ import type { DelayRecord } from "./delay-records.js";
  */
 const SCHEDULE_COST = 148;
 
+/** The bytes of memory for the map of users that a key needs once several users have it in one topic. */
+export const SHARED_KEY_COST = 190;
+
 /**
  * Returns the estimated memory of a delayed publish, in bytes. If it has the retain flag (`retains`), the
  * estimate includes the overhead of the retained message that it will create.

@@ -27,6 +27,8 @@ export interface DelayedView {
   readonly count: number;
   readonly payloadBytes: number;
   readonly schedule?: Schedule | undefined;
+  /** Returns whether it is pending, and was sent before authentication was enabled. See owners.ts. */
+  hasNoOwner(): boolean;
   /** Returns whether removing its user cancels it, which is so if the user had logged in with a password. */
   endsWithUser(): boolean;
   /**

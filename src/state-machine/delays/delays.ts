@@ -1,4 +1,4 @@
-/** Holds the pending delayed publishes, indexed by topic and key, and by due time. */
+/** Holds the pending delayed publishes, indexed by topic, key and user, and by due time. */
 
 import type { Identity } from "../../base/access/model.js";
 import type { AccessRules } from "../../base/access/rules.js";
@@ -10,7 +10,7 @@ import type { RecordBatch } from "../records/record-batch.js";
 import { corruptStateError, recordKey, recordNumberOf, type StateRecord } from "../records/records.js";
 import type { Topics } from "../topics/topics.js";
 import type { Schedule } from "./commands.js";
-import { delayCost, delayedTopicCost } from "./costs.js";
+import { delayCost, delayedTopicCost, SHARED_KEY_COST } from "./costs.js";
 import {
   type DelayBody,
   type DelayRecord,
@@ -24,6 +24,7 @@ import {
   tokenIdIn,
 } from "./delay-records.js";
 import type { DelayedView, StopReason } from "./delay-view.js";
+import { TopicDelays } from "./topic-delays.js";
 
 const DELAY_PREFIX = "d/";
 const NEXT_NUMBER_KEY = recordKey("d", 0);
@@ -138,6 +139,10 @@ export class PendingPublish implements DelayedView {
     return mayWait && permissions.mayWrite(this.topic, clientId) && !access.isRevoked(identity);
   }
 
+  hasNoOwner(): boolean {
+    return this.user === "" && this.dueMs !== 0 && identityIn(this.body).by === "open";
+  }
+
   endsWithUser(): boolean {
     return identityIn(this.body).by === "password";
   }
@@ -201,14 +206,6 @@ function waitingOf(number: number, record: DelayRecord, body: DelayBody): Pendin
     : new RepeatingPublish(number, record, body, schedule);
 }
 
-/**
- * The pending delayed publishes of one topic, by the key with which each can be replaced or cancelled. The
- * map's own memory counts against the quota of `user`, who added the first entry.
- */
-class OfTopic extends Map<string, PendingPublish> {
-  user = "";
-}
-
 export class DelayedPublishes {
   /**
    * Counts what happened to delayed messages when they became due. The counts are local to this process.
@@ -228,7 +225,7 @@ export class DelayedPublishes {
   readonly #topics: Pick<Topics, "expect">;
   /** The number of delayed publishes from each token that has an id. */
   readonly #byToken = new Map<string, number>();
-  readonly #byTopic = new Map<string, OfTopic>();
+  readonly #byTopic = new Map<string, TopicDelays<PendingPublish>>();
   readonly #due = new DueTimes<PendingPublish>();
   #nextNumber = 1;
   #storedNextNumber = 1;
@@ -284,8 +281,17 @@ export class DelayedPublishes {
     return this.#sharedBytes + this.#awaitedBytes;
   }
 
-  find(topic: string, key: string): PendingPublish | undefined {
-    return this.#byTopic.get(topic)?.get(key);
+  find(topic: string, key: string, user: string): PendingPublish | undefined {
+    return this.#byTopic.get(topic)?.find(key, user);
+  }
+
+  hasKey(topic: string, key: string): boolean {
+    return this.#byTopic.get(topic)?.hasKey(key) === true;
+  }
+
+  /** Returns the pending delayed publishes of all users with a topic and key, in no particular order. */
+  withKey(topic: string, key: string): PendingPublish[] {
+    return this.#byTopic.get(topic)?.withKey(key) ?? [];
   }
 
   get topics(): number {
@@ -302,14 +308,14 @@ export class DelayedPublishes {
 
   /** Returns a topic's pending delayed publishes, in no particular order. */
   ofTopic(topic: string): Iterable<PendingPublish> {
-    return this.#byTopic.get(topic)?.values() ?? [];
+    return this.#byTopic.get(topic)?.all() ?? [];
   }
 
   /**
    * Yields all pending delayed publishes, in no particular order. The state may change during the iteration.
    */
   *all(): Iterable<PendingPublish> {
-    for (const ofTopic of this.#byTopic.values()) yield* ofTopic.values();
+    for (const ofTopic of this.#byTopic.values()) yield* ofTopic.all();
   }
 
   /** Returns the earliest due time of the one-time publishes, or 0 if none is pending. */
@@ -336,15 +342,19 @@ export class DelayedPublishes {
   }
 
   /**
-   * Adds a delayed publish, replacing any with the same topic and key. The caller must have checked the
-   * quota.
+   * Adds a delayed publish, and removes those in `replacing`, which must include any that its user has with
+   * the same topic and key. The caller must have checked the quota.
    *
-   * Set `continues` when a client registers the same repeating schedule again. The schedule then keeps its
-   * id, so that a run that the leader has already proposed still happens.
+   * Set `continues` when a client registers the same repeating schedule again. The schedule then keeps the
+   * id of the first in `replacing`, so that a run that the leader has already proposed still happens.
    */
-  put(record: DelayRecord, body: DelayBody, continues = false): void {
-    const replaced = this.find(record.topic, record.key);
-    const continued = continues ? replaced : undefined;
+  put(
+    record: DelayRecord,
+    body: DelayBody,
+    replacing = this.withKey(record.topic, record.key),
+    continues = false,
+  ): void {
+    const continued = continues ? replacing[0] : undefined;
     const waiting = waitingOf(continued?.number ?? this.#nextNumber, record, body);
     if (continued === undefined) this.#nextNumber += 1;
     else {
@@ -353,7 +363,7 @@ export class DelayedPublishes {
       waiting.isStored = continued.isStored;
       continued.isStored = false;
     }
-    if (replaced !== undefined) this.remove(replaced);
+    for (const replaced of replacing) this.remove(replaced);
     this.#add(waiting, record.body);
     this.#store(waiting);
   }
@@ -383,10 +393,10 @@ export class DelayedPublishes {
   remove(waiting: PendingPublish): void {
     const { topic, key } = waiting;
     const ofTopic = this.#byTopic.get(topic);
-    ofTopic?.delete(key);
-    if (ofTopic?.size === 0) {
+    if (ofTopic !== undefined) this.#changeIndex(ofTopic, () => ofTopic.remove(waiting));
+    if (ofTopic?.isEmpty) {
       this.#byTopic.delete(topic);
-      this.#countTable(topic, ofTopic, -1);
+      this.#countIndex(ofTopic, -delayedTopicCost(topic));
     }
     this.#count(waiting, -1);
     this.wills.delete(key);
@@ -427,9 +437,9 @@ export class DelayedPublishes {
       return true;
     }
     const record = decodeDelay(value);
-    if (this.find(record.topic, record.key) !== undefined)
-      throw corruptStateError(`two delayed publishes of one topic and key, ${key} among them`);
     const waiting = waitingOf(recordNumberOf("d", key), record, decodeBody(record.body, 0));
+    if (this.find(record.topic, record.key, waiting.user) !== undefined)
+      throw corruptStateError(`two delayed publishes of one topic and key, ${key} among them`);
     waiting.isStored = true;
     this.#add(waiting, record.body);
     return true;
@@ -445,13 +455,12 @@ export class DelayedPublishes {
     const { topic, key } = waiting;
     if (body.byteLength > INLINE_BYTES_MAX) this.#shareIdentity(waiting, body);
     if (key.startsWith(WILL_PREFIX)) this.wills.set(key, waiting);
-    const ofTopic = this.#byTopic.get(topic);
-    if (ofTopic === undefined) {
-      const table = new OfTopic().set(key, waiting);
-      table.user = waiting.user;
-      this.#byTopic.set(topic, table);
-      this.#countTable(topic, table, 1);
-    } else ofTopic.set(key, waiting);
+    const ofTopic = this.#byTopic.get(topic) ?? new TopicDelays<PendingPublish>(waiting.user);
+    if (ofTopic.isEmpty) {
+      this.#byTopic.set(topic, ofTopic);
+      this.#countIndex(ofTopic, delayedTopicCost(topic));
+    }
+    this.#changeIndex(ofTopic, () => ofTopic.add(waiting));
     this.#count(waiting, 1);
     if (waiting instanceof RepeatingPublish) {
       this.schedules.set(waiting.number, waiting);
@@ -532,8 +541,14 @@ export class DelayedPublishes {
     holding.outsideBytes += sign * bodyBytes;
   }
 
-  #countTable(topic: string, { user }: OfTopic, sign: 1 | -1): void {
-    const bytes = sign * delayedTopicCost(topic);
+  #changeIndex(ofTopic: TopicDelays<PendingPublish>, change: () => void): void {
+    const before = ofTopic.sharedKeys;
+    change();
+    if (ofTopic.sharedKeys !== before)
+      this.#countIndex(ofTopic, (ofTopic.sharedKeys - before) * SHARED_KEY_COST);
+  }
+
+  #countIndex({ user }: TopicDelays<PendingPublish>, bytes: number): void {
     this.#memoryBytes += bytes;
     this.#holdings.count(user, sign).delayMemory += bytes;
   }

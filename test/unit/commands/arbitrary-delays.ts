@@ -19,6 +19,7 @@ export function withSchedules(commands: fc.Arbitrary<Command>): fc.Arbitrary<Com
     fc
       .tuple(commands, schedule)
       .map(([command, schedule]) => (command.kind === "delay" ? { ...command, schedule } : command)),
+    fc.record({ kind: fc.constant("cancel-delay"), topic: fc.string(), key: fc.string(), user: fc.string() }),
     fc.record({ kind: fc.constant("recur"), occurrences }),
     fc.record({
       kind: fc.constant("recur"),

@@ -62,7 +62,7 @@ it("a presence is read with the tokens of its grace period and of its connection
 });
 
 it("a delayed publish is read with its token's id and time", () => {
-  const waiting = load().delays.find("later", "k")!;
+  const waiting = load().delays.withKey("later", "k")[0]!;
   expect(decodeBody(waiting.body, START_MS)).toMatchObject({
     identity: { ...ANA, groups: ["@guests"] },
     messages: [{ qos: 1 }],

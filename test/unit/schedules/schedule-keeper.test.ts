@@ -293,7 +293,7 @@ describe("when the clock is set back", () => {
     const expectNextRun = (afterMs: number): void => {
       const { machine } = driver;
       const announced = (): number =>
-        nextRunMs(machine, machine.delays.find("t", "k")!, clock.nowMs()) - correctedMs;
+        nextRunMs(machine, machine.delays.withKey("t", "k")[0]!, clock.nowMs()) - correctedMs;
       expect(announced()).toBe(afterMs);
       clock.advance(500);
       expect(announced()).toBe(afterMs);

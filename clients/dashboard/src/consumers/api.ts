@@ -128,9 +128,12 @@ export const work = {
   removeGroup: (name: string): Promise<unknown> =>
     unlessGone(request("DELETE", routeOf(name)), "share_not_found", `there is no group ${name}`),
   delayed: (topic: string, cursor: string): Promise<Page<Delayed>> => page("delayed", { topic, cursor }),
-  cancel: ({ topic, key }: Delayed): Promise<unknown> =>
+  cancel: ({ topic, key, user }: Delayed): Promise<unknown> =>
     unlessGone(
-      request("DELETE", `delayed?${new URLSearchParams({ topic, key })}`),
+      request(
+        "DELETE",
+        `delayed?${new URLSearchParams({ topic, key, ...(user !== null && { user: user || "@anonymous" }) })}`,
+      ),
       "delayed_not_found",
       `the message to ${topic} was already published or cancelled`,
     ),

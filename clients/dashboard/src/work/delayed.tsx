@@ -112,7 +112,7 @@ export function DelayedMessages({ filter, identity }: DelayedProps): VNode {
           caption="Delayed messages"
           columns={columnsFor(writable !== undefined, [...COLUMNS, actions])}
           rows={result.rows}
-          keyOf={({ topic, key }) => JSON.stringify([topic, key])}
+          keyOf={({ topic, key, user }) => JSON.stringify([topic, key, user])}
           empty={
             isFirst
               ? "No waiting message matches. A filter such as lamp/# finds all topics below lamp."

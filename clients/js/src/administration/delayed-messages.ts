@@ -29,8 +29,8 @@ export class DelayedMessages {
   }
 
   /**
-   * Yields the pending delayed messages and schedules on topics that the client may read or write, earliest
-   * due first.
+   * Yields the user's pending delayed messages and schedules, earliest due first. An administrator gets those of
+   * all users.
    */
   list(filter?: string, { user, signal }: DelayedSelection = {}): AsyncGenerator<WaitingMessage, void, void> {
     const request = { path: "delayed", query: { topic: filter, user }, signal };
@@ -38,8 +38,8 @@ export class DelayedMessages {
   }
 
   /**
-   * Cancels the delayed messages and schedules on all matching topics that the client may write. With
-   * `preview`, only counts them. To cancel a single message, use `cancelDelayed`.
+   * Cancels the user's delayed messages and schedules on all matching topics, or those of all users for an
+   * administrator. With `preview`, only counts them. To cancel a single message, use `cancelDelayed`.
    */
   async clear(
     filter: string,

@@ -8,9 +8,9 @@ import { scheduleJson } from "../request/delay.js";
 import type { PublishTarget } from "./publish-target.js";
 
 /** Returns the date of a delayed publish's next run. A replayed result keeps its time if the publish has moved on. */
-function dueDateOf({ broker }: HttpContext, { topic, key, dueMs }: Delayed): number {
+function dueDateOf({ broker }: HttpContext, { user }: Identity, { topic, key, dueMs }: Delayed): number {
   const { state } = broker;
-  const waiting = state.delays.find(topic, key);
+  const waiting = state.delays.find(topic, key, user);
   return state.calendar.dateOf(waiting?.dueMs === dueMs ? nextRunMs(state, waiting, broker.nowMs()) : dueMs);
 }
 
@@ -26,7 +26,7 @@ export function responseText(
     return JSON.stringify({
       topic: target.name,
       key: result.key,
-      due: dueDateOf(context, result),
+      due: dueDateOf(context, identity, result),
       ...scheduleJson(target.delay?.schedule),
     });
   const timestamp = broker.state.calendar.dateOf(result.timestampMs);

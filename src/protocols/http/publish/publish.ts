@@ -28,6 +28,7 @@ import type { RequestHead, WholeResponse } from "../request/request-head.js";
 import type { Operation } from "../routes/route.js";
 import { assertNoUndeclaredInput } from "../routes/undeclared-input.js";
 import { conditionalWrite, conditionsOf, errorOf, warnOfLostExpiry } from "./conditions.js";
+import { checkDelayed } from "./delay-checks.js";
 import { OpenRequests } from "./open-requests.js";
 import { PUBLISH, PUBLISH_RECORDS, REQUEST } from "./operations.js";
 import { type Head, linesOf, messageOf, publishCommandOf, sizeLimitText } from "./publish-command.js";
@@ -134,9 +135,10 @@ function commandOf(
     warnOfLostExpiry(context, identity, write, warnings.to(response));
     return write;
   }
-  return target.delay === null
-    ? publish
-    : toDelayCommand(publish, target.expiresSeconds, target.delay, broker.dateMs());
+  if (target.delay === null) return publish;
+  const delayed = toDelayCommand(publish, target.expiresSeconds, target.delay, broker.dateMs());
+  checkDelayed(context, identity, delayed, warnings.to(response));
+  return delayed;
 }
 
 export class PublishRoute {

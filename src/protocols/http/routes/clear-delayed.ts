@@ -9,7 +9,9 @@ import { systemScheduler } from "../../../../common/scheduler.js";
 import { ANONYMOUS, type Identity } from "../../../base/access/model.js";
 import { invalid, JangadaError } from "../../../base/errors.js";
 import { filterMatches, isTopicFilter, isWildcard } from "../../../base/topic-names/topic-name.js";
+import { SAFE_ACCESS_SINCE } from "../../../state-machine/cluster-version.js";
 import type { DelayedView } from "../../../state-machine/delays/delay-view.js";
+import { controlledBy } from "../../../state-machine/delays/owners.js";
 import { accessError, assertMet } from "../access/requirement.js";
 import { type HttpContext, identityOf, submitted } from "../context.js";
 import { flag, Query } from "../request/query.js";
@@ -24,7 +26,7 @@ export const selectionQuery = {
     .min(1)
     .optional()
     .describe(
-      "Selects the delayed messages of this publisher, or @anonymous for unauthenticated clients. Naming another user requires permission to read $SYS/#.",
+      "Selects the delayed messages of this publisher, or @anonymous for unauthenticated clients. Only an administrator may name another user.",
     ),
 };
 
@@ -35,30 +37,54 @@ export interface DelayedSelection {
 }
 
 /**
- * Returns a filter that selects delayed messages by the request's `topic` (a topic filter) and `user` (their
- * publisher). Throws `invalid_filter` for a malformed `topic`. Selecting another user's messages throws an
- * authorization error, unless the client may read `$SYS/#`.
+ * Returns a filter that selects, among the delayed messages that the client controls, those that match the
+ * request's `topic` (a topic filter) and `user` (their publisher). Throws `invalid_filter` for a malformed
+ * `topic`, and an authorization error if the client may not select that user.
  */
 export function selectionOf(
-  { gate }: HttpContext,
+  context: HttpContext,
   identity: Identity,
   query: { readonly topic?: string | undefined; readonly user?: string | undefined },
 ): DelayedSelection {
   const { topic: filter } = query;
   if (filter !== undefined && !isTopicFilter(filter)) throw new JangadaError("invalid_filter");
-  const user = query.user === ANONYMOUS ? "" : query.user;
-  if (user !== undefined && user !== identity.user && !gate.permissionsOf(identity).mayRead("$SYS/#"))
-    throw accessError(
-      identity,
-      "select the delayed messages of another user",
-      "that needs permission to read $SYS/#",
-    );
+  const user = query.user && userNamed(query.user);
+  if (user !== undefined && user !== identity.user) assertMaySelectOthers(context, identity);
+  const isControlled = controlledBy(context.broker.state, identity);
   return {
     topic: filter === undefined || isWildcard(filter) ? null : filter,
     has: (waiting) =>
+      isControlled(waiting) &&
       (user === undefined || waiting.user === user) &&
       (filter === undefined || filterMatches(filter, waiting.topic)),
   };
+}
+
+/** Returns the user that the parameter `user` names, which is "" for anonymous clients. */
+export function userNamed(name: string): string {
+  return name === ANONYMOUS ? "" : name;
+}
+
+function assertMaySelectOthers({ gate, broker }: HttpContext, identity: Identity): void {
+  const permissions = gate.permissionsOf(identity);
+  const hasOwners = broker.state.clusterVersion >= SAFE_ACCESS_SINCE;
+  if (hasOwners ? permissions.isAdmin : permissions.mayRead("$SYS/#")) return;
+  const needed = hasOwners ? "a user in @admins" : "permission to read $SYS/#";
+  throw accessError(identity, "select the delayed messages of another user", `that needs ${needed}`);
+}
+
+/** Cancels one user's delayed message. Rejects with `delayed_not_found` if the client controls no such message. */
+export async function cancelOfUser(
+  context: HttpContext,
+  identity: Identity,
+  { topic, key, user }: Pick<DelayedView, "topic" | "key" | "user">,
+): Promise<unknown> {
+  const { state } = context.broker;
+  if (state.clusterVersion >= SAFE_ACCESS_SINCE)
+    return submitted(context, { kind: "cancel-delay", topic, key, user }, identity);
+  // At an older cluster version, the command cannot name the user, but only one user can have the key.
+  if (state.delays.find(topic, key, user) === undefined) throw new JangadaError("delayed_not_found");
+  return submitted(context, { kind: "cancel-delay", topic, key }, identity);
 }
 
 class Sum {
@@ -77,7 +103,7 @@ export const clearDelayedRoute: Route = route({
   path: "/delayed/all",
   tag: "messages",
   summary:
-    "Cancels delayed messages by filter, user or both, in the topics that the client may write; a failure may leave some uncancelled",
+    "Cancels the user's delayed messages, or anybody's for an administrator, by filter, user or both; a failure may leave some uncancelled",
   requires: "delay",
   query: { ...selectionQuery, preview: flag.describe("Counts the messages without cancelling them.") },
   response: {
@@ -160,12 +186,12 @@ async function cancel(
   waiting: DelayedView,
   cancelled: Sum,
 ): Promise<void> {
-  const { topic, key, dueMs } = waiting;
+  const { topic, key, user, dueMs } = waiting;
   // A `dueMs` of 0 means that the delayed message is no longer pending. Skip it, because cancelling by its
   // key could hit a newer message that reuses the key.
   if (dueMs === 0) return;
   try {
-    await submitted(context, { kind: "cancel-delay", topic, key }, identity);
+    await cancelOfUser(context, identity, { topic, key, user });
     cancelled.add(waiting);
   } catch (error) {
     if (!(error instanceof JangadaError && error.code === "delayed_not_found")) throw error;

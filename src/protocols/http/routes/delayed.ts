@@ -8,13 +8,21 @@ import { isTopicName } from "../../../base/topic-names/topic-name.js";
 import { TopN } from "../../../services/overview/base/top-n.js";
 import { nextRunMs } from "../../../services/schedules/next-run.js";
 import { type DelayedView, STOP_REASONS } from "../../../state-machine/delays/delay-view.js";
+import { controlledBy, controlsAll } from "../../../state-machine/delays/owners.js";
 import { isDelayKey, KEY_RULE } from "../../delay-rules.js";
 import { assertMet } from "../access/requirement.js";
 import { awaitConsistency, consistency } from "../consistency.js";
 import { submitted } from "../context.js";
 import { delayKey, due, scheduleFields, scheduleJson } from "../request/delay.js";
 import { flag, keyOfCursor, nextCursor, pageOf, pageQuery } from "../request/query.js";
-import { clearDelayedRoute, type DelayedSelection, selectionOf, selectionQuery } from "./clear-delayed.js";
+import {
+  cancelOfUser,
+  clearDelayedRoute,
+  type DelayedSelection,
+  selectionOf,
+  selectionQuery,
+  userNamed,
+} from "./clear-delayed.js";
 import {
   countSchema,
   NO_CONTENT,
@@ -32,6 +40,10 @@ type DueOrderKey = Pick<DelayedView, "dueMs" | "number">;
  * `dueMs`, which would break the sort order.
  */
 type Found = DueOrderKey & { readonly waiting: DelayedView };
+
+/** The error's text does not depend on whether another user has the key, which would reveal that message. */
+const NONE_OF_USER =
+  "you have no delayed message with this topic and key; to cancel another user's, authenticate as that user or as an administrator";
 
 const CURSOR_KEY = /^\d{1,15}\/\d{1,15}$/;
 
@@ -53,7 +65,7 @@ const waitingSchema = z
       .string()
       .nullable()
       .describe(
-        "The publisher's user name, or empty if it was unauthenticated. Null if it is another user and the client may not read $SYS/#.",
+        "The publisher's user name, or empty if it was unauthenticated. Below cluster version 12, null if it is another user and the client may not read $SYS/#.",
       ),
   })
   .meta({ id: "DelayedMessage" });
@@ -100,7 +112,7 @@ export const delayedRoutes: readonly Route[] = [
     path: "/delayed",
     tag: "messages",
     summary:
-      "Lists delayed messages and schedules by due time, in the topics that the client may read or write",
+      "Lists the user's delayed messages and schedules by due time, or everybody's for an administrator",
     requires: "delay",
     query: {
       ...selectionQuery,
@@ -129,14 +141,16 @@ export const delayedRoutes: readonly Route[] = [
         limit: limit + 1,
       });
       const { rows, next } = pageOf(found, limit, ({ dueMs, number }) => `${dueMs}/${number}`);
-      // Check the client's topic permissions again, because they may have changed while the delayed messages
+      // Check the client's permissions again, because they may have changed while the delayed messages
       // were being searched.
       const permissions = context.gate.permissionsOf(identity);
+      const isControlled = controlledBy(broker.state, identity);
       const delayed = rows
+        .filter(({ waiting }) => isControlled(waiting))
         .filter(({ waiting: { topic } }) => permissions.mayWrite(topic) || permissions.mayRead(topic))
         .map(({ dueMs, waiting }) => {
           const { topic, key, count, payloadBytes, user, schedule } = waiting;
-          const named = user === identity.user || permissions.mayRead("$SYS/#") ? user : null;
+          const named = [identity.user, ""].includes(user) || permissions.mayRead("$SYS/#") ? user : null;
           return {
             topic,
             key,
@@ -157,20 +171,33 @@ export const delayedRoutes: readonly Route[] = [
     method: "DELETE",
     path: "/delayed",
     tag: "messages",
-    summary: "Cancels a delayed message or schedule by topic and key; requires permission to write the topic",
+    summary:
+      "Cancels the user's delayed message or schedule by topic and key, or everybody's for an administrator; requires permission to write the topic",
     requires: "delay",
     query: {
       topic: z.string().min(1).describe("The topic to which the message would be published."),
       key: z.string().min(1).describe("The key of the delayed message or the schedule."),
+      user: z
+        .string()
+        .min(1)
+        .optional()
+        .describe("Cancels only this user's message; use @anonymous for unauthenticated clients."),
     },
     response: NO_CONTENT,
     errors: ["invalid_topic", "not_authorized", "delayed_not_found", "upgrade_pending", ...WRITE_ERRORS],
-    async handle({ query: { topic, key }, request }, context) {
+    async handle({ query: { topic, key, user }, request }, context) {
       if (!isTopicName(topic)) throw new JangadaError("invalid_topic");
       if (!isDelayKey(key)) throw invalid(`?key= is ${KEY_RULE}`);
-      await context.guard.admit(request, (identity) => {
+      await context.guard.admit(request, async (identity) => {
         assertMet(context.gate, identity, "write", topic);
-        return submitted(context, { kind: "cancel-delay", topic, key }, identity);
+        try {
+          if (user === undefined) await submitted(context, { kind: "cancel-delay", topic, key }, identity);
+          else await cancelOfUser(context, identity, { topic, key, user: userNamed(user) });
+        } catch (error) {
+          const isMissing = error instanceof JangadaError && error.code === "delayed_not_found";
+          if (!isMissing || controlsAll(context.broker.state, identity)) throw error;
+          throw new JangadaError("delayed_not_found", NONE_OF_USER);
+        }
       });
     },
   }),

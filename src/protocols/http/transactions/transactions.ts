@@ -18,6 +18,7 @@ import { pulledConsumer, retryAfterCatchUp } from "../consumers/consumer-access.
 import { type HttpContext, identityOf } from "../context.js";
 import { eventId, offset, timestamp } from "../message/envelope.js";
 import { checkEmptyLocks, errorOf, warnOfLostExpiry } from "../publish/conditions.js";
+import { checkDelayed } from "../publish/delay-checks.js";
 import { chargeRate, withinRate } from "../publish/publish-guard.js";
 import { delayedResponse, scheduleJson } from "../request/delay.js";
 import {
@@ -181,6 +182,8 @@ export const transactionRoute: Route = route({
     chargeRate(context, identity, Math.max(0, parts.writes.length - 1), payloadBytes);
     const result = await retryAfterCatchUp(context, () => {
       const command = commandOf(context, identity, parts, idempotency);
+      for (const write of parts.writes)
+        if (write.kind === "delay") checkDelayed(context, identity, write, warn);
       checkEmptyLocks(command, warn);
       warnOfLostExpiry(context, identity, command, warn);
       return commitTransaction(context, reply, identity, command);

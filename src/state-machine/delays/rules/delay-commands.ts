@@ -3,11 +3,13 @@
  */
 
 import type { Identity } from "../../../base/access/model.js";
+import type { CommandActor } from "../../access/commands.js";
 import {
   CORRECTIONS_SINCE,
   DEADLINES_SINCE,
   DELAYS_SINCE,
   LATE_OCCURRENCES_SINCE,
+  SAFE_ACCESS_SINCE,
   SCHEDULES_SINCE,
 } from "../../cluster-version.js";
 import { type CommandResult, DISPLACED, DONE, type EffectList, UPGRADE_PENDING } from "../../effects.js";
@@ -22,6 +24,7 @@ import { acceptInOrder, applyPublish, type Publishing, withReceipt } from "../..
 import { type CancelDelayCommand, DELAY_CORRECTION_MS_MAX, type DelayCommand } from "../commands.js";
 import { decodeBody, encodeBody } from "../delay-records.js";
 import { type PendingPublish, RepeatingPublish } from "../delays.js";
+import { controlledBy, controlledWithKey, senderOf } from "../owners.js";
 import { continues, isLate, isSameRule, nextOnGrid, UNTIMED } from "../schedule-times.js";
 import { checkDelay, type DelayWithActor, delayBodyOf, originalDelayResult } from "./growth.js";
 
@@ -35,6 +38,10 @@ type Delayed = Extract<CommandResult, { kind: "delayed" }>;
 
 export function clusterVersionOfDelay({ schedule }: DelayCommand): number {
   return schedule === undefined ? DELAYS_SINCE : SCHEDULES_SINCE;
+}
+
+export function clusterVersionOfCancel({ user }: CancelDelayCommand): number {
+  return user === undefined ? DELAYS_SINCE : SAFE_ACCESS_SINCE;
 }
 
 /** Returns whether a client may create or cancel a delayed publish on `topic`. */
@@ -77,7 +84,8 @@ export function storeDelay(state: State, command: DelayWithActor): Delayed {
   const body = delayBodyOf(command);
   const { topic, key, messages, schedule } = command;
   const firstMs = dueMsOf(state, command);
-  const old = state.delays.find(topic, key);
+  const replacing = controlledWithKey(state, senderOf(command), command);
+  const [old] = replacing;
   const keepsRule =
     schedule !== undefined && old instanceof RepeatingPublish && isSameRule(old.schedule, schedule);
   const isContinued = keepsRule && continues(old, { schedule, dueMs: firstMs }, state.timeMs, state.dateMs);
@@ -92,7 +100,7 @@ export function storeDelay(state: State, command: DelayWithActor): Delayed {
     hasOccurred: isContinued && old.hasOccurred,
     lastDateMs: keepsRule ? old.lastDateMs : 0,
   };
-  state.delays.put(record, body, isContinued);
+  state.delays.put(record, body, replacing, isContinued);
   return { kind: "delayed", topic, key, dueMs, count: messages.length, replayed: false };
 }
 
@@ -117,11 +125,20 @@ function dueMsOf(state: State, { delayMs, atMs, schedule }: DelayCommand): numbe
   );
 }
 
-export function applyCancelDelay(state: State, { topic, key }: CancelDelayCommand): CommandResult {
-  if (state.clusterVersion < DELAYS_SINCE) return UPGRADE_PENDING;
-  const waiting = state.delays.find(topic, key);
-  if (waiting === undefined) return { kind: "failed", code: "delayed_not_found" };
-  state.delays.remove(waiting);
+/** Another user's delayed publish gives the same result as none, so that a client cannot probe for keys. */
+export function applyCancelDelay(
+  state: State,
+  command: CancelDelayCommand & { readonly actor?: CommandActor },
+): CommandResult {
+  if (state.clusterVersion < clusterVersionOfCancel(command)) return UPGRADE_PENDING;
+  const { topic, key, user } = command;
+  const identity = senderOf(command);
+  const cancelled =
+    user === undefined
+      ? controlledWithKey(state, identity, command)
+      : [state.delays.find(topic, key, user) ?? []].flat().filter(controlledBy(state, identity));
+  if (cancelled.length === 0) return { kind: "failed", code: "delayed_not_found" };
+  for (const waiting of cancelled) state.delays.remove(waiting);
   return DONE;
 }
 

@@ -1,6 +1,5 @@
 /** Declares the feature for delayed publishes and schedules (delayed publishes that repeat). */
 import { limits } from "../../../base/limits/limits.js";
-import { DELAYS_SINCE } from "../../cluster-version.js";
 import { type Feature, isAdmin, NO_GROWTH } from "../../feature.js";
 import { isOfSession } from "../../topics/rules/publish.js";
 import { CANCEL_DELAY_CODEC, DELAY_CODEC, RECUR_CODEC } from "../codec.js";
@@ -10,6 +9,7 @@ import type { DelayedPublishes } from "../delays.js";
 import {
   applyCancelDelay,
   applyDelay,
+  clusterVersionOfCancel,
   clusterVersionOfDelay,
   mayDelay,
   publishDue,
@@ -20,7 +20,15 @@ import { applyRecur, clusterVersionOfRecur, holdsDelays, type SchedulesView, sch
 interface DelayQueries {
   readonly delays: Pick<
     DelayedPublishes,
-    "messages" | "bytes" | "reservedBytes" | "topics" | "hasTopic" | "find" | "nextNumber" | "tally"
+    | "messages"
+    | "bytes"
+    | "reservedBytes"
+    | "topics"
+    | "hasTopic"
+    | "find"
+    | "withKey"
+    | "nextNumber"
+    | "tally"
   >;
   /**
    * Returns the pending delayed publishes of one topic or of all topics, in no particular order. Log entries
@@ -45,7 +53,7 @@ export const DELAYS = {
       apply: applyDelay,
     },
     "cancel-delay": {
-      since: () => DELAYS_SINCE,
+      since: clusterVersionOfCancel,
       codec: CANCEL_DELAY_CODEC,
       isAuthorized: (state, identity, { topic }) => mayDelay(state, identity, topic),
       growth: NO_GROWTH,

@@ -20,9 +20,10 @@ import {
 } from "../../topics/rules/growth.js";
 import type { IdempotencyRecord } from "../../topics/topic-records.js";
 import type { DelayCommand, RecurCommand } from "../commands.js";
-import { delayCost, delayedTopicCost } from "../costs.js";
+import { delayCost, delayedTopicCost, SHARED_KEY_COST } from "../costs.js";
 import { bodyLengthOf, type DelayBody, identityLengthOf } from "../delay-records.js";
 import { type PendingPublish, RepeatingPublish } from "../delays.js";
+import { controlledWithKey, senderOf } from "../owners.js";
 
 export type DelayWithActor = DelayCommand & { readonly actor?: CommandActor };
 
@@ -75,26 +76,28 @@ export function checkDelay(state: State, command: DelayWithActor, needs: Needs):
   const { delays } = state;
   const body = delayBodyOf(command);
   const bodyBytes = bodyLengthOf(body);
+  // An administrator's publish may replace several. Counting only the first errs on the safe side.
+  const [replaced] = controlledWithKey(state, senderOf(command), command);
   const write = {
     topic,
     autoCreate,
     messages,
-    delay: { key, bodyBytes, refusal: checkDueTime(state, command) },
+    delay: { replaced, bodyBytes, refusal: checkDueTime(state, command) },
   };
   needs.addWrite(write);
   needs.causedBytes += identityLengthOf(body.identity);
   if (idempotency !== null)
     checkIdempotencyKey(state, { ...idempotency, key: `${topic}\n${idempotency.key}` }, needs);
   checkSharedSubscriptions(state, write, state.topics.byName(topic), needs);
-  const replaced = delays.find(topic, key);
   const count = messages.length - (replaced?.count ?? 0);
   const more = bodyBytes - (replaced?.bodyBytes ?? 0);
   // Let a client replace its delayed message with one of about the same size, even if the node is near its
   // limits. Clients keep postponing a delayed alert to show that they are alive. If the replacement were
   // rejected, the alert would be published.
   const isWork = replaced !== undefined && more <= JITTER_BYTES;
-  const bytes =
-    memoryOf(command, bodyBytes, replaced) + (delays.hasTopic(topic) ? 0 : delayedTopicCost(topic));
+  const sharesKey = replaced === undefined && delays.hasKey(topic, key);
+  const indexBytes = delays.hasTopic(topic) ? Number(sharesKey) * SHARED_KEY_COST : delayedTopicCost(topic);
+  const bytes = memoryOf(command, bodyBytes, replaced) + indexBytes;
   needs.grow(bytes > (isWork ? 2 : 1) * JITTER_BYTES ? "lasting" : "passing", bytes);
   if (autoCreate) demandTopic(state, topic, needs);
   needs.demands.push(

@@ -69,9 +69,9 @@ function delaysFit({ delays }: State, { writes }: Needs): boolean {
   let count = 0;
   let bytes = 0;
   let onlyReplaces = true;
-  for (const { topic, messages, delay } of writes) {
+  for (const { messages, delay } of writes) {
     if (delay === undefined) continue;
-    const replaced = delays.find(topic, delay.key);
+    const { replaced } = delay;
     count += Math.max(0, messages.length - (replaced?.count ?? 0));
     bytes += Math.max(0, delay.bodyBytes - (replaced?.bodyBytes ?? 0));
     onlyReplaces &&= replaced !== undefined;
