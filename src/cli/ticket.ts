@@ -3,7 +3,7 @@
 import { ticketBody } from "../../clients/js/src/authentication/tickets.js";
 import type * as Wire from "../../clients/js/src/wire.js";
 import { ConfigError } from "../base/errors.js";
-import { seconds } from "../config/kinds.js";
+import { printable, seconds } from "../config/kinds.js";
 import { type CliCommand, jsonOption, optionsHelp, readArguments, requireWith } from "./base/command.js";
 import { report } from "./base/output.js";
 import { call } from "./remote/api.js";
@@ -14,6 +14,10 @@ const options = {
   expires: {
     kind: seconds(),
     help: "how long the ticket is valid, such as 90s or 1h (default: 1d; at most 7d)",
+  },
+  since: {
+    kind: printable("TIME"),
+    help: "hide the messages from before this time, such as 10m (ago) or 2030-01-31T18:00:00Z, including retained ones",
   },
   ...presenceFlags,
   json: jsonOption,
@@ -36,6 +40,7 @@ ${optionsHelp(options)}`,
     const { options: given, positionals: filters } = readArguments(argv, options, [
       [["t", "topic", "topics", "filter"], "filters are arguments: jangada ticket 'room/#'"],
       [["ttl", "expires-seconds"], "did you mean --expires?"],
+      [["from", "last"], "--since hides older messages"],
     ]);
     if (filters.length === 0) throw new ConfigError("ticket needs a FILTER");
     requireWith(given, ["info", "grace"], "presence");

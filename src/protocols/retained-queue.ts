@@ -32,6 +32,7 @@ interface Matched {
 
 export class RetainedQueue {
   readonly #broker: NodeBroker;
+  readonly #sinceMs: number;
   #waiting: Matched[] = [];
   /**
    * The index of the next topic whose retained message is to be sent, within the oldest queued list of
@@ -39,8 +40,10 @@ export class RetainedQueue {
    */
   #at = 0;
 
-  constructor(broker: NodeBroker) {
+  /** Messages that were stored before `sinceMs`, on the cluster's replicated clock, are left out. */
+  constructor(broker: NodeBroker, sinceMs = 0) {
     this.#broker = broker;
+    this.#sinceMs = sinceMs;
   }
 
   get isEmpty(): boolean {
@@ -124,7 +127,8 @@ export class RetainedQueue {
     if (!set.filters.some(({ filter }) => isWildcard(filter))) {
       return set.filters.flatMap(({ filter }) => (this.#lookUp(filter) === undefined ? [] : [filter]));
     }
-    return this.#broker.messages.retained(set).map((message) => message.topic.name);
+    const messages = this.#broker.messages.retained(set);
+    return messages.filter(({ timestampMs }) => timestampMs >= this.#sinceMs).map(({ topic }) => topic.name);
   }
 
   #step(matched: Matched): void {
@@ -135,7 +139,7 @@ export class RetainedQueue {
   }
 
   #lookUp(topic: string): StoredMessage | undefined {
-    return this.#broker.messages.retained(topic)[0];
+    return this.#broker.messages.retained(topic).find(({ timestampMs }) => timestampMs >= this.#sinceMs);
   }
 
   #merge(asOf: Matched["asOf"]): void {

@@ -12,7 +12,7 @@ import { digestsOf, type GroupDigests } from "./group-digests.js";
  * The type and version of a signed value. The signature covers them, so a ticket cannot be used as a cookie
  * and versions cannot be confused.
  */
-type Format = "cookie 1" | "ticket 1";
+type Format = "cookie 1" | "ticket 1" | "ticket 2";
 
 const KEY_BYTES = 32;
 

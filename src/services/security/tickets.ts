@@ -28,6 +28,8 @@ export interface TicketScope {
   readonly grace?: string | undefined;
   /** Whether the stream shows each message's publisher. */
   readonly publisher?: true | undefined;
+  /** The date before which messages are hidden, in milliseconds since 1970. */
+  readonly sinceMs?: number | undefined;
 }
 
 export interface Ticket {
@@ -79,8 +81,9 @@ export class Tickets {
       { ...identity, groups, groupsAsOf, grants, issuer: identity.issuer || undefined, expiresAtMs },
       scope,
     ]);
-    const value =
-      TICKET_PREFIX + signed("ticket 1", Buffer.from(json).toString("base64url"), rules.key, digests);
+    // Release 1.3.0 would ignore `sinceMs`, so such a ticket gets a signature that it refuses.
+    const format = scope.sinceMs === undefined ? "ticket 1" : "ticket 2";
+    const value = TICKET_PREFIX + signed(format, Buffer.from(json).toString("base64url"), rules.key, digests);
     if (value.length <= authenticationLimits.ticketBytesMax) return { value, expiresAtMs };
     throw new JangadaError(
       "invalid_request",
@@ -94,8 +97,9 @@ export class Tickets {
    * checked separately, by `Gate`.
    */
   read(value: string): Ticket {
+    const [rest, { key }] = [value.slice(TICKET_PREFIX.length), this.#rules()];
     const parts = value.startsWith(TICKET_PREFIX)
-      ? verified("ticket 1", value.slice(TICKET_PREFIX.length), this.#rules().key)
+      ? (verified("ticket 1", rest, key) ?? verified("ticket 2", rest, key))
       : null;
     if (parts === null) {
       const remedy = value.includes("?")

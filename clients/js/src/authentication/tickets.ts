@@ -4,7 +4,7 @@
  */
 
 import { JangadaError } from "../base/errors.js";
-import type { OptionChecks } from "../base/options.js";
+import { type OptionChecks, refuse } from "../base/options.js";
 import { shaped } from "../base/shape.js";
 import type { Credentials } from "../credentials/credentials.js";
 import type { PublisherOptions } from "../messages/message.js";
@@ -17,6 +17,7 @@ import {
   orUnsupported,
   type PresenceOptions,
   presenceFields,
+  timeInQuery,
 } from "../streams/stream-options.js";
 import type * as Wire from "../wire.js";
 
@@ -24,10 +25,16 @@ export interface Ticket extends Wire.Ticket {}
 
 export interface TicketOptions extends PresenceOptions, PublisherOptions, Cancellable {
   readonly expiresSeconds?: number | undefined;
+  /**
+   * Hides the messages from before this time, including retained ones. It is a `Date`, milliseconds since 1970, an
+   * RFC 3339 timestamp, or a duration such as "10m" before the ticket's creation.
+   */
+  readonly since?: Date | number | string | undefined;
 }
 
 export const TICKET_OPTIONS: OptionChecks<TicketOptions> = {
   expiresSeconds: "a number",
+  since: "a date",
   presence: "text",
   info: "any",
   grace: "a number or text",
@@ -50,9 +57,14 @@ export type TicketSource = Given | (() => Given | Promise<Given>);
  */
 export function ticketBody(topics: readonly string[], options: TicketOptions): object {
   checkPresence(options);
+  // Dropping one of these would give the ticket's holder the whole history.
+  const start = ["from", "last", "after"].find((name) => Object(options)[name] !== undefined);
+  if (start !== undefined) refuse(`a ticket has no option ${start}: since hides older messages`);
+  if (options.since === null) refuse("the option since of a ticket is null: give a date, or leave it out");
+  const since = timeInQuery(options.since);
   const { presence: topic, info, grace } = presenceFields(options);
   const presence = topic === undefined ? undefined : { topic, info, grace };
-  return { topics, presence, expiresSeconds: options.expiresSeconds, ...publisherQuery(options) };
+  return { topics, presence, since, expiresSeconds: options.expiresSeconds, ...publisherQuery(options) };
 }
 
 export async function createTicket(

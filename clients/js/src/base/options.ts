@@ -192,7 +192,9 @@ function isMeant(
 ): boolean {
   if (intended === undefined || given[intended] !== undefined) return false;
   if (intended === "zone") return (given["cron"] ?? given["at"]) !== undefined;
-  return intended === "ifVersion" ? EVENT_ID.test(String(value)) : /^(idempotencyKey|grace)/.test(intended);
+  return intended === "ifVersion"
+    ? EVENT_ID.test(String(value))
+    : /^(idempotencyKey|grace|since)/.test(intended);
 }
 
 export function refuse(reason: string): never {

@@ -12,6 +12,14 @@ import type { Audit } from "./audit.js";
 import type { Guard } from "./guard.js";
 import { isAccessError } from "./requirement.js";
 
+/** The `since` of each request's ticket. It is not in the query, where an event id would override it. */
+const hiddenBefore = new WeakMap<IncomingMessage, number>();
+
+/** Returns the date before which the request's ticket hides messages, or 0 if nothing is hidden. */
+export function hiddenBeforeMsOf(request: IncomingMessage): number {
+  return hiddenBefore.get(request) ?? 0;
+}
+
 function pairs(name: string, values: readonly string[]): string[] {
   return values.map((value) => `${encodeURIComponent(name)}=${encodeURIComponent(value)}`);
 }
@@ -59,6 +67,7 @@ export async function redeemTicket(
   const asked = new Query(url);
   try {
     const { scope } = await guard.takeTicket(request, asked.one("ticket") ?? "");
+    if (scope.sinceMs !== undefined) hiddenBefore.set(request, scope.sinceMs);
     request.url = REDEEMED + queryWithin(scope, asked);
   } catch (error) {
     if (isAccessError(error) && error.code === "login_failed")

@@ -33,6 +33,7 @@ import { isTicketAddress } from "../request/ticket-address.js";
 import { topicParams } from "../request/topic-path.js";
 import { withEndToCome } from "../stream/cursor.js";
 import { findFilterStarts, type StreamFilter, streamFilterSchema } from "../stream/filter-starts.js";
+import { isHidden, pastHidden } from "../stream/hidden-history.js";
 import { EVENT_STREAM_TYPE, NDJSON_TYPE } from "../stream/stream-formats.js";
 import { type StreamPlan, startingAfter, streamPlanOf, subjectOf } from "../stream/stream-plan.js";
 import { StreamPresence } from "../stream/stream-presence.js";
@@ -110,11 +111,9 @@ function permitted(
  * as final. A suffix on the client's last event id may give the answer. Otherwise the message with that id is
  * read, and its flag is checked.
  */
-async function hasEnded(
-  { broker }: HttpContext,
-  { end, start, lostId }: StreamPlan,
-  readable: FilterSet,
-): Promise<boolean> {
+async function hasEnded(context: HttpContext, plan: StreamPlan, readable: FilterSet): Promise<boolean> {
+  const { broker } = context;
+  const { end, start, lostId } = plan;
   if (end !== "unknown" || typeof start !== "number" || lostId !== undefined) return end === "reached";
   const message =
     (await broker.messages.matchAt(readable, start)) ??
@@ -123,7 +122,9 @@ async function hasEnded(
     (broker.messages.trimmedThrough(readable, start - 1) === 0
       ? undefined
       : broker.messages.retained(readable).find(({ position }) => position === start));
-  return message !== undefined && marksOf(message.properties).end;
+  return (
+    message !== undefined && !isHidden(context, plan, message.timestampMs) && marksOf(message.properties).end
+  );
 }
 
 /**
@@ -201,7 +202,11 @@ async function open(
     streamPlanOf(context, streamFormats, request.raw, subject, warn),
   );
   const needsLookup =
-    plan.end !== null || plan.history !== null || entries !== undefined || !context.autoCreate;
+    plan.end !== null ||
+    plan.history !== null ||
+    plan.hiddenBeforeMs !== 0 ||
+    entries !== undefined ||
+    !context.autoCreate;
   if (request.method === "GET" && plan.presence === null && !needsLookup) {
     // Nothing has to be awaited before the stream opens, so the client is authorized only once.
     await admit((identity) => {
@@ -224,7 +229,8 @@ async function open(
     return reply.headers({ ...positionHeader(context), ...streamHeaders(plan.format, identity) }).send();
   await assertTopicsExist(context, readable);
   assertMemory(context, identity);
-  await begin(reply, context, await withStarts(context, reply, plan, readable, entries), admit);
+  const asked = await withStarts(context, reply, plan, readable, entries);
+  await begin(reply, context, await pastHidden(context, asked, readable), admit);
   return hijacked(reply, context);
 }
 

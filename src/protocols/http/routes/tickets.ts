@@ -3,11 +3,13 @@
  * open that URL with `EventSource`, without needing other credentials.
  */
 import * as z from "zod";
+import type { Warn } from "../../../../common/units.js";
 import { invalid, JangadaError } from "../../../base/errors.js";
 import { authenticationLimits } from "../../../base/limits/limits.js";
 import type { TicketScope } from "../../../services/security/tickets.js";
 import { TICKETS_SINCE } from "../../../state-machine/cluster-version.js";
 import { presenceOf } from "../../presence-rules.js";
+import { SINCE_RULE, sinceOf, timeMsOf } from "../../replay-rules.js";
 import { assertMet } from "../access/requirement.js";
 import { readableFilters } from "../access/stream-permissions.js";
 import { type HttpContext, submitted } from "../context.js";
@@ -18,6 +20,8 @@ import { route, WRITE_ERRORS } from "./route.js";
 
 const SECONDS_MAX = authenticationLimits.ticketMsMax / 1_000;
 const SECONDS = `must be a whole number from 1 to ${SECONDS_MAX}`;
+/** How far the caller's clock may be ahead of the cluster's. */
+const CLOCK_SKEW_MS = 60_000;
 const FILTERS = 'must be a list of topic filters, such as ["users/17/#"]';
 
 const presenceSchema = z
@@ -50,6 +54,12 @@ const requestSchema = z
       .describe(
         "Whether the stream has each message's `publisher`. Requires the `publisher` permission. The ticket's holder cannot add it.",
       ),
+    since: z
+      .union([z.string(), z.int()], `must be ${SINCE_RULE}`)
+      .optional()
+      .describe(
+        `Hides the messages that were stored before this time, including retained ones. It is ${SINCE_RULE}. A duration counts back from the ticket's creation.`,
+      ),
     expiresSeconds: z
       .int(SECONDS)
       .min(1, SECONDS)
@@ -70,6 +80,15 @@ function scopeOf({ topics, presence, publisher }: z.output<typeof requestSchema>
   presenceOf(texts, (name) => (name === "presence" ? name : `presence.${name}`));
   if (topics.length === 0 && !presence) throw invalid(`topics: ${FILTERS}`);
   return { topics: [...new Set(topics)], ...texts, publisher: publisher || undefined };
+}
+
+/** Converts `since` to a date that is not in the future, because a live stream hides no new message. */
+function sinceMsOf(since: string | number | undefined, nowMs: number, warn: Warn): number | undefined {
+  if (since === undefined) return undefined;
+  const sinceMs = timeMsOf(sinceOf(String(since), "since", warn), nowMs);
+  if (sinceMs > nowMs + CLOCK_SKEW_MS)
+    throw invalid("since is in the future; create the ticket at that time");
+  return Math.min(sinceMs, nowMs);
 }
 
 /**
@@ -113,7 +132,8 @@ export const ticketRoute = route({
   async handle({ body, request, reply }, context) {
     const { gate, guard } = context;
     reply.header("Cache-Control", "no-store");
-    const scope = scopeOf(body);
+    const sinceMs = sinceMsOf(body.since, context.broker.dateMs(), context.warnings.to(reply.raw));
+    const scope = { ...scopeOf(body), sinceMs };
     const filters = filtersOf(scope.topics);
     const lifetimeMs = body.expiresSeconds ? body.expiresSeconds * 1_000 : authenticationLimits.ticketMs;
     await prepareCluster(context);

@@ -19,6 +19,7 @@ import { type FilterSet, filterSetOf } from "../../../topics/filter-set.js";
 import { latestMsOf } from "../../latest-rules.js";
 import { presenceOf } from "../../presence-rules.js";
 import type { ReplayWindow } from "../../replay-rules.js";
+import { hiddenBeforeMsOf } from "../access/ticket-scope.js";
 import { isLost } from "../consistency.js";
 import type { HttpContext } from "../context.js";
 import { preferredType } from "../request/accept.js";
@@ -64,6 +65,8 @@ export interface StreamPlan {
    * message, and "earliest" means with the oldest stored message.
    */
   readonly start: number | "live" | "earliest";
+  /** The date before which the stream's ticket hides messages, or 0 if nothing is hidden. */
+  readonly hiddenBeforeMs: number;
   /** The start of each filter, if any has its own. `start` is then the earliest of them. */
   readonly starts: FilterStarts | null;
   /** The interval of latest-value delivery (`?latest=`), or `undefined` to deliver every message. */
@@ -224,6 +227,7 @@ export function streamPlanOf(
     format: formats.of(style, sseClientKindOf(request.headers)),
     waitsForAccess: query.flag("waitForAccess"),
     start,
+    hiddenBeforeMs: hiddenBeforeMsOf(request),
     starts: null,
     latestMs: latestIn(query, style),
     history: typeof start === "number" ? null : history,

@@ -179,9 +179,13 @@ export class EventStreams {
   }
 
   /** Returns the queue of the retained messages with which a stream begins. */
-  #retainedOf({ retained, start, starts }: StreamPlan, filters: FilterSet): RetainedQueue {
+  #retainedOf(plan: StreamPlan, filters: FilterSet): RetainedQueue {
     const { broker } = this.#context;
-    const queue = new RetainedQueue(broker);
+    const { retained, start, starts, hiddenBeforeMs } = plan;
+    const queue = new RetainedQueue(
+      broker,
+      hiddenBeforeMs && broker.state.calendar.logTimeOf(hiddenBeforeMs),
+    );
     if (retained === "none") return queue;
     const asOf = retained === "older" && typeof start === "number" ? start : broker.head;
     if (starts === null) queue.add(filters.filters, () => asOf);
