@@ -80,6 +80,7 @@ interface Front {
   readonly sockets: SocketBudget;
   readonly buffers: BufferBudget;
   readonly usage: UsageTracker;
+  readonly gate: OverviewSources["gate"];
   readonly tls: TlsService | null;
   readonly authenticationService: Pick<LoginService, "trouble"> | null;
   readonly facts: Monitoring["facts"];
@@ -200,6 +201,7 @@ function createOverview(
     metrics: parts.metrics,
     selection: (filters) => serving.brokers.selection(filters),
     status: () => serving.broker.status(),
+    gate: front.gate,
     memories: () => serving.memory.advisedUses(),
     clients: () => clientsOf(front),
     clientCount: () => front.servers.reduce((sum, server) => sum + server.clientCount, 0),

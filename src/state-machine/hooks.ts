@@ -65,6 +65,8 @@ export interface Hooks<State> {
   readonly connectionsLost: (state: State) => void;
   /** Returns true if the feature holds requests of a node's clients. The node is told when they are void. */
   readonly holdsRequestsOf: (state: State, node: string) => boolean;
+  /** Returns true if the client may be working on a job, and so may reply to it without a grant. */
+  readonly mayHoldJob: (state: State, identity: Identity) => boolean;
   /** Runs after the access rules have changed. `removed` holds the users that the change deleted. */
   readonly accessChanged: (state: State, removed: ReadonlySet<string>, effects: EffectList) => void;
   /**
@@ -102,6 +104,7 @@ export function hookListsOf<State>(features: readonly Reacting<State>[]): HookLi
     userOfPublisher: all("userOfPublisher"),
     connectionsLost: all("connectionsLost"),
     holdsRequestsOf: all("holdsRequestsOf"),
+    mayHoldJob: all("mayHoldJob"),
     accessChanged: all("accessChanged"),
     stateCopied: all("stateCopied"),
   };

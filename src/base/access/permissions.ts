@@ -203,8 +203,8 @@ export class Permissions {
   }
 
   /**
-   * Returns whether `topic` is a reply topic to which the client may publish. That needs no grant, because only
-   * a client that could read the request knows the topic.
+   * Returns whether `topic` is a reply topic to which the client may publish. That needs no grant on the topic,
+   * because only a reader of the request knows it. `submitReply` checks the rest.
    */
   mayReply(topic: string): boolean {
     return isReplyTopic(topic) && !this.#write.isDenied(topic);

@@ -100,7 +100,7 @@ With --preset, a webhook sends notifications to ntfy, Slack, Discord or Telegram
 
 Subcommands:
   consumer add CONSUMER FILTER...             create a consumer; if it exists, replace its settings
-                                              and keep its position
+                                              and keep its position, --as user and workers
   consumer set CONSUMER [FILTER...]           change the given settings and keep the others
   consumer ls                                 list the consumers
   consumer show CONSUMER                      show its settings and its progress

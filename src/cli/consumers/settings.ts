@@ -60,7 +60,7 @@ export const settings = {
   },
   worker: repeatable(
     printable("USER|@GROUP"),
-    "allow only this user or group to pull, besides --as and administrators; may be repeated (default: everyone who may read all of the filters)",
+    "let this user or group pull, besides --as and administrators; it needs no grant; may be repeated",
   ),
   order: {
     kind: oneOf(["none", "topic"]),

@@ -5,6 +5,7 @@
 import type { Identity } from "../../base/access/model.js";
 import type { Consumer } from "../../state-machine/consumers/consumer-view.js";
 import type { StoredMessage } from "../../state-machine/message.js";
+import type { RequestHolders } from "../requests/replies.js";
 import type { PushSender } from "./sender.js";
 
 /**
@@ -71,7 +72,7 @@ export interface AckRequest {
   readonly reason?: string | undefined;
 }
 
-export interface ConsumerPort {
+export interface ConsumerPort extends RequestHolders {
   /** The sender of webhook requests, through which the HTTP server sends test messages. */
   readonly sender: PushSender;
   /** Returns the consumer with this name from this node's applied state. */

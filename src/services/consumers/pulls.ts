@@ -14,6 +14,7 @@ import { submit } from "../queues/parts.js";
 import { readJobs } from "../queues/reading.js";
 import type { AckRequest, ConsumerPort, JobDelivery, Pull, PullRequest } from "./consumers.js";
 import { evaluateLease } from "./evaluate-lease.js";
+import { HeldRequests } from "./held-requests.js";
 import { ackOf, type ConsumerParts, sanitizeReason } from "./parts.js";
 import { formatReceipt, parseReceipt } from "./receipt.js";
 import type { PushSender } from "./sender.js";
@@ -47,6 +48,7 @@ interface Running extends PullRequest {
 export class Pulls implements ConsumerPort {
   readonly sender: PushSender;
   readonly #parts: ConsumerParts;
+  readonly #held: HeldRequests;
   /**
    * The pull requests that are waiting for messages, keyed by request number. Each callback receives the
    * messages that the state machine assigns to its request.
@@ -64,6 +66,11 @@ export class Pulls implements ConsumerPort {
   constructor(parts: ConsumerParts, sender: PushSender) {
     this.sender = sender;
     this.#parts = parts;
+    this.#held = new HeldRequests(parts);
+  }
+
+  holdsRequest(identity: Identity, responseTopic: string, catchUp: () => Promise<void>): Promise<boolean> {
+    return this.#held.holdsRequest(identity, responseTopic, catchUp);
   }
 
   byName(name: string): Consumer | undefined {

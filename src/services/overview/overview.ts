@@ -10,6 +10,7 @@ import { isImportedTopic } from "../../base/topic-names/imported-topic.js";
 import type { NodeStatus } from "../../replica/broker.js";
 import { NEWEST_CLUSTER_VERSION, STORED_GROUPS_SINCE } from "../../state-machine/cluster-version.js";
 import { isEdge, nodeOfProcess, nodeOfWorker } from "../../state-machine/effects.js";
+import type { Gate } from "../security/gate.js";
 import {
   addedRates,
   type ClientRow,
@@ -38,6 +39,7 @@ import {
 } from "./health/problems.js";
 import { StalledConsumers } from "./health/stalled-consumers.js";
 import { StoppedDelays } from "./health/stopped-delays.js";
+import { StoredSteps, upgradeProblems } from "./health/upgrade-steps.js";
 import type { ViewsByMember } from "./members/member-views.js";
 import { History, type HistorySources } from "./statistics/history.js";
 import { type LagSources, Lags, type LagTable, NO_LAG } from "./statistics/lags.js";
@@ -46,6 +48,7 @@ import { UnreadCounter } from "./statistics/unread.js";
 
 export interface OverviewSources extends LagSources, HistorySources {
   readonly status: () => NodeStatus;
+  readonly gate: Pick<Gate, "upgradeSteps" | "mayOutlive">;
   /** Asks all members for their views. Edges and workers lack it, and forward such requests to a member. */
   readonly memberViews?: () => Promise<ViewsByMember>;
   readonly disks: () => ReadonlyMap<string, DiskUse>;
@@ -82,6 +85,7 @@ export class Overview {
   readonly #history: History;
   readonly #stoppedDelays: StoppedDelays;
   readonly #groupEndings: GroupEndings;
+  readonly #storedSteps: StoredSteps;
 
   constructor(sources: OverviewSources) {
     this.#sources = sources;
@@ -90,6 +94,7 @@ export class Overview {
     this.#history = new History(sources);
     this.#stoppedDelays = new StoppedDelays(sources.clock);
     this.#groupEndings = new GroupEndings(sources.machine);
+    this.#storedSteps = new StoredSteps({ ...sources, mayOutlive: (it) => sources.gate.mayOutlive(it) });
   }
 
   /**
@@ -181,6 +186,9 @@ export class Overview {
     const consumers = [...machine().consumers.all()];
     const sections = this.#sources.sections?.(mayRead) ?? [];
     const nowMs = machine().calendar.logTimeOf(clock.nowMs());
+    const steps = isAdmin
+      ? [...given.flatMap(([, it]) => it?.steps ?? []), ...(await this.#storedSteps.find())]
+      : [];
     const problems = [
       ...diagnosis.problems,
       ...silenceProblems(given.flatMap(([name, report]) => (report === null ? [name] : []))),
@@ -189,6 +197,7 @@ export class Overview {
       ...reports.flatMap((report) => report.problems),
       ...sections.flatMap((section) => section.problems),
       ...clusterVersionProblems(machine().clusterVersion, byNode),
+      ...upgradeProblems(machine().clusterVersion, steps),
       ...floodProblems(reports),
       ...sharedIds,
       ...slowProblems(
@@ -258,6 +267,7 @@ export class Overview {
       problems: [...catchUpProblems(status), ...own],
       clients: [...new Set([...busiest, ...slowest])].map(rowOf),
       clientCount: now.clients + meters.httpPublishers.size,
+      steps: this.#sources.gate.upgradeSteps.missing().map(({ cause, command }) => ({ cause, command })),
     };
   }
 

@@ -10,8 +10,8 @@ export interface ConsumerSettings {
   readonly user: string;
   /**
    * The users and groups that may pull this consumer's jobs, besides administrators and the consumer's own
-   * `user`. Without this list, a client needs permission to read all of the consumer's topic filters. Added
-   * in cluster version 7.
+   * `user`. Added in cluster version 7. Before version 12, a consumer without this list lets the readers of all
+   * its topic filters pull. From then on, a consumer without workers is given an empty list.
    */
   readonly workers?: readonly string[];
   /**

@@ -14,7 +14,7 @@ import {
   isConsumerName,
   isTopicFilter,
 } from "../../base/topic-names/topic-name.js";
-import { STORED_GROUPS_SINCE } from "../cluster-version.js";
+import { SAFE_ACCESS_SINCE, STORED_GROUPS_SINCE } from "../cluster-version.js";
 import type { PositionRange } from "../dead-letters/dead-letters.js";
 import type { SessionOwner } from "../effects.js";
 import type { BacklogCursor } from "../holdings.js";
@@ -304,8 +304,8 @@ export function permissionsOfUser(access: AccessRules, user: string): Permission
  *
  * - Administrators, and the user that the consumer runs as.
  * - Those listed in `settings.workers`.
- * - Without that list, clients that may read all of the consumer's topic filters. If the consumer runs as a
- *   user, public read permissions do not count, or anyone could take jobs away from the real workers.
+ * - Before cluster version 12 and without that list, clients that may read all of the consumer's topic filters.
+ *   If the consumer runs as a user, public read permissions do not count.
  *
  * A client may not if its deny rules cover all of the filters. Before cluster version 12, an overlap is enough,
  * because any job could be handed to it.
@@ -324,10 +324,22 @@ export function mayPull(
       : filters.length > 0 && filters.every((filter) => own.hides(filter));
   if (isDenied) return false;
   if (user !== "" && identity.user === user) return true;
-  if (workers !== undefined)
-    return access.subjectsOf(identity).some((subject) => subject === ADMINS || workers.includes(subject));
+  if (workers !== undefined || clusterVersion >= SAFE_ACCESS_SINCE)
+    return access.subjectsOf(identity).some((subject) => subject === ADMINS || workers?.includes(subject));
   const permissions = user === "" ? own : access.privatePermissionsOf(identity);
   return filters.length > 0 && permissions.mayReadAll(filters, own.denied.read);
+}
+
+/** Returns whether a client may pull before cluster version 12, but from then on must be a named worker. */
+export function pullsOnlyAsReader(
+  access: AccessRules,
+  identity: Identity,
+  settings: ConsumerSettings,
+): boolean {
+  if (settings.workers?.length || mayPull({ access, clusterVersion: SAFE_ACCESS_SINCE }, identity, settings))
+    return false;
+  const { workers: _none, ...unnamed } = settings;
+  return mayPull({ access, clusterVersion: SAFE_ACCESS_SINCE - 1 }, identity, unnamed);
 }
 
 /**

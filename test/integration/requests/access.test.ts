@@ -16,6 +16,7 @@ async function closedNode(settings = { payloadBytesMax: 100 }) {
     await admin("POST /access/users", { name, password, groups: name === "root" ? ["@admins"] : [] });
   await grant("app", "write", "dev/#");
   await grant("device", "read", "dev/7/#");
+  await grant("device", "write", "stat/7");
   const device = await deviceAt(node, { clientId: "dev-7", username: "device", password });
   return { node, admin, grant, device };
 }

@@ -36,8 +36,8 @@ export class Consumers extends FailedJobs {
   }
 
   /**
-   * Creates a consumer, or replaces all its settings. An existing consumer keeps its progress, paused state
-   * and webhook secret.
+   * Creates a consumer, or replaces its settings. An existing consumer keeps its progress, paused state and
+   * webhook secret, and its `as` and `workers` unless they are given. `null` removes those.
    */
   async set(name: string, settings: ConsumerSettings, options: Cancellable = {}): Promise<Consumer> {
     const signal = signalOf("consumers.set", options);

@@ -63,7 +63,7 @@ export class Shares extends FailedJobs {
 
   /**
    * Creates the group `$share/NAME/FILTER`, which then collects messages until it is deleted, even without
-   * workers. An existing group keeps its backlog, and gets these `workers`.
+   * workers. An existing group keeps its backlog, and its `workers` unless they are given.
    */
   async add(group: string, settings: GroupSettings = {}, options: Cancellable = {}): Promise<Group> {
     const request = { ...groupRoute(group, ""), ...json(settings), signal: signalOf("shares.add", options) };

@@ -1,13 +1,15 @@
 /** Finds the consumer that a request names, and decides whether the client may use it. */
 import * as z from "zod";
-import type { Identity } from "../../../base/access/model.js";
+import { ANONYMOUS, type Identity } from "../../../base/access/model.js";
 import { JangadaError } from "../../../base/errors.js";
+import { workerCommand } from "../../../services/consumers/worker-steps.js";
 import type { Gate } from "../../../services/security/gate.js";
 import {
   type Consumer,
   mayPull,
   permissionsOfUser,
   problemOfName,
+  pullsOnlyAsReader,
 } from "../../../state-machine/consumers/consumer-view.js";
 import { accessError, assertMet } from "../access/requirement.js";
 import type { HttpContext } from "../context.js";
@@ -26,8 +28,43 @@ export const consumerParams = {
     ),
 };
 
-const WORKERS =
-  "there is no such consumer, or the client is neither its user (`as`) nor one of its workers, or a deny rule applies to all of its topics; an administrator can check that with `jangada consumer show`, and name the workers with `jangada consumer set --worker`";
+/** Returns the error for a client that is no worker. It is the same whether or not the consumer exists. */
+function notAWorker(identity: Identity, name: string, action: string): JangadaError {
+  const refused = `${action} the consumer ${JSON.stringify(name)}`;
+  if (identity.user === "") {
+    const { code, message } = accessError(identity, refused);
+    return new JangadaError(
+      code,
+      `${message}; \`jangada consumer set ${name} --worker USER\` names its workers`,
+    );
+  }
+  const remedy = `there is no such consumer, or the client is neither its user (\`as\`) nor one of its workers, or a deny rule applies to all of its topics; an administrator can check that with \`jangada consumer show\`, and name the workers with \`${workerCommand(name, identity.user)}\``;
+  return accessError(identity, refused, remedy);
+}
+
+/** Notes for `doctor` that a reader works on a consumer's jobs. From cluster version 12, it throws. */
+function requireWorkerStep(context: Context, identity: Identity, consumer: Consumer): void {
+  const { broker, consumers, gate } = context;
+  const { name, settings } = consumer;
+  if (settings.destination !== "" || !gate.admits(identity)) return;
+  if (!pullsOnlyAsReader(broker.state.access, identity, settings)) return;
+  const worker = identity.user || ANONYMOUS;
+  // Whoever is left out once the consumer has named workers was not meant to be one.
+  const isMissing = (): boolean => {
+    const now = consumers.byName(name)?.settings;
+    return now?.destination === "" && now.user !== worker && !now.workers?.length;
+  };
+  const step = {
+    cause: `${worker} pulls from the consumer ${name}`,
+    command: workerCommand(name, worker),
+    isMissing,
+  };
+  try {
+    gate.upgradeSteps.require(step, "");
+  } catch {
+    throw notAWorker(identity, name, "pull from");
+  }
+}
 
 /**
  * Returns whether a client may currently pull messages from the consumer. Besides checking the permission,
@@ -75,7 +112,7 @@ export function consumerOfWorker(
   if (consumer !== undefined && isAuthorizedWorker(context, identity, consumer)) return consumer;
   assertMet(context.gate, identity, "admission");
   if (consumer === undefined && mayMonitor(context.gate, identity)) throw notFound(name);
-  throw accessError(identity, `${action} the consumer ${JSON.stringify(name)}`, WORKERS);
+  throw notAWorker(identity, name, action);
 }
 
 /**
@@ -94,6 +131,8 @@ const DUE_TO_LAG: ReadonlySet<string> = new Set([
  * `consumer_pushed` for a webhook or a bridge.
  */
 export function pulledConsumer(context: Context, identity: Identity, name: string): Consumer {
+  const found = context.consumers.byName(name);
+  if (found !== undefined) requireWorkerStep(context, identity, found);
   const consumer = consumerOfWorker(context, identity, name, "pull from");
   // Clients may not pull from a consumer that pushes its messages to a webhook or a bridge. If a client
   // acknowledged a message, the pushing node would wrongly conclude that its own delivery had succeeded.

@@ -7,6 +7,7 @@ import { readBridge } from "../../../services/consumers/bridge/bridge-settings.j
 import { CONSUMER_STATES } from "../../../services/overview/base/report.js";
 import { stateOf } from "../../../services/overview/health/consumers.js";
 import { type LagTable, NO_LAG } from "../../../services/overview/statistics/lags.js";
+import { SAFE_ACCESS_SINCE } from "../../../state-machine/cluster-version.js";
 import { deniedAmong } from "../../../state-machine/consumers/consumer-permissions.js";
 import {
   type Consumer,
@@ -173,7 +174,10 @@ export function consumerJson(
   const maySeeError =
     permissions.isAdmin ||
     (isOwn && pushed === null && deniedAmong(permissions, settings.filters).length === 0);
-  const { calendar } = context.broker.state;
+  const { calendar, clusterVersion } = context.broker.state;
+  const { workers } = settings;
+  // Before cluster version 12, an empty list differs from none, because it keeps the readers out.
+  const hasWorkers = workers?.length !== 0 || clusterVersion < SAFE_ACCESS_SINCE;
   return {
     name,
     filters: settings.filters.filter(
@@ -182,7 +186,7 @@ export function consumerJson(
     to: pushed && (permissions.isAdmin ? pushed.to : HIDDEN),
     body: pushed?.body ?? "record",
     as: settings.user === "" ? null : settings.user,
-    ...(settings.workers && pushed === null && { workers: [...settings.workers] }),
+    ...(workers && hasWorkers && pushed === null && { workers: [...workers] }),
     order: settings.order,
     maxOpen: settings.maxOpen,
     ackWaitSeconds: settings.ackWaitMs / 1_000,

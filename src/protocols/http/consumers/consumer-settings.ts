@@ -13,6 +13,7 @@ import {
   FULL_BACKLOGS_SINCE,
   PRESETS_SINCE,
   PUBLISHER_PERMISSION_SINCE,
+  SAFE_ACCESS_SINCE,
   SET_ASIDE_SINCE,
 } from "../../../state-machine/cluster-version.js";
 import type { ConsumerSettings } from "../../../state-machine/command.js";
@@ -131,7 +132,7 @@ const optionalFields = {
     .nullable()
     .optional()
     .describe(
-      "The user whose permissions the consumer reads with. This user may also pull from it. Without a user, the consumer may read all topics.",
+      "The user whose permissions the consumer reads with. This user may also pull from it. Without a user, the consumer may read all topics. Only null removes it.",
     ),
   workers: z
     .array(
@@ -144,7 +145,7 @@ const optionalFields = {
     .nullable()
     .optional()
     .describe(
-      "The users and @groups that may pull, in addition to the `as` user and administrators. They need no grant. Without this list, any client that may read all of the filters may pull; if `as` is set, grants to @everyone and @anonymous do not count for that.",
+      "The users and @groups that may pull, in addition to the `as` user and administrators. They need no grant. Only null removes them.",
     ),
   order: z
     .enum(["none", "topic"])
@@ -215,9 +216,9 @@ function defaultsOf(destination: string): Pick<ConsumerSettings, "order" | "maxO
 }
 
 /**
- * Returns a consumer's settings after a PUT, in which omitted fields get their defaults. A webhook's signing
- * secret and a bridge's client id are carried over from `before`. Other secrets are kept only if the request
- * sends them back masked as `***`.
+ * Returns a consumer's settings after a PUT, in which omitted fields get their defaults. The user, the workers, a
+ * webhook's signing secret and a bridge's client id are carried over from `before`. Other secrets are kept only
+ * if the request sends them back masked as `***`.
  */
 export function replaceConsumerSettings(
   name: string,
@@ -229,7 +230,13 @@ export function replaceConsumerSettings(
   const unset = BRIDGE_ONLY_FIELDS.filter((field) => field !== "clientId").map((field) => [field, null]);
   return patchConsumerSettings(
     name,
-    { ...DEFAULTS, ...defaultsOf(previousDestination), destination: previousDestination },
+    {
+      ...DEFAULTS,
+      ...defaultsOf(previousDestination),
+      destination: previousDestination,
+      user: before?.user ?? "",
+      ...(before?.workers && { workers: before.workers }),
+    },
     {
       ...Object.fromEntries(unset),
       preset: null,
@@ -243,6 +250,40 @@ export function replaceConsumerSettings(
       body,
     },
   );
+}
+
+/** Returns warnings about the omitted fields of a PUT that decide who has access to the consumer's messages. */
+export function replacementWarnings(
+  before: ConsumerSettings,
+  after: ConsumerSettings,
+  given: Given,
+): string[] {
+  const warnings: string[] = [];
+  const kept = [
+    given.as === undefined && after.user !== "" && ["its user", "--unset as"],
+    given.workers === undefined &&
+      after.destination === "" &&
+      after.workers?.length && ["its workers", "--unset worker"],
+  ].filter((it) => Array.isArray(it));
+  if (kept.length > 0)
+    warnings.push(
+      `the consumer keeps ${kept.map(([what]) => what).join(" and ")}; to change that, send null, or run jangada consumer set NAME ${kept.map(([, flag]) => flag).join(" ")}`,
+    );
+  const hasCa = ({ destination }: ConsumerSettings): boolean => Boolean(readBridge(destination).ca);
+  const isBridged = [before, after].every(({ destination }) => isBridgeDestination(destination));
+  if (isBridged && given.ca === undefined && hasCa(before) && !hasCa(after))
+    warnings.push(
+      "the bridge has lost its own CA (ca, --remote-ca), and now trusts the public certificate authorities",
+    );
+  return warnings;
+}
+
+/**
+ * From cluster version 12, gives an empty list of workers to a consumer that has none. `doctor` thus tells it from
+ * an older consumer, whose readers may be its workers.
+ */
+export function withWorkerList(clusterVersion: number, settings: ConsumerSettings): ConsumerSettings {
+  return clusterVersion < SAFE_ACCESS_SINCE ? settings : { workers: [], ...settings };
 }
 
 /** Returns a consumer's settings after a PATCH, in which omitted fields keep their values from `before`. */
@@ -451,7 +492,7 @@ export function assertUserPermissions(
   const remedy = access.user(user)?.blocked
     ? "the user is blocked; unblock it, or name another"
     : (denial ??
-      `grant the user permission to ${permission} it first (\`jangada grant\`), or leave \`as\` out`);
+      `grant the user permission to ${permission} it first (\`jangada grant\`), or remove \`as\` (null, or --unset as)`);
   throw invalid(
     `as: ${JSON.stringify(user)} may ${permission} nothing of ${JSON.stringify(barred)}: ${remedy}`,
   );

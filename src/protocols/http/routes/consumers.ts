@@ -27,10 +27,12 @@ import {
   putSchema,
   type ResolvedConsumerSettings,
   replaceConsumerSettings,
+  replacementWarnings,
   seconds,
   storable,
   testDestination,
   testSchema,
+  withWorkerList,
 } from "../consumers/consumer-settings.js";
 import { redriveFailure, searchOf } from "../consumers/job-search.js";
 import { type HttpContext, identityOf, isExposed, submitAsAdmin } from "../context.js";
@@ -184,7 +186,7 @@ export const consumerRoutes: readonly Route[] = [
     path: "/consumers/:name",
     tag: "consumers",
     summary:
-      "Creates a consumer or replaces its settings; an existing consumer keeps its cursor, paused state and secret",
+      "Creates a consumer or replaces its settings; an existing consumer keeps its cursor, paused state and secret, and its `as` and `workers` unless they are given",
     requires: "admin",
     params: consumerParams,
     query: {
@@ -221,8 +223,12 @@ export const consumerRoutes: readonly Route[] = [
         const isNew = before === undefined;
         const from = body.from ?? "latest";
         const seek = isNew ? await startPositionOf(context, reply.raw, settings.filters, "from", from) : null;
-        return { settings, secret, isNew, seek };
+        const warnings = isNew ? [] : replacementWarnings(before.settings, settings, body);
+        const isDecided = isNew || body.workers === null;
+        const decided = isDecided ? withWorkerList(broker.state.clusterVersion, settings) : settings;
+        return { settings: decided, secret, isNew, seek, warnings };
       });
+      made.warnings.forEach(context.warnings.to(reply.raw));
       if (!made.isNew) reply.code(200);
       return changed(context, request, name, made);
     },
@@ -259,7 +265,9 @@ export const consumerRoutes: readonly Route[] = [
           body.seek === undefined
             ? null
             : await startPositionOf(context, reply.raw, settings.filters, "seek", body.seek);
-        return { settings, secret, seek, isPaused: body.paused ?? null };
+        const isDecided = body.workers === null;
+        const decided = isDecided ? withWorkerList(broker.state.clusterVersion, settings) : settings;
+        return { settings: decided, secret, seek, isPaused: body.paused ?? null };
       });
       return changed(context, request, name, made);
     },

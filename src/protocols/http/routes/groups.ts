@@ -118,7 +118,7 @@ export const groupRoutes: readonly Route[] = [
     atOnce: 2,
     tag: "sessions",
     summary:
-      "Creates a group that lasts without workers, or makes an existing one last and replaces its named workers; an existing group keeps its backlog",
+      "Creates a group that lasts without workers, or makes an existing one last; that keeps its backlog, and its named workers unless they are given",
     requires: "admin",
     query: groupQuery,
     body: z
@@ -142,7 +142,7 @@ export const groupRoutes: readonly Route[] = [
       if (problem !== null) throw invalid(problem.replace("a consumer", "a group"));
       if (!isNew) reply.code(200);
       const start = ["from", isNew ? body.from : undefined] as const;
-      return put(context, call, name, { workers: body.workers ?? [], start });
+      return put(context, call, name, { workers: body.workers, start });
     },
   }),
 

@@ -18,8 +18,7 @@ import { JSON_RESPONSE_TYPE, positive, type Route, route, WRITE_ERRORS } from ".
 const JSON_TYPE = "application/json";
 const WAIT_SECONDS_MAX = limits.pullWaitMsMax / 1_000;
 const ACK_PATH = "/consumers/:name/ack";
-const WORKERS =
-  "allowed for administrators, the consumer's user, and its `workers` or, without that list, clients that may read all its filters";
+const WORKERS = "allowed for administrators, the consumer's user, and its `workers`";
 const ERRORS = ["not_authorized", "consumer_not_found", "consumer_pushed", ...WRITE_ERRORS] as const;
 
 const waitMsOf = (text: string): number =>

@@ -73,6 +73,11 @@ const nodeReport = z.object({
   clients: z.array(clientRow),
   /** The number of clients, including HTTP publishers. */
   clientCount: z.number(),
+  /**
+   * The upgrade steps that the process's clients have needed. They are not among `problems`, which a member of
+   * release 1.3.0 would show to every monitoring user.
+   */
+  steps: z.array(z.object({ cause: z.string(), command: z.string() })).optional(),
 });
 
 /**

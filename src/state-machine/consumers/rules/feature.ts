@@ -204,6 +204,8 @@ export const CONSUMERS = {
       consumers.byNumber(sessionNumber - BRIDGE_PUBLISHERS)?.settings.user,
     holdsRequestsOf: ({ consumers }, node) =>
       [...consumers.all()].some(({ pulls }) => pulls.some(({ owner }) => owner.node === node)),
+    mayHoldJob: (state, identity) =>
+      [...state.consumers.all()].some(({ settings }) => mayPull(state, identity, settings)),
     accessChanged: refreshConsumerPermissions,
     stateCopied: pausePushes,
   },

@@ -2,13 +2,32 @@
  * Declares the request-reply feature. It has no state: the log only carries each reply from the responder's
  * process to the requester's.
  */
-import { REQUESTS_SINCE } from "../../cluster-version.js";
+import type { Identity } from "../../../base/access/model.js";
+import { REQUESTS_SINCE, SAFE_ACCESS_SINCE } from "../../cluster-version.js";
 import { type CommandResult, type EffectList, UPGRADE_PENDING } from "../../effects.js";
 import { type Feature, NO_GROWTH } from "../../feature.js";
 import type { State } from "../../state.js";
 import type { Charged } from "../../topics/rules/charged-user.js";
 import { REPLY_CODEC } from "../codec.js";
 import type { ReplyCommand } from "../commands.js";
+import { writesAnything } from "../repliers.js";
+
+/** A reply does not name its MQTT client, so this id stands for it in grants with `%c`. */
+const SOME_CLIENT = "client";
+
+/**
+ * Returns whether a client may still reply after the access rules have changed. The protocol server has checked
+ * which request a worker holds, because that takes reading messages.
+ */
+export function mayStillReply(state: State, identity: Identity, topic: string): boolean {
+  const { access, clusterVersion, hooks } = state;
+  if (!access.permissionsOf(identity, "").mayReply(topic)) return false;
+  return (
+    clusterVersion < SAFE_ACCESS_SINCE ||
+    writesAnything(access.permissionsOf(identity, SOME_CLIENT)) ||
+    hooks.mayHoldJob.some((mayHold) => mayHold(state, identity))
+  );
+}
 
 /**
  * Passes a reply on to the clients that are waiting for it, without storing it. The responder gets the same
@@ -42,7 +61,7 @@ export const REQUESTS = {
     reply: {
       since: () => REQUESTS_SINCE,
       codec: REPLY_CODEC,
-      isAuthorized: ({ access }, identity, { topic }) => access.permissionsOf(identity, "").mayReply(topic),
+      isAuthorized: (state, identity, { topic }) => mayStillReply(state, identity, topic),
       growth: { ...NO_GROWTH, disk: () => "takes" },
       // Accept a reply even if it sat unread in a socket while this process was frozen. A late reply does no
       // harm, whereas a rejected QoS 0 reply would never be sent again.

@@ -3,6 +3,7 @@ import type { Identity } from "../../../base/access/model.js";
 import { TRANSACTIONS_SINCE } from "../../cluster-version.js";
 import { mayWorkOnConsumer } from "../../consumers/rules/feature.js";
 import type { Feature } from "../../feature.js";
+import { mayStillReply } from "../../requests/rules/feature.js";
 import type { State } from "../../state.js";
 import { TRANSACTION_CODEC } from "../codec.js";
 import { isPatch, type TransactionCommand } from "../commands.js";
@@ -43,7 +44,7 @@ function mayTransact(
   return (
     writes.every(
       (it) =>
-        (isReply(it) && permissions.mayReply(it.topic)) ||
+        (isReply(it) && mayStillReply(state, identity, it.topic)) ||
         (permissions.mayWrite(it.topic, clientId) &&
           (it.kind === "publish" || permissions.mayDelay) &&
           (!isPatch(it) || permissions.mayRead(it.topic))),

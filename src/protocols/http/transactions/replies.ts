@@ -1,0 +1,43 @@
+/** Checks the replies in a transaction whose client may write nothing. */
+import type { Identity } from "../../../base/access/model.js";
+import { isReplyTopic } from "../../../base/topic-names/topic-name.js";
+import { holdsRequest, requireReplyGrant } from "../../../services/requests/replies.js";
+import { writesAnything } from "../../../state-machine/requests/repliers.js";
+import { pulledConsumer, retryAfterCatchUp } from "../consumers/consumer-access.js";
+import type { HttpContext } from "../context.js";
+import type { NamedJob, Parts } from "./transaction-body.js";
+
+/**
+ * Returns the parts to commit, or throws `not_authorized` if the client does not hold a request to which it
+ * replies.
+ *
+ * A worker that has lost its lease must get `lease_lost` instead, or the first result if this is a retry. So
+ * its transaction goes on, with a job of the nonexistent consumer 0, which cannot be held.
+ */
+export async function withCheckedReplies(
+  context: HttpContext,
+  identity: Identity,
+  parts: Parts,
+): Promise<Parts> {
+  if (writesAnything(context.gate.permissionsOf(identity))) return parts;
+  for (const { topic } of parts.writes) {
+    if (!isReplyTopic(topic) || (await holdsRequest(context, identity, topic))) continue;
+    const jobs = [...parts.conditions, ...parts.done].filter((it) => "receipt" in it);
+    const isLost = ({ name, receipt }: NamedJob): boolean => {
+      const job = pulledConsumer(context, identity, name).job(receipt.number);
+      return job?.state !== "leased" || job.lease !== receipt.lease;
+    };
+    const lost = await retryAfterCatchUp(context, async () => jobs.find(isLost));
+    if (lost === undefined) {
+      requireReplyGrant(context, identity);
+      return parts;
+    }
+    const unheld = { ...lost, receipt: { ...lost.receipt, consumer: 0 } };
+    return {
+      ...parts,
+      conditions: parts.conditions.map((it) => (it === lost ? unheld : it)),
+      done: parts.done.map((it) => (it === lost ? unheld : it)),
+    };
+  }
+  return parts;
+}
