@@ -5,7 +5,7 @@
 import { execFileSync, spawn } from "node:child_process";
 import { randomBytes } from "node:crypto";
 import { once } from "node:events";
-import { existsSync, mkdtempSync, rmSync } from "node:fs";
+import { existsSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { createServer } from "node:net";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
@@ -64,7 +64,11 @@ const flags = ["--http-port", "0", "--mqtt-port", "0"];
 if (name === "htmx" || name === "chat") flags.push("--cors-origins", `http://localhost:${PORT}`);
 // The chat has three nodes, so that you can kill one of them.
 const ids = name === "chat" ? ["1", "2", "3"] : ["1"];
-if (ids.length > 1) flags.push("--initial-cluster", await initialCluster(ids));
+if (ids.length > 1) {
+  const secret = join(root, "cluster.secret");
+  writeFileSync(secret, randomBytes(32).toString("hex"), { mode: 0o600 });
+  flags.push("--initial-cluster", await initialCluster(ids), "--cluster-secret-file", secret);
+}
 /** @type {Set<import("node:child_process").ChildProcess>} */
 const running = new Set();
 process.on("exit", () => {

@@ -84,6 +84,12 @@ export const REQUEST_ERRORS = {
       "A [deny rule](security/access.md#deny-rules) also causes this error, and so does subscribing to a filter in `--deny-subscribe`. An MQTT client is disconnected with it if its client id belongs to another user's session, if its credentials are revoked, or if it loses a permission that it uses.",
   },
   user_exists: { status: 409, text: "a user of that name exists; change it, or choose another name" },
+  last_administrator: {
+    status: 409,
+    text: "the change would lock you out, and leave no administrator; add another one first, or confirm it",
+    manual:
+      "Confirm it with `--yes`, or with `?force=true` over HTTP. Commands that can read a node's data directory remain administrators.",
+  },
   user_not_found: { status: 404, text: "there is no such user; `jangada user ls` lists them" },
   grant_not_found: {
     status: 404,

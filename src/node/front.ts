@@ -388,6 +388,7 @@ export class Front {
       buffers,
       tls,
       usage: gate.usage,
+      gate,
       authenticationService: this.authenticationService,
       facts: () => this.#facts(serving.fullSignal.isFull),
     });

@@ -30,7 +30,7 @@ const FORMER_VIEWS = {
 type FormerView = keyof typeof FORMER_VIEWS;
 const isFormer = (name: string): name is FormerView => Object.hasOwn(FORMER_VIEWS, name);
 
-export const ACCESS_PARTS = ["users", "grants", "limits", "issuers", "why"] as const;
+export const ACCESS_PARTS = ["users", "grants", "limits", "issuers", "revocations", "why"] as const;
 export type AccessPart = (typeof ACCESS_PARTS)[number];
 
 /** The navigation state parsed from the URL fragment. A required string field is "" if the URL omits it. */

@@ -46,10 +46,9 @@ export const OUT_OF_REACH: readonly string[] = [
   // Only the leader reads the backlog of a shared subscription, and writes its dead letters.
   ...["fill-group", "fill-group-letters", "bury-group"],
   // Only an administrator, or the back end that an issuer names, can revoke tokens.
-  ...["revoke-tokens", "restore-tokens"],
+  ...["revoke-tokens", "restore-tokens", "revoke-certificates"],
   // A renewed token replaces the identity of its connection, and stores nothing else.
   "reauthenticate",
-  ...["revoke-tokens", "restore-tokens", "revoke-certificates"],
   // Only an issuer decides what its tokens show, and the cluster keeps at most eight observations of each issuer.
   "observe-token",
   // Only the leader reports that a backlog is full.

@@ -9,8 +9,8 @@ import { EventEmitter } from "node:events";
 import { type IncomingHttpHeaders, type OutgoingHttpHeaders, validateHeaderValue } from "node:http";
 import { constants, type IncomingHttpHeaders as Http2Headers, type ServerHttp2Stream } from "node:http2";
 import { Readable } from "node:stream";
-import type { PeerCertificate, TLSSocket } from "node:tls";
-import { certificateOf, noteCertificate } from "../../services/security/client-certificate.js";
+import type { TLSSocket } from "node:tls";
+import { shareCertificate } from "../../services/security/client-certificate.js";
 import type { MaybeProxied } from "../listen/proxy-header.js";
 
 /** The connection-specific headers that HTTP/2 forbids (RFC 9113, 8.2.2). */
@@ -35,24 +35,14 @@ export class StreamSocket {
   readonly remoteAddress: string | undefined;
   readonly remotePort: number | undefined;
   readonly isProxied: boolean;
-  readonly authorized: boolean;
-  readonly authorizationError: Error;
   destroyed = false;
   stream: ServerHttp2Stream | null = null;
-  readonly #connection: TLSSocket;
 
   constructor(connection: TLSSocket) {
-    this.#connection = connection;
     this.remoteAddress = connection.remoteAddress;
     this.remotePort = connection.remotePort;
     this.isProxied = (connection as MaybeProxied).isProxied === true;
-    this.authorized = connection.authorized;
-    this.authorizationError = connection.authorizationError;
-    if (certificateOf(connection) !== null) noteCertificate(this as unknown as TLSSocket);
-  }
-
-  getPeerCertificate(): Partial<PeerCertificate> {
-    return this.#connection.getPeerCertificate() ?? {};
+    shareCertificate(connection, this);
   }
 
   /**

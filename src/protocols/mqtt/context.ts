@@ -9,6 +9,7 @@ import type { NodeBroker } from "../../replica/broker.js";
 import type { NodeLinks } from "../../replica/peers/node-query.js";
 import type { Meters } from "../../services/overview/statistics/meters.js";
 import type { PresenceService } from "../../services/presences.js";
+import type { ReplyParts } from "../../services/requests/replies.js";
 import type { Gate } from "../../services/security/gate.js";
 import type { BufferBudget } from "../buffer-budget.js";
 import type { ConnectionLog } from "../connection-log.js";
@@ -25,7 +26,7 @@ import type { RefusedConnects } from "./refusal-notices.js";
 import type { SessionCloser, TimedOutOpens } from "./session-closer.js";
 import type { SysBoard } from "./sys/sys-board.js";
 
-export interface MqttServerOptions extends TransportOptions {
+export interface MqttServerOptions extends TransportOptions, Pick<ReplyParts, "cluster" | "consumers"> {
   readonly broker: NodeBroker;
   readonly presences: Pick<PresenceService, "hold">;
   readonly gate: Gate;

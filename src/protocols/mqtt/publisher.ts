@@ -8,6 +8,7 @@ import { DENY_RULE_APPLIES } from "../../base/access/refusal-cause.js";
 import { ERROR_CODES, JangadaError } from "../../base/errors.js";
 import { limits } from "../../base/limits/limits.js";
 import { isReplyTopic } from "../../base/topic-names/topic-name.js";
+import { submitReply } from "../../services/requests/replies.js";
 import { immediateWrite, type PublishCommand, replyCommand } from "../../state-machine/command.js";
 import type { Failed } from "../../state-machine/effects.js";
 import { createMessage, type OutgoingMessage } from "../../state-machine/message.js";
@@ -397,13 +398,12 @@ export class MqttPublisher implements PublishWindowOwner {
     const { qos, expirySeconds, packetId, payload } = packet;
     const expiresAtMs = expirySeconds === null ? 0 : context.broker.nowMs() + expirySeconds * 1000;
     const message = messageOf(packet, expiresAtMs);
-    context.broker.submit(
-      // A publish to a reply topic is the response to a request. It needs no QoS 2 deduplication, because the
-      // requester accepts only the first copy.
-      isReplyTopic(topic) ? replyCommand(topic, message) : this.#commandOf(packet, topic, message, key),
-      this.#window.open(ackTypeOf(qos), packetId, payload.length, topic),
-      access.identity,
-    );
+    const settle = this.#window.open(ackTypeOf(qos), packetId, payload.length, topic);
+    // A publish to a reply topic is the response to a request. It needs no QoS 2 deduplication, because the
+    // requester accepts only the first copy.
+    if (isReplyTopic(topic))
+      submitReply(context, replyCommand(topic, message), settle, access.identity, this.#client.id);
+    else context.broker.submit(this.#commandOf(packet, topic, message, key), settle, access.identity);
     this.#applyBackpressure();
   }
 

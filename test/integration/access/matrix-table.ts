@@ -86,6 +86,7 @@ export const ROUTES: Readonly<Record<string, RouteRow>> = {
   "GET /pins": ["connect", 200],
   "PUT /pins": ["connect", 400, "", { pins: 1 }],
   "POST /tickets": ["subscribe", 201, "", { topics: ["TOPIC"] }],
+  "POST /stream-key": ["manage", 200],
   "GET /node": ["connect", 200],
   "GET /topics": ["connect", 200, "limit=1"],
   "GET /tree": ["connect", 200, "limit=1"],
@@ -237,6 +238,9 @@ export const ROUTES: Readonly<Record<string, RouteRow>> = {
   "GET /access/revocations": ["manage", 200],
   "POST /access/revocations": ["manage", 201, "", { issuer: "issuer", id: "spare" }],
   "DELETE /access/revocations": ["manage", 404, "issuer=issuer&id=unknown"],
+  "GET /access/revoked-certificates": ["manage", 200],
+  "POST /access/revoked-certificates": ["manage", 400, "", { certificates: [{ serial: "01" }] }],
+  "DELETE /access/revoked-certificates": ["manage", 404, "serial=01"],
   "GET /access/why": ["manage", 200, "user=user&right=read&topic=a"],
   "GET /access/usage": ["manage", 200],
 };

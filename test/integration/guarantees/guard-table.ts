@@ -229,6 +229,12 @@ export const CHANGES: Readonly<Record<string, Row>> = {
     await api.do("POST /access/revocations", { issuer: name, id: name });
     return { given: { issuer: name, id: name } };
   },
+  revokeCertificates: ({ name }) => ({ body: { certificates: [{ issuer: `CN=${name}`, serial: "01" }] } }),
+  async restoreCertificate({ api, name }) {
+    const given = { issuer: `CN=${name}`, serial: "01" };
+    await api.do("POST /access/revoked-certificates", { certificates: [given] });
+    return { given };
+  },
   async removeIssuer({ api, name }) {
     await api.do(`PUT /access/issuers?name=${name}`, ISSUER);
     return { given: { name } };

@@ -14,6 +14,7 @@ import { Issuers } from "./issuers.js";
 import { UserLimits } from "./limits.js";
 import { Tags } from "./parts.js";
 import { OwnPassword, ownPassword } from "./passwords.js";
+import { Revocations } from "./revocations.js";
 import { Users } from "./users.js";
 import { Why } from "./why.js";
 
@@ -24,6 +25,7 @@ const PARTS: Readonly<
   grants: { title: "Grants", Part: Grants },
   limits: { title: "Limits", Part: UserLimits },
   issuers: { title: "Issuers", Part: Issuers },
+  revocations: { title: "Revocations", Part: Revocations },
   why: { title: "Why", Part: Why },
 };
 

@@ -14,6 +14,7 @@ import type { Identity } from "../../../base/access/model.js";
 import { invalid, JangadaError } from "../../../base/errors.js";
 import { limits } from "../../../base/limits/limits.js";
 import { isPrintable } from "../../../base/topic-names/topic-name.js";
+import { submitReply } from "../../../services/requests/replies.js";
 import { type Command, type PublishCommand, replyCommand } from "../../../state-machine/command.js";
 import type { CommandResult } from "../../../state-machine/effects.js";
 import type { OutgoingMessage } from "../../../state-machine/message.js";
@@ -314,12 +315,12 @@ export class PublishRoute {
       const address = exchange.request.socket.remoteAddress ?? "?";
       this.#context.meters.ofHttpPublisher(identity.user, address).received(messages.length, payloadBytes);
       if (exchange.sendRequest !== undefined) exchange.sendRequest(command, body);
-      else
-        this.#context.broker.submit(
-          commandOf(command, exchange, identity, this.#context),
-          (result) => this.#done(exchange, identity, payloadBytes, result),
-          identity,
-        );
+      else {
+        const write = commandOf(command, exchange, identity, this.#context);
+        const done = (result: CommandResult): void => this.#done(exchange, identity, payloadBytes, result);
+        if (write.kind === "reply") submitReply(this.#context, write, done, identity);
+        else this.#context.broker.submit(write, done, identity);
+      }
       if (target.acknowledged || response.headersSent) return;
       this.#send(exchange, 202, "", false);
     } catch (error) {

@@ -30,6 +30,7 @@ import {
 } from "../request/idempotency-key.js";
 import { type Json, type Route, route, WRITE_ERRORS } from "../routes/route.js";
 import { commitTransaction, payloadBytesOf } from "./commit.js";
+import { withCheckedReplies } from "./replies.js";
 import { type NamedJob, type Parts, partsOf, tooManyParts, transactionSchema } from "./transaction-body.js";
 
 const committed = z
@@ -172,7 +173,8 @@ export const transactionRoute: Route = route({
         ? null
         : { key: `\n${storedIdempotencyKey(identity, key)}`, digest: digestOf([], bytes) };
     const warn = context.warnings.to(reply.raw);
-    const parts = await partsOf(context, request, body, idempotency, warn);
+    const given = await partsOf(context, request, body, idempotency, warn);
+    const parts = await withCheckedReplies(context, identity, given);
     const payloadBytes = payloadBytesOf(parts.writes);
     if (payloadBytes > limits.batchBytesMax)
       throw new JangadaError(

@@ -286,6 +286,7 @@ export const ROUTES_WITHOUT_TOPICS: readonly string[] = [
   "GET /login",
   "POST /login",
   "POST /logout",
+  "POST /stream-key",
   "GET /node",
   "GET /cluster",
   "GET /sessions",
