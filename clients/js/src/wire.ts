@@ -1,6 +1,6 @@
 /**
  * The named schemas of /openapi.json, by openapi-typescript. `npm run suite snippets -- wire --update` writes this file.
- * Hash of the schemas and these types: 086f79e9118934d6b64f418cdd84e889e2cb5fcb054905d250fbac394b9cc5eb
+ * Hash of the schemas and these types: 875cd6e15bf3224d55d6d38a0761b4427186b30ec4d63e680b43d4a615524d41
  */
 export interface components {
     schemas: {
@@ -29,7 +29,7 @@ export interface components {
         };
         readonly Delayed: {
             readonly topic: string;
-            /** The key that identifies the delayed message within its topic. Use it to replace or cancel the message. */
+            /** The key that identifies the delayed message among its user's in the topic. Use it to replace or cancel the message. */
             readonly key: string;
             /** When the message will next be published, in milliseconds since 1970. */
             readonly due: number;
@@ -65,7 +65,7 @@ export interface components {
             readonly type: string;
             readonly title: string;
             readonly status: number;
-            readonly code: "invalid_topic" | "invalid_filter" | "invalid_request" | "invalid_cursor" | "forbidden" | "login_required" | "login_failed" | "not_authorized" | "user_exists" | "user_not_found" | "grant_not_found" | "deny_rule_not_found" | "issuer_not_found" | "revocation_not_found" | "revocations_full" | "access_full" | "upgrade_pending" | "quota_exceeded" | "rate_limited" | "misdirected_request" | "topic_not_found" | "topic_exists" | "session_not_found" | "session_displaced" | "too_many_sessions" | "consumer_not_found" | "consumer_exists" | "consumer_changed" | "consumer_pushed" | "job_not_found" | "job_queued" | "job_undeliverable" | "too_many_consumers" | "share_not_found" | "alarm_not_found" | "too_many_alarms" | "rule_not_found" | "too_many_rules" | "message_not_found" | "retained_not_found" | "retained_not_json" | "precondition_failed" | "lease_lost" | "delayed_not_found" | "no_reply" | "client_not_connected" | "not_found" | "method_not_allowed" | "upgrade_required" | "payload_too_large" | "batch_too_large" | "too_many_topics" | "too_many_connections" | "too_many_subscriptions" | "retained_full" | "delayed_full" | "retention_full" | "idempotency_conflict" | "unsupported_media_type" | "not_acceptable" | "member_unknown" | "member_exists" | "member_removed" | "change_pending" | "quorum_at_risk" | "give_up_refused" | "transfer_failed" | "no_leader" | "outcome_unknown" | "not_ready" | "overloaded" | "disk_full" | "memory_full" | "shutting_down" | "internal";
+            readonly code: "invalid_topic" | "invalid_filter" | "invalid_request" | "invalid_cursor" | "forbidden" | "login_required" | "login_failed" | "not_authorized" | "user_exists" | "last_administrator" | "user_not_found" | "grant_not_found" | "deny_rule_not_found" | "issuer_not_found" | "revocation_not_found" | "revocations_full" | "access_full" | "upgrade_pending" | "quota_exceeded" | "rate_limited" | "misdirected_request" | "topic_not_found" | "topic_exists" | "session_not_found" | "session_displaced" | "too_many_sessions" | "consumer_not_found" | "consumer_exists" | "consumer_changed" | "consumer_pushed" | "job_not_found" | "job_queued" | "job_undeliverable" | "too_many_consumers" | "share_not_found" | "alarm_not_found" | "too_many_alarms" | "rule_not_found" | "too_many_rules" | "message_not_found" | "retained_not_found" | "retained_not_json" | "precondition_failed" | "lease_lost" | "delayed_not_found" | "no_reply" | "client_not_connected" | "not_found" | "method_not_allowed" | "upgrade_required" | "payload_too_large" | "batch_too_large" | "too_many_topics" | "too_many_connections" | "too_many_subscriptions" | "retained_full" | "delayed_full" | "retention_full" | "idempotency_conflict" | "unsupported_media_type" | "not_acceptable" | "member_unknown" | "member_exists" | "member_removed" | "change_pending" | "quorum_at_risk" | "give_up_refused" | "transfer_failed" | "no_leader" | "outcome_unknown" | "not_ready" | "overloaded" | "disk_full" | "memory_full" | "shutting_down" | "internal";
             readonly detail: string;
             /** For status 412, the part of the transaction that failed, such as `if[0]`. */
             readonly part?: string;
@@ -87,6 +87,9 @@ export interface components {
             readonly since?: string;
             /** False exempts this filter from `?retained=true`, unless `since` makes it skip messages after its event id. */
             readonly retained?: boolean;
+        };
+        readonly StreamKey: {
+            readonly key: string;
         };
         readonly NewTopic: {
             readonly name: string;
@@ -287,9 +290,9 @@ export interface components {
             } | null;
             /** The maximum number of messages per second that a webhook or bridge sends. */
             readonly maxRate?: number | null;
-            /** The user whose permissions the consumer reads with. This user may also pull from it. Without a user, the consumer may read all topics. */
+            /** The user whose permissions the consumer reads with. This user may also pull from it. Without a user, the consumer may read all topics. Only null removes it. */
             readonly as?: string | null;
-            /** The users and @groups that may pull, in addition to the `as` user and administrators. They need no grant. Without this list, any client that may read all of the filters may pull; if `as` is set, grants to @everyone and @anonymous do not count for that. */
+            /** The users and @groups that may pull, in addition to the `as` user and administrators. They need no grant. Only null removes them. */
             readonly workers?: readonly string[] | null;
             /** The ordering guarantee. With `topic`, only one message per topic is in progress at a time. Defaults to `topic` for a webhook, and to `none` otherwise. */
             readonly order?: "none" | "topic";
@@ -361,9 +364,9 @@ export interface components {
             } | null;
             /** The maximum number of messages per second that a webhook or bridge sends. */
             readonly maxRate?: number | null;
-            /** The user whose permissions the consumer reads with. This user may also pull from it. Without a user, the consumer may read all topics. */
+            /** The user whose permissions the consumer reads with. This user may also pull from it. Without a user, the consumer may read all topics. Only null removes it. */
             readonly as?: string | null;
-            /** The users and @groups that may pull, in addition to the `as` user and administrators. They need no grant. Without this list, any client that may read all of the filters may pull; if `as` is set, grants to @everyone and @anonymous do not count for that. */
+            /** The users and @groups that may pull, in addition to the `as` user and administrators. They need no grant. Only null removes them. */
             readonly workers?: readonly string[] | null;
             /** The ordering guarantee. With `topic`, only one message per topic is in progress at a time. Defaults to `topic` for a webhook, and to `none` otherwise. */
             readonly order?: "none" | "topic";
@@ -735,7 +738,7 @@ export interface components {
             readonly delay?: string | number;
             /** When to publish the message: a time with its zone, such as 2030-01-31T18:00:00Z, or milliseconds since 1970. If that time has passed, it is published immediately. */
             readonly at?: string | number;
-            /** Identifies a delayed message or schedule, and replaces any pending one with the same topic and key. Required with `every` and `cron`. With only `delay` or `at`, a key is generated by default. */
+            /** Identifies a delayed message or schedule, and replaces the user's pending one with the same topic and key. Required with `every` and `cron`. With only `delay` or `at`, a key is generated by default. */
             readonly key?: string;
             /** Repeats the publish at a fixed interval, given as a number of seconds or a time with a unit, such as 600, 10m or 1h30m, up to 3660 days, and at least 1s. */
             readonly every?: string;
@@ -922,7 +925,7 @@ export interface components {
         };
         readonly DelayedMessage: {
             readonly topic: string;
-            /** The key that identifies the delayed message within its topic. Use it to replace or cancel the message. */
+            /** The key that identifies the delayed message among its user's in the topic. Use it to replace or cancel the message. */
             readonly key: string;
             /** When the message will next be published, in milliseconds since 1970. */
             readonly due: number;
@@ -938,7 +941,7 @@ export interface components {
             readonly count: number;
             /** The total payload size in bytes. */
             readonly bytes: number;
-            /** The publisher's user name, or empty if it was unauthenticated. Null if it is another user and the client may not read $SYS/#. */
+            /** The publisher's user name, or empty if it was unauthenticated. Below cluster version 12, null if it is another user and the client may not read $SYS/#. */
             readonly user: string | null;
         };
         readonly ClearedDelayed: {
@@ -1801,6 +1804,11 @@ export interface components {
                 readonly user: string;
                 /** The node that the client is connected to, or null if it is offline. */
                 readonly node: string | null;
+                /** The CA and the serial number of the client certificate with which the session was last opened. */
+                readonly certificate?: {
+                    readonly issuer: string;
+                    readonly serial: string;
+                };
                 /** Whether this is a persistent session. */
                 readonly kept: boolean;
                 /** A timestamp in milliseconds since 1970. */
@@ -2171,6 +2179,8 @@ export interface components {
             readonly presence?: components["schemas"]["TicketPresence"] | null;
             /** Whether the stream has each message's `publisher`. Requires the `publisher` permission. The ticket's holder cannot add it. */
             readonly publisher?: boolean | null;
+            /** Hides the messages that were stored before this time, including retained ones. It is a duration with a unit, such as 30s, 10m or 1h30m, or a time with its zone, such as 2030-01-31T18:00:00Z, or milliseconds since 1970. A duration counts back from the ticket's creation. */
+            readonly since?: string | number;
             /** The ticket's lifetime. Defaults to one day. A ticket never outlasts the credentials that created it. */
             readonly expiresSeconds?: number | null;
         };
@@ -2210,6 +2220,8 @@ export interface components {
             readonly password?: string;
             /** Whether this request turned on authentication for the cluster. */
             readonly closed: boolean;
+            /** Warnings about changes that are valid but probably unintended. */
+            readonly warnings?: readonly string[];
         };
         readonly UserChange: {
             /** The new password. Use null for a user who authenticates only with a token or a certificate. */
@@ -2243,13 +2255,16 @@ export interface components {
         };
         readonly DocumentUser: {
             readonly name: string;
-            /** The password hash. Omit it to keep the stored hash, or send null to remove the password. */
+            /** The password hash, for a new user and only with `?withHashes=true`. A stored password is never replaced, but null removes it. */
             readonly passwordHash?: string | null;
+            /** If true, a new user gets a password that nobody knows, so that no token can use its name. */
+            readonly hasPassword?: boolean;
             /**
              * The group names, each starting with `@`.
              * @default []
              */
             readonly groups?: readonly string[];
+            /** If true, blocks the user. A document never lifts a block. */
             readonly blocked?: boolean;
         };
         readonly Grant: {
@@ -2377,6 +2392,20 @@ export interface components {
             /** The limit per user on each node, or 0 for no limit. */
             readonly bytesPerSecond?: number;
         };
+        readonly ChangedLimits: {
+            /** A user name, or a group name starting with `@`. */
+            readonly to: string;
+            /** The limit per user on each node. 0 means no limit. */
+            readonly connections: number;
+            /** The limit per user on each node. 0 means no limit. */
+            readonly subscriptions: number;
+            /** The limit per user on each node. 0 means no limit. */
+            readonly publishesPerSecond: number;
+            /** The limit per user on each node. 0 means no limit. */
+            readonly bytesPerSecond: number;
+            /** Warnings about changes that are valid but probably unintended. */
+            readonly warnings?: readonly string[];
+        };
         readonly UsageList: {
             readonly users: readonly components["schemas"]["Usage"][];
         };
@@ -2425,16 +2454,43 @@ export interface components {
             readonly adminGroup?: string;
             /** If true, tokens cannot create, list or cancel delayed messages and schedules, unless they are an administrator's. */
             readonly forbidDelayed?: boolean;
+            /** If true, tokens can create schedules, and delayed messages that are due after they expire. */
+            readonly allowDelayed?: boolean;
+            /** If true, its users are the same as those with the same names from other issuers or the login service. Otherwise their prefixes must keep them apart. */
+            readonly sharedUsers?: boolean;
             /** The user or `@group` that may revoke this issuer's tokens without being an administrator. It must authenticate with a password or with a token of this issuer. */
             readonly revoker?: string;
         };
-        /** The issuer's settings. Required: `audience`, `algorithms`, and either `keys` (JWKs) or `jwksUrl`. Optional: `userClaim`, `groupsClaim`, `grantsClaim`, `userPrefix`, `adminGroup`, `forbidDelayed` and `revoker`. */
+        /** The issuer's settings. Required: `audience`, `algorithms`, and either `keys` (JWKs) or `jwksUrl`. Optional: `userClaim`, `groupsClaim`, `grantsClaim`, `userPrefix`, `adminGroup`, `forbidDelayed`, `allowDelayed`, `sharedUsers` and `revoker`. An existing issuer keeps the restrictions that are omitted: `forbidDelayed`, `userPrefix`, `userClaim`, and `groupsClaim` if a group has deny rules or limits. */
         readonly IssuerSettings: {
             readonly [key: string]: unknown;
         };
         readonly TrustedIssuer: {
             /** Whether this request turned on authentication for the cluster. */
             readonly closed: boolean;
+            /** Warnings about changes that are valid but probably unintended. */
+            readonly warnings?: readonly string[];
+        };
+        /** The settings to change. `null` removes an optional one. */
+        readonly IssuerChange: {
+            /** The value that a token's `aud` claim must contain. */
+            readonly audience?: string;
+            /** The accepted signature algorithms, such as `["RS256"]`. */
+            readonly algorithms?: readonly string[];
+            /** The JSON Web Keys that verify tokens, as an alternative to `jwksUrl`. Responses omit shared secrets. */
+            readonly keys?: readonly {
+                readonly [key: string]: unknown;
+            }[];
+            readonly jwksUrl?: string;
+            readonly userClaim?: string | null;
+            readonly groupsClaim?: string | null;
+            readonly grantsClaim?: string | null;
+            readonly userPrefix?: string | null;
+            readonly adminGroup?: string | null;
+            readonly forbidDelayed?: boolean | null;
+            readonly allowDelayed?: boolean | null;
+            readonly sharedUsers?: boolean | null;
+            readonly revoker?: string | null;
         };
         readonly DenyRuleList: {
             readonly deny: readonly components["schemas"]["DenyRule"][];
@@ -2451,6 +2507,34 @@ export interface components {
             /** Warnings about changes that are valid but probably unintended. */
             readonly warnings?: readonly string[];
         };
+        readonly RevokedCertificatePage: {
+            readonly certificates: readonly components["schemas"]["RevokedCertificate"][];
+            /** The `cursor` value for the next page, or null on the last page. */
+            readonly next: string | null;
+        };
+        readonly RevokedCertificate: {
+            /** The name of the CA that issued the certificate, such as `O=Acme, CN=Device CA`. Absent if the revocation applies to every CA. */
+            readonly issuer?: string;
+            /** The certificate's serial number in hexadecimal. */
+            readonly serial: string;
+            /** When it was revoked, in milliseconds since 1970. */
+            readonly revokedAt: number;
+        };
+        readonly CertificatesToRevoke: {
+            /** The certificates to revoke. Those that are revoked already are skipped. */
+            readonly certificates: readonly {
+                /** The name of the CA that issued the certificate, such as `O=Acme, CN=Device CA`. Without it, the serial number is revoked for every CA, and must have at least 14 digits. */
+                readonly issuer?: string;
+                /** The certificate's serial number in hexadecimal. It may have colons or spaces. */
+                readonly serial: string;
+            }[];
+        };
+        readonly RevokedCertificateCounts: {
+            /** How many of the certificates were not revoked before. */
+            readonly added: number;
+            /** How many MQTT sessions, connected or not, were last opened with them. */
+            readonly sessions: number;
+        };
         readonly RevocationPage: {
             readonly revocations: readonly components["schemas"]["Revocation"][];
             /** The `cursor` value for the next page, or null on the last page. */
@@ -2461,7 +2545,7 @@ export interface components {
             readonly issuer: string;
             /** The user whose tokens are revoked, including the issuer's `userPrefix`. */
             readonly user?: string;
-            /** The `jti` claim of the revoked token. */
+            /** The `jti` claim of the revoked token, or `uti` for Entra. */
             readonly id?: string;
             /** With `user`: tokens are refused if their `iat` is missing or before this time, in milliseconds since 1970. */
             readonly issuedBefore?: number;
@@ -2473,11 +2557,11 @@ export interface components {
             readonly issuer: string;
             /** The user whose tokens are revoked, including the issuer's `userPrefix`. Give either this or `id`. */
             readonly user?: string | number;
-            /** The `jti` claim of the revoked token. */
+            /** The `jti` claim of the revoked token, or `uti` for Entra. */
             readonly id?: string | number;
             /** When to forget the revocation: a duration with a unit, such as 30s, 10m or 1h30m, or a time with its zone, such as 2030-01-31T18:00:00Z, or milliseconds since 1970. The tokens must have expired by then. By default it is permanent, and repeating a revocation never shortens it. */
             readonly until?: (string | number) | null;
-            /** With `user`: the current time on the machine that signs the tokens, in milliseconds since 1970. If that clock is ahead of the node's, by up to a minute, its latest tokens are revoked too. */
+            /** With `user`: the current time on the machine that signs the tokens, in milliseconds since 1970. The cluster allows for a lead of up to a minute that it has seen in tokens, and this also covers one that it has not seen yet. */
             readonly issuerTime?: number;
         };
     };
@@ -2496,6 +2580,7 @@ export type PublishedSeparately = components['schemas']['PublishedSeparately'];
 export type Problem = components['schemas']['Problem'];
 export type StreamRequest = components['schemas']['StreamRequest'];
 export type StreamFilter = components['schemas']['StreamFilter'];
+export type StreamKey = components['schemas']['StreamKey'];
 export type NewTopic = components['schemas']['NewTopic'];
 export type Retention = components['schemas']['Retention'];
 export type Topic = components['schemas']['Topic'];
@@ -2650,6 +2735,7 @@ export type GrantReason = components['schemas']['GrantReason'];
 export type LimitsList = components['schemas']['LimitsList'];
 export type ListedLimits = components['schemas']['ListedLimits'];
 export type LimitsChange = components['schemas']['LimitsChange'];
+export type ChangedLimits = components['schemas']['ChangedLimits'];
 export type UsageList = components['schemas']['UsageList'];
 export type Usage = components['schemas']['Usage'];
 export type UserLimits = components['schemas']['UserLimits'];
@@ -2657,9 +2743,14 @@ export type IssuerList = components['schemas']['IssuerList'];
 export type Issuer = components['schemas']['Issuer'];
 export type IssuerSettings = components['schemas']['IssuerSettings'];
 export type TrustedIssuer = components['schemas']['TrustedIssuer'];
+export type IssuerChange = components['schemas']['IssuerChange'];
 export type DenyRuleList = components['schemas']['DenyRuleList'];
 export type NewDenyRules = components['schemas']['NewDenyRules'];
 export type AddedDenyRules = components['schemas']['AddedDenyRules'];
+export type RevokedCertificatePage = components['schemas']['RevokedCertificatePage'];
+export type RevokedCertificate = components['schemas']['RevokedCertificate'];
+export type CertificatesToRevoke = components['schemas']['CertificatesToRevoke'];
+export type RevokedCertificateCounts = components['schemas']['RevokedCertificateCounts'];
 export type RevocationPage = components['schemas']['RevocationPage'];
 export type Revocation = components['schemas']['Revocation'];
 export type NewRevocation = components['schemas']['NewRevocation'];
