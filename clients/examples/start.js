@@ -21,9 +21,8 @@ const SETUP = new Map([
   [
     "chat",
     [
-      // Pages hold these tokens. Without `--forbid-delayed`, a member could schedule messages that outlive
-      // a token, or cancel those of others. `--revoker` lets the back end revoke them, and nothing else.
-      "issuer add chat --audience jangada --algorithms HS256 --keys - --grants-claim grants --forbid-delayed --revoker backend",
+      // Pages hold these tokens. `--revoker` lets the back end revoke them, and nothing else.
+      "issuer add chat --audience jangada --algorithms HS256 --keys - --grants-claim grants --revoker backend",
     ],
   ],
   ["map", [SECRET_GRANT, "grant backend read,write cars/+"]],

@@ -550,7 +550,7 @@ export class DelayedPublishes {
 
   #countIndex({ user }: TopicDelays<PendingPublish>, bytes: number): void {
     this.#memoryBytes += bytes;
-    this.#holdings.count(user, sign).delayMemory += bytes;
+    this.#holdings.count(user, bytes > 0 ? 1 : -1).delayMemory += bytes;
   }
 
   #writeNextNumber(out: RecordBatch): void {

@@ -28,7 +28,7 @@ const SELECTIONS = [
 async function stage() {
   const clusterSecretFile = secretFile();
   const members = await threeMembers({ clusterSecretFile });
-  const admin = await openShop(members[0]!);
+  const admin = await openShop(members[0]!, { allowDelayed: true });
   const edge = await edgeOf(members, { clusterSecretFile });
   return { admin, edge, members, nodes: [...members, edge] };
 }

@@ -19,6 +19,7 @@ export const ISSUER = {
   groupsClaim: "groups",
   grantsClaim: "grants",
   adminGroup: "owners",
+  allowDelayed: true,
 };
 
 /** Every guest has these grants, either from the group `@wide` or from its token. */
