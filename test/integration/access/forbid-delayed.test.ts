@@ -38,7 +38,7 @@ test.each(["a member", "an edge"])(
     const clusterSecretFile = secretFile();
     const member = await started({ clusterSecretFile });
     const admin = await openShop(member, { forbidDelayed: true, adminGroup: "owners" });
-    await admin.trust({}, "other");
+    await admin.trust({ allowDelayed: true, sharedUsers: true }, "other");
     const node = place === "an edge" ? await edgeOf([member], { clusterSecretFile }) : member;
     await admin.call(`${PUBLISH}&delay=1h&key=backend`, {});
     const before = await admin.call("GET /delayed");
@@ -83,7 +83,7 @@ test.each(["a member", "an edge"])(
 
 test("`issuer add --forbid-delayed --revoker` stops existing schedules, and is listed, audited and exported", async () => {
   const node = await started();
-  const admin = await openShop(node);
+  const admin = await openShop(node, { allowDelayed: true });
   await post(node, "rooms/card&every=1s&key=k", "mine", bearer(await signed("ana")));
   const [keys, file] = ["keys.json", "access.yaml"].map((name) => join(testDirectory("issuer"), name));
   writeFileSync(keys!, JSON.stringify(KEY));
@@ -106,7 +106,7 @@ test("`issuer add --forbid-delayed --revoker` stops existing schedules, and is l
   expect(exported).toContain("forbidDelayed: true");
   writeFileSync(file!, exported);
   const { notes } = await run(add);
-  expect(notes).toContain("its tokens may use delayed messages and schedules again");
+  expect(notes).toContain("keeps --forbid-delayed");
   expect(notes).toContain("@backends may no longer revoke its tokens");
   await run(`access apply ${quoted(file!)}`);
   expect(await admin.call("GET /access/issuers")).toEqual(issuers);

@@ -43,7 +43,7 @@ test.each(SELECTIONS)(
   LONG,
   async (_name, selection) => {
     const { admin, nodes } = await stage();
-    await admin.call("PUT /consumers/jobs", { filters: ["rooms/jobs"] });
+    await admin.call("PUT /consumers/jobs", { filters: ["rooms/jobs"], workers: ["@users"] });
     const token = await signed("ana", { jti: "leaked" });
     const other = await signed("bia");
     const holders = [];

@@ -37,8 +37,8 @@ test.each(["a member", "an edge"])(
     const clusterSecretFile = secretFile();
     const member = await started({ clusterSecretFile });
     const admin = await openShop(member, { adminGroup: "owners" });
-    await admin.trust({ allowDelayed: true }, "trusted");
-    await admin.trust({ allowDelayed: false, forbidDelayed: true }, "strict");
+    await admin.trust({ allowDelayed: true, sharedUsers: true }, "trusted");
+    await admin.trust({ forbidDelayed: true, sharedUsers: true }, "strict");
     const node = place === "an edge" ? await edgeOf([member], { clusterSecretFile }) : member;
     const token = bearer(await signed("ana"));
 

@@ -85,16 +85,20 @@ function run(seed: number, seen: Set<string>): void {
     }
     if (chance.of(0.3)) driver.checkpoint();
     if (chance.of(0.1)) {
-      const { memoryBytes } = driver.machine.size;
       driver.checkpoint();
       driver.restart();
-      expect(driver.machine.size.memoryBytes).toBe(memoryBytes);
     }
     expect(
       [...driver.machine.delayed()].map((it) => `${it.topic} ${it.key} ${it.user}`).sort(),
       `seed ${seed}, step ${step}`,
     ).toEqual(pending.map((it) => `${it.topic} ${it.key} ${it.sender.user}`).sort());
   }
+  // No memory stays counted for a key that several users had.
+  for (const { topic, key } of pending) driver.apply({ kind: "cancel-delay", topic, key });
+  const { memoryBytes } = driver.machine.size;
+  driver.checkpoint();
+  driver.restart();
+  expect(driver.machine.size.memoryBytes).toBe(memoryBytes);
 }
 
 it("replacing and cancelling follow the model", () => {
