@@ -77,7 +77,7 @@ test(
   "a revocation ends the schedule of an expired token, and undoing it resumes the schedule",
   LONG,
   async () => {
-    const { node, admin } = await stage();
+    const { node, admin } = await stage({ allowDelayed: true });
     const token = await signed("ana", { exp: Math.floor(Date.now() / 1_000) + 3 });
     expect((await post(node, "rooms/card&retain=true&every=1s&key=k", "mine", bearer(token))).ok).toBe(true);
     await expect.poll(() => verdict(node, token), PATIENT).toMatch(/expired/);
@@ -97,7 +97,7 @@ test(
   "when `until` passes, the revocation is forgotten, and the schedules that it stopped are deleted",
   LONG,
   async () => {
-    const { node, admin } = await stage();
+    const { node, admin } = await stage({ allowDelayed: true });
     const token = await signed("ana");
     await post(node, "rooms/card&every=1h&key=k", "mine", bearer(token));
     await admin.revoke({ user: "ana", until: "3s" });

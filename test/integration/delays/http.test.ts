@@ -152,7 +152,7 @@ describe("on a node of its own", () => {
     expect((await ask(second.url, "GET /delayed")).json.delayed).toMatchObject([json]);
   });
 
-  it("a client can list the delayed messages of topics that it may read or write, but needs write permission to cancel one", async () => {
+  it("a client lists its own delayed messages, and needs write permission to cancel one", async () => {
     const { url, close } = await startTestNode();
     onTestFinished(close);
     const add = async (name: string, by: Headers) =>
@@ -171,14 +171,14 @@ describe("on a node of its own", () => {
     expect([await publish(ann, "w", "own"), await publish(ann, "r", "k")]).toEqual([201, "not_authorized"]);
     const list = async (by: Headers) =>
       (await ask(url, "GET /delayed", by)).json.delayed.map(({ topic, user }: Headers) => `${topic} ${user}`);
-    expect(await list(ann)).toEqual(["r null", "w null", "w ann"]);
+    expect(await list(ann)).toEqual(["w ann"]);
     expect(await list(root)).toEqual(["hidden root", "r root", "w root", "w ann"]);
     const cancel = async (topic: string) =>
       (await ask(url, `DELETE /delayed?topic=${topic}&key=k`, ann)).outcome;
     expect([await cancel("r"), await cancel("none"), await cancel("w")]).toEqual([
       "not_authorized",
       "not_authorized",
-      204,
+      "delayed_not_found",
     ]);
   });
 });

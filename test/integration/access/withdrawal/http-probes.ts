@@ -3,7 +3,7 @@ import { expect } from "vitest";
 import { eventually } from "../../../support/eventually.js";
 import { parsedResponse, RawConnection } from "../../../support/raw-http.js";
 import { ask, headersOf } from "../matrix-stage.js";
-import { HARMLESS, payloadOf, SECRET, type Visit, type Way } from "./visit.js";
+import { HARMLESS, pairUnder, payloadOf, SECRET, type Visit, type Way } from "./visit.js";
 
 type Probe = Way["run"];
 type Headers = Record<string, string>;
@@ -93,9 +93,23 @@ export const delaysEach =
 export const delayedOf = ({ stage, filter }: Visit): Promise<string> =>
   stage.do(`GET /delayed?topic=${encodeURIComponent(filter)}`);
 
-/** Tries to cancel the administrator's delayed messages, and names the topics that have lost theirs. */
+/** Gives the guest delayed messages for both of its visits, while it may still write their topics. */
+function delayAhead(visit: Visit): Promise<string> {
+  return visit.once("delays", async () => {
+    for (const topic of [1, 2].flatMap((number) => pairUnder(`${visit.guest.root}/${number}`)))
+      await visit.textOf(visit.send(`POST /topic/messages?topic=${topic}&delay=1h&key=k`, payloadOf(topic)));
+    return "";
+  });
+}
+
+export const listsDelayed: Probe = async (visit) => {
+  await delayAhead(visit);
+  return reads(visit);
+};
+
+/** Tries to cancel the guest's delayed messages, and names the topics that have lost theirs. */
 export const cancelsEach: Probe = async (visit) => {
-  await visit.publish("&delay=1h&key=k");
+  await delayAhead(visit);
   await (visit.row.includes("FILTER") ? reads(visit) : readsEach(visit));
   const left = await delayedOf(visit);
   return visit.topics.filter((topic) => !left.includes(topic)).join();

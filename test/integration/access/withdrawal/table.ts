@@ -110,7 +110,7 @@ const HTTP_OUT: Record<string, Way> = {
   "GET /topics?prefix=PREFIX/&sort=messages, on the next page": out(http.readsNextPage),
   "GET /tree?branch=PREFIX": kept(http.reads, CACHED),
   "GET /tree?search=PREFIX": kept(http.reads, CACHED),
-  "GET /delayed?topic=FILTER": { ...kept(http.reads), rights: ["read", "write"] },
+  "GET /delayed?topic=FILTER": { run: http.listsDelayed, rights: ["read", "write"] },
   "GET /pins": out(http.readsPins, PINS),
   "GET /trace?topic=TOPIC": kept(http.readsEach),
   "GET /trace, by event id": out(http.readsTrace),
