@@ -38,6 +38,10 @@ const options = {
     kind: toggle(),
     help: "add, passwd: set no password, for a user who authenticates with a token or a certificate",
   },
+  leaked: {
+    kind: toggle(),
+    help: "passwd: the old password has leaked, so also stop what was set up with it",
+  },
   groups: { kind: text("@A,@B"), help: "add: the user's groups" },
   prefix: { kind: text("PREFIX"), help: "ls: list only the users whose names start with this prefix" },
   connections: { kind: limitKind, help: "limit: the maximum number of MQTT connections and event streams" },
@@ -82,7 +86,12 @@ export const user: CliCommand = verbCommand({
     ls: { takes: [], flags: ["prefix"], run: list },
     show: { takes: ["USER"], run: show },
     rm: { takes: ["USER"], flags: ["yes"], run: remove },
-    passwd: { takes: ["USER"], flags: ["ask", "no-password", "yes"], run: passwd, tooMany: ONE_NAME },
+    passwd: {
+      takes: ["USER"],
+      flags: ["ask", "no-password", "leaked", "yes"],
+      run: passwd,
+      tooMany: ONE_NAME,
+    },
     block: { takes: ["USER"], flags: ["yes"], run: blocking(true) },
     unblock: { takes: ["USER"], run: blocking(false) },
     join: { takes: ["USER", "GROUP"], run: join },
@@ -98,7 +107,9 @@ export const user: CliCommand = verbCommand({
   user rm USER                  remove a user with the user's grants, limits and sessions; if
                                 messages would go too, it asks first, or needs --yes; the name
                                 of a blocked user stays blocked
-  user passwd USER              set a new password, and log out clients that used the old one
+  user passwd USER              set a new password, and log out clients that used the old one;
+                                --leaked also cancels the user's delayed messages and schedules,
+                                and for an administrator pauses all webhooks and bridges
   user block|unblock USER       disconnect a user and deny all access, even with a token, or allow
                                 access again
   user join|leave USER @GROUP   add a user to a group, or remove the user from it
@@ -183,17 +194,16 @@ async function passwd(base: URL, [name = ""]: readonly string[], given: UserOpti
   // Check that the user exists before prompting for a password.
   await existing(base, name);
   const password = await passwordOf(name, given);
-  const response = await change(
-    base,
-    name,
-    given,
-    password === undefined ? { generatePassword: true } : { password },
-  );
+  const response = await change(base, name, given, {
+    ...(password === undefined ? { generatePassword: true } : { password }),
+    ...(given.leaked && { leaked: true }),
+  });
   await reportPassword(
     given,
     response,
     `${password === null ? "removed" : "changed"} the password of ${name}`,
   );
+  await warn(response.warnings ?? []);
   // Warn if the password change has blocked messages that this user scheduled for later. After a password is
   // added or removed, the cluster may no longer accept the login under which they were scheduled.
   await warn(stoppedDelayWarnings(base));

@@ -129,13 +129,15 @@ function Actions({
     await notify(`changed the groups of ${name}`);
   };
   const setPassword = async (value: Values): Promise<void> => {
-    if (isMe) {
-      const password = ownPassword(value);
-      await access.changeUser(name, { password });
-      await jangada.logIn(name, password);
-    } else {
-      onPassword(await access.changeUser(name, otherPassword(value) ?? { generatePassword: true }));
-    }
+    const own = isMe ? { password: ownPassword(value) } : undefined;
+    const change = own ?? otherPassword(value) ?? { generatePassword: true };
+    const changed = await access.changeUser(name, {
+      ...change,
+      ...(value("leaked") !== "" && { leaked: true }),
+    });
+    if (own !== undefined) await jangada.logIn(name, own.password);
+    onPassword(changed);
+    onWarnings(changed.warnings ?? []);
     await notify(`changed the password of ${name}`);
   };
   const toggle = (): Promise<void> =>
@@ -157,6 +159,13 @@ function Actions({
       <FormButton label="Password" title={`Password of ${name}`} action="Change" onSubmit={setPassword}>
         <p class="hint">Connections with the old password end.</p>
         {isMe ? <OwnPassword /> : <OtherPassword />}
+        {user.hasPassword && (
+          <label class="check">
+            <input type="checkbox" name="leaked" />
+            The old password has leaked: cancel the user's delayed messages and schedules
+            {groups.includes("@admins") && ", and pause all webhooks and bridges"}
+          </label>
+        )}
       </FormButton>
       {blocked ? (
         <button type="button" aria-label={`Unblock ${name}`} onClick={toggle}>

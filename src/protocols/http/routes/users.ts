@@ -8,6 +8,7 @@ import { generatePassword } from "../../../services/security/passwords.js";
 import { describeAccessChange, sortedGroups } from "../access/changes.js";
 import { closedFlag, commitAccessChanges, warningList } from "../access/commit.js";
 import { blockedFlag, groupList, sortedBy } from "../access/document.js";
+import { stopWorkOf } from "../access/leaked-password.js";
 import {
   assertNoLockout,
   forceFlag,
@@ -180,6 +181,12 @@ export const userRoutes: readonly Route[] = [
           .boolean()
           .optional()
           .describe("Generates a new password, which is shown only in this response."),
+        leaked: z
+          .boolean()
+          .optional()
+          .describe(
+            "With a new password: also cancels the user's delayed messages and schedules. For an administrator, it pauses all webhooks and bridges. Sessions keep their messages.",
+          ),
         groups: groupList
           .optional()
           .describe(
@@ -196,12 +203,18 @@ export const userRoutes: readonly Route[] = [
       status: 200,
       description: "The updated user.",
       body: userSchema
-        .extend({ password: generatedPassword, closed: closedFlag })
+        .extend({ password: generatedPassword, closed: closedFlag, warnings: warningList })
         .meta({ id: "ChangedUser" }),
     },
     errors: ["user_not_found", "last_administrator", ...WRITE_ERRORS],
     async handle({ query: { name, force }, body, request, reply }, context) {
-      const { password, generatePassword = false, groups, blocked } = body;
+      const { password, generatePassword = false, leaked = false, groups, blocked } = body;
+      if (leaked && !generatePassword && password === undefined) throw invalid("leaked needs a new password");
+      if (leaked && userNamed(context, name).password === "")
+        throw invalid(
+          `${name} has no password; revoke a leaked token or certificate with jangada token revoke or jangada certs revoke`,
+        );
+      const before = context.broker.state.access.user(name);
       if (generatePassword && password !== undefined)
         throw invalid("give either password or generatePassword");
       const secret = generatePassword || password !== undefined ? await hashOf(context, password) : undefined;
@@ -224,7 +237,9 @@ export const userRoutes: readonly Route[] = [
       const isFreed = password === null && Boolean(access.user(name)?.password);
       const { closed } = await commitAccessChanges(context, request, changes);
       if (isFreed) addDataWarnings(reply.raw, freedNameWarnings(access, name));
-      return { ...userJson(userNamed(context, name)), password: secret?.password, closed };
+      const warnings = leaked && before ? await stopWorkOf(context, before) : [];
+      const user = userJson(userNamed(context, name));
+      return { ...user, password: secret?.password, closed, ...(warnings.length > 0 && { warnings }) };
     },
   }),
 
