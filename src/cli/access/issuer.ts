@@ -3,7 +3,6 @@
 import type * as Wire from "../../../clients/js/src/wire.js";
 import { ConfigError, JangadaError } from "../../base/errors.js";
 import { path, printable, toggle } from "../../config/kinds.js";
-import { suggestion } from "../../config/nearest.js";
 import { type CliCommand, flagsOf, type Given, jsonOption } from "../base/command.js";
 import { ClientFailure } from "../base/failure.js";
 import { oneLine, report } from "../base/output.js";
@@ -189,21 +188,24 @@ function unsetFields(given: IssuerOptions): Record<string, null> {
   return fields;
 }
 
+/** Returns the algorithms with which a new key file is read: those of the flag, or else the stored ones. */
+async function algorithmsOf(
+  base: URL,
+  name: string,
+  { algorithms }: IssuerOptions,
+): Promise<readonly string[]> {
+  if (algorithms !== undefined) return splitCommaList(algorithms);
+  const stored = (await clientOf(base).issuers.list()).find((row) => row.name === name);
+  if (stored === undefined)
+    throw new ClientFailure("issuer_not_found", `there is no issuer ${oneLine(name)}`);
+  return stored.algorithms;
+}
+
 async function set(base: URL, [name = ""]: readonly string[], given: IssuerOptions): Promise<void> {
   const unset = unsetFields(given);
   if (given.unset === undefined && flagsOf(settings).every((flag) => given[flag] === undefined))
     throw new ConfigError("issuer set needs a setting to change, such as --allow-delayed");
-  const issuers = await clientOf(base).issuers.list();
-  const stored = issuers.find((row) => row.name === name);
-  if (stored === undefined) {
-    const similar = suggestion(
-      name,
-      issuers.map((row) => row.name),
-    );
-    throw new ClientFailure("issuer_not_found", oneLine(`there is no issuer ${name}${similar}`));
-  }
-  const algorithms = given.algorithms === undefined ? stored.algorithms : splitCommaList(given.algorithms);
-  const keys = given.keys && (await keysOf(given.keys, algorithms));
+  const keys = given.keys && (await keysOf(given.keys, await algorithmsOf(base, name, given)));
   const response = await send(base, "PATCH", name, given, { keys, ...unset });
   await report(given, { name, ...response }, [`changed ${name}`]);
 }

@@ -95,6 +95,21 @@ it("an administrator who changes their own password stays logged in", async () =
   expect(await admin.ask("GET", "/login")).toMatchObject({ admin: true });
 });
 
+it("the only administrator is asked before leaving @admins or blocking their own name", async () => {
+  for (const [button, fields, action] of [
+    ["Groups of root", { Groups: "" }, "Save"],
+    ["Block a name", { Name: "root" }, "Block"],
+  ] as const) {
+    await click(button);
+    await fill(fields);
+    await press(action);
+    await shows("dialog [role=alert]", "you would be locked out");
+    await shows("dialog", "Go ahead all the same");
+    await press("Cancel");
+  }
+  expect(await admin.ask("GET", "/login")).toMatchObject({ admin: true });
+});
+
 it("an administrator can add a user with a generated password, and then edit and block that user", async () => {
   await click("New user");
   await fill({ Name: "root" });
@@ -225,13 +240,17 @@ it("adding a token issuer makes its tokens valid, and removing it makes them inv
     "Admin group": "ops",
     Revoker: "@backends",
   });
-  await page.getByLabel("Forbid delayed messages").check();
+  await page.getByLabel("Delayed messages and schedules").selectOption("forbidden");
   await judge("issuer");
   await press("Save");
   await shows("tbody", "HS256");
   await shows("tbody", "@ops");
   await shows("tbody", "@backends");
   await shows("tbody", "forbidden");
+  await click("Delays of shop");
+  await page.getByLabel("Delayed messages and schedules").selectOption("also after the token expires");
+  await press("Save");
+  await shows("tbody", "also after the token expires");
   const client = new Jangada(admin.url, { token: await tokenOf("eva") });
   expect(await client.whoAmI()).toMatchObject({ user: "eva" });
   await click("Log out");

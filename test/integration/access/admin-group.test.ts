@@ -154,7 +154,7 @@ test("the CLI sets the admin group, includes it in the access export, and warns 
   writeFileSync(rules, (await ana("access export")).out);
 
   // The only administrator removes her own permission here. The local admin secret is then used to restore it.
-  expect((await ana(add)).notes).toContain("@ops are no longer administrators");
+  expect((await ana(`${add} --yes`)).notes).toContain("@ops are no longer administrators");
   await expect(ana("user ls")).rejects.toMatchObject({ code: "not_authorized" });
   expect((await local(`access apply ${quoted(rules)}`)).out).toContain("@ops are administrators");
   await ana("user ls");

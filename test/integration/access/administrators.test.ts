@@ -60,6 +60,11 @@ test.each([
   expect((await host.admin("GET /access/users")).status).toBeGreaterThan(400);
 });
 
+test("the only administrator who adds their own name again is told that it exists", async () => {
+  const host = await closedHost();
+  expect((await host.admin("POST /access/users", { name: "root" })).outcome).toBe("user_exists");
+});
+
 test("an administrator may leave while another one remains", async () => {
   const host = await closedHost([{ op: "set-user", name: "bob", groups: ["@admins"] }]);
   expect((await host.admin("DELETE /access/users?name=root")).status).toBe(204);

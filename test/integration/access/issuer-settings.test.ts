@@ -31,7 +31,7 @@ test("`issuer set` changes only the named settings, and keeps the keys", async (
   expect(await listed()).toEqual([shop]);
   for (const [line, cause] of [
     ["shop", "needs a setting"],
-    ["shpo --allow-delayed", "did you mean shop"],
+    ["shpo --allow-delayed", "issuer ls"],
     ["shop --unset audience", "takes user-claim"],
     ["shop --allow-delayed --forbid-delayed", "either --forbid-delayed"],
   ])

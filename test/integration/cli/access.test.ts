@@ -60,6 +60,7 @@ it("each user subcommand, from add to rm, takes effect", async () => {
   expect(await out("user show 'b &b'")).toContain(`grant: @devices write 'd/%u/#'\n${limits}`);
   await admin("user passwd 'b &b' --no-password");
   expect(await out("user ls --prefix b")).toBe("b &b\ttoken\t@devices\n");
+  await admin("user limit 'b &b' --bytes-per-second 0");
   expect((await admin("user rm 'b &b'")).notes).toContain("user block");
   expect(await out("user ls --prefix b")).toBe("");
 });

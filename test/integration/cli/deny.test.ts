@@ -88,7 +88,7 @@ it("grant and deny rm warn of a deny rule that still applies, and revoke does no
 it.each([
   ["@guest read a", /no user is in @guest yet.*@guests/],
   ["ana read house/*", /\* and > are plain characters/],
-  ["@admins read a", /has no effect/],
+  ["alice read a", /has no effect/],
 ])("deny %s warns of a probable mistake", async (rule, warning) => {
   expect((await admin(`deny ${rule}`)).notes).toMatch(warning);
   await admin(`deny rm ${rule}`);

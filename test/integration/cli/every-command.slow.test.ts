@@ -189,6 +189,7 @@ async function access(shell: Shell): Promise<void> {
   await shell.run("access import --acl acl");
   shell.write("shop.key", "0123456789abcdef".repeat(4));
   await shell.run("issuer add shop --audience jangada --algorithms HS256 --keys shop.key");
+  await shell.run("issuer set shop --allow-delayed");
   await shell.run("issuer ls", "shop");
   await shell.run("token revoke --issuer shop --id leaked --until 1h");
   await shell.run("token ls", "leaked");

@@ -48,6 +48,7 @@ const CHANGES: readonly string[] = [
   "deny add ana read t",
   "deny rm ana read t",
   "issuer add i --audience a --algorithms RS256 --jwks-url https://127.0.0.1:1",
+  "issuer set i --allow-delayed",
   "issuer rm i",
   ...["revoke", "restore"].map((verb) => `token ${verb} --issuer i --id a`),
   "share set s --order topic",

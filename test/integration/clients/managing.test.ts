@@ -149,6 +149,7 @@ describe("users", () => {
     expect((await root.users.change("ana", { blocked: true })).blocked).toBe(true);
     await expect(ana.whoAmI()).rejects.toMatchObject({ status: 401 });
     await root.users.set("anabela");
+    await root.users.change("ana", { blocked: false });
     await root.users.delete("ana");
     await expect(root.users.get("ana")).rejects.toMatchObject({ code: "user_not_found" });
   });
@@ -223,7 +224,7 @@ it("creating and deleting users, consumers and grants succeeds despite lost resp
     return undefined;
   });
   const client = new Jangada(url, ROOT);
-  await client.users.set(ROOT.user, { password: ROOT.password });
+  await client.users.set(ROOT.user, { password: ROOT.password, groups: ["@admins"] });
   seen.clear();
   await client.users.set("lost");
   await client.consumers.set("lost", { filters: ["lost"] });

@@ -100,6 +100,7 @@ it("every JSON request schema in the OpenAPI forbids unknown fields, apart from 
     "patchRetained",
     "applyAccess",
     "setIssuer",
+    "changeIssuer",
     "patchRetainedInQuery",
   ]);
 });

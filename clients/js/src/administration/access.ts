@@ -2,6 +2,7 @@
 
 import { checkOptions } from "../base/options.js";
 import { shaped } from "../base/shape.js";
+import { warn } from "../base/warnings.js";
 import {
   awaitRemoval,
   CANCELLABLE,
@@ -20,6 +21,11 @@ export interface Forceable extends Cancellable {
 }
 
 export const FORCEABLE = { ...CANCELLABLE, force: "true or false" } as const;
+
+/** Logs the warnings of a response, for the methods whose result has no place for them. */
+export function logWarnings(response: unknown): void {
+  for (const warning of Object(response).warnings ?? []) warn(warning);
+}
 
 export type Right = Grant["right"];
 
@@ -170,14 +176,18 @@ export class Issuers {
   async set(name: string, settings: IssuerSettings, options: Forceable = {}): Promise<void> {
     checkOptions("issuers.set", options, FORCEABLE);
     const { force, signal } = options;
-    await this.#send({ method: "PUT", path: ISSUERS, query: { name, force }, ...json(settings), signal });
+    logWarnings(
+      await this.#send({ method: "PUT", path: ISSUERS, query: { name, force }, ...json(settings), signal }),
+    );
   }
 
   /** Changes only the given settings of an issuer, and closes its users' connections. Throws `issuer_not_found`. */
   async change(name: string, changes: IssuerChange, options: Forceable = {}): Promise<void> {
     checkOptions("issuers.change", options, FORCEABLE);
     const { force, signal } = options;
-    await this.#send({ method: "PATCH", path: ISSUERS, query: { name, force }, ...json(changes), signal });
+    logWarnings(
+      await this.#send({ method: "PATCH", path: ISSUERS, query: { name, force }, ...json(changes), signal }),
+    );
   }
 
   /**
@@ -264,6 +274,7 @@ export class Access {
       responseMsMax: DOCUMENT_MS_MAX,
     };
     const response = await this.#send({ method: "PUT", ...request, ...json(document) });
+    logWarnings(response);
     return shaped<Wire.AccessChanges>(response, { changes: "object" }).changes;
   }
 }

@@ -7,7 +7,7 @@ import { shaped } from "../base/shape.js";
 import type { Credentials } from "../credentials/credentials.js";
 import { awaitRemoval, type Cancellable, json, paged, type Send, signalOf } from "../requests/managing.js";
 import type * as Wire from "../wire.js";
-import { FORCEABLE, type Forceable } from "./access.js";
+import { FORCEABLE, type Forceable, logWarnings } from "./access.js";
 import type { Optional } from "./consumer-types.js";
 
 export interface User extends Wire.User {}
@@ -86,6 +86,7 @@ export class Users {
       ...json({ ...settings, name }),
       signal,
     });
+    logWarnings(response);
     return { ...userIn(response), hasPassword: settings.password !== null, blocked: false };
   }
 

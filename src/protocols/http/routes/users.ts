@@ -146,6 +146,7 @@ export const userRoutes: readonly Route[] = [
           "user_exists",
           `the name ${name} is blocked; to use it again, run jangada user unblock ${quoted(name)}, and then user passwd or user rm`,
         );
+      if (access.user(name) !== undefined) throw new JangadaError("user_exists");
       const isFirst = !access.isClosed;
       const groups = sortedGroups(isFirst && name === ADMIN ? [...asked, ADMINS] : asked);
       const change = { op: "add-user", name, password: hash, groups, blocked: false } as const;

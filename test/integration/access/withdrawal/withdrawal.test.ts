@@ -59,7 +59,7 @@ beforeAll(async () => {
   writeFileSync(secretFile, "s".repeat(32), { mode: 0o600 });
   const flags = [...tlsFlags(certificate), "--cluster-secret-file", secretFile];
   [stage, remote] = await Promise.all([Stage.start(1, flags), startTestNode()]);
-  await stage.do("PUT /access/issuers?name=shop", ISSUER);
+  await stage.do("PUT /access/issuers?name=shop", { ...ISSUER, sharedUsers: true });
   for (const { right, filter } of WIDE_GRANTS)
     await stage.do("POST /access/grants", { to: "@wide", rights: [right], filter });
   await fillKeptTopics();

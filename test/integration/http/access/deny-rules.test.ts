@@ -54,7 +54,6 @@ it.each([
 });
 
 it.each([
-  ["@admins", "a", "administrators are exempt"],
   ["root", "a", "while that user is in @admins"],
   ["ann", "a/%g", "%g is no placeholder"],
   ["ann", "a/%c", "choosing another client id"],
