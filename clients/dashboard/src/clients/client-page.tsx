@@ -178,6 +178,10 @@ function Facts({ edge, connection, session, will, events: [last] }: ClientReport
   const lagging = connection ?? session;
   const all: readonly Fact[] = [
     ["User", user ? searchLink(user) : connection && "none"],
+    [
+      "Certificate",
+      session?.certificate && `${session.certificate.serial}, from ${session.certificate.issuer}`,
+    ],
     ["Address", address && searchLink(address, address.replace(/(?<=\.\d+):\d+$/, ""))],
     ["Node", connection?.node ?? session?.node ?? last?.node],
     [
