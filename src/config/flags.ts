@@ -87,6 +87,10 @@ function unknownFlag(typed: string, known: readonly string[], advice: FlagHints)
 function givenFlag({ name, rawName, value, inlineValue }: OptionToken, shape: FlagShape): GivenFlag {
   if (shape.isSwitch) return { name, value: value ?? "true" };
   const looksLikeFlag = inlineValue !== true && value !== undefined && /^--?[a-z]/i.test(value);
-  if (value === undefined || looksLikeFlag) throw new ConfigError(`flag ${rawName}: needs a value`);
+  if (value === undefined || looksLikeFlag) {
+    // A random id may begin with a dash, whereas a flag begins with two.
+    const hint = /^-[^-]/.test(value ?? "") ? `; give one that begins with a dash as ${rawName}=VALUE` : "";
+    throw new ConfigError(`flag ${rawName}: needs a value${hint}`);
+  }
   return { name, value };
 }

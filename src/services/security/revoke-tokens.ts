@@ -2,7 +2,7 @@
 import { createHash } from "node:crypto";
 import type { JWTPayload } from "jose";
 import type { Identity, TokenFacts } from "../../base/access/model.js";
-import type { Revocation, RevocationTarget } from "../../base/access/revocations.js";
+import { ANY_CA, type Revocation, type RevocationTarget } from "../../base/access/revocations.js";
 import { authenticationLimits } from "../../base/limits/limits.js";
 import type { Clock } from "../../base/runtime/clock.js";
 import type { RestoreTokensCommand, RevokeTokensCommand } from "../../state-machine/access/commands.js";
@@ -94,12 +94,12 @@ export function restoreCommandOf(named: NamedTokens): RestoreTokensCommand {
 
 /** Tells a client why its token or certificate is refused, and what to do. */
 export function describeRevocation(
-  { by, key, revokedAtMs }: Revocation,
+  { issuer, by, key, revokedAtMs }: Revocation,
   { token, certificates }: Identity,
   nowMs: number,
 ): string {
   if (by === "serial")
-    return certificates?.[0]?.serial === key
+    return certificates?.[0]?.serial === key && [ANY_CA, certificates[0].issuer].includes(issuer)
       ? `the client certificate ${key} was revoked; get a new one`
       : `the client certificate's intermediate CA ${key} was revoked; get a certificate from another CA`;
   if (by === "id") return 'the token was revoked; get a new one, with another id ("jti")';

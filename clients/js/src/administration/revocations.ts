@@ -4,7 +4,7 @@ import { shaped } from "../base/shape.js";
 import { awaitRemoval, type Cancellable, json, paged, type Send, signalOf } from "../requests/managing.js";
 import type * as Wire from "../wire.js";
 
-/** Selects a user's tokens, or the one token whose `jti` claim is `id`. `user` includes the issuer's prefix. */
+/** Selects a user's tokens, or the one token whose `jti` or `uti` is `id`. `user` includes the issuer's prefix. */
 export type RevokedTokens = { readonly issuer: string } & (
   | { readonly user: string; readonly id?: undefined }
   | { readonly id: string; readonly user?: undefined }
@@ -17,8 +17,8 @@ export type NewRevocation = RevokedTokens & {
    */
   readonly until?: Date | number | string | undefined;
   /**
-   * `Date.now()` on the machine that signs the tokens. Without it, a user's latest tokens are missed if that
-   * machine's clock is ahead of the cluster's.
+   * `Date.now()` on the machine that signs the tokens. The cluster allows for a lead of that clock which it has
+   * seen in tokens, and this also covers one that it has not seen yet.
    */
   readonly issuerTime?: number | undefined;
 };
@@ -36,7 +36,7 @@ export class Revocations {
 
   /**
    * Revokes one token, or all tokens that were issued to a user until now, and closes their connections. A
-   * token with `iat` that is signed after the call has resolved works. Revoking a user takes up to a second.
+   * token with `iat` that is signed after the call has resolved works. Revoking a user takes up to two seconds.
    */
   async add(revocation: NewRevocation, options: Cancellable = {}): Promise<Revocation> {
     const signal = signalOf("revocations.add", options);
