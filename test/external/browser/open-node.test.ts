@@ -1,4 +1,6 @@
 /** Tests in Chromium what a page of another site, and a page with a rebound name, can get from a node without users. */
+import { once } from "node:events";
+import { createServer } from "node:http";
 import type { BrowserContext, Page } from "playwright-core";
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from "vitest";
 import { Child } from "../../../load/lib/children.js";
@@ -43,16 +45,14 @@ async function imported(): Promise<Setup> {
   return { flags: ["--config", site.path("jangada.yaml")] };
 }
 
-/** Starts the built program with a message in the topic `room`, and returns its HTTP port. */
-async function serve({ flags = [], env = {} }: Setup): Promise<number> {
-  const port = await freePort();
+/** Starts the built program with a message in the topic `room`. */
+async function serve({ flags = [], env = {} }: Setup, port: number): Promise<void> {
   const place = ["--http-port", `${port}`, "--mqtt-port", "0", "--data-dir", testDirectory("open")];
   const node = await Child.start(process.execPath, [PROGRAM, "serve", ...flags, ...place], { env });
   onTestFinished(async () => void (await node.stop("SIGKILL")));
   const url = `http://127.0.0.1:${port}`;
   await expect.poll(() => isReady(url), PATIENCE).toBe(true);
   await fetch(`${url}/topics/room/messages?retain=true`, { method: "POST", body: "private" });
-  return port;
 }
 
 /** Tries every way into the node at `host`. A response that the browser withholds from the page is "blocked". */
@@ -100,13 +100,14 @@ describe.each<[string, () => Setup | Promise<Setup>, object]>([
   ["a configuration imported from mosquitto", imported, ONLY_MESSAGES],
 ])("with the settings of %s", (_name, setup, forOtherSites) => {
   it("a page with a rebound name gets nothing, and the node's own page works", async () => {
-    const port = await serve(await setup());
+    const port = await freePort();
     const { page } = await newPage(browser);
-    // The page itself came from its author's server, before the name pointed to the node.
-    await page.route("**/earlier", (route) =>
-      route.fulfill({ contentType: "text/html", body: "<title>x</title>" }),
-    );
-    await page.goto(`http://rebound.example:${port}/earlier`);
+    // The page comes from its author's server, whose place the node then takes.
+    const author = createServer((_, response) => response.end("a page")).listen(port, "127.0.0.1");
+    await once(author, "listening");
+    await page.goto(`http://rebound.example:${port}/`);
+    author.close().closeAllConnections();
+    await serve(await setup(), port);
     expect(await tryEverything(page, `rebound.example:${port}`)).toEqual({
       ...NOTHING,
       ...all(421, `history publish ${MANAGEMENT}`),
@@ -117,7 +118,8 @@ describe.each<[string, () => Setup | Promise<Setup>, object]>([
   });
 
   it("a page of another site cannot manage the node", async () => {
-    const port = await serve(await setup());
+    const port = await freePort();
+    await serve(await setup(), port);
     const { page } = await newPage(browser);
     await page.goto(pages.origin.replace("127.0.0.1", "other.example"));
     expect(await tryEverything(page, `127.0.0.1:${port}`)).toEqual(forOtherSites);

@@ -23,17 +23,23 @@ class Operator {
   readonly typed = new Set<string>();
   readonly #dir = emptyFolder();
   #starts: Promise<TestNode>[] = [];
-  #cluster = "";
+  readonly #exported: Record<string, string> = {};
 
   async type(command: string): Promise<void> {
     this.typed.add(command);
     const line = command
       .replace(/\b\d{4}\b/g, (port) => this.ports.get(port) ?? port)
-      .replace(/data\/|monday|backups/g, (name) => `${this.#dir}/${name}`)
-      .replace("$CLUSTER", this.#cluster);
-    if (line.startsWith("export CLUSTER=")) this.#cluster = line.slice("export CLUSTER=".length);
+      .replace(/data\/|monday|backups|cluster\.secret/g, (name) => `${this.#dir}/${name}`)
+      .replace("$CLUSTER", this.#exported["CLUSTER"] ?? "");
+    const [, name, value] = /^export (\w+)=(.*)$/.exec(line) ?? [];
+    if (name !== undefined) this.#exported[name] = value!;
+    else if (line.startsWith("(umask")) await promisify(exec)(line);
     else if (line.startsWith("npx jangada serve")) {
-      const environment = { JANGADA_HTTP_PORT: this.ports.get("8080"), JANGADA_MQTT_PORT: "0" };
+      const environment = {
+        ...this.#exported,
+        JANGADA_HTTP_PORT: this.ports.get("8080"),
+        JANGADA_MQTT_PORT: "0",
+      };
       const config = loadConfig({
         argv: line.split(" ").slice(3),
         environment,
@@ -43,6 +49,7 @@ class Operator {
     } else {
       await Promise.all(this.#starts);
       const env = {
+        ...this.#exported,
         PATH: process.env["PATH"] ?? "",
         JANGADA_URL: `http://127.0.0.1:${this.ports.get("8080")}`,
       };
