@@ -14,6 +14,7 @@ import { isLoopback } from "../../config/hosts.js";
 import { withHome } from "../../config/paths.js";
 import { ClientFailure } from "../base/failure.js";
 import { counted, note, noteWarning, oneLine, print } from "../base/output.js";
+import { sendRevocations } from "../certs/send-revocations.js";
 import { DEFAULT_DIRECTORY, namedDirectory, runningNode } from "../remote/local-nodes.js";
 import { selectNode } from "../remote/select-node.js";
 import { applyAccess } from "./apply/apply-access.js";
@@ -25,6 +26,7 @@ import { ImportRun } from "./apply/run.js";
 import { UnusableFile } from "./conf/paths.js";
 import { type Conf, readConf } from "./conf/read-conf.js";
 import type { ImportOptions } from "./options.js";
+import { unacceptedOpenings } from "./plan/openings.js";
 import { errorCount, type Plan, parseServeConfig, planOf } from "./plan/plan.js";
 import { formatImportReport, summaryOf } from "./report.js";
 import { dataDirIn, type SettingsFile, settingsFileOf, writeSettingsFile } from "./settings-file.js";
@@ -58,6 +60,12 @@ export async function migrate(path: string, given: ImportOptions): Promise<numbe
       "input_failed",
       `nothing was imported: fix the ${counted(errorCount(plan), "error")} above, and run this again`,
     );
+  const openings = unacceptedOpenings(plan, given.accept);
+  if (openings.length > 0)
+    throw new ClientFailure(
+      "input_failed",
+      `nothing was imported, because the node would be more open than mosquitto: follow the advice above in a copy of the file, or accept the difference with ${openings.map((option) => `--accept ${option}`).join(" ")}`,
+    );
   const file = settingsFileOf(out, plan.settings);
   const migration = {
     given,
@@ -75,9 +83,19 @@ export async function migrate(path: string, given: ImportOptions): Promise<numbe
   // passwords.
   const node = hasUrl ? undefined : await runningNode(directory, "");
   if (hasUrl || node !== undefined) return await applyToNode(migration, node && `http://${node.http}`, false);
-  if (from !== undefined && !isDry) return await applyToDirectory(migration);
+  if (!isDry && (from !== undefined || needsRulesAtStart(migration)))
+    return await applyToDirectory(migration);
   await sayWithoutNode(migration);
   return 0;
+}
+
+/**
+ * Returns whether the data directory must have the access rules before the node first starts. Otherwise the node
+ * would let in everybody on loopback, or revoked certificates, or refuse the clients of a mosquitto without rules.
+ */
+function needsRulesAtStart({ plan: { auth, settings, revoked }, file }: Migration): boolean {
+  const isNeeded = auth.hasNoRules || revoked.length > 0 || isLoopback(String(settings.get("host")));
+  return isNeeded && !auth.isOpen && parseServeConfig(file.text, file.path).singleNode;
 }
 
 function confAt(path: string, given: ImportOptions): Conf {
@@ -128,7 +146,8 @@ function lastCommand({ plan, given }: Migration): string {
   const flags = (["mosquitto-version", "out", "config", "data-dir"] as const).flatMap((name) =>
     given[name] === undefined ? [] : [`--${name}`, quoted(given[name])],
   );
-  return ["jangada import mosquitto", quoted(plan.conf.path), ...flags].join(" ");
+  const accepted = (given.accept ?? []).flatMap((option) => ["--accept", quoted(option)]);
+  return ["jangada import mosquitto", quoted(plan.conf.path), ...flags, ...accepted].join(" ");
 }
 
 async function sayWithoutNode(migration: Migration): Promise<void> {
@@ -144,10 +163,6 @@ async function sayWithoutNode(migration: Migration): Promise<void> {
     `${parts} are not imported yet: no node runs with ${directory}, and --url names none`,
     `next: stop mosquitto, run ${start}, and then ${lastCommand(migration)}`,
   );
-  if (!plan.auth.isOpen && isLoopback(String(plan.settings.get("host"))))
-    note(
-      "warning: until that second import, the node lets every client on this machine do everything; with --from the users are there before it starts",
-    );
 }
 
 /**
@@ -197,10 +212,18 @@ async function applyToNode(
   // Import the retained messages before creating the bridges. Otherwise the bridges would forward these
   // messages to remote brokers that have already received them from mosquitto.
   if (retained !== undefined) await applyRetained(run, plan, retained.messages);
-  const isWaiting = await applyBridges(run, plan.bridges, retained !== undefined || isRunning(plan.conf));
+  const isWaiting = await applyBridges(
+    run,
+    plan.bridges,
+    isOwnNode || retained !== undefined || isRunning(plan.conf),
+  );
+  // Revoke certificates before they get any grants. The temporary node has no clients, and would only warn that it
+  // has no users yet.
+  if (!isOwnNode) await applyRevocations(run, plan);
   // Import users and permissions last, because creating the first user makes the node require credentials.
   // The import may be running without any, so its later requests could be rejected.
   await applyAccess(run, plan, file.path);
+  if (isOwnNode) await applyRevocations(run, plan);
   if (!run.hasChanged && !run.hasFailed && (file.state === "current" || file.state === "edited"))
     await say("nothing to change");
   if (isWaiting && !isOwnNode)
@@ -208,6 +231,11 @@ async function applyToNode(
       `bridges stay paused while mosquitto has their client ids; stop it, and start them with ${lastCommand(migration)}, or with jangada consumer resume NAME`,
     );
   return run.hasFailed ? 1 : 0;
+}
+
+async function applyRevocations(run: ImportRun, { revoked }: Plan): Promise<void> {
+  const { added } = run.isDry ? { added: revoked.length } : await sendRevocations(run.base, revoked);
+  if (added > 0) await run.did(`${run.isDry ? "would revoke" : "revoked"} ${counted(added, "certificate")}`);
 }
 
 /** Returns whether mosquitto is running, judging by the process id in its `pid_file`. */

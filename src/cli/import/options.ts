@@ -1,6 +1,6 @@
 /** The flags of `jangada import`. */
-import { oneOf, path, text, toggle } from "../../config/kinds.js";
-import type { Given } from "../base/command.js";
+import { oneOf, path, printable, text, toggle } from "../../config/kinds.js";
+import { type Given, repeatable } from "../base/command.js";
 import { nodeOptions } from "../remote/select-node.js";
 import { influxOptions } from "./influx/options.js";
 import { csvOptions, readingOptions } from "./readings/options.js";
@@ -32,6 +32,10 @@ export const mosquittoOptions = {
     kind: toggle(),
     help: "overwrite passwords, bridges and retained messages on the node if mosquitto's differ, and restore removed users and grants",
   },
+  accept: repeatable(
+    printable("OPTION"),
+    "import although the lines with this option of mosquitto.conf make the node more open than mosquitto; may be repeated",
+  ),
   "mosquitto-version": {
     kind: oneOf(["1.6", "2.0", "2.1"]),
     help: "the version whose defaults apply to settings that the file leaves out; 1.6 listens on the network and allows anonymous clients (default: 2.0)",

@@ -56,6 +56,8 @@ export interface Sink {
  */
 const STEPS_MAX = 1_000_000;
 const NAMED_MAX = 5;
+/** All the topics that mosquitto has under `$SYS`. */
+export const STATISTICS = "$SYS/broker/#";
 export const PLACEHOLDER = /%[uc%]/g;
 
 export const isDeny = ({ rights: permissions }: AclRule): boolean => permissions.length === 0;
@@ -147,16 +149,17 @@ export class Budget {
 
 /**
  * Grants the permissions of a mosquitto ACL rule to the user or group `to`. For topics that start with `$`,
- * only two permissions are imported: reading `$SYS`, and writing a bridge's connection state topic. Rules
- * for `$share` are skipped, because shared subscriptions need no permission of their own.
+ * only two permissions are imported: reading `$SYS/broker/`, and writing a bridge's connection state topic. A
+ * grant on all of `$SYS/#` would also show the clients and sessions, which mosquitto does not. Rules for `$share`
+ * are skipped, because shared subscriptions need no permission of their own.
  */
 export function grantRule(sink: Sink, to: string, { line, rights: permissions, filter }: AclRule): void {
   const isReserved = filter.startsWith("$");
   if (isReserved && !/^\$(SYS|share)(\/|$)/.test(filter))
     sink.differs(line, "left out: no topic here begins with $, other than those of $SYS");
-  for (const permission of permissions)
-    if (!isReserved || (permission === "read" && filter.startsWith("$SYS/")))
-      sink.grant({ to, right: permission, filter });
+  if (!isReserved) for (const right of permissions) sink.grant({ to, right, filter });
+  const statistics = isReserved && permissions.includes("read") ? overlap(filter, STATISTICS) : null;
+  if (statistics !== null) sink.grant({ to, right: "read", filter: statistics });
   const states = permissions.includes("write") ? overlap(filter, "$SYS/broker/connection/+/state") : null;
   if (states !== null) sink.grant({ to, right: "write", filter: states });
 }

@@ -10,7 +10,7 @@ import {
 } from "../../base/access/model.js";
 import { JangadaError } from "../../base/errors.js";
 import { isTopicFilter } from "../../base/topic-names/topic-name.js";
-import type { Acl, AclRule, Difference, Sink } from "./mosquitto-acl.js";
+import { type Acl, type AclRule, type Difference, type Sink, STATISTICS } from "./mosquitto-acl.js";
 import { type DenyTarget, DenyTranslation } from "./mosquitto-acl-deny.js";
 import { GrantTranslation } from "./mosquitto-acl-grants.js";
 import { isPasswordHash } from "./passwords.js";
@@ -70,7 +70,7 @@ const PERMISSIONS: ReadonlyMap<string, readonly Permission[]> = new Map([
 const WITHOUT_ACL = [
   ["read", "#"],
   ["write", "#"],
-  ["read", "$SYS/#"],
+  ["read", STATISTICS],
 ] as const;
 const QUOTED = /^["'“‘].*["'”’]$/;
 const COMMENT = /[ \t]#/;

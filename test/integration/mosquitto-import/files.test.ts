@@ -59,9 +59,9 @@ it("the import report says what happened to every mosquitto option, whatever its
 
 describe("listeners", () => {
   it.each([
-    ["", "2.0", { host: "127.0.0.1", "mqtt-port": 1883, "allow-anonymous": true }],
-    ["", "1.6", { host: "0.0.0.0", "mqtt-port": 1883, "allow-anonymous": true }],
-    ["listener 1884", "1.6", { host: "0.0.0.0", "mqtt-port": 1884, "allow-anonymous": true }],
+    ["", "2.0", { host: "127.0.0.1", "mqtt-port": 1883 }],
+    ["", "1.6", { host: "0.0.0.0", "mqtt-port": 1883, "ignore-unknown-users": true }],
+    ["listener 1884", "1.6", { host: "0.0.0.0", "mqtt-port": 1884, "http-hosts": "localhost" }],
     ["listener 1884 # all", "2.0", { host: "0.0.0.0", "mqtt-port": 1884 }],
     ["password_file @/passwd", "1.6", { host: "0.0.0.0", "mqtt-port": 1883 }],
     ["port 1885\nbind_address 10.0.0.7", "2.0", { host: "10.0.0.7", "mqtt-port": 1885 }],
@@ -82,7 +82,7 @@ describe("listeners", () => {
   ] as const)("%j of mosquitto %s is converted to the matching host and ports", (text, version, wanted) => {
     const { settings, plan } = planned(text, version);
     expect(settings).toMatchObject(wanted);
-    expect(["allow-anonymous" in settings, errorCount(plan)]).toEqual(["allow-anonymous" in wanted, 0]);
+    expect(["allow-anonymous" in settings, errorCount(plan)]).toEqual([false, 0]);
   });
 
   it("the report names the listeners that are dropped, and those that become more widely reachable", async () => {
@@ -104,7 +104,7 @@ describe("listeners", () => {
     );
     expect(both.said).toMatch(/listener 8884\n +cannot be carried over: a node has one mqtts-port/);
     expect(planned("listener 1883\nlistener 9001 127.0.0.1\nprotocol websockets").said).toMatch(
-      /more open than mosquitto: .* port 9001 is on 0.0.0.0 in place of 127.0.0.1/,
+      /more open than mosquitto: .* port 9001 would be on 0.0.0.0 in place of 127.0.0.1/,
     );
   });
 });
@@ -114,7 +114,7 @@ describe("authentication", () => {
     const text = `allow_anonymous true\nlistener 8883\n${TLS}\ncafile @/certs/ca.pem\nrequire_certificate true`;
     const { settings, grants } = planned(text, "2.0", await certified());
     expect([settings["allow-anonymous"], "tls-client-ca" in settings]).toEqual([undefined, true]);
-    expect(grants).toEqual(["@users read #", "@users write #", "@users read $SYS/#"]);
+    expect(grants).toEqual(["@users read #", "@users write #", "@users read $SYS/broker/#"]);
   });
 
   it("a certificate alone is not accepted where mosquitto also required a password", async () => {
@@ -130,7 +130,7 @@ listener 1883\npassword_file @/passwd\nacl_file @/acl
 listener 9001 127.0.0.1\nprotocol websockets\nallow_anonymous true\npassword_file @/others\nacl_file @/wide`);
     expect([grants, plan.auth.isAnonymous]).toEqual([["ann read a/#"], false]);
     expect(said).toMatch(/allow_anonymous true\n +cannot be carried over/);
-    expect(said).toMatch(/more open than mosquitto: .*can also log in at port 1883/);
+    expect(said).toMatch(/more open than mosquitto: .*could also log in at port 1883/);
   });
 
   it("the files of mosquitto 2.1's password and ACL plugins are read", () => {
@@ -303,6 +303,26 @@ it.each([
 });
 
 describe("jangada import mosquitto", () => {
+  it.each([
+    ["clientid_prefixes secure-", "clientid_prefixes"],
+    ["use_username_as_clientid true", "use_username_as_clientid"],
+    ["retain_available false", "retain_available"],
+    ["accept_protocol_versions 5", "accept_protocol_versions"],
+    [`${TLS}\ntls_version tlsv1.3`, "tls_version"],
+    [`${TLS}\nciphers ECDHE-ECDSA-AES256-GCM-SHA384`, "ciphers"],
+    ["listener 9001 127.0.0.1\nprotocol websockets", "listener"],
+    ["plugin go-auth.so\nacl_file @/acl", "acl_file"],
+    ["connection c\naddress h\ntopic #\nbridge_require_ocsp true", "bridge_require_ocsp"],
+  ])("stops at %j, which a node cannot reproduce, until it is accepted", async (line, option) => {
+    const site = line.includes("certs") ? await certified() : new Site(FILES);
+    site.write("mosquitto.conf", `listener 1883\n${line}`);
+    const { code, notes } = await site.import();
+    expect(notes).toMatch(new RegExp(`more open than mosquitto: .*--accept ${option}\n$`, "s"));
+    expect([code, existsSync(site.path("jangada.yaml"))]).toEqual([1, false]);
+    const accepted = await site.import(["--accept", option]);
+    expect([accepted.code, accepted.out]).toEqual([0, expect.stringContaining(`--accept ${option}`)]);
+  });
+
   it("reads a container's config files despite a BOM, CRLF and tabs, and follows includes in mosquitto's order", async () => {
     const site = new Site({
       "config/mosquitto.conf":
@@ -363,7 +383,7 @@ remote_username s3cret\nremote_password s3cret\n#password s3cret\nlocal_password
   it("updates the settings file that it wrote, but not one that the user has edited", async () => {
     const site = new Site({ "mosquitto.conf": "listener 1884\nallow_anonymous true" });
     const text = (): string => readFileSync(site.path("jangada.yaml"), "utf8");
-    expect((await site.import()).notes).toMatch(/more open than mosquitto: .*manage the node/);
+    expect((await site.import()).out).toContain("wrote");
     expect((await site.import()).out).not.toContain("wrote");
     site.write("mosquitto.conf", "listener 1885");
     expect([(await site.import()).code, /^mqtt-port: 1885$/m.test(text())]).toEqual([0, true]);

@@ -96,7 +96,7 @@ it.each<[string, string, string[], [number, string][]]>([
   [
     "# does not deny $SYS",
     "user a\ntopic read $SYS/#\ntopic deny #\ntopic deny $own/#",
-    ["grant a read $SYS/#", "deny a read #", "deny a write #"],
+    ["grant a read $SYS/broker/#", "deny a read #", "deny a write #"],
     [],
   ],
 ])("%s", (_name, acl, words, differences) => {

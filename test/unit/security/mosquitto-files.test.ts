@@ -27,13 +27,13 @@ it.each<[MosquittoFiles, string[]]>([
   [
     { acl: "user a\ntopic $SYS/#\ntopic read $share/g/x\npattern write $SYS/broker/connection/%c/state" },
     [
-      "a|read|$SYS/#",
+      "a|read|$SYS/broker/#",
       "a|write|$SYS/broker/connection/+/state",
       "@users|write|$SYS/broker/connection/%c/state",
     ],
   ],
   [{ acl: "User a\nTOPIC Read B" }, ["a|read|B"]],
-  [{ passwords }, ["@users|read|#", "@users|write|#", "@users|read|$SYS/#"]],
+  [{ passwords }, ["@users|read|#", "@users|write|#", "@users|read|$SYS/broker/#"]],
 ])("mosquitto files are converted to the expected grants (case %#)", (files, expected) => {
   const grants = changesOfMosquitto(files).flatMap((one) =>
     one.op === "grant" ? `${one.to}|${one.right}|${one.filter}` : [],

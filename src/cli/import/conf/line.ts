@@ -8,6 +8,7 @@ export const VERDICT_LABELS = {
   unneeded: "not needed",
   differs: "works differently",
   dropped: "cannot be carried over",
+  /** Stops the import, unless `--accept` names the line's option. */
   opener: "more open than mosquitto",
   /** An error that blocks the whole import until it is fixed. */
   failed: "error",

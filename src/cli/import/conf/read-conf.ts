@@ -13,6 +13,9 @@ export type MosquittoVersion = "1.6" | "2.0" | "2.1";
 
 /** The size limit for a configuration file. For comparison, mosquitto's example file is 40 KiB. */
 const FILE_BYTES_MAX = 4 * 1024 * 1024;
+/** Matches the options that keep clients out, or limit what they may do. */
+const GUARDING =
+  /^((acl|password)_file|require_certificate|(cert|crl)file|(auth_|global_)?plugin(_use)?|(listener_)?allow_anonymous|per_listener_settings|bind_\w+|mount_point|clientid_prefixes|include_dir|use_\w+)$/;
 const LOADS_PLUGIN = /^(auth_plugin|plugin|global_plugin|plugin_load)$/;
 
 export class Conf {
@@ -96,7 +99,7 @@ function problemOf({ option, value, word }: ConfLine): string | undefined {
 function sayUnknown(line: ConfLine): void {
   const nearest = nearestWord(line.option, [...SCOPES.keys()]);
   const cause = "mosquitto 1.6, 2.0 and 2.1 have no such option";
-  const guards = /^(acl_file|password_file|require_certificate|certfile|(auth_)?plugin)$/.test(nearest ?? "");
+  const guards = GUARDING.test(nearest ?? "");
   const remedy =
     nearest === undefined
       ? "look for a setting with its effect in jangada help serve"

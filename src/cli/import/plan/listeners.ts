@@ -189,7 +189,7 @@ function takePort(listener: Listener, first: Listener, draft: Draft): void {
     draft.addVerdict(
       line,
       "opener",
-      `all ports of a node have one address, so port ${port} is on ${served} in place of ${host}; keep it closed with a firewall`,
+      `all ports of a node have one address, so port ${port} would be on ${served} in place of ${host}; give the listeners one address, or keep the port closed with a firewall`,
     );
   if (!isWildcard(served))
     draft.addVerdict(
@@ -249,14 +249,14 @@ function fillPorts(taken: readonly Listener[], draft: Draft): void {
   if (first !== undefined && !first.isTls && !isLoopback(first.host) && draft.settings.get("mqtt-port") === 0)
     draft.addVerdict(
       undefined,
-      "opener",
-      `a node without a certificate also serves MQTT over TCP on ${first.host}, on a free port; set mqtt-port to a port that a firewall closes`,
+      "differs",
+      `a node without a certificate also serves MQTT over TCP on ${first.host}, on a free port and by the same rules; set mqtt-port to a port that a firewall closes`,
     );
   const web = first?.isTls ? "https-port" : "http-port";
   if (first !== undefined && !isLoopback(first.host))
     draft.addVerdict(
       undefined,
-      "opener",
+      "differs",
       `${web} ${draft.settings.get(web)} on ${first.host} serves the dashboard, HTTP and WebSocket, with the same users and permissions as MQTT; use a firewall if the network should not reach it`,
     );
 }
@@ -293,7 +293,21 @@ function takeOrigins(taken: readonly Listener[], draft: Draft): void {
   draft.set("cors-origins", "*");
   draft.addVerdict(
     web[0]?.line,
-    "opener",
-    'cors-origins: "*" lets the pages of any site connect, as mosquitto did, and lets them call the HTTP routes too; name your sites there instead',
+    "differs",
+    'cors-origins: "*" lets the pages of any site publish and subscribe, as mosquitto did, here also over HTTP; name your sites there instead',
+  );
+}
+
+/**
+ * Makes a node with anonymous clients check the `Host` header, unless mosquitto served the pages of every site. A
+ * page could otherwise reach the node through DNS rebinding, and use their grants.
+ */
+export function keepPagesOut(draft: Draft): void {
+  if (draft.settings.get("cors-origins") === "*" || isLoopback(String(draft.settings.get("host")))) return;
+  draft.set("http-hosts", "localhost");
+  draft.addVerdict(
+    undefined,
+    "differs",
+    "HTTP and WebSocket are served only at IP addresses and private names, so that other sites cannot reach them; add the node's public names to http-hosts",
   );
 }

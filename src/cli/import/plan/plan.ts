@@ -1,5 +1,6 @@
 /** Plans how each line of mosquitto.conf is imported. Planning reads files but changes nothing. */
 
+import { type AccessChange, ANONYMOUS, type CertificateId, EVERYONE } from "../../../base/access/model.js";
 import { ConfigError } from "../../../base/errors.js";
 import { loadConfig } from "../../../config/config.js";
 import type { ServeConfig } from "../../../config/serve-config.js";
@@ -13,6 +14,7 @@ import { planLimits } from "./limits.js";
 import { type Listener, planListeners } from "./listeners.js";
 import { planLocalClients } from "./local-clients.js";
 import { addDefaultVerdict } from "./other-options.js";
+import { planRevocations } from "./revocations.js";
 import { checkRules } from "./rules.js";
 
 export interface Plan {
@@ -22,10 +24,12 @@ export interface Plan {
   readonly listeners: readonly Listener[];
   readonly auth: AuthPlan;
   /**
-   * The users and grants to import, or `undefined` if mosquitto had no access control or a password or ACL
+   * The users and grants to import, or `undefined` if the node needs no users or a password or ACL
    * file is malformed.
    */
   readonly rules: Imported | undefined;
+  /** The client certificates that are in the CRLs. */
+  readonly revoked: readonly CertificateId[];
   readonly bridges: readonly PlannedBridge[];
 }
 
@@ -34,12 +38,30 @@ export function planOf(conf: Conf, dataDir: string): Plan {
   draft.set("data-dir", dataDir);
   const listeners = planListeners(conf, draft);
   const auth = planAuth(conf, listeners, draft);
+  const revoked = planRevocations(conf, listeners, draft);
   planLocalClients(conf, listeners, auth, draft);
   planLimits(conf, listeners, draft);
   const bridges = planBridges(conf);
   const rules = checkRules(auth);
+  const isForAnonymous = (one: AccessChange): boolean =>
+    one.op === "grant" && [ANONYMOUS, EVERYONE].includes(one.to);
+  if (auth.isAnonymous && rules?.changes.some(isForAnonymous) === false)
+    draft.addVerdict(
+      undefined,
+      "differs",
+      "clients without a name may use no topic, so the node refuses their connections; jangada grant @anonymous lets them in",
+    );
   for (const line of conf.lines) if (!line.hasVerdict) addDefaultVerdict(line);
-  const plan = { conf, settings: draft.settings, remarks: draft.remarks, listeners, auth, rules, bridges };
+  const plan = {
+    conf,
+    settings: draft.settings,
+    remarks: draft.remarks,
+    listeners,
+    auth,
+    rules,
+    revoked,
+    bridges,
+  };
   try {
     if (errorCount(plan) === 0)
       parseServeConfig(JSON.stringify(Object.fromEntries(draft.settings)), "the new settings");

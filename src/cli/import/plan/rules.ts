@@ -86,7 +86,7 @@ export function translated(
 
 /**
  * Validates mosquitto's password and ACL files, and returns the users and permissions that importing them
- * into an empty cluster would create. Returns `undefined` if mosquitto had no access control, or if a file is
+ * into an empty cluster would create. Returns `undefined` if the node needs no users, or if a file is
  * malformed. A malformed file also adds an error to the import report.
  */
 export function checkRules(auth: AuthPlan): Imported | undefined {
