@@ -24,12 +24,12 @@ export interface ReplyParts {
   readonly broker: Pick<NodeBroker, "state" | "submit">;
   readonly gate: Gate;
   readonly cluster?: Pick<ClusterControl, "readBarrier">;
-  readonly consumers?: RequestHolders;
+  readonly requestHolders?: RequestHolders;
 }
 
 export async function holdsRequest(parts: ReplyParts, identity: Identity, topic: string): Promise<boolean> {
   const catchUp = async (): Promise<void> => parts.cluster?.readBarrier();
-  return (await parts.consumers?.holdsRequest(identity, topic, catchUp)) ?? false;
+  return (await parts.requestHolders?.holdsRequest(identity, topic, catchUp)) ?? false;
 }
 
 /** Notes that a client needs a grant to reply. From cluster version 12, it throws `not_authorized`. */

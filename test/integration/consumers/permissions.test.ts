@@ -29,13 +29,13 @@ async function reader(name: string, ...filters: readonly string[]): Promise<Api>
 }
 
 describe("pulling jobs from a consumer", () => {
-  it("is allowed only for the consumer's own user and for users who may read all of its filters", async () => {
+  it("is allowed only for the consumer's own user and for its named workers", async () => {
     const [own, whole, part] = [
       await reader("own", "shop/a"),
       await reader("whole", "shop/#"),
       await reader("part", "shop/a"),
     ];
-    await root.add("shop", { as: "own" });
+    await root.add("shop", { as: "own", workers: ["whole"] });
     await root.publish("shop/b", "hidden");
     await root.publish("shop/a", "1", "2");
     const jobs = [...(await own.pull("shop", "max=1")), ...(await whole.pull("shop"))];
@@ -59,11 +59,12 @@ describe("pulling jobs from a consumer", () => {
   });
 
   it("fails when the permission is revoked during a long poll", async () => {
-    const worker = await reader("fired", "work/#");
-    await root.add("work");
+    const worker = await reader("fired");
+    await root.do("PATCH /access/users?name=fired", { groups: ["@crew"] });
+    await root.add("work", { workers: ["@crew"] });
     const pulled = worker.ask("POST /consumers/work/pull?wait=300");
     await root.shows("work", { waitingPulls: 1 });
-    await revoke("fired", "work/#");
+    await root.do("PATCH /access/users?name=fired", { groups: [] });
     expect((await pulled).outcome).toBe("not_authorized");
     await root.publish("work/a", "1");
     expect(await root.pull("work")).toMatchObject([{ attempt: 1 }]);
@@ -72,7 +73,7 @@ describe("pulling jobs from a consumer", () => {
   it("counts as a connection of its user while it waits", async () => {
     const worker = await reader("limited", "few/#");
     await root.do("PATCH /access/limits?to=limited", { connections: 1 });
-    await root.add("few");
+    await root.add("few", { workers: ["limited"] });
     const pulled = worker.pull("few", "wait=300");
     await root.shows("few", { waitingPulls: 1 });
     expect((await worker.ask("POST /consumers/few/pull?wait=1")).outcome).toBe("quota_exceeded");

@@ -81,7 +81,7 @@ it.each([
 
 it("a worker with a deny rule gets the other jobs, and cannot complete a denied one", async () => {
   const { root, ann, add, remove } = await stage("jobs/#");
-  await root.add("jobs");
+  await root.add("jobs", { workers: ["ann"] });
   await root.publish("jobs/x", "early");
   const [early] = receiptsOf(await ann.pull("jobs"));
   await add("deny", "jobs/x");

@@ -28,7 +28,7 @@ it("the printed commands keep the workers and responders of version 11 working a
   await atEdge.do(REPLY, "done");
   const { commands = [] } = (await site.steps()) ?? {};
   expect(commands).toEqual([
-    "jangada consumer set jobs --worker ana --worker 'bob b'",
+    "jangada consumer set jobs --worker 'bob b' --worker ana",
     "jangada grant 'bob b' write '$reply/#'",
   ]);
   expect(await site.steps(monitor)).toBeUndefined();

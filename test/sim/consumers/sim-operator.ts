@@ -1,6 +1,6 @@
 /** A simulated operator who adds, changes, pauses, rewinds and deletes consumers, and retries dead letters. It resumes them all at the end. */
 
-import { SET_ASIDE_SINCE } from "../../../src/state-machine/cluster-version.js";
+import { SAFE_ACCESS_SINCE, SET_ASIDE_SINCE } from "../../../src/state-machine/cluster-version.js";
 import {
   type Command,
   type ConsumerSettings,
@@ -57,7 +57,9 @@ export class SimOperator {
   #add(life: Life, name: string): Command {
     const user = life.broker.state.access.isClosed ? this.#chance.pick(USERS) : "";
     const seek = this.#chance.pick([null, this.#position(life)]);
-    const settings = this.#settings(user);
+    // From cluster version 12, the user that the workers sometimes pull as must be named.
+    const workers = life.broker.state.clusterVersion >= SAFE_ACCESS_SINCE && { workers: ["screen1"] };
+    const settings = { ...this.#settings(user), ...workers };
     const isBlamed = life.broker.state.clusterVersion >= SET_ASIDE_SINCE && this.#chance.of(0.7);
     return putOf(
       { name, revision: 0, settings: isBlamed ? { ...settings, giveUpMs: GIVE_UP_MS } : settings },

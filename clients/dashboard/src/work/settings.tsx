@@ -68,6 +68,7 @@ export function Settings({ consumer }: { readonly consumer: Consumer }): VNode {
     "When its backlog is full":
       consumer.whenFull === "refuse" ? "refuses publishes" : "loses the oldest messages",
     "Runs as user": consumer.as,
+    "Named workers": consumer.workers ?? [],
     Created: new Date(consumer.createdAt).toLocaleString(undefined, {
       dateStyle: "medium",
       timeStyle: "short",
