@@ -363,6 +363,7 @@ it("a worker and a reader of $SYS see only what their grants allow, and no admin
   await admin.grant("worker", ["write"], "lamp/+");
   await admin.grant("watcher", ["read"], "$SYS/#");
   await bury("mailer", "jobs/mail", { to: "rui" }, "mailbox is full", asAdmin);
+  await asAdmin("PATCH", "/consumers/mailer", { workers: ["worker"] });
   for (const topic of ["jobs/later", "lamp/off", "secret"])
     await asAdmin("POST", `/topic/messages?topic=${topic}&delay=1h`);
   const logIn = async ({ name, password }: Account): Promise<void> => {

@@ -52,7 +52,7 @@ describe("pulling jobs from a consumer", () => {
         await part.ask(line.replace("*", "none"), body),
       ];
       expect(there.status).toBe(403);
-      expect(there.json.detail.replace("shop", "none")).toBe(missing.json.detail);
+      expect(there.json.detail.replaceAll("shop", "none")).toBe(missing.json.detail);
     }
     expect(await own.ack("shop", { done: receiptsOf(jobs) })).toEqual([]);
     expect(await root.do("PATCH /consumers/shop", { seek: "earliest" })).toMatchObject({ lag: 2 });

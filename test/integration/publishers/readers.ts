@@ -111,7 +111,11 @@ function appStream(options: Partial<StreamOptions>): Reader {
 
 async function pulled(attempt: Attempt, login: Login, query: string) {
   const { stage, name } = attempt;
-  await stage.json(ROOT, `PUT /consumers/${name}`, { filters: FILTERS, from: "earliest" });
+  await stage.json(ROOT, `PUT /consumers/${name}`, {
+    filters: FILTERS,
+    from: "earliest",
+    workers: ["@users"],
+  });
   type Pulled = { messages: (Seen & { receipt: string })[] };
   const messages: Pulled["messages"] = [];
   while (messages.length < TOPICS.length)

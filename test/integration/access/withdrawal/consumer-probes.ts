@@ -9,7 +9,7 @@ type Probe = Way["run"];
 /** Returns the settings that decide who may pull from a consumer. */
 type Workers = (visit: Visit) => Promise<object>;
 
-export const ANY_READER: Workers = async () => ({});
+export const ANY_USER: Workers = async () => ({ workers: ["@users"] });
 export const NAMED_WORKER: Workers = async ({ guest }) => ({ workers: [guest.user] });
 /** A consumer presents no token, so its user needs grants of its own. */
 export const AS_GUEST: Workers = async (visit) => {
@@ -98,7 +98,7 @@ export const pullsAgain =
 export const completes =
   (request: (consumer: string, receipt: string) => readonly [string, object]): Probe =>
   async (visit) => {
-    const consumers = await addConsumers(visit, ANY_READER);
+    const consumers = await addConsumers(visit, ANY_USER);
     await visit.publish();
     const done = [];
     for (const consumer of consumers) {
