@@ -62,7 +62,7 @@ export const REQUEST_ERRORS = {
   },
   forbidden: {
     status: 403,
-    text: "pages of this origin may not change anything here; name it in --cors-origins",
+    text: "the page's origin is not in --cors-origins, or the request came through a proxy to a node without users",
   },
   login_required: {
     status: 401,
@@ -129,7 +129,7 @@ export const REQUEST_ERRORS = {
     status: 421,
     text: "this node does not accept the name in the Host header: name it in --http-hosts, or use an IP address or localhost",
     manual:
-      "This check protects a node on loopback against DNS rebinding; see [proxies](reference/configuration.md#behind-a-reverse-proxy).",
+      "This check protects an open node, and any node on loopback, against DNS rebinding; see [proxies](reference/configuration.md#behind-a-reverse-proxy).",
   },
   topic_not_found: {
     status: 404,

@@ -89,6 +89,7 @@ export interface ServeConfig {
   /** Addresses and networks whose connections may begin with a PROXY header. */
   readonly proxyProtocolFrom: readonly string[];
   readonly allowAnonymous: boolean;
+  readonly ignoreUnknownUsers: boolean;
   /**
    * The URL of an external HTTP service that authenticates clients. The next two fields name the files needed
    * to call it: a secret shared with the service, and the CA certificate that verifies the service.

@@ -122,6 +122,12 @@ const identity = {
     defaultValue: false,
     help: "give unauthenticated clients full access even if --host is not loopback or they come through a proxy, until the first user is added",
   },
+  ignoreUnknownUsers: {
+    name: "ignore-unknown-users",
+    kind: toggle(),
+    defaultValue: false,
+    help: "treat an MQTT client as anonymous, instead of refusing it, if no user with a password has the name that it sends; tokens and a login service still apply",
+  },
   corsOrigins: {
     name: "cors-origins",
     kind: origins(),

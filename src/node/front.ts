@@ -399,6 +399,7 @@ export class Front {
       ...monitoring,
       broker,
       consumers: serving.consumers.pulls,
+      requestHolders: serving.consumers.pulls,
       presences: serving.presences,
       requests: serving.requests,
       payloadBytesMax: payloadLimit(config),

@@ -21,6 +21,7 @@ import type { DamageControl } from "../../services/overview/health/damage.js";
 import type { Overview } from "../../services/overview/overview.js";
 import type { Meters } from "../../services/overview/statistics/meters.js";
 import type { PresenceService } from "../../services/presences.js";
+import type { RequestHolders } from "../../services/requests/replies.js";
 import type { Requests } from "../../services/requests/requests.js";
 import type { RetentionControl } from "../../services/retention/control.js";
 import type { Eraser } from "../../services/retention/eraser.js";
@@ -135,6 +136,7 @@ export interface NodeServices {
   readonly cluster: ClusterControl;
   readonly gate: Gate;
   readonly consumers: ConsumerPort;
+  readonly requestHolders?: RequestHolders;
   readonly presences: Pick<PresenceService, "hold">;
   readonly requests: Pick<Requests, "send" | "abandon">;
   readonly monitoring: Monitoring;

@@ -81,11 +81,12 @@ export function authenticate(
  *
  * - A password without a user name, unless an external authentication service could check it.
  * - A password next to a client certificate, unless the named user really has a password.
+ * - With `--ignore-unknown-users`, any name whose user has no password.
  *
  * A password that looks like a JWT or the local administrator's secret is always used.
  */
 function credentialsOf(
-  { broker, gate }: ServerContext,
+  { broker, gate, ignoreUnknownUsers }: ServerContext,
   connect: ConnectPacket,
   { channel }: Connection,
 ): Credentials | null {
@@ -96,7 +97,8 @@ function credentialsOf(
   const given = { kind: "password", user, password, clientId: connect.clientId } as const;
   if (needsNoName(password)) return given;
   const isNameless = user === "" && !(gate.hasLoginService && password.length > 0);
-  if (channel.certificate === null) return isNameless ? null : given;
+  const isMadeUp = ignoreUnknownUsers && !gate.hasLoginService && !broker.state.access.user(user)?.password;
+  if (channel.certificate === null) return isNameless || isMadeUp ? null : given;
   return password.length > 0 && broker.state.access.user(user)?.password ? given : channel.certificate;
 }
 

@@ -26,7 +26,7 @@ import type { RefusedConnects } from "./refusal-notices.js";
 import type { SessionCloser, TimedOutOpens } from "./session-closer.js";
 import type { SysBoard } from "./sys/sys-board.js";
 
-export interface MqttServerOptions extends TransportOptions, Pick<ReplyParts, "cluster" | "consumers"> {
+export interface MqttServerOptions extends TransportOptions, Pick<ReplyParts, "cluster" | "requestHolders"> {
   readonly broker: NodeBroker;
   readonly presences: Pick<PresenceService, "hold">;
   readonly gate: Gate;
@@ -48,6 +48,8 @@ export interface MqttServerOptions extends TransportOptions, Pick<ReplyParts, "c
   readonly connectionsMax: number;
   /** Whether publishing to a missing topic creates it. */
   readonly autoCreate: boolean;
+  /** Whether a client is anonymous if no user with a password has the name that it sends. */
+  readonly ignoreUnknownUsers?: boolean;
   /** The limit on open sockets, which all protocol servers share. */
   readonly sockets: SocketBudget;
   /** The limit on buffered bytes, which all protocol servers share. */

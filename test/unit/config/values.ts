@@ -30,6 +30,7 @@ export const other: { readonly [Key in keyof ServeConfig]: readonly [string, Ser
   httpsPort: ["443", 443],
   proxyProtocolFrom: ["10.0.0.0/8, fd00::1", ["10.0.0.0/8", "fd00::1"]],
   allowAnonymous: ["true", true],
+  ignoreUnknownUsers: ["true", true],
   loginUrl: ["https://app.example/login", "https://app.example/login"],
   loginSecretFile: ["/run/secrets/login", "/run/secrets/login"],
   loginCa: ["ca.pem", "ca.pem"],

@@ -10,7 +10,7 @@ import { addUser, formatGrant, formatImported, importAccess } from "../../access
 import { noteClosed } from "../../access/warnings.js";
 import { noteWarning, oneLine } from "../../base/output.js";
 import { clientOf } from "../../remote/api.js";
-import { clusterOf, isOpen } from "../../remote/node-facts.js";
+import { clusterOf } from "../../remote/node-facts.js";
 import { formatAclReport } from "../plan/acl-report.js";
 import type { Plan } from "../plan/plan.js";
 import { ADMINISTRATOR, filesOf, NO_PERMISSIONS, passwordLines, translated } from "../plan/rules.js";
@@ -25,13 +25,15 @@ export async function applyAccess(run: ImportRun, plan: Plan, settingsPath: stri
   const { base, isDry } = run;
   const { auth } = plan;
   const present = await clientOf(base).access.export({ withHashes: true });
-  if (auth.isOpen) {
-    if (present.users.length > 0 && !(await isOpen(base)))
-      noteWarning(
-        "mosquitto let every client in, but this cluster has users; jangada grant @everyone read,write '#' opens its topics to clients without a name",
-      );
+  // Do not open the topics of a cluster that somebody else has closed.
+  const isOthers = !present.users.some(({ name }) => name === ADMINISTRATOR);
+  if (auth.hasNoRules && isOthers && present.users.length + present.issuers.length > 0) {
+    noteWarning(
+      "mosquitto let every client in, but this cluster has users; jangada grant @everyone read,write '#' opens its topics to clients without a name",
+    );
     return;
   }
+  if (auth.isOpen) return;
   const hashes = new Map(present.users.map(({ name, passwordHash }) => [name, passwordHash]));
   const hasGrants = present.grants.length + present.issuers.length > 0;
   const lines = passwordLines(auth);

@@ -2,14 +2,15 @@
  * Plans the import of authentication and authorization. mosquitto can configure them per listener, whereas a
  * cluster has one set of rules.
  */
+import { isLoopback } from "../../../config/hosts.js";
 import type { ConfLine, Section } from "../conf/line.js";
 import { PLUGIN_OPTION } from "../conf/options.js";
 import { readText } from "../conf/paths.js";
 import type { Conf } from "../conf/read-conf.js";
 import { addBackendVerdicts } from "./auth-plugins.js";
+import { identityLineOf, planClientCertificates } from "./certificates.js";
 import { type Draft, fileOfLine } from "./draft.js";
-import { isAnonymousByDefault, type Listener } from "./listeners.js";
-import { authoritiesOfLine } from "./tls-files.js";
+import { isAnonymousByDefault, keepPagesOut, type Listener } from "./listeners.js";
 
 export interface RulesFile {
   readonly line: ConfLine;
@@ -19,6 +20,8 @@ export interface RulesFile {
 
 export interface AuthPlan {
   /** Whether mosquitto had no access control, so that any client could do anything with any credentials. */
+  readonly hasNoRules: boolean;
+  /** Whether the node needs no users either, because only the programs of its machine can reach it. */
   readonly isOpen: boolean;
   readonly isAnonymous: boolean;
   readonly passwords: readonly RulesFile[];
@@ -40,8 +43,12 @@ interface ListenerAuth {
   /** The effective value of `allow_anonymous`, after applying mosquitto's default. */
   readonly allowsAnonymous: boolean;
   readonly needsCertificate: boolean;
+  /** Whether the certificate names the user, in which case mosquitto checks no password. */
+  readonly usesCertificateName: boolean;
 }
 
+/** Matches an ACL that has rules for particular user names. */
+const NAMES_USERS = /^\s*(?:user\s|pattern\s.*%u)/m;
 const PLUGINS = ["auth_plugin", "plugin", "global_plugin"];
 const HARMLESS_PLUGINS = /persist[-_]sqlite|sparkplug[-_]aware/;
 
@@ -50,18 +57,41 @@ export function planAuth(conf: Conf, listeners: readonly Listener[], draft: Draf
   const isAnonymous =
     guards.length > 0 && guards.every((one) => one.allowsAnonymous && !one.needsCertificate);
   const hasUnknownRules = guards.length === 0 || guards.some((one) => one.hasUnknownRules);
-  const hasPasswords = guards.some(({ passwords }) => passwords.length > 0);
+  const importsPasswords = guards.some(({ passwords }) => passwords.length > 0);
   const hasAcl = guards.some(({ acls }) => acls.length > 0);
-  const isOpen = isAnonymous && !hasUnknownRules && !hasPasswords && !hasAcl;
-  if (isOpen) draft.set("allow-anonymous", true);
+  const hasNoRules = isAnonymous && !hasUnknownRules && !importsPasswords && !hasAcl;
+  // Every client can manage a node without users, so it must be out of the reach of other machines and sites.
+  const isOpen =
+    hasNoRules && listeners.every(({ host, setting }) => isLoopback(host) && !setting.startsWith("http"));
+  const believesNames =
+    isAnonymous && !hasUnknownRules && guards.some(({ passwords }) => passwords.length === 0);
+  if (believesNames && !isOpen) draft.set("ignore-unknown-users", true);
+  if (isAnonymous) keepPagesOut(draft);
   for (const guard of guards) {
-    sayOfAnonymous(guard, { isOpen, isAnonymous }, draft);
-    takeClientCertificates(conf, guard, draft);
+    const { listener, passwords, allowsAnonymous } = guard;
+    sayOfAnonymous(conf, guard, { isOpen, isAnonymous }, draft);
+    const needsPassword = passwords.length > 0 || (guard.hasUnknownRules && !guard.usesCertificateName);
+    planClientCertificates(
+      conf,
+      listener,
+      { needsPassword, allowsAnonymous, importsPasswords, hasAcl },
+      draft,
+    );
   }
   const passwords = takePasswords(conf, guards, draft);
   const acl = takeAcl(conf, guards, draft);
+  if (acl !== undefined && believesNames && passwords.length === 0 && NAMES_USERS.test(acl.text))
+    acl.line.addVerdict(
+      "opener",
+      "without a password file mosquitto believed any name, whereas here such clients get the rules of clients without a name, and not those of their user; give them passwords with mosquitto_passwd, and add password_file",
+    );
+  if (guards.some((one) => one.hasUnknownRules))
+    acl?.line.addVerdict(
+      "opener",
+      "a plugin may have forbidden what this file allows; remove the line and grant what is needed with jangada grant, or remove the plugin",
+    );
   for (const [line, options] of conf.plugins) sayOfPlugin(line, options);
-  return { isOpen, isAnonymous, passwords, acl, hasUnknownRules };
+  return { isOpen, hasNoRules, isAnonymous, passwords, acl, hasUnknownRules };
 }
 
 /**
@@ -102,19 +132,23 @@ function guardOf(conf: Conf, listener: Listener): ListenerAuth {
   const anonymousLine = section.get("listener_allow_anonymous") ?? own.get("allow_anonymous");
   const hasAuthentication = passwords.length > 0 || hasUnknownRules || own.all("psk_file").length > 0;
   const isEncrypted = isTls || section.all("enable_proxy_protocol").length > 0;
+  const needsCertificate = isEncrypted && section.get("require_certificate")?.isTrue === true;
+  const usesCertificateName = needsCertificate && identityLineOf(section) !== undefined;
   return {
     listener,
-    passwords,
+    passwords: usesCertificateName ? [] : passwords,
     acls: filesOf("acl"),
     hasUnknownRules,
     anonymousLine,
     allowsAnonymous:
       anonymousLine?.isTrue ?? (isAnonymousByDefault(conf) && !(conf.version === "1.6" && hasAuthentication)),
-    needsCertificate: isEncrypted && section.get("require_certificate")?.isTrue === true,
+    needsCertificate,
+    usesCertificateName,
   };
 }
 
 function sayOfAnonymous(
+  conf: Conf,
   guard: ListenerAuth,
   all: Pick<AuthPlan, "isOpen" | "isAnonymous">,
   draft: Draft,
@@ -123,16 +157,16 @@ function sayOfAnonymous(
   if (all.isOpen)
     draft.addVerdict(
       line,
-      "opener",
-      "allow-anonymous: true lets every client in, as mosquitto did, and also lets it manage the node over HTTP; jangada user add admin ends both",
+      "differs",
+      "every program of this machine gets in, as in mosquitto, and can also manage the node; jangada user add admin ends both",
     );
   else if (all.isAnonymous) {
     draft.addVerdict(line, "carried", "clients without a name get the grants of @anonymous and @everyone");
-    if (passwords.length === 0)
+    if (passwords.length === 0 && !guard.hasUnknownRules)
       draft.addVerdict(
         line,
-        "differs",
-        "without a password file mosquitto believed any name; here a client that sends a name needs a password: jangada user add NAME",
+        "carried",
+        "ignore-unknown-users: so do clients with a made-up name or password",
       );
   } else if (guard.needsCertificate)
     line?.addVerdict("carried", `clients of port ${listener.port} must log in`);
@@ -142,6 +176,12 @@ function sayOfAnonymous(
       "dropped",
       `all ports have the same rules and another listener asks for a login, so clients of port ${listener.port} need one too; give them one with jangada user add, or open topics on every port, also to the network, with jangada grant @anonymous`,
     );
+  else if (conf.version === "1.6" && passwords.length === 0 && !guard.hasUnknownRules)
+    draft.addVerdict(
+      line,
+      "dropped",
+      "without a password file mosquitto 1.6 let in every client that sent a name, and a node lets in none; set allow_anonymous true, or add password_file",
+    );
   else if (line !== undefined || passwords.length > 0 || guard.hasUnknownRules)
     line?.addVerdict("carried", "clients must log in");
   else
@@ -150,61 +190,6 @@ function sayOfAnonymous(
       "differs",
       "mosquitto 2 lets no client in without allow_anonymous or a password file, and neither does the node; add users with jangada user add, or --mosquitto-version 1.6 if the file is of that version",
     );
-}
-
-function takeClientCertificates(conf: Conf, guard: ListenerAuth, draft: Draft): void {
-  const { section, isTls } = guard.listener;
-  const required = section.get("require_certificate");
-  if (!guard.needsCertificate || required === undefined) return;
-  const byName = section.get("use_identity_as_username");
-  const bySubject = section.get("use_subject_as_username");
-  const isIdentity = byName?.isTrue || bySubject?.isTrue;
-  if (!isTls) {
-    required.addVerdict(
-      "dropped",
-      "a node reads no certificate from a PROXY header; let the proxy pass TLS through, or give the clients passwords",
-    );
-    return;
-  }
-  if (!isIdentity && (guard.passwords.length > 0 || guard.hasUnknownRules || !guard.allowsAnonymous)) {
-    // This mosquitto listener required both a client certificate and a password. Do not import its CA as
-    // `tls-client-ca`, because Jangada would then let a client in with the certificate alone.
-    required.addVerdict(
-      "opener",
-      "a node cannot ask for both a certificate and a password, so the password alone lets a client in; to keep both, check the certificates at a proxy",
-    );
-    for (const line of section.all("cafile", "capath"))
-      line.addVerdict("dropped", `client certificates are not checked; see ${required.place}`);
-    return;
-  }
-  takeClientCa(conf, section, required, draft);
-  required.addVerdict(
-    "opener",
-    "a certificate is one way to log in, and a user with a password needs none; give passwords only to the users who may connect without one",
-  );
-  if (byName?.isTrue)
-    byName.addVerdict("carried", "the certificate's CN is the user, unless that user has a password");
-  else
-    (bySubject?.isTrue ? bySubject : required).addVerdict(
-      "differs",
-      "the certificate's CN is the user here; grant the permissions to these names or to @users with jangada grant",
-    );
-}
-
-function takeClientCa(conf: Conf, section: Section, required: ConfLine, draft: Draft): void {
-  const file = section.get("cafile");
-  const folder = section.get("capath");
-  const remedy = "put the authorities' certificates in one file, and set tls-client-ca to it";
-  folder?.addVerdict("dropped", `a node reads no folder of authorities; ${remedy}`);
-  if (file === undefined) {
-    required.addVerdict("dropped", `there is no cafile, so no certificate logs in; ${remedy}`);
-    return;
-  }
-  const path = conf.locate(file.value);
-  const taken = draft.settings.get("tls-client-ca");
-  if (taken !== undefined && taken !== path)
-    file.addVerdict("dropped", `a node has one file of authorities, and takes ${taken}; ${remedy}`);
-  else if (authoritiesOfLine(conf, file) !== undefined) draft.set("tls-client-ca", path, file);
 }
 
 function read(conf: Conf, line: ConfLine): RulesFile | undefined {
@@ -219,14 +204,18 @@ function takePasswords(conf: Conf, guards: readonly ListenerAuth[], draft: Draft
     if (file === undefined) continue;
     files.set(file.path, files.get(file.path) ?? file);
     line.addVerdict("carried", `the users of ${file.path}, with their passwords`);
+    // A listener that believed any name let these users in anyway. One with certificates has its own verdict.
     const other = guards.find(
-      ({ passwords }) => !passwords.some(({ value }) => conf.locate(value) === file.path),
+      ({ passwords, allowsAnonymous, needsCertificate, hasUnknownRules }) =>
+        !needsCertificate &&
+        !(allowsAnonymous && passwords.length === 0 && !hasUnknownRules) &&
+        !passwords.some(({ value }) => conf.locate(value) === file.path),
     );
     if (other !== undefined)
       draft.addVerdict(
         line,
         "opener",
-        `all ports have the same users, so these can also log in at port ${other.listener.port}; lock out those who must not with jangada user block`,
+        `all ports have the same users, so these could also log in at port ${other.listener.port}; give both listeners the same password file, or a node each`,
       );
   }
   return [...files.values()];
@@ -257,7 +246,7 @@ function takeAcl(conf: Conf, guards: readonly ListenerAuth[], draft: Draft): Rul
         );
         line.addVerdict(
           "opener",
-          `the clients of port ${listener.port} get the permissions of ${path}; check them with jangada access why`,
+          `the clients of port ${listener.port} would get the permissions of ${path}; give both listeners the same ACL file, or a node each`,
         );
       } else if (file !== undefined) line.addVerdict("carried", `the rules of ${path}`);
     }
