@@ -290,10 +290,10 @@ it("with 10,000 users, an administrator can page through the list, find one user
 });
 
 it("the API reference sends its trial requests as the logged-in user", async () => {
-  await open("docs");
+  // Swagger UI renders only the visible part of a long list, so go to the route with a deep link.
+  await open("docs#/access/listLimits");
   await shows("#login", "as root");
   const route = page.locator(".opblock-get", { hasText: "/access/limits" });
-  await route.getByRole("button").first().click();
   for (const name of ["Try it out", "Execute"]) await route.getByRole("button", { name }).click();
   await shows(".live-responses-table", "@devices");
 });
