@@ -5,6 +5,7 @@
 
 import { hasCode } from "../../../../clients/js/src/base/errors.js";
 import { type AccessGrant, ADMINS, EVERYONE, USERS } from "../../../base/access/model.js";
+import { whyNoMatch } from "../../../base/access/unmatchable.js";
 import type { Imported, MosquittoFiles } from "../../../services/security/mosquitto-files.js";
 import { addUser, formatGrant, formatImported, importAccess } from "../../access/api.js";
 import { noteClosed } from "../../access/warnings.js";
@@ -158,9 +159,14 @@ async function importSome(
   grants: readonly AccessGrant[],
   denials: readonly AccessGrant[],
 ): Promise<void> {
-  for (const { to, right, filter } of denials) await clientOf(base).denyRules.add(to, right, filter);
+  // A node refuses a single rule that can match nothing, and leaving it out changes nobody's access.
+  const matching = (op: "grant" | "deny", rules: readonly AccessGrant[]): AccessGrant[] =>
+    rules.filter((rule) => whyNoMatch(op, rule) === undefined);
+  for (const { to, right, filter } of matching("deny", denials))
+    await clientOf(base).denyRules.add(to, right, filter);
   if (files.passwords !== undefined) await importAll(base, { ...files, acl: NO_PERMISSIONS });
-  for (const { to, right, filter } of grants) await clientOf(base).grants.add(to, right, filter);
+  for (const { to, right, filter } of matching("grant", grants))
+    await clientOf(base).grants.add(to, right, filter);
 }
 
 /**

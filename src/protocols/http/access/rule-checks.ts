@@ -1,29 +1,15 @@
 /** Refuses new grants and deny rules that can match nothing, and warns about those that are probably mistakes. */
 import { placeholderWarnings } from "../../../base/access/filters.js";
-import {
-  type AccessChange,
-  type AccessGrant,
-  ADMINS,
-  ANONYMOUS,
-  BUILT_IN_GROUPS,
-} from "../../../base/access/model.js";
+import { type AccessChange, type AccessGrant, ADMINS, BUILT_IN_GROUPS } from "../../../base/access/model.js";
 import type { AccessRules } from "../../../base/access/rules.js";
+import { whyNoMatch } from "../../../base/access/unmatchable.js";
 import { invalid } from "../../../base/errors.js";
-import {
-  ALARMS_PREFIX,
-  CLIENTS_PREFIX,
-  DEAD_PREFIX,
-  isTopicFilter,
-  PINS_PREFIX,
-  REPLY_PREFIX,
-} from "../../../base/topic-names/topic-name.js";
+import { isTopicFilter } from "../../../base/topic-names/topic-name.js";
 import { suggestion } from "../../../config/nearest.js";
 import { describeAccessChange, quoteIfNeeded } from "./changes.js";
 
 type NewRule = AccessGrant & { readonly op: "grant" | "deny" };
 
-/** The first levels of the broker's own topics. No other topic begins with `$`. */
-const RESERVED = ["$SYS/", ALARMS_PREFIX, CLIENTS_PREFIX, DEAD_PREFIX, PINS_PREFIX, REPLY_PREFIX];
 const WARNINGS_MAX = 20;
 /** The most names among which a similar one is searched, because each comparison takes microseconds. */
 const SIMILAR_NAMES_MAX = 1_000;
@@ -32,22 +18,10 @@ function isNewRule(change: AccessChange): change is NewRule {
   return change.op === "grant" || change.op === "deny";
 }
 
-function whyNoMatch({ op, to, filter }: NewRule): string | undefined {
-  if (op === "deny" && to === ADMINS) return "administrators are exempt from deny rules";
-  if (op === "grant" && to === ANONYMOUS && filter.replaceAll("%%", "").includes("%u"))
-    return "an unauthenticated client has no name for %u";
-  if (!filter.startsWith("$") || RESERVED.some((prefix) => `${filter}/`.startsWith(prefix))) return undefined;
-  if (filter.startsWith("$share/"))
-    return "a shared subscription is checked by its filter, so leave out $share/NAME/";
-  if (filter.startsWith("$delayed/"))
-    return "a delayed message is checked by its topic, so leave out $delayed/SECONDS/";
-  return `the only topics that begin with $ are under ${RESERVED.join(", ")}`;
-}
-
 /** Throws `invalid_request` if the changes add a grant or a deny rule that can never apply. Stored ones may stay. */
 export function assertRulesCanMatch(rules: AccessRules, changes: readonly AccessChange[]): void {
   for (const rule of changes.filter(isNewRule)) {
-    const why = isTopicFilter(rule.filter) ? whyNoMatch(rule) : undefined;
+    const why = isTopicFilter(rule.filter) ? whyNoMatch(rule.op, rule) : undefined;
     if (why === undefined) continue;
     const stored = rule.op === "grant" ? rules.grantsTo(rule.to) : rules.denialsTo(rule.to);
     if (!stored.some(({ right, filter }) => right === rule.right && filter === rule.filter))

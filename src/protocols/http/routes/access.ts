@@ -26,8 +26,6 @@ import { removalsSchema } from "./removals.js";
 import { countSchema, type Route, route, WRITE_ERRORS } from "./route.js";
 import { limitRoutes } from "./user-limits.js";
 
-export { signingKeyChanges } from "../access/commit.js";
-
 const differenceSchema = z
   .object({
     line: countSchema,
