@@ -2,6 +2,7 @@
  * Defines the interface that the MQTT and HTTP servers implement. A protocol server decodes client input into
  * commands, and encodes message batches for subscribers.
  */
+import type { CertificateId } from "../base/access/model.js";
 import type { MqttFacts } from "../services/overview/clients/own-clients.js";
 import type { MeteredSubscriber } from "../services/overview/statistics/lags.js";
 
@@ -22,6 +23,8 @@ export interface ClientView {
 /** A connected client, cheap to list: its details are computed on demand. */
 export interface ConnectedClient extends MeteredSubscriber {
   view(): ClientView;
+  /** Returns the client certificate with which it has authenticated, if any. */
+  certificate?(): CertificateId | undefined;
   mqttFacts?(): MqttFacts;
 }
 

@@ -62,11 +62,10 @@ function factLines({ connection, session, will, events }: Report): readonly stri
   // A session does not record why its connection ended, so its time may be late too.
   const orEarlier = disconnect === undefined || isNoticedLater(disconnect) ? " or earlier" : "";
   const isOffline = connection === null && (session?.node ?? null) === null;
+  const certificate = connection?.certificate ?? session?.certificate;
   const facts = {
     user: connection?.user ?? (last?.user || session?.user),
-    certificate:
-      session?.certificate &&
-      `serial number ${session.certificate.serial}, from ${session.certificate.issuer}`,
+    certificate: certificate && `serial number ${certificate.serial}, from ${certificate.issuer}`,
     address: connection?.address,
     protocol: connection?.protocol && `${connection.protocol}${connection.encrypted ? " with TLS" : ""}`,
     "keep-alive":

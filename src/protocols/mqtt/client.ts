@@ -2,6 +2,7 @@
  * A connected MQTT client, from CONNACK until its connection closes. It dispatches incoming packets and owns
  * the components that handle them. State that outlives the connection is in the replicated session.
  */
+import type { CertificateId } from "../../base/access/model.js";
 import type { MqttFacts } from "../../services/overview/clients/own-clients.js";
 import type { ConnectionBacklog } from "../../services/overview/statistics/lags.js";
 import type { Meter } from "../../services/overview/statistics/meters.js";
@@ -210,6 +211,10 @@ export class Client
       subscriptions: this.subscriptions.all().map(fullFilterOf).sort(),
       behind: this.#delivery?.isBehind ?? false,
     };
+  }
+
+  certificate(): CertificateId | undefined {
+    return this.access.identity.certificates?.[0];
   }
 
   mqttFacts(): MqttFacts {

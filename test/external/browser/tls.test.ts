@@ -111,6 +111,20 @@ it("after a renewal, the node serves the new certificate, and `jangada doctor` a
     );
 });
 
+it("revoking a device locks out curl and mosquitto_pub with its old files, and its replacement gets in", async () => {
+  await shell("mkdir lost && cp -r certs lost");
+  expect(await follow("Revoking a certificate")).toMatch(
+    /^(revoked the certificate \w+ from CN=Jangada CA \w+\n){2}/,
+  );
+  const files = "--cert certs/clients/dev-17.pem --key certs/clients/dev-17.key";
+  expect(await shell(`cd lost; curl --cacert certs/ca.pem ${files} ${origin}/login`)).toContain(
+    "was revoked",
+  );
+  const publish = `mosquitto_pub --cafile certs/ca.pem ${files} -h localhost -p ${env["JANGADA_MQTTS_PORT"]} -t devices/dev-17/by -m x`;
+  await expect(shell(`cd lost; ${publish}`)).rejects.toThrow("Refused");
+  await shell(publish);
+});
+
 it("fewer than ten commands start a three-node cluster with TLS and deliver a message", async () => {
   await nodes.pop()?.stop("SIGTERM");
   expect(commandsOf(manual, "A three-node cluster with TLS").length).toBeLessThan(10);

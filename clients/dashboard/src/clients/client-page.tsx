@@ -176,12 +176,10 @@ function Facts({ edge, connection, session, will, events: [last] }: ClientReport
   const user = connection?.user ?? (last?.user || session?.user);
   const address = connection?.address ?? last?.address;
   const lagging = connection ?? session;
+  const certificate = connection?.certificate ?? session?.certificate;
   const all: readonly Fact[] = [
     ["User", user ? searchLink(user) : connection && "none"],
-    [
-      "Certificate",
-      session?.certificate && `${session.certificate.serial}, from ${session.certificate.issuer}`,
-    ],
+    ["Certificate", certificate && `${certificate.serial}, from ${certificate.issuer}`],
     ["Address", address && searchLink(address, address.replace(/(?<=\.\d+):\d+$/, ""))],
     ["Node", connection?.node ?? session?.node ?? last?.node],
     [

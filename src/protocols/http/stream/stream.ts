@@ -11,7 +11,7 @@
 import type { ServerResponse } from "node:http";
 import type { Writable } from "node:stream";
 import type { Scheduler } from "../../../../common/scheduler.js";
-import type { Identity } from "../../../base/access/model.js";
+import type { CertificateId, Identity } from "../../../base/access/model.js";
 import { limits } from "../../../base/limits/limits.js";
 import type { LinkProbe } from "../../../base/runtime/link-probe.js";
 import type { ProtocolMetrics } from "../../../base/runtime/metrics.js";
@@ -335,6 +335,10 @@ export class EventStream implements SubscriberSink, ConnectedClient {
       subscriptions: filters.asked.map(({ filter }) => filter),
       behind: this.#subscription?.behind ?? false,
     };
+  }
+
+  certificate(): CertificateId | undefined {
+    return this.identity.certificates?.[0];
   }
 
   backlog(): ConnectionBacklog | null {

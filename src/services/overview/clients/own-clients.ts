@@ -2,6 +2,7 @@
 
 import { systemScheduler } from "../../../../common/scheduler.js";
 import { deliversTopic } from "../../../base/access/filters.js";
+import type { CertificateId } from "../../../base/access/model.js";
 import { filterMatches } from "../../../base/topic-names/topic-name.js";
 import type { SubscriptionOptions } from "../../../state-machine/command.js";
 import { nodeOfProcess } from "../../../state-machine/effects.js";
@@ -23,6 +24,7 @@ export interface MqttFacts {
 }
 
 export interface OwnClient extends Metered {
+  certificate?(): CertificateId | undefined;
   view(): ClientName & {
     readonly connectedAtMs: number;
     readonly protocol?: "3.1" | "3.1.1" | "5.0" | "HTTP/1.0" | "HTTP/1.1" | "HTTP/2";
@@ -152,6 +154,7 @@ export class OwnClients {
       return { connection: null, subscriptions: [], subscriptionCount: 0, events: known, oversized };
     const { user, address, connectedAtMs, protocol = null, subscriptions: filters = [] } = client.view();
     const facts = client.mqttFacts?.();
+    const certificate = client.certificate?.();
     const subscriptions =
       facts?.subscriptions.map(filterAsSent) ?? filters.map((filter) => ({ filter, qos: null }));
     return {
@@ -161,6 +164,7 @@ export class OwnClients {
         encrypted: facts?.encrypted ?? null,
         keepAliveSeconds: facts?.keepAliveSeconds ?? null,
         user,
+        ...(certificate && { certificate }),
         address,
         connectedAt: connectedAtMs,
         rates: meters.rates(client.meter),

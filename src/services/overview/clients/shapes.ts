@@ -119,6 +119,11 @@ const subscriptionOptions = z.object({
 
 const nodeRow = z.object({ ...row.shape, event: event.nullable() });
 
+const certificate = z.object({
+  issuer: z.string().describe("The name of the CA that issued it."),
+  serial: z.string().describe("Its serial number in hexadecimal."),
+});
+
 const connection = z.object({
   node: z.string(),
   protocol: z.string().nullable().describe("The MQTT version, or the HTTP version for an SSE stream."),
@@ -131,6 +136,7 @@ const connection = z.object({
     .nullable()
     .describe("The MQTT Keep Alive interval, or 0 if it is disabled. Null for non-MQTT clients."),
   user: z.string(),
+  certificate: certificate.optional().describe("The client certificate with which it has authenticated."),
   address: z.string(),
   connectedAt: time,
   rates,
@@ -261,12 +267,9 @@ export const clientReport = z.object({
         .string()
         .nullable()
         .describe("The node that the client is connected to, or null if it is offline."),
-      certificate: z
-        .object({ issuer: z.string(), serial: z.string() })
+      certificate: certificate
         .optional()
-        .describe(
-          "The CA and the serial number of the client certificate with which the session was last opened.",
-        ),
+        .describe("The client certificate with which the session was last opened."),
       kept: z.boolean().describe("Whether this is a persistent session."),
       since: time,
       expirySeconds: z
