@@ -58,7 +58,7 @@ export class StoredSteps {
     const issuers = new Set<string>();
     if ([...access.issuers()].length > 0)
       await systemScheduler.each(machine().delayed(), (waiting) => {
-        if (!(waiting instanceof PendingPublish) || waiting.schedule === undefined || waiting.dueMs === 0)
+        if (waiting.schedule === undefined || waiting.dueMs === 0 || !(waiting instanceof PendingPublish))
           return;
         const identity = identityIn(waiting.body);
         if (identity.by !== "token" || issuers.has(identity.issuer) || mayOutlive(identity)) return;

@@ -1,5 +1,5 @@
 /** Tests that a ticket with `since` hides the older messages, whatever its holder adds to the URL. */
-import { expect, it } from "vitest";
+import { expect, it, onTestFinished } from "vitest";
 import { Jangada } from "../../../../clients/js/src/index.js";
 import { OPEN_IDENTITY } from "../../../../src/base/access/model.js";
 import { AccessRules } from "../../../../src/base/access/rules.js";
@@ -25,7 +25,8 @@ async function room() {
   const since: number = final.timestamp + 1;
   const joined = await publish("chat", "new 1");
   await publish("mood", "new 2", "&retain=true");
-  const client = await autoClose(new Jangada(site.node.url, { user: "root", password: PASSWORD }));
+  const client = new Jangada(site.node.url, { user: "root", password: PASSWORD });
+  onTestFinished(() => client.close());
   /** Returns the payloads that a stream gets up to a message that is published once it is open. */
   const payloadsAt = async (url: string, headers = {}): Promise<string[]> => {
     const stream = await autoClose(StreamClient.open(url, headers));
