@@ -3,7 +3,7 @@
 #     docker build -t jangada .
 #     docker run -p 127.0.0.1:1883:1883 -p 127.0.0.1:8080:8080 -v jangada:/data jangada serve --allow-anonymous
 #
-# Without --allow-anonymous clients must log in. Add the first user with: docker exec CONTAINER jangada user add NAME
+# Without --allow-anonymous clients must log in. Add the first user with: docker exec CONTAINER jangada user add admin
 ARG BASE_IMAGE=node:24-bookworm-slim
 
 FROM ${BASE_IMAGE} AS build

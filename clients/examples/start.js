@@ -79,7 +79,7 @@ for (const signal of ["SIGINT", "SIGTERM", "SIGHUP"]) process.on(signal, () => p
 const urls = await Promise.all(ids.map(startNode));
 const [url = ""] = urls;
 const data = join(root, "1");
-// Add "admin" first, because the first user becomes an administrator and the back end should not be one.
+// A first user named "admin" is an administrator.
 jangada("user add admin");
 if (name === "chat") process.env["TOKEN_KEY"] = randomBytes(32).toString("hex");
 Object.assign(process.env, { JANGADA_USER: "backend", JANGADA_PASSWORD: jangada("user add backend") });

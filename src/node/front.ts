@@ -60,7 +60,7 @@ import { ownBounds, ownMemory, payloadLimit } from "./workers/sizing.js";
 const OPEN_TO_ALL =
   "no login is required: every client that reaches this address may publish, subscribe and delete topics";
 const NO_USER_YET =
-  "clients must log in, and there is no user yet: run `jangada user add NAME` on this machine (in a container with `docker exec`; " +
+  "clients must log in, and there is no user yet: run `jangada user add admin` on this machine (in a container with `docker exec`; " +
   "with the node's --data-dir, if it has one), or start with --allow-anonymous to let every client in";
 const NO_SECRET =
   "clients must log in, but any program on this machine can pose as a member: restart all members with the same --cluster-secret-file";

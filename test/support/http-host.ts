@@ -64,7 +64,9 @@ export async function startHttpHost(
   const logger: Logger = { ...silentLogger, error: (facts) => void errors.push(facts) };
   const clock = overrides.clock ?? systemClock;
   const meters = new Meters(clock);
+  const gate = overrides.gate ?? plainGate(broker, clock);
   const overview = new Overview({
+    gate,
     clock,
     meters,
     metrics,
@@ -107,7 +109,7 @@ export async function startHttpHost(
     memoryBounds: { httpBodyBytes: HTTP_BUDGET_BYTES, httpResponseBytes: HTTP_BUDGET_BYTES },
     waitingRequestsMax: 100,
     checkDestination: async () => undefined,
-    gate: plainGate(broker, clock),
+    gate,
     ofMember: () => ({
       retention: broker.retention,
       allEdges: async () => [],

@@ -158,6 +158,7 @@ async function buryJobs({ greedy, manage }: Scene): Promise<void> {
   for (const order of ["none", "topic"])
     await manage("PUT", `/consumers/${order}`, {
       filters: ["greedy/#"],
+      workers: ["greedy"],
       order,
       maxOpen: 10_000,
     });

@@ -26,6 +26,7 @@ import { consumerProblems, consumerRows } from "./health/consumers.js";
 import { catchUpProblems, type Diagnosis, diagnose } from "./health/diagnosis.js";
 import { GroupEndings } from "./health/group-endings.js";
 import { groupProblems, isOnlyWorker } from "./health/groups.js";
+import { issuerProblems } from "./health/issuers.js";
 import { missingFieldProblems } from "./health/missing-fields.js";
 import {
   type DiskUse,
@@ -211,6 +212,7 @@ export class Overview {
       }),
       ...(await this.#stoppedDelays.problems(machine())),
       ...consumerProblems(consumers, consumerLags, { nowMs, isAdmin, stalled: this.stalled }),
+      ...(isAdmin ? issuerProblems(machine().access, machine().clusterVersion) : []),
       ...(isAdmin ? missingFieldProblems(machine().alarms.all(), nowMs) : []),
     ];
     const visible = distinct(problems)

@@ -127,7 +127,7 @@ class NodeAuthenticator implements OwnAuthenticator {
     if (key === "")
       throw new JangadaError(
         "invalid_request",
-        "there are no cookies before the first user: jangada user add NAME",
+        "there are no cookies before the first user: jangada user add admin",
       );
     const latestMs = this.#clock.nowMs() + authenticationLimits.cookieMs;
     const expiresAtMs = Math.min(identity.expiresAtMs || latestMs, latestMs);

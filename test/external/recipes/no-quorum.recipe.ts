@@ -55,7 +55,11 @@ beforeAll(async () => {
   const [down, running] = [cluster.node(1), cluster.node(2)];
   await publishMessage(urlOf(running), "a", "hello");
   const addAdmin = () =>
-    sendJson(urlOf(running), "POST /access/users", { name: ADMIN.user, password: ADMIN.password });
+    sendJson(urlOf(running), "POST /access/users", {
+      name: ADMIN.user,
+      password: ADMIN.password,
+      groups: ["@admins"],
+    });
   expect(await waitUntil(async () => (await addAdmin()).status === 201, POLL.timeout)).toBe(true);
   const waiting = await startWaitingNode();
   const mqtt = await freePort();

@@ -194,6 +194,9 @@ async function access(shell: Shell): Promise<void> {
   await shell.run("token revoke --issuer shop --id leaked --until 1h");
   await shell.run("token ls", "leaked");
   await shell.run("token restore --issuer shop --id leaked");
+  await shell.run("certs revoke --serial 0A1B --issuer CN=devices");
+  await shell.run("certs revoked", "0A1B");
+  await shell.run("certs restore --serial 0A1B");
   await shell.run("issuer rm shop");
 }
 

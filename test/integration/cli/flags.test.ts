@@ -51,6 +51,7 @@ const CHANGES: readonly string[] = [
   "issuer set i --allow-delayed",
   "issuer rm i",
   ...["revoke", "restore"].map((verb) => `token ${verb} --issuer i --id a`),
+  ...["revoke", "restore"].map((verb) => `certs ${verb} --serial 01`),
   "share set s --order topic",
   ...["add $share/s/t", "seek $share/s/t latest --yes", "rm $share/s/t --yes"].map((verb) => `share ${verb}`),
   ...["redrive", "discard"].map((verb) => `share ${verb} $share/s/t 1`),
@@ -73,7 +74,7 @@ const OTHER_CHANGES: readonly string[] = [
   ...["init", "client ana", "renew ana"].map((verb) => `certs ${verb} --dir OUT`),
 ];
 const READS =
-  /^(serve|sub|history|series|trace|top|chat|bench|doctor|completion)$| (ls|show|export|why|status|failing|dead|job)$/;
+  /^(serve|sub|history|series|trace|top|chat|bench|doctor|completion)$| (ls|show|export|why|status|failing|dead|job|revoked)$/;
 
 /** Flags that restrict, postpone or preview a change in other commands. Silently ignoring one could destroy data. */
 const GUARDS = ["dry-run", "preview", "before", "since", "if-version", "if-match", "zone", "delay", "prefix"];

@@ -3,7 +3,9 @@ import type { IClientOptions, MqttClient } from "mqtt";
 import { expect } from "vitest";
 import { receiver } from "../../support/endpoints.js";
 import type { Api } from "../consumers/api.js";
-import { ISSUER, PASSWORD } from "../http/access/closed-host.js";
+import { PASSWORD, ISSUER as SINGLE_ISSUER } from "../http/access/closed-host.js";
+
+const ISSUER = { ...SINGLE_ISSUER, sharedUsers: true };
 
 /** The helpers that an entry of the table may use to prepare its request. */
 export interface Scene {
@@ -220,6 +222,10 @@ export const CHANGES: Readonly<Record<string, Row>> = {
     return { given: { to: "guest", rights: "read", filter: name } };
   },
   setIssuer: ({ name }) => ({ given: { name }, body: ISSUER }),
+  async changeIssuer({ api, name }) {
+    await api.do(`PUT /access/issuers?name=${name}`, ISSUER);
+    return { given: { name }, body: { allowDelayed: true } };
+  },
   async revokeTokens({ api, name }) {
     await api.do(`PUT /access/issuers?name=${name}`, ISSUER);
     return { body: { issuer: name, id: name } };

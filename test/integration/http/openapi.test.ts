@@ -94,7 +94,7 @@ it("the OpenAPI document lists every route of the API", () => {
       ...["GET", "POST", "PATCH", "DELETE"].map((method) => `${method} /access/users`),
       ...["GET", "POST", "DELETE"].map((method) => `${method} /access/grants`),
       ...["GET", "POST", "DELETE"].map((method) => `${method} /access/deny`),
-      ...["GET", "PUT", "DELETE"].map((method) => `${method} /access/issuers`),
+      ...["GET", "PUT", "PATCH", "DELETE"].map((method) => `${method} /access/issuers`),
       ...["GET", "POST", "DELETE"].map((method) => `${method} /access/revocations`),
       ...["GET", "POST", "DELETE"].map((method) => `${method} /access/revoked-certificates`),
       ...["GET /access/limits", "PATCH /access/limits", "GET /access/usage", "GET /access/why"],

@@ -35,8 +35,10 @@ export type Requirement = keyof typeof REQUIREMENTS;
 
 const HOW_TO_LOG_IN = "send a name and password (curl -u NAME) or a bearer token, or log in on the dashboard";
 
-const BY_TOKEN =
-  ", or a token with the --admin-group of its issuer; GET /login shows the groups that this token has";
+const HOW_TO_ADMINISTER: Partial<Record<Identity["by"], string>> = {
+  password: "; on a node's machine, jangada user join NAME @admins adds one",
+  token: ", or a token with the --admin-group of its issuer; GET /login shows the groups that this token has",
+};
 
 export const HOW_TO_REVOKE =
   "that needs a user in @admins, or the issuer's revoker (jangada issuer add --revoker) with a password or a token of that issuer";
@@ -126,7 +128,7 @@ function requirementErrorOf(
   if (requirement === "revoker") return accessError(identity, "manage token revocations", HOW_TO_REVOKE);
   const isMonitoring = requirement === "monitor" || requirement === "metrics";
   const action = isMonitoring ? "monitor the cluster" : "manage the cluster";
-  const hint = identity.by === "token" && !isMonitoring ? BY_TOKEN : "";
+  const hint = isMonitoring ? "" : (HOW_TO_ADMINISTER[identity.by] ?? "");
   const needed = requirement === "metrics" ? "$SYS/metrics" : "$SYS/#";
   const denial = isMonitoring ? denialReason(permissions, "read", needed) : undefined;
   return accessError(identity, action, denial ?? `that needs ${REQUIREMENTS[requirement]}${hint}`);

@@ -10,12 +10,12 @@ import type { TicketScope } from "../../../services/security/tickets.js";
 import { TICKETS_SINCE } from "../../../state-machine/cluster-version.js";
 import { presenceOf } from "../../presence-rules.js";
 import { SINCE_RULE, sinceOf, timeMsOf } from "../../replay-rules.js";
+import { signingKeyChanges } from "../access/commit.js";
 import { assertMet } from "../access/requirement.js";
 import { readableFilters } from "../access/stream-permissions.js";
 import { type HttpContext, submitted } from "../context.js";
 import { ticketAddress } from "../request/ticket-address.js";
 import { filtersOf } from "../stream/stream-plan.js";
-import { signingKeyChanges } from "./access.js";
 import { route, WRITE_ERRORS } from "./route.js";
 
 const SECONDS_MAX = authenticationLimits.ticketMsMax / 1_000;

@@ -233,10 +233,10 @@ const ALARMS: Record<string, Way> = {
 };
 
 const CONSUMERS: Record<string, Way> = {
-  "POST /consumers/{name}/pull, as a reader": out(consumer.pullsBacklog(consumer.ANY_READER)),
+  "POST /consumers/{name}/pull, as one of @users": out(consumer.pullsBacklog(consumer.ANY_USER)),
   "POST /consumers/{name}/pull, as a named worker": out(consumer.pullsBacklog(consumer.NAMED_WORKER)),
   "POST /consumers/{name}/pull, as its user": out(consumer.pullsBacklog(consumer.AS_GUEST)),
-  "POST /consumers/{name}/pull, waiting as a reader": out(consumer.pullsWaiting(consumer.ANY_READER)),
+  "POST /consumers/{name}/pull, waiting as one of @users": out(consumer.pullsWaiting(consumer.ANY_USER)),
   "POST /consumers/{name}/pull, waiting as a named worker": out(consumer.pullsWaiting(consumer.NAMED_WORKER)),
   "POST /consumers/{name}/pull, waiting as its user": out(consumer.pullsWaiting(consumer.AS_GUEST)),
   "POST /consumers/{name}/pull, of released jobs": out(consumer.pullsAgain("release")),

@@ -21,7 +21,7 @@ let keeperAtEdge: Device;
 async function fillKeptTopics(): Promise<void> {
   const topics = pairUnder(KEPT);
   await stage.do("PUT /alarms/keeper", { filter: `${KEPT}/+`, when: "> 0" });
-  await stage.do("PUT /consumers/keeper", { filters: topics });
+  await stage.do("PUT /consumers/keeper", { filters: topics, workers: ["@users"] });
   const will = { topic: topics[0], payload: Buffer.from(String(payloadOf(topics[0]))) };
   keeper = await Device.open(stage.cluster.node(1), stage.root.account, {
     clientId: "keeper",
