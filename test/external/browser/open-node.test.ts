@@ -29,6 +29,7 @@ afterAll(async () => {
 
 interface Setup {
   readonly flags?: readonly string[];
+  readonly dataDir?: string;
   readonly env?: Readonly<Record<string, string>>;
 }
 
@@ -37,17 +38,18 @@ function dockerRun(): Setup {
   return { flags: command!.text.split(" serve ")[1]!.split(" "), env: imageVariables() };
 }
 
-async function imported(): Promise<Setup> {
-  const site = new Site({
-    "mosquitto.conf": "allow_anonymous true\nlistener 1883\nlistener 9001\nprotocol websockets",
-  });
+async function imported(listeners: string): Promise<Setup> {
+  const site = new Site({ "mosquitto.conf": `allow_anonymous true\n${listeners}` });
   expect((await site.import()).code).toBe(0);
-  return { flags: ["--config", site.path("jangada.yaml")] };
+  return { flags: ["--config", site.path("jangada.yaml")], dataDir: site.path("data") };
 }
 
 /** Starts the built program with a message in the topic `room`. */
-async function serve({ flags = [], env = {} }: Setup, port: number): Promise<void> {
-  const place = ["--http-port", `${port}`, "--mqtt-port", "0", "--data-dir", testDirectory("open")];
+async function serve(
+  { flags = [], env = {}, dataDir = testDirectory("open") }: Setup,
+  port: number,
+): Promise<void> {
+  const place = ["--http-port", `${port}`, "--mqtt-port", "0", "--data-dir", dataDir];
   const node = await Child.start(process.execPath, [PROGRAM, "serve", ...flags, ...place], { env });
   onTestFinished(async () => void (await node.stop("SIGKILL")));
   const url = `http://127.0.0.1:${port}`;
@@ -85,7 +87,11 @@ const all = (outcome: unknown, names: string) =>
   Object.fromEntries(names.split(" ").map((name) => [name, outcome]));
 const MANAGEMENT = "rules backup remove addUser";
 const NOTHING = all("blocked", `history stream mqtt publish ${MANAGEMENT}`);
-const ONLY_MESSAGES = { history: 200, stream: "open", mqtt: "open", publish: 201, ...all(403, MANAGEMENT) };
+const MISDIRECTED = { ...NOTHING, ...all(421, `history publish ${MANAGEMENT}`) };
+const MESSAGES = { history: 200, stream: "open", mqtt: "open", publish: 201 };
+const messagesAnd = (refusal: number) => ({ ...MESSAGES, ...all(refusal, MANAGEMENT) });
+const topicsAfter = (outcome: object): string[] =>
+  "publish" in outcome && outcome.publish === 201 ? ["forged", "room"] : ["room"];
 
 /** Lists the topics without credentials, which also fails if a page has added a user. */
 async function topicsAt(port: number): Promise<string[]> {
@@ -93,13 +99,26 @@ async function topicsAt(port: number): Promise<string[]> {
   return ((await response.json()) as { topics: { name: string }[] }).topics.map(({ name }) => name);
 }
 
-describe.each<[string, () => Setup | Promise<Setup>, object]>([
-  ["npm start", () => ({}), NOTHING],
-  ["the README's docker run", dockerRun, NOTHING],
-  ["docker-compose.yml", () => ({ env: composeVariables("docker-compose.yml", "jangada") }), NOTHING],
-  ["a configuration imported from mosquitto", imported, ONLY_MESSAGES],
-])("with the settings of %s", (_name, setup, forOtherSites) => {
-  it("a page with a rebound name gets nothing, and the node's own page works", async () => {
+describe.each<[string, () => Setup | Promise<Setup>, rebound: object, otherSite: object]>([
+  ["npm start", () => ({}), MISDIRECTED, NOTHING],
+  ["the README's docker run", dockerRun, MISDIRECTED, NOTHING],
+  [
+    "docker-compose.yml",
+    () => ({ env: composeVariables("docker-compose.yml", "jangada") }),
+    MISDIRECTED,
+    NOTHING,
+  ],
+  ["the tutorial", () => ({ flags: ["--cors-origins", "*"] }), MISDIRECTED, messagesAnd(403)],
+  ["an import from mosquitto", () => imported("listener 1883"), MISDIRECTED, NOTHING],
+  // In mosquitto, too, every site could publish and subscribe over this listener.
+  [
+    "an import from mosquitto with WebSocket",
+    () => imported("listener 1883\nlistener 9001\nprotocol websockets"),
+    messagesAnd(401),
+    messagesAnd(401),
+  ],
+])("with the settings of %s", (_name, setup, forRebound, forOtherSites) => {
+  it("a page with a rebound name gets no more than any site, and the node's own page works", async () => {
     const port = await freePort();
     const { page } = await newPage(browser);
     // The page comes from its author's server, whose place the node then takes.
@@ -108,13 +127,10 @@ describe.each<[string, () => Setup | Promise<Setup>, object]>([
     await page.goto(`http://rebound.example:${port}/`);
     author.close().closeAllConnections();
     await serve(await setup(), port);
-    expect(await tryEverything(page, `rebound.example:${port}`)).toEqual({
-      ...NOTHING,
-      ...all(421, `history publish ${MANAGEMENT}`),
-    });
-    expect(await topicsAt(port)).toEqual(["room"]);
+    expect(await tryEverything(page, `rebound.example:${port}`)).toEqual(forRebound);
+    expect(await topicsAt(port)).toEqual(topicsAfter(forRebound));
     await page.goto(`http://127.0.0.1:${port}/`);
-    expect(await page.evaluate('fetch("/access").then(({ status }) => status)')).toBe(200);
+    expect(await page.evaluate('fetch("/topics").then(({ status }) => status)')).toBe(200);
   });
 
   it("a page of another site cannot manage the node", async () => {
@@ -123,6 +139,6 @@ describe.each<[string, () => Setup | Promise<Setup>, object]>([
     const { page } = await newPage(browser);
     await page.goto(pages.origin.replace("127.0.0.1", "other.example"));
     expect(await tryEverything(page, `127.0.0.1:${port}`)).toEqual(forOtherSites);
-    expect(await topicsAt(port)).toEqual(forOtherSites === NOTHING ? ["room"] : ["forged", "room"]);
+    expect(await topicsAt(port)).toEqual(topicsAfter(forOtherSites));
   });
 });
