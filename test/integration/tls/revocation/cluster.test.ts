@@ -1,4 +1,5 @@
 /** Tests on members, an edge and workers that revoking a certificate ends everything that came from it. */
+import { X509Certificate } from "node:crypto";
 import { once } from "node:events";
 import { connect as connectHttp2 } from "node:http2";
 import { text } from "node:stream/consumers";
@@ -189,14 +190,20 @@ test.each(["TLSv1.2", "TLSv1.3"] as const)(
   },
 );
 
-test("at cluster version 11, a certificate works, and revoking it is refused with the cause", async () => {
+test("at cluster version 11, a certificate works and is shown, and revoking it is refused with the cause", async () => {
   const lost = await certify("CN=dev-17", { by: root });
-  const { node, admin } = await stage(root.cert, { clusterVersionMax: 11 });
+  const { node, admin, run } = await stage(root.cert, { clusterVersionMax: 11 });
   await (await device(node, lost, { ...LASTING, clientId: "dev-17" })).publishAsync(
     "$delayed/60/rooms/a",
     "x",
     { qos: 1 },
   );
+  const stream = await ask(node.node.tls?.https ?? "", "/topic/stream?topic=rooms/a", lost);
+  onTestFinished(() => void stream.destroy());
+  const { clients } = await admin.call("GET /clients");
+  expect(clients).toHaveLength(2);
+  for (const { id, edge } of clients)
+    expect((await run(`clients show ${id} --protocol ${edge}`)).out).toContain(`serial number ${new X509Certificate(lost.cert).serialNumber}, from CN=root`);
   const { status, json } = await admin.attempt("POST /access/revoked-certificates", {
     certificates: [{ issuer: "CN=root", serial: "01" }],
   });
