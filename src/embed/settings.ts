@@ -14,24 +14,36 @@ export interface BrokerSettings {
    * loopback, clients must authenticate; 127.0.0.1 and localhost also listen on ::1. Default: 127.0.0.1.
    */
   readonly host?: string | undefined;
+  /**
+   * In a container, the address of the machine on which its ports are published; it decides in place of host
+   * whether clients must authenticate from the start.
+   */
+  readonly publishedHost?: string | undefined;
   /** The port for MQTT; 0 picks a free port. Default: 0. */
   readonly mqttPort?: number | undefined;
   /** The port for HTTP, the dashboard and MQTT over WebSocket; 0 picks a free port. Default: 0. */
   readonly httpPort?: number | undefined;
   /**
-   * Give unauthenticated clients full access even if host is not loopback, until the first user is added. Default:
-   * false.
+   * Give unauthenticated clients full access even if host is not loopback or they come through a proxy, until the
+   * first user is added. Default: false.
    */
   readonly allowAnonymous?: boolean | undefined;
   /**
+   * Treat an MQTT client as anonymous, instead of refusing it, if no user with a password has the name that it
+   * sends; tokens and a login service still apply. Default: false.
+   */
+  readonly ignoreUnknownUsers?: boolean | undefined;
+  /**
    * The origins of web pages and apps that may call this node (CORS), separated by commas; wildcards work as in
-   * https://*.example.com and http://localhost:*, and * alone allows every origin.
+   * https://*.example.com and http://localhost:*, and * alone allows every origin, but only to publish and
+   * subscribe while the node has no users.
    */
   readonly corsOrigins?: string | readonly string[] | undefined;
   /**
    * Additional host names to accept in the HTTP Host header, separated by commas, or * for any name; IP addresses,
-   * localhost, this machine's name and the names in tlsCert and corsOrigins always work; without this setting, a
-   * node whose host is not loopback accepts any name.
+   * names without a dot or under .localhost, .local, .internal, .home.arpa or .svc, this machine's name and the
+   * names in tlsCert and corsOrigins always work; without this setting, a node that requires authentication
+   * accepts any name, unless host is loopback.
    */
   readonly httpHosts?: string | readonly string[] | undefined;
   /**

@@ -1,5 +1,6 @@
 /** Generates the reference for the errors in src/base/errors.ts. test/tidy.isolated.test.ts detects codes missing from it. */
-import { type ErrorRow, MQTT_ERRORS, REQUEST_ERRORS, TRANSPORT_ERRORS } from "../../src/base/errors.js";
+import { MQTT_ERRORS, TRANSPORT_ERRORS } from "../../src/base/connection-errors.js";
+import { type ErrorRow, REQUEST_ERRORS } from "../../src/base/errors.js";
 import { ALLOWED_REASONS, Reason } from "../../src/protocols/mqtt/packets/reason-codes.js";
 import { blocks, code, joined, list, sentence } from "./markdown.js";
 

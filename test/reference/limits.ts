@@ -1,7 +1,8 @@
 /** Fills in the placeholders of limits.md: `{name}` is a key in a table of limits, and `{path NAME}` is a constant in a source file. */
 
 import { formatExactBytes } from "../../common/units.js";
-import { MQTT_ERRORS, REQUEST_ERRORS, TRANSPORT_ERRORS } from "../../src/base/errors.js";
+import { MQTT_ERRORS, TRANSPORT_ERRORS } from "../../src/base/connection-errors.js";
+import { REQUEST_ERRORS } from "../../src/base/errors.js";
 import { authenticationLimits, memoryBounds, limits as nodeLimits } from "../../src/base/limits/limits.js";
 import { readText } from "../tidy/source.js";
 

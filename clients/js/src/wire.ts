@@ -1,6 +1,6 @@
 /**
  * The named schemas of /openapi.json, by openapi-typescript. `npm run suite snippets -- wire --update` writes this file.
- * Hash of the schemas and these types: 875cd6e15bf3224d55d6d38a0761b4427186b30ec4d63e680b43d4a615524d41
+ * Hash of the schemas and these types: dd1b2757bfaf83916b826001e73b59e23a8b5085c90e61db90b24e8281ccc2e6
  */
 export interface components {
     schemas: {
@@ -1783,6 +1783,13 @@ export interface components {
                 /** The MQTT Keep Alive interval, or 0 if it is disabled. Null for non-MQTT clients. */
                 readonly keepAliveSeconds: number | null;
                 readonly user: string;
+                /** The client certificate with which it has authenticated. */
+                readonly certificate?: {
+                    /** The name of the CA that issued it. */
+                    readonly issuer: string;
+                    /** Its serial number in hexadecimal. */
+                    readonly serial: string;
+                };
                 readonly address: string;
                 /** A timestamp in milliseconds since 1970. */
                 readonly connectedAt: number;
@@ -1804,9 +1811,11 @@ export interface components {
                 readonly user: string;
                 /** The node that the client is connected to, or null if it is offline. */
                 readonly node: string | null;
-                /** The CA and the serial number of the client certificate with which the session was last opened. */
+                /** The client certificate with which the session was last opened. */
                 readonly certificate?: {
+                    /** The name of the CA that issued it. */
                     readonly issuer: string;
+                    /** Its serial number in hexadecimal. */
                     readonly serial: string;
                 };
                 /** Whether this is a persistent session. */
@@ -2228,6 +2237,8 @@ export interface components {
             readonly password?: string | null;
             /** Generates a new password, which is shown only in this response. */
             readonly generatePassword?: boolean;
+            /** With a new password: also cancels the user's delayed messages and schedules. For an administrator, it pauses all webhooks and bridges. Sessions keep their messages. */
+            readonly leaked?: boolean;
             /** The complete list of the user's groups, each starting with `@`. Groups do not have to be created first. */
             readonly groups?: readonly string[];
             /** If true, closes the user's connections and rejects further authentication. This also works for users who exist only in tokens. */
@@ -2243,6 +2254,8 @@ export interface components {
             readonly password?: string;
             /** Whether this request turned on authentication for the cluster. */
             readonly closed: boolean;
+            /** Warnings about changes that are valid but probably unintended. */
+            readonly warnings?: readonly string[];
         };
         readonly AccessDocument: {
             readonly users: readonly components["schemas"]["DocumentUser"][];

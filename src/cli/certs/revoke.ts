@@ -44,7 +44,11 @@ type RevokeOptions = Given<typeof revokeOptions>;
 export const NODE_FLAGS = ["json", ...Object.keys(nodeOptions)] as (keyof RevokeOptions)[];
 
 /** Throws `ConfigError` unless the arguments name the certificates in exactly one way. */
-export function checkSelection(verb: string, args: readonly string[], given: RevokeOptions & { readonly dir?: string }): void {
+export function checkSelection(
+  verb: string,
+  args: readonly string[],
+  given: RevokeOptions & { readonly dir?: string },
+): void {
   const { serial, issuer, file, crl, dir } = given;
   if (dir !== undefined && args.length === 0) throw new ConfigError("flag --dir: only with a CLIENT");
   if ([args[0], serial, file, crl].filter((it) => it !== undefined).length !== 1)

@@ -1,7 +1,7 @@
 /**
  * Classifies the TLS and PROXY protocol failures that end a connection before it reaches its protocol server.
  */
-import type { TRANSPORT_ERRORS } from "../../base/errors.js";
+import type { TRANSPORT_ERRORS } from "../../base/connection-errors.js";
 import { hasProxySignature } from "./proxy-header.js";
 
 export type TransportFailure = keyof typeof TRANSPORT_ERRORS;

@@ -6,7 +6,8 @@
 import { once } from "node:events";
 import { type AddressInfo, createServer, type Server, type ServerOpts, type Socket } from "node:net";
 import { RateLimitedLog } from "../../../common/rate-limited-log.js";
-import { FatalError, TRANSPORT_ERRORS } from "../../base/errors.js";
+import { TRANSPORT_ERRORS } from "../../base/connection-errors.js";
+import { FatalError } from "../../base/errors.js";
 import { limits } from "../../base/limits/limits.js";
 import { type Clock, systemClock } from "../../base/runtime/clock.js";
 import type { Logger } from "../../base/runtime/logger.js";

@@ -1,6 +1,5 @@
 /** The rules about nodes without users that the HTTP and MQTT servers have in common. */
 import { OPEN_IDENTITY } from "../../base/access/model.js";
-import { JangadaError } from "../../base/errors.js";
 import type { Gate } from "./gate.js";
 
 export const NO_PROXIES =
@@ -16,13 +15,7 @@ export const NO_USERS =
  * which is so from cluster version 12.
  */
 export function refusesUntil(gate: Gate, command: string, cause: string): boolean {
-  try {
-    gate.upgradeSteps.require({ command, cause, isMissing: () => gate.isOpen }, cause);
-    return false;
-  } catch (error) {
-    if (error instanceof JangadaError) return true;
-    throw error;
-  }
+  return gate.upgradeSteps.refuses({ command, cause, isMissing: () => gate.isOpen });
 }
 
 /** Returns whether to refuse a client that has come through a proxy. */

@@ -26,13 +26,15 @@ export class UpgradeSteps {
     this.#clusterVersion = clusterVersion;
   }
 
-  /**
-   * Records that a request needs `step`. From cluster version 12, it throws `not_authorized` with `refusal`, which
-   * should name the step. Before, the request may go on.
-   */
-  require(step: UpgradeStep, refusal: string): void {
+  /** Records that a request needs `step`, and returns whether to refuse it, which is so from cluster version 12. */
+  refuses(step: UpgradeStep): boolean {
     this.#byCommand.set(step.command, step);
-    if (this.#clusterVersion() >= SAFE_ACCESS_SINCE) throw new JangadaError("not_authorized", refusal);
+    return this.#clusterVersion() >= SAFE_ACCESS_SINCE;
+  }
+
+  /** Like `refuses`, but throws `not_authorized` with `refusal`, which should name the step. */
+  require(step: UpgradeStep, refusal: string): void {
+    if (this.refuses(step)) throw new JangadaError("not_authorized", refusal);
   }
 
   /** Returns the steps that this process's clients have needed, and that are still missing. */

@@ -74,3 +74,17 @@ test("`access why` uses the groups and grants with which a client is connected",
   expect(await why("ana read own")).toMatch(/^allowed: .*an event stream/);
   await stream.body?.cancel();
 });
+
+test("`access why` says whether a user may join a shared subscription", async () => {
+  const node = await started();
+  const run = async (words: string) => (await jangada(words, { JANGADA_DATA_DIR: node.dataDir })).out;
+  for (const words of ["user add ann", "grant ann read 'd/#'", "grant bob read d/1"]) await run(words);
+  const why = (user: string) => run(`access why ${user} read '$share/g/d/#'`);
+
+  expect(await why("ann")).toMatch(/^allowed: granted to ann/);
+  expect(await why("bob")).toMatch(/^refused: a worker must be able to read the whole filter/);
+  await run("deny ann read d/2");
+  expect(await why("ann")).toMatch(/^allowed: denied messages wait in the group: the deny rule for ann/);
+  await run("share add '$share/g/d/#' --worker eve");
+  expect(await why("ann")).toMatch(/^refused: .*workers/);
+});

@@ -30,7 +30,9 @@ it("the commands of docs/security/tokens.md work as they are written", async ({ 
       .stdout;
 
   const commands = commandsIn(page).map(({ text }) => text);
-  for (const command of commands) await run(command);
+  // The provider is an alternative to the issuer "shop", which has no prefix.
+  const ofProvider = commands.filter((text) => text.includes("login.example"));
+  for (const command of new Set([...ofProvider, ...commands])) await run(command);
   expect(await run("npx jangada issuer ls")).toContain("administrators: @broker-admins");
   const headers = { authorization: `Bearer ${(await run("node token.mjs")).trim()}` };
   const cart = (name: string) => fetch(`${node.url}/topic/messages?topic=carts/${name}`, { headers });

@@ -48,6 +48,6 @@ it("the commands of docs/security/access.md work as documented", async (context)
   const file = join(cwd, "example.yaml");
   writeFileSync(file, /```yaml\n(.*?)```/s.exec(PAGE)?.[1] ?? "");
   await jangada(`access apply ${quoted(file)}`, { JANGADA_DATA_DIR: dataDir });
-  const alice = { JANGADA_URL: url, JANGADA_USER: "alice", JANGADA_PASSWORD: " pão de açúcar" };
-  expect((await jangada("user ls", alice)).out).toBe("alice\tpassword\t@admins\ndev-17\tblocked\t@devices\n");
+  const admin = { JANGADA_URL: url, JANGADA_USER: "admin", JANGADA_PASSWORD: " pão de açúcar" };
+  expect((await jangada("user ls", admin)).out).toBe("admin\tpassword\t@admins\ndev-17\tblocked\t@devices\n");
 });

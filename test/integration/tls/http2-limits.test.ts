@@ -10,6 +10,7 @@ import { HttpListener } from "../../../src/protocols/http/server/listener.js";
 import type { HttpServerOptions } from "../../../src/protocols/http/server/server.js";
 import { TlsService } from "../../../src/protocols/listen/tls-service.js";
 import { pairOf } from "../../../src/services/security/certificate-files.js";
+import { ClientChains } from "../../../src/services/security/client-chains.js";
 import { NEWEST_CLUSTER_VERSION } from "../../../src/state-machine/cluster-version.js";
 import { proxyTo } from "../../support/endpoints.js";
 import { type HttpHost, startHttpHost } from "../../support/http-host.js";
@@ -28,7 +29,13 @@ async function start(
   const file = { place: "", bytes: Buffer.from(server.cert + middle.cert + server.key) };
   const pair = pairOf(file, file);
   const service = new TlsService(
-    { pair: () => pair, material: () => ({ ...pair, ca: [] }), watch: () => vi.fn(), reload: vi.fn() },
+    {
+      pair: () => pair,
+      material: () => ({ ...pair, ca: [] }),
+      watch: () => vi.fn(),
+      reload: vi.fn(),
+      clientChains: new ClientChains(),
+    },
     { clock: systemClock, logger: silentLogger, tlsCert: "", tlsKey: null, tlsClientCa: null },
   );
   const open = vi.spyOn(HttpListener.prototype, "open");

@@ -18,6 +18,7 @@ import { readProxyHeader } from "../../../src/protocols/listen/proxy-header.js";
 import { HandshakeQueue, TlsService } from "../../../src/protocols/listen/tls-service.js";
 import { SocketBudget } from "../../../src/protocols/socket-budget.js";
 import { pairOf } from "../../../src/services/security/certificate-files.js";
+import { ClientChains } from "../../../src/services/security/client-chains.js";
 import { eventually } from "../../support/eventually.js";
 import { ManualClock } from "../../support/manual-clock.js";
 import { middle, root, server } from "./certificates.js";
@@ -91,7 +92,13 @@ async function openPorts(socketsMax = 2, perSecond = 0) {
   const pair = pairOf(file, file);
   const shared = { clock, logger: loggerInto(lines), tlsCert: "", tlsKey: null, tlsClientCa: null };
   const service = new TlsService(
-    { pair: () => pair, material: () => ({ ...pair, ca: [] }), watch: () => vi.fn(), reload: vi.fn() },
+    {
+      pair: () => pair,
+      material: () => ({ ...pair, ca: [] }),
+      watch: () => vi.fn(),
+      reload: vi.fn(),
+      clientChains: new ClientChains(),
+    },
     shared,
   );
   const sockets = new SocketBudget(socketsMax);

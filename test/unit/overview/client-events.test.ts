@@ -1,7 +1,7 @@
 /** Tests which client events a node keeps, which it evicts first, and the diagnosis that it derives from them. */
 import { beforeEach, describe, expect, it } from "vitest";
 import { outageText } from "../../../common/outage.js";
-import { TRANSPORT_ERRORS } from "../../../src/base/errors.js";
+import { TRANSPORT_ERRORS } from "../../../src/base/connection-errors.js";
 import { adviceOn } from "../../../src/services/overview/clients/advice.js";
 import { diagnose } from "../../../src/services/overview/clients/client-state.js";
 import {

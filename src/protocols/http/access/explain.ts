@@ -11,11 +11,18 @@ import {
   type Permission,
 } from "../../../base/access/model.js";
 import type { Permissions } from "../../../base/access/permissions.js";
+import { NOT_A_WORKER } from "../../../base/access/refusal-cause.js";
 import type { AccessRules } from "../../../base/access/rules.js";
 import { invalid, JangadaError } from "../../../base/errors.js";
 import { bridgeOf, isTopicFilter, isTopicName } from "../../../base/topic-names/topic-name.js";
 import type { Gate } from "../../../services/security/gate.js";
+import { STORED_GROUPS_SINCE } from "../../../state-machine/cluster-version.js";
+import { isNamedWorker, mayJoin } from "../../../state-machine/shared-subscriptions/admission.js";
+import type { HttpContext } from "../context.js";
+import { parseGroup } from "../shares/group-access.js";
 import { grantRows } from "./document.js";
+
+type State = HttpContext["broker"]["state"];
 
 export interface Question {
   /** The user name, or "" for an unauthenticated client. */
@@ -103,9 +110,7 @@ function reasonsOfDenial(
   if (!permissions[right].some((granted) => covers(granted, topic)))
     reasons.push(`no ${right} grant covers ${topic} either`);
   if (right === "read" && permissions.within(topic)?.length !== 0)
-    reasons.push(
-      "a subscription delivers the other topics that the grants allow, but a shared subscription is refused",
-    );
+    reasons.push("a subscription delivers the other topics that the grants allow");
   return reasons;
 }
 
@@ -121,12 +126,14 @@ const SOURCES: Partial<Record<Identity["by"], string>> = {
  * or if the question assumes groups, it explains what the stored rules give the user.
  */
 export function explain(
-  rules: AccessRules,
+  state: State,
   gate: Gate,
   question: Question,
   clients: readonly KnownClient[],
 ): Explanation {
   const { user, right, topic } = question;
+  const rules = state.access;
+  const decide = right === "read" && topic.startsWith("$share/") ? decideForGroup : decideForTopic;
   if (right === "write" && !isTopicName(topic)) throw new JangadaError("invalid_topic");
   if (!isTopicFilter(topic)) throw new JangadaError("invalid_filter");
   if (user.startsWith("@"))
@@ -143,11 +150,11 @@ export function explain(
   const connected = matching.filter(({ isConnected }) => isConnected);
   const [client, ...others] = connected.length > 0 ? connected : matching;
   if (client === undefined || question.groups.length > 0)
-    return decide(rules, identityOf(rules, question), question, (isDenied) =>
+    return decide(state, identityOf(rules, question), question, (isDenied) =>
       noteOn(rules, question, isDenied),
     );
   const decideFor = (one: KnownClient): Explanation =>
-    decide(rules, one.identity, { ...question, clientId: one.clientId }, () => `; ${describeClient(one)}`);
+    decide(state, one.identity, { ...question, clientId: one.clientId }, () => `; ${describeClient(one)}`);
   const explanation = decideFor(client);
   const other = others
     .slice(0, CLIENTS_COMPARED_MAX)
@@ -170,9 +177,29 @@ function describeClient(client: KnownClient): string {
   return `this holds for ${nameOfClient(client)}, which has ${groups.join(", ") || "no groups"}${own} from ${SOURCES[by]}`;
 }
 
+/** Explains whether one identity may become a worker of the shared subscription in the question. */
+function decideForGroup(
+  state: State,
+  identity: Identity,
+  question: Question,
+  remark: (isDenied: boolean) => string,
+): Explanation {
+  const { share, filter } = parseGroup(question.topic);
+  const ofFilter = decideForTopic(state, identity, { ...question, topic: filter }, remark);
+  const permissions = state.access.permissionsOf(identity, question.clientId);
+  const verdict = (allowed: boolean, reason: string): Explanation => ({ ...ofFilter, allowed, reason });
+  if (state.clusterVersion < STORED_GROUPS_SINCE || !mayJoin(permissions, filter, false))
+    return ofFilter.allowed
+      ? ofFilter
+      : verdict(false, `a worker must be able to read the whole filter, but ${ofFilter.reason}`);
+  if (!isNamedWorker(state.access, identity, state.shares.find(share, filter)?.workers ?? []))
+    return verdict(false, NOT_A_WORKER);
+  return ofFilter.allowed ? ofFilter : verdict(true, `denied messages wait in the group: ${ofFilter.reason}`);
+}
+
 /** Explains the decision for one identity. `remark` returns the end of the reason. */
-function decide(
-  rules: AccessRules,
+function decideForTopic(
+  { access: rules }: State,
   identity: Identity,
   question: Question,
   remark: (isDenied: boolean) => string,

@@ -59,11 +59,7 @@ function requireWorkerStep(context: Context, identity: Identity, consumer: Consu
     command: workerCommand(name, worker),
     isMissing,
   };
-  try {
-    gate.upgradeSteps.require(step, "");
-  } catch {
-    throw notAWorker(identity, name, "pull from");
-  }
+  if (gate.upgradeSteps.refuses(step)) throw notAWorker(identity, name, "pull from");
 }
 
 /**

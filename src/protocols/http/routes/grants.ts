@@ -134,7 +134,9 @@ export const grantRoutes: readonly Route[] = [
       topic: z
         .string()
         .min(1)
-        .describe("The topic to check. Except for `write`, it may also be a topic filter."),
+        .describe(
+          "The topic to check. Except for `write`, it may also be a filter or a shared subscription.",
+        ),
       clientId: z
         .string()
         .optional()
@@ -169,7 +171,7 @@ export const grantRoutes: readonly Route[] = [
     handle({ query: { user = "", right, topic, clientId = "", groups: list = "" } }, context) {
       const groups = list.split(",").filter((group) => group !== "");
       const question = { user, right, topic, clientId, groups };
-      return explain(context.broker.state.access, context.gate, question, clientsOf(context, user));
+      return explain(context.broker.state, context.gate, question, clientsOf(context, user));
     },
   }),
 ];

@@ -87,7 +87,8 @@ async function countSessions({ broker }: HttpContext, named: readonly Certificat
     );
   };
   let count = 0;
-  await systemScheduler.each(broker.state.sessions.all(), ({ identity }) => {
+  const { sessions } = broker.state;
+  await systemScheduler.each(sessions.page(0, sessions.size), ({ identity }) => {
     if (identity.certificates?.some(isNamed)) count += 1;
   });
   return count;

@@ -37,7 +37,10 @@ async function streamOverHttp2({ node }: TestNode, { cert, key }: Pair) {
   expect((await once(stream, "response"))[0][":status"]).toBe(200);
   const status = async () =>
     (await once(session.request({ ":path": "/login" }).resume(), "response"))[0][":status"];
-  return { ended: text(stream), status };
+  const ended = text(stream);
+  // A stream that is still open at the end of the test is aborted.
+  ended.catch(() => "");
+  return { ended, status };
 }
 
 test("revoking a certificate ends its connections, streams and tickets on every node", LONG, async () => {
@@ -59,9 +62,7 @@ test("revoking a certificate ends its connections, streams and tickets on every 
       ticketStream: await autoClose(StreamClient.open(ticketUrl)),
       stream: text(await ask(https, "/topic/stream?topic=rooms/a", { cert, key })),
       http2: await streamOverHttp2(node, lost),
-      namesakeOverHttp2: await streamOverHttp2(node, replacement).then(
-        (it) => (it.ended.catch(() => ""), it),
-      ),
+      namesakeOverHttp2: await streamOverHttp2(node, replacement),
       received: await Promise.all(clients.map((client) => subscribed(client, "rooms/a"))),
       dismissals: clients.map(dismissal),
       namesake: await subscribed(await device(node, replacement), "rooms/a"),
@@ -203,7 +204,9 @@ test("at cluster version 11, a certificate works and is shown, and revoking it i
   const { clients } = await admin.call("GET /clients");
   expect(clients).toHaveLength(2);
   for (const { id, edge } of clients)
-    expect((await run(`clients show ${id} --protocol ${edge}`)).out).toContain(`serial number ${new X509Certificate(lost.cert).serialNumber}, from CN=root`);
+    expect((await run(`clients show ${id} --protocol ${edge}`)).out).toContain(
+      `serial number ${new X509Certificate(lost.cert).serialNumber}, from CN=root`,
+    );
   const { status, json } = await admin.attempt("POST /access/revoked-certificates", {
     certificates: [{ issuer: "CN=root", serial: "01" }],
   });

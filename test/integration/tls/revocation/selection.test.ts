@@ -104,7 +104,7 @@ test.each([
   const ca = new OpensslCa("/CN=Root");
   const upper = new OpensslCa("/CN=Upper", ca);
   const all = [ca, upper, new OpensslCa("/CN=Lost", upper), new OpensslCa("/CN=Kept", upper)];
-  const [lost, kept] = all.slice(2).map((issuer) => {
+  const [lost, kept] = all.slice(2).map((issuer): Pair => {
     const issued = issuer.issue("/CN=dev");
     return sendsChain ? issued : { ...issued, cert: readFileSync(issued.file, "utf8") };
   }) as [Pair, Pair];
