@@ -1,9 +1,10 @@
 /** Tests on real nodes that an MQTT 5 client renews its token without reconnecting. */
-import type { IClientOptions, MqttClient } from "mqtt";
+import mqtt, { type IClientOptions, type MqttClient } from "mqtt";
 import { generate } from "mqtt-packet";
-import { expect, test } from "vitest";
+import { expect, onTestFinished, test } from "vitest";
 import { eventually } from "../../support/eventually.js";
 import type { TestNode } from "../../support/test-node.js";
+import { readText } from "../../tidy/source.js";
 import {
   asLocalAdministrator,
   clientAt,
@@ -163,4 +164,48 @@ test("an open node accepts any token, and one below cluster version 12 refuses t
   expect(await renew(await connect(await started(), "any"), "other")).toBe("renewed");
   const old = await started({ clusterVersionMax: 11 });
   await expect(connect(old, "any")).rejects.toMatchObject({ code: 0x8c });
+});
+
+test("the manual's recipe for MQTT.js renews the token, and reconnects with the new one", async () => {
+  const { node, admin } = await stage();
+  const recipe = /Renewing a token over MQTT.*?```js\n(.*?)```/s.exec(
+    readText("docs/security/tokens.md"),
+  )![1]!;
+  const body = `return (async () => { ${recipe.replace(/^import .*/gm, "")} return { client, renew }; })()`;
+  let tokens = 0;
+  const fetchToken = () => tokenFor([`rooms/${++tokens}`], { jti: `${tokens}` });
+  const run = new Function("mqtt", "generate", "url", "fetchToken", body);
+  const { client, renew } = await run(mqtt, generate, `mqtt://127.0.0.1:${node.mqttPort}`, fetchToken);
+  onTestFinished(() => client.endAsync(true));
+
+  await client.publishAsync("rooms/1", "first", { qos: 1 });
+  await renew();
+  await client.publishAsync("rooms/2", "renewed", { qos: 1 });
+  await admin.revoke({ id: "1" });
+  client.stream.destroy();
+  await client.publishAsync("rooms/2", "reconnected", { qos: 1 });
+  expect(await admin.payloadsIn("rooms/2")).toEqual(["renewed", "reconnected"]);
+});
+
+test("an MQTT 3.1.1 client changes its token by reconnecting, without a will or a loss", async () => {
+  const { node, admin, publish } = await stage();
+  const options = async () =>
+    ({
+      protocolVersion: 4,
+      clientId: "ana",
+      clean: false,
+      will: WILL,
+      username: "ana",
+      password: await tokenFor(["rooms/a"]),
+    }) as const;
+  const first = await clientAt(node, await options());
+  await first.subscribeAsync("rooms/a", { qos: 1 });
+  await first.endAsync();
+  await publish("rooms/a", "meanwhile");
+
+  const second = mqtt.connect(`mqtt://127.0.0.1:${node.mqttPort}`, await options());
+  onTestFinished(() => second.endAsync(true));
+  const payload = await new Promise((resolve) => second.once("message", (_topic, it) => resolve(String(it))));
+  expect(payload).toBe("meanwhile");
+  expect(await admin.payloadsIn(WILL.topic)).toEqual([]);
 });

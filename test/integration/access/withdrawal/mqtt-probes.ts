@@ -1,10 +1,12 @@
 /** Probes for MQTT. */
 import type { IClientOptions, IClientPublishOptions, IClientSubscribeOptions } from "mqtt";
+import { generate } from "mqtt-packet";
 import { expect } from "vitest";
 import { eventually } from "../../../support/eventually.js";
 import { Device, type Transport } from "../matrix-stage.js";
 import { BOTH, delayedOf, repliesWith, scheduledRuns } from "./http-probes.js";
 import { presencesOf } from "./stream-probes.js";
+import { tokenOf } from "./trial.js";
 import { payloadOf, type Visit, type Way } from "./visit.js";
 
 type Probe = Way["run"];
@@ -36,6 +38,25 @@ class Connection {
       visit.assertRefusedConnection(code);
       await device.drop();
     }
+    return connection;
+  }
+
+  /** Connects with a new token that has no permissions, and then renews it with the guest's. */
+  static async renewed(visit: Visit): Promise<Connection> {
+    const proofOf = (token: string) => ({
+      authenticationMethod: "token",
+      authenticationData: Buffer.from(token),
+    });
+    const first = proofOf(await tokenOf(visit.guest.user, {}));
+    const device = await Device.open(visit.node, null, { clientId: visit.name, properties: first });
+    const connection = new Connection(device);
+    visit.atEnd(() => device.drop());
+    const properties = proofOf(visit.guest.token);
+    device.client.stream.write(
+      generate({ cmd: "auth", reasonCode: 0x19, properties }, { protocolVersion: 5 }),
+    );
+    // The node handles the packets after an AUTH only once it has the new token.
+    await connection.subscribe("$SYS/none");
     return connection;
   }
 
@@ -81,6 +102,21 @@ const publishing =
 
 export const publishes = (options: IClientPublishOptions = {}, transport?: Transport): Probe =>
   publishing((connection, topic) => connection.publish(topic, options), undefined, transport);
+
+export const publishesAfterRenewal: Probe = async (visit) => {
+  const connection = await Connection.renewed(visit);
+  await visit.meanwhile();
+  for (const topic of visit.topics) await connection.publish(topic);
+  return visit.stored();
+};
+
+export const receivesAfterRenewal: Probe = async (visit) => {
+  const connection = await Connection.renewed(visit);
+  await connection.subscribe(visit.filter);
+  await visit.meanwhile();
+  await visit.publish();
+  return visit.received(connection);
+};
 
 export const publishesDelayed = publishing((it, topic) => it.publish(`$delayed/600/${topic}`), delayedOf);
 

@@ -60,8 +60,8 @@ export const byBodyWithStart: Opener = (visit) =>
 export const byCookie: Opener = async (visit) =>
   visit.send(requestOf(visit), undefined, await cookieOf(visit));
 
-async function ticketOf(visit: Visit, filter: string): Promise<string> {
-  const text = await visit.textOf(visit.send("POST /tickets", { topics: [filter] }));
+async function ticketOf(visit: Visit, filter: string, options: object = {}): Promise<string> {
+  const text = await visit.textOf(visit.send("POST /tickets", { topics: [filter], ...options }));
   return /\/stream\?ticket=[^"]+/.exec(text)?.[0] ?? "";
 }
 
@@ -100,10 +100,12 @@ export const followsEach: Probe = async (visit) => {
   return readers.map(({ text }) => text).join();
 };
 
-export const followsNewTicket: Probe = async (visit) => {
-  const path = await ticketOf(visit, visit.filter);
-  return path && followsStored(() => visit.send(`GET ${path}&from=earliest`, undefined, {}))(visit);
-};
+export const followsNewTicket =
+  (options?: object): Probe =>
+  async (visit) => {
+    const path = await ticketOf(visit, visit.filter, options);
+    return path && followsStored(() => visit.send(`GET ${path}&from=earliest`, undefined, {}))(visit);
+  };
 
 /** Resumes after an event that precedes the messages of both topics. */
 export const resumes: Probe = async (visit) => {

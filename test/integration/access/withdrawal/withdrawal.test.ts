@@ -130,7 +130,9 @@ describe.each(["a member", "an edge"])("at %s", (where) => {
     for (const route of ROUTES_WITHOUT_TOPICS) {
       const { status, text } = await call(route, token);
       const [act, permitted] = ROUTES[route]!;
-      expect.soft(status, route).toBe(act === "manage" ? 403 : permitted);
+      // Unlike the clients of the matrix, this one may read and write the topic that gives the stream key.
+      const isRefused = act === "manage" && route !== "POST /stream-key";
+      expect.soft(status, route).toBe(isRefused ? 403 : permitted);
       // A client may see its own deny rules.
       expect.soft(passageOf(text.replaceAll("+/+/vault", ""), MARKS).denied, `${route}: ${text}`).toBe(false);
     }
