@@ -105,7 +105,7 @@ describe.each<[string, (settings: Settings) => Promise<TestNode>]>([
       ])
         expect(await ask(node, line, { origin }), line).toMatchObject({
           status: 403,
-          body: /--cors-origins/,
+          body: expect.stringContaining("--cors-origins"),
         });
     }
     expect(await statusOf(node, "GET /access", { origin: "https://own.example" })).toBe(200);

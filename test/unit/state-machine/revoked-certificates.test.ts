@@ -1,11 +1,11 @@
 /** Tests the revocation of certificates in the state machine and the gate. */
 import { expect, it } from "vitest";
 import type { CertificateId, Identity } from "../../../src/base/access/model.js";
+import { systemClock } from "../../../src/base/runtime/clock.js";
 import { replicableIdentity } from "../../../src/state-machine/access/codec.js";
 import type { Command } from "../../../src/state-machine/command.js";
 import { FakeBroker } from "../../support/fake-broker.js";
 import { plainGate } from "../../support/gate.js";
-import { ManualClock } from "../../support/manual-clock.js";
 import { change, grant, loginOf } from "../access/changes.js";
 import { publishOf } from "../commands/arbitrary-command.js";
 import { holdOf } from "../presence/script.js";
@@ -86,14 +86,9 @@ it("at cluster version 11, nothing about certificates is replicated", () => {
 });
 
 it("an identity that does not know all its certificates is refused while any certificate is revoked", async () => {
-  const clock = new ManualClock();
-  const broker = new FakeBroker(clock);
-  const gate = plainGate(broker, clock);
-  const submit = (command: Command) => {
-    const result = new Promise((resolve) => broker.submit(command, resolve));
-    clock.advance(10);
-    return result;
-  };
+  const broker = new FakeBroker();
+  const gate = plainGate(broker, systemClock);
+  const submit = (command: Command) => new Promise((resolve) => broker.submit(command, resolve));
   const ofOldTicket = loginOf("dev", { by: "certificate", revision: 99 });
   const partial: Identity = { ...ofOldTicket, certificates: [INTERMEDIATE], hasPartialChain: true };
   const admitted = (): boolean[] =>

@@ -4,8 +4,9 @@
  */
 import { JangadaError } from "../../../base/errors.js";
 import { shellWord } from "../../../services/overview/health/problems.js";
+import type { Gate } from "../../../services/security/gate.js";
 import { refusesUntil } from "../../../services/security/open-node.js";
-import type { HttpContext } from "../context.js";
+import type { Cors } from "../request/origins.js";
 import type { RequestHead } from "../request/request-head.js";
 
 /** The `operationId`s of the routes for any site, besides the publish routes and those that require nothing. */
@@ -20,7 +21,7 @@ const ONLY_MESSAGES =
 
 /** Returns the error for a page that may not use a route of an open node, or else `undefined`. */
 export function otherSiteError(
-  { cors, gate }: Pick<HttpContext, "cors" | "gate">,
+  { cors, gate }: { readonly cors: Cors; readonly gate: Gate },
   { headers }: RequestHead,
   operationId = "",
 ): JangadaError | undefined {

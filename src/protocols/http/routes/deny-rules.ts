@@ -3,9 +3,9 @@ import * as z from "zod";
 import type { AccessChange } from "../../../base/access/model.js";
 import { JangadaError } from "../../../base/errors.js";
 import { assertDenyRulesSupported } from "../access/changes.js";
-import { commitAccessChanges, READ_ERRORS, warningList } from "../access/commit.js";
-import { denyPermission, denyRow, grantFilter, grantRows, subject } from "../access/document.js";
-import { assertRulesCanMatch, warningsOf } from "../access/rule-checks.js";
+import { commitAccessChanges, READ_ERRORS, warningList } from "../administration/commit.js";
+import { denyPermission, denyRow, grantFilter, grantRows, subject } from "../administration/document.js";
+import { assertRulesCanMatch, warningsOf } from "../administration/rule-checks.js";
 import { listOfRules, permissionList } from "./grants.js";
 import { NO_CONTENT, type Route, route, WRITE_ERRORS } from "./route.js";
 

@@ -2,10 +2,17 @@
 import * as z from "zod";
 import { type AccessChange, type AccessGrant, PERMISSIONS } from "../../../base/access/model.js";
 import { JangadaError } from "../../../base/errors.js";
-import { commitAccessChanges, READ_ERRORS, warningList } from "../access/commit.js";
-import { denyRow, grantFilter, grantPermission, grantRow, grantRows, subject } from "../access/document.js";
-import { explain, type KnownClient } from "../access/explain.js";
-import { assertRulesCanMatch, warningsOf } from "../access/rule-checks.js";
+import { commitAccessChanges, READ_ERRORS, warningList } from "../administration/commit.js";
+import {
+  denyRow,
+  grantFilter,
+  grantPermission,
+  grantRow,
+  grantRows,
+  subject,
+} from "../administration/document.js";
+import { explain, type KnownClient } from "../administration/explain.js";
+import { assertRulesCanMatch, warningsOf } from "../administration/rule-checks.js";
 import { EventStream } from "../stream/stream.js";
 import { NO_CONTENT, type Route, type RouteContext, route, WRITE_ERRORS } from "./route.js";
 

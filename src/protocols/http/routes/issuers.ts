@@ -3,11 +3,11 @@ import type { IncomingMessage } from "node:http";
 import * as z from "zod";
 import { invalid, JangadaError } from "../../../base/errors.js";
 import type { Plan } from "../access/changes.js";
-import { closedFlag, commitAccessChanges, READ_ERRORS, warningList } from "../access/commit.js";
-import { issuerRows } from "../access/document.js";
-import { checkCollisions, issuerAsAdded, issuerAsChanged } from "../access/issuer-changes.js";
-import { assertNoLockout, forceFlag } from "../access/lockout.js";
-import { warningsOf } from "../access/rule-checks.js";
+import { closedFlag, commitAccessChanges, READ_ERRORS, warningList } from "../administration/commit.js";
+import { issuerRows } from "../administration/document.js";
+import { checkCollisions, issuerAsAdded, issuerAsChanged } from "../administration/issuer-changes.js";
+import { assertNoLockout, forceFlag } from "../administration/lockout.js";
+import { warningsOf } from "../administration/rule-checks.js";
 import type { HttpContext } from "../context.js";
 import { type Json, NO_CONTENT, type Route, route, WRITE_ERRORS } from "./route.js";
 

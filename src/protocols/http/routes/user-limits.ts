@@ -1,8 +1,8 @@
 /** The routes for the limits of users and groups, and for their usage. */
 import * as z from "zod";
-import { commitAccessChanges, READ_ERRORS, warningList } from "../access/commit.js";
-import { limitsRows, limitsSchema, sortedBy, subject, withLimits } from "../access/document.js";
-import { warningsOf } from "../access/rule-checks.js";
+import { commitAccessChanges, READ_ERRORS, warningList } from "../administration/commit.js";
+import { limitsRows, limitsSchema, sortedBy, subject, withLimits } from "../administration/document.js";
+import { warningsOf } from "../administration/rule-checks.js";
 import { countSchema, type Route, route, WRITE_ERRORS } from "./route.js";
 
 const userLimit = countSchema.describe("The limit per user on each node. 0 means no limit.");

@@ -6,16 +6,16 @@ import type { AccessRules } from "../../../base/access/rules.js";
 import { invalid, JangadaError } from "../../../base/errors.js";
 import { generatePassword } from "../../../services/security/passwords.js";
 import { describeAccessChange, sortedGroups } from "../access/changes.js";
-import { closedFlag, commitAccessChanges, warningList } from "../access/commit.js";
-import { blockedFlag, groupList, sortedBy } from "../access/document.js";
-import { stopWorkOf } from "../access/leaked-password.js";
+import { closedFlag, commitAccessChanges, warningList } from "../administration/commit.js";
+import { blockedFlag, groupList, sortedBy } from "../administration/document.js";
+import { stopWorkOf } from "../administration/leaked-password.js";
 import {
   assertNoLockout,
   forceFlag,
   HOW_TO_ADD_ADMINISTRATOR,
   leavesAdministrator,
-} from "../access/lockout.js";
-import { endSessionsOfRemoved, freedNameWarnings, removalOf } from "../access/user-removal.js";
+} from "../administration/lockout.js";
+import { endSessionsOfRemoved, freedNameWarnings, removalOf } from "../administration/user-removal.js";
 import type { HttpContext } from "../context.js";
 import { pageQuery } from "../request/query.js";
 import { addDataWarnings } from "../request/warnings.js";

@@ -4,8 +4,8 @@ import * as z from "zod";
 import { systemScheduler } from "../../../../common/scheduler.js";
 import type { AccessChange } from "../../../base/access/model.js";
 import { newSigningKey } from "../../../services/security/cookies.js";
+import { assertApplicable, describeAccessChange } from "../access/changes.js";
 import { type HttpContext, submitAsAdmin } from "../context.js";
-import { assertApplicable, describeAccessChange } from "./changes.js";
 
 /**
  * Returns a change to the access rules that creates the key with which the cluster signs login cookies and

@@ -6,7 +6,7 @@ import { whyNoMatch } from "../../../base/access/unmatchable.js";
 import { invalid } from "../../../base/errors.js";
 import { isTopicFilter } from "../../../base/topic-names/topic-name.js";
 import { suggestion } from "../../../config/nearest.js";
-import { describeAccessChange, quoteIfNeeded } from "./changes.js";
+import { describeAccessChange, quoteIfNeeded } from "../access/changes.js";
 
 type NewRule = AccessGrant & { readonly op: "grant" | "deny" };
 

@@ -9,7 +9,7 @@ import type { AccessRules } from "../../../base/access/rules.js";
 import { invalid } from "../../../base/errors.js";
 import { limits as accessLimits } from "../../../base/limits/limits.js";
 import { isPasswordHash } from "../../../services/security/passwords.js";
-import { type Plan, sortedGroups } from "./changes.js";
+import { type Plan, sortedGroups } from "../access/changes.js";
 import { type AccessDocument, keyOfGrant, limitsRows, nameOf, withLimits } from "./document.js";
 import { issuerAsListed } from "./issuer-changes.js";
 import { UNKNOWN_PASSWORD } from "./lockout.js";

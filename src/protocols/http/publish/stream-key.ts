@@ -12,8 +12,8 @@ import { createMessage } from "../../../state-machine/message.js";
 import { versionIn } from "../../version-rules.js";
 import { assertMet } from "../access/requirement.js";
 import { type HttpContext, submitted } from "../context.js";
-import { conditionalWrite } from "../publish/conditions.js";
 import { route, WRITE_ERRORS } from "../routes/route.js";
+import { conditionalWrite } from "./conditions.js";
 
 const KEY_BYTES = 32;
 

@@ -21,7 +21,7 @@ import {
   storedSettings,
 } from "../../../services/security/issuers.js";
 import { SAFE_ACCESS_SINCE } from "../../../state-machine/cluster-version.js";
-import type { Plan } from "./changes.js";
+import type { Plan } from "../access/changes.js";
 
 type Given = Readonly<Record<string, unknown>>;
 

@@ -7,8 +7,8 @@ import { type AccessChange, NO_LIMITS, revokerOf, type User } from "../../../bas
 import type { AccessRules } from "../../../base/access/rules.js";
 import { JangadaError } from "../../../base/errors.js";
 import { settingsOf } from "../../../services/security/issuers.js";
+import type { Plan } from "../access/changes.js";
 import { type HttpContext, submitted } from "../context.js";
-import type { Plan } from "./changes.js";
 
 /** Says why a removed user's name has to be blocked, or returns `undefined` if it does not. */
 function whyBlocked(rules: AccessRules, user: User, keepsLimits: boolean): string | undefined {

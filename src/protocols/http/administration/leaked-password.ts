@@ -10,8 +10,8 @@ import { ADMINS, type User } from "../../../base/access/model.js";
 import { JangadaError } from "../../../base/errors.js";
 import { SAFE_ACCESS_SINCE } from "../../../state-machine/cluster-version.js";
 import type { DelayedView } from "../../../state-machine/delays/delay-view.js";
+import { quoteIfNeeded } from "../access/changes.js";
 import { type HttpContext, submitted } from "../context.js";
-import { quoteIfNeeded } from "./changes.js";
 
 const CANCELLED_PER_STEP = 1_000;
 const NAMED_MAX = 20;
