@@ -3,6 +3,8 @@ import { expect, test } from "vitest";
 import { jangada } from "../cli/in-process.js";
 import { clientAt, started } from "../edges/stage.js";
 import { closedHost } from "../http/access/closed-host.js";
+import { certify, root } from "../tls/certificates.js";
+import { device, stage } from "../tls/revocation/stage.js";
 import { bearer, openShop, signed } from "./revocation-stage.js";
 
 test.each([
@@ -73,6 +75,19 @@ test("`access why` uses the groups and grants with which a client is connected",
   const stream = await fetch(`${node.url}/stream?topic=own`, { headers });
   expect(await why("ana read own")).toMatch(/^allowed: .*an event stream/);
   await stream.body?.cancel();
+});
+
+test("`access why` uses the groups in a connected device's certificate", async () => {
+  const { node, run } = await stage(root.cert);
+  await run("grant @devices write 'devices/%u/#'");
+  const client = await device(node, await certify("O=devices, CN=dev-17", { by: root }), { clientId: "one" });
+  await client.publishAsync("devices/dev-17/heat", "20", { qos: 1 });
+
+  const why = async (topic: string) => (await run(`access why dev-17 write ${topic}`)).out;
+  expect(await why("devices/dev-17/heat")).toMatch(/^allowed: .*connected client one, which has @devices/);
+  const refusal = await why("devices/dev-18/heat");
+  expect(refusal).toMatch(/^refused: .*@devices/);
+  expect(refusal).not.toContain("token");
 });
 
 test("`access why` says whether a user may join a shared subscription", async () => {
