@@ -77,7 +77,7 @@ first worker and ends with its last. After add, seek or set --worker, it lasts u
 
 Subcommands:
   share add GROUP                   create a group that collects messages even without workers; if
-                                    it exists, keep its backlog, and its workers unless they are given
+                                    it exists, keep its backlog, and any workers unless given
   share set NAME --order ORDER      set the order of all groups $share/NAME/..., even future ones
   share set GROUP --worker USER     name the users that may be its workers
   share ls                          list the groups with their order, workers, backlog and drops

@@ -1,6 +1,6 @@
 /**
  * The named schemas of /openapi.json, by openapi-typescript. `npm run suite snippets -- wire --update` writes this file.
- * Hash of the schemas and these types: dd1b2757bfaf83916b826001e73b59e23a8b5085c90e61db90b24e8281ccc2e6
+ * Hash of the schemas and these types: 9a201044cec2912bbf8a99db8801327c004ad14c5f94af8b6c406d20bf012e4e
  */
 export interface components {
     schemas: {
@@ -2541,6 +2541,8 @@ export interface components {
                 /** The certificate's serial number in hexadecimal. It may have colons or spaces. */
                 readonly serial: string;
             }[];
+            /** Also revokes the certificates from the same CAs that this user's MQTT sessions have. */
+            readonly user?: string;
         };
         readonly RevokedCertificateCounts: {
             /** How many of the certificates were not revoked before. */

@@ -66,12 +66,14 @@ export async function revoke(
 ): Promise<void> {
   if (given.crl !== undefined) return await revokeListed(given.crl, given);
   const certificates = user === undefined ? await namedBy(given) : issuedTo(directory, user);
-  const counts = await sendRevocations(await selectNode(given), certificates);
+  const counts = await sendRevocations(await selectNode(given), certificates, user);
   const lines = certificates.map((it) => `revoked ${certificateText(it)}`);
+  const unlisted = counts.added - certificates.length;
+  if (unlisted > 0) lines.push(`revoked ${counted(unlisted, "other certificate")} that its sessions have`);
   await report(given, { ...counts, certificates }, lines);
   if (counts.sessions === 0 && counts.added > 0)
     note(
-      "no MQTT session has used it; if the device is connected, jangada clients show gives its serial number",
+      "no MQTT session has used it, so check that it is the device's; jangada clients show gives a connected one's serial number, and jangada user block stops all of a user's certificates",
     );
   const folder = user === undefined ? undefined : retire(directory, user);
   if (folder !== undefined && user !== undefined)
@@ -163,7 +165,7 @@ async function inFile(name: string): Promise<NamedCertificate[]> {
   const lowest = all.filter((one) => !all.some((below) => below !== one && below.checkIssued(one)));
   if (lowest.length === 0 || lowest.some((one) => one.ca && isRoot(one)))
     throw new ConfigError(
-      `${file.place}: a root CA cannot be revoked; take it out of --tls-client-ca on every node`,
+      `${file.place}: a root CA cannot be revoked; take it out of --tls-client-ca on every node, and restart them to disconnect its clients`,
     );
   return lowest.map(idOf);
 }

@@ -13,12 +13,14 @@ export function asHex(serial: string): string {
 }
 
 /**
- * Revokes certificates in the whole cluster, and returns the totals. Serial numbers are as in `CertificateId`. Repeating the call is safe. The node's warnings
+ * Revokes certificates in the whole cluster, and returns the totals. Serial numbers are as in `CertificateId`. With
+ * `user`, the certificates of that user's sessions are revoked too. Repeating the call is safe. The node's warnings
  * are printed. Throws `JangadaError`, for example `upgrade_pending` before cluster version 12.
  */
 export async function sendRevocations(
   base: URL,
   certificates: readonly NamedCertificate[],
+  user?: string,
 ): Promise<Wire.RevokedCertificateCounts> {
   const totals = { added: 0, sessions: 0 };
   const size = authenticationLimits.certificatesPerRequestMax;
@@ -28,7 +30,7 @@ export async function sendRevocations(
       base,
       `POST ${REVOKED_CERTIFICATES}`,
       { added: "number", sessions: "number" },
-      { body: { certificates: part } },
+      { body: { certificates: part, user } },
     );
     totals.added += added;
     totals.sessions += sessions;

@@ -3,7 +3,7 @@
  * before anything is changed.
  */
 
-import { readFileSync } from "node:fs";
+import { readFileSync, rmSync } from "node:fs";
 import { resolve } from "node:path";
 import { systemCode } from "../../../common/errors.js";
 import { quoted } from "../../../common/format.js";
@@ -77,13 +77,26 @@ export async function migrate(path: string, given: ImportOptions): Promise<numbe
   };
   if (!isDry) writeSettingsFile(file);
   await sayOfSettings(migration);
+  return await applyPlan(migration).catch((error: unknown) => {
+    // A node that started with these settings, but without the access rules, would let everybody in.
+    if (!isDry && file.state === "new") {
+      rmSync(file.path);
+      note(oneLine(`removed ${file.path} again, because the import is incomplete`));
+    }
+    throw error;
+  });
+}
+
+/** Imports into the node that is named or running, or else into the data directory. Resolves with the exit code. */
+async function applyPlan(migration: Migration): Promise<number> {
+  const { given, isDry, directory, retained } = migration;
   const hasUrl = Boolean(given.url ?? process.env["JANGADA_URL"]);
   // If the user gave no URL, look for a node that is running in the chosen data directory. Do not fall back
   // to the default URL: an unrelated node could be listening there, and must not receive the imported
   // passwords.
   const node = hasUrl ? undefined : await runningNode(directory, "");
   if (hasUrl || node !== undefined) return await applyToNode(migration, node && `http://${node.http}`, false);
-  if (!isDry && (from !== undefined || needsRulesAtStart(migration)))
+  if (!isDry && (retained !== undefined || needsRulesAtStart(migration)))
     return await applyToDirectory(migration);
   await sayWithoutNode(migration);
   return 0;

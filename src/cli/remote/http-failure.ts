@@ -123,7 +123,7 @@ export function withUpgradeAdvice(failure: unknown, base: URL, path: string): un
  * Replacements that turn the headers, query parameters and routes in a node's error messages into their CLI
  * equivalents.
  */
-const COMMAND_WORDS: readonly (readonly [http: string, command: string])[] = [
+const COMMAND_WORDS: readonly (readonly [http: string | RegExp, command: string])[] = [
   ["use ?from=earliest", "use --from earliest"],
   ["POST /topics to create it", "create it with jangada topics create"],
   ["GET /sessions lists them", "jangada sessions ls lists them"],
@@ -138,7 +138,8 @@ const COMMAND_WORDS: readonly (readonly [http: string, command: string])[] = [
   // `jangada pub` sends a conditional or recurring message as a transaction with one item.
   ["publish[0]: ", ""],
   ["if[0]: ", ""],
-  ...["delay", "at", "every", "cron", "zone"].map((name) => [`"${name}"`, `--${name}`] as const),
+  // A field becomes its flag, but a name that happens to be the same word stays.
+  [/(?<!(?:user|users:|issuer|consumer|topic) )"(delay|at|every|cron|zone)"/g, "--$1"],
   ["presence.info", "--info"],
   ["presence.grace", "--grace"],
   ...["event", "last", "since", "presence", "info", "grace", "timeout", "reply", "match", "client"].map(

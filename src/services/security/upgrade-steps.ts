@@ -39,6 +39,9 @@ export class UpgradeSteps {
 
   /** Returns the steps that this process's clients have needed, and that are still missing. */
   missing(): UpgradeStep[] {
-    return [...this.#byCommand.values()].filter((step) => step.isMissing());
+    // A step that was taken is forgotten, so that it does not return when its user is removed.
+    for (const step of [...this.#byCommand.values()])
+      if (!step.isMissing()) this.#byCommand.delete(step.command);
+    return [...this.#byCommand.values()];
   }
 }

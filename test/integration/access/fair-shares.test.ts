@@ -180,7 +180,7 @@ it("a consumer of a public topic refuses pulls from other users, unless its `wor
   await root.do("POST /access/grants", { to: "greedy", rights: ["read"], filter: "prices" });
   expect(await pulls()).toEqual([401, 403, 200, 200]);
   await typed(url, "consumer set bills --unset worker");
-  expect(await pulls()).toEqual([401, 200, 200, 200]);
+  expect(await pulls()).toEqual([401, 403, 200, 200]);
 
   await root.do("PATCH /consumers/bills", { workers: ["@everyone"] });
   const waiting = visitor.ask("POST /consumers/bills/pull?wait=300");

@@ -57,7 +57,13 @@ const keys = generateKeyPairSync("rsa", { modulusLength: 2048 });
 
 /** Returns a token of the test issuer, valid unless `claims` or `alg` invalidate it. HS256 uses the public key as its secret. */
 export function tokenOf(claims: object, alg: "RS256" | "HS256" | "none" = "RS256"): string {
-  const payload = { iss: "issuer", aud: "jangada", exp: Math.floor(Date.now() / 1000) + 3_600, ...claims };
+  const payload = {
+    iss: "issuer",
+    aud: "jangada",
+    jti: "matrix",
+    exp: Math.floor(Date.now() / 1000) + 3_600,
+    ...claims,
+  };
   const text = [{ alg, typ: "JWT" }, payload]
     .map((part) => Buffer.from(JSON.stringify(part)).toString("base64url"))
     .join(".");

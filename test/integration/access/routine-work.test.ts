@@ -146,3 +146,17 @@ test("removing a blocked user ends its sessions, although the block remains", as
   expect(await out("sessions ls")).not.toContain("kept");
   expect(await out("user ls")).toBe("dev-17\tblocked\t-");
 });
+
+test("an older file says that it makes an administrator, and names users as they are", async () => {
+  const node = await started();
+  for (const line of ["user add admin", "user add eve --groups @admins", "user add cron"])
+    await runAt(node, line);
+  const exported = saved((await runAt(node, "access export")).out);
+  const withHashes = saved((await runAt(node, "access export --with-hashes")).out);
+  for (const line of ["user leave eve @admins", "user rm cron"]) await runAt(node, line);
+
+  await expect(runAt(node, `access apply ${withHashes}`)).rejects.toThrow('user "cron" has a password hash');
+  const { out, notes } = await runAt(node, `access apply ${exported}`);
+  expect(notes).toContain("eve becomes an administrator");
+  expect(out).toContain("set user cron: unusable password");
+});

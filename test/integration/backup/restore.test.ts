@@ -101,7 +101,7 @@ it("on a node without users, a backup requires authentication once it would cont
   const dir = emptyFolder();
   const info = vi.fn();
   const node = await startNode(
-    { ...BASE, dataDir: dir, corsOrigins: ["*"] },
+    { ...BASE, dataDir: dir, corsOrigins: ["https://a.example"] },
     { logger: { ...silentLogger, info } },
   );
   onTestFinished(node.stop);

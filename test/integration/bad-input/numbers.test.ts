@@ -56,6 +56,7 @@ describe("integer query parameters", () => {
   it("in the OpenAPI document match the expected list", () => {
     expect(numbers.map(([method, path, name]) => `${method} ${path}?${name}`).sort()).toEqual([
       "GET /access/revocations?limit",
+      "GET /access/revoked-certificates?limit",
       "GET /access/users?limit",
       "GET /alarms/a?limit",
       "GET /alarms?limit",

@@ -80,7 +80,14 @@ it.each([
     await certs(`client -- ${quoted(name)}`);
     await certs(`renew -- ${quoted(name)}`);
     expect({ ...read(`clients/${file}.pem`).toLegacyObject().subject }).toEqual({ CN: name });
-    expect(readdirSync(folder).sort()).toEqual(["ca.key", "ca.pem", "clients", "server.key", "server.pem"]);
+    expect(readdirSync(folder).sort()).toEqual([
+      "ca.key",
+      "ca.pem",
+      "clients",
+      "replaced",
+      "server.key",
+      "server.pem",
+    ]);
   },
 );
 

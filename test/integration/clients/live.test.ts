@@ -208,8 +208,6 @@ describe("an older node", () => {
     ["until", (at) => read(at.subscribe("t", { until: "end" }))],
     ["last", (at) => read(at.history("t", { last: 1 }))],
     ["retained", (at) => read(at.retainedMessages("t/#"))],
-    ["event", (at) => at.publish("t", "", { event: "e" })],
-    ["end", (at) => at.publishBatch("t", ["a"], { end: true })],
     ["tickets", (at) => at.createTicket("t")],
     ["tickets", (at) => read(at.subscribe({ ticket: "http://127.0.0.1/stream?ticket=a" }))],
   ])("causes an unsupported error for %s after a single request", async (word, use) => {

@@ -83,12 +83,14 @@ it("adding a consumer again does not revive one whose user was removed", async (
   });
 });
 
-it("adding a bridge again without its CA says that it now trusts the public ones", async () => {
+it("adding a bridge again without its CA keeps it, so that it does not trust the public ones", async () => {
   const { root, node } = await Site.start();
   const settings = { filters: ["out/#"], to: `mqtts://127.0.0.1:${node.mqttPort}` };
   await root.add("out", { ...settings, ca: authority.cert });
   const { headers } = await root.ask("PUT /consumers/out", settings);
-  expect(headers.get("jangada-warning")).toContain("public certificate authorities");
+  expect(headers.get("jangada-warning")).toContain("keeps its CA");
+  const removal = await root.ask("PUT /consumers/out", { ...settings, ca: null });
+  expect(removal.headers.get("jangada-warning") ?? "").not.toContain("CA");
 });
 
 it("adding a shared subscription again keeps its named workers, so a reader still cannot join it", async () => {

@@ -193,3 +193,10 @@ it.for([
   expect(await outcomeOf({ port: node.mqttPort, username: "made", password: "up" })).toBe("publishes");
   expect((await site.import()).out).toContain("nothing to change");
 });
+
+it("an import that fails leaves no settings with which a node would start without the rules", async () => {
+  const site = new Site({ "mosquitto.conf": `listener 1883 127.0.0.1\n${PASSWORDS}`, passwd: "" });
+  const { code, notes } = await site.import(["--url", `http://127.0.0.1:${await freePort()}`]);
+  expect([code, existsSync(site.path("jangada.yaml"))]).toEqual([1, false]);
+  expect(notes).toContain("removed jangada.yaml again");
+});

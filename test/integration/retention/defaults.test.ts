@@ -38,7 +38,7 @@ it("meter readings are still there when a node starts 26 hours later, and a year
 it("the size limit is a fifth of the disk, and a rule without a budget is limited by the disk alone", async () => {
   const node = await autoClose(startTestNode());
   const api = new Api(node.url);
-  const { blocks, bsize } = await statfs(node.dataDir);
+  const { blocks, bavail, bsize } = await statfs(node.dataDir);
   await putRule(node.url, "other/#", { last: 1 });
 
   const { defaults } = await api.do("GET /retention");
@@ -47,7 +47,10 @@ it("the size limit is a fifth of the disk, and a rule without a budget is limite
   expect((await api.do("PUT /retention?filter=audit/%23", { age: "forever" })).warnings).toEqual([]);
   await eventually(async () => {
     const limitOf = async (topic: string) => (await api.do(`GET /retention/why?topic=${topic}`)).nodeBytes;
-    expect(await limitOf("audit/a")).toBeGreaterThan(await limitOf("plain"));
+    const [unlimited, plain] = [await limitOf("audit/a"), await limitOf("plain")];
+    // On a disk that is mostly full, the free space allows no more than the size limit does.
+    if (bavail > 0.4 * blocks) expect(unlimited).toBeGreaterThan(plain);
+    else expect(unlimited).toBeGreaterThanOrEqual(plain);
   });
 });
 

@@ -109,7 +109,7 @@ describe("a user's connection limit", () => {
 
   it("counts MQTT clients, streams and job pulls together, across all workers", async () => {
     const account = await userWith("mixed", { connections: 1 });
-    await manage("PUT /consumers/mixed", { filters: ["mixed/#"] });
+    await manage("PUT /consumers/mixed", { filters: ["mixed/#"], workers: ["mixed"] });
     expect(await device(account).connected).toBe(0);
     const lines = [
       "GET /stream?topic=mixed",

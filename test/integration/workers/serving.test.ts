@@ -94,7 +94,7 @@ describe("a node with two workers", () => {
     writeFileSync(certificate, server.key + server.cert + middle.cert);
     const tls = ["--tls-cert", certificate, "--mqtts-port", "0", "--https-port", "0"];
     const more = ["--proxy-protocol-from", "127.0.0.1", "--durability", "os", "--log-level", "debug"];
-    node = await startWithWorkers(2, [...SMALL, ...tls, ...more]);
+    node = await startWithWorkers(2, [...SMALL, ...tls, ...more, "--allow-anonymous"]);
   });
   afterAll(() => node.close());
 

@@ -35,9 +35,13 @@ export function quoteIfNeeded(text: string): string {
   return text === "" || /[\s",\p{C}]/u.test(text) ? JSON.stringify(text) : text;
 }
 
+/** A hash of zeros, which no known password has. It keeps tokens and certificates from using a user's name. */
+export const UNKNOWN_PASSWORD = `$sha256$${"A".repeat(43)}`;
+
 function fieldsOf({ password, groups, blocked }: Partial<User>): string {
   const fields: string[] = [];
-  if (password !== undefined) fields.push(password === "" ? "no password" : "new password");
+  if (password === UNKNOWN_PASSWORD) fields.push("unusable password");
+  else if (password !== undefined) fields.push(password === "" ? "no password" : "new password");
   if (groups !== undefined)
     fields.push(groups.length === 0 ? "no groups" : `groups ${groups.map(quoteIfNeeded).join(" ")}`);
   if (blocked !== undefined) fields.push(blocked ? "blocked" : "not blocked");

@@ -4,15 +4,14 @@
  */
 import { isDeepStrictEqual } from "node:util";
 import { quoted as forShell } from "../../../../common/format.js";
-import { type AccessChange, type AccessGrant, NO_LIMITS } from "../../../base/access/model.js";
+import { type AccessChange, type AccessGrant, ADMINS, NO_LIMITS } from "../../../base/access/model.js";
 import type { AccessRules } from "../../../base/access/rules.js";
 import { invalid } from "../../../base/errors.js";
 import { limits as accessLimits } from "../../../base/limits/limits.js";
 import { isPasswordHash } from "../../../services/security/passwords.js";
-import { type Plan, sortedGroups } from "../access/changes.js";
+import { type Plan, sortedGroups, UNKNOWN_PASSWORD } from "../access/changes.js";
 import { type AccessDocument, keyOfGrant, limitsRows, nameOf, withLimits } from "./document.js";
 import { issuerAsListed } from "./issuer-changes.js";
-import { UNKNOWN_PASSWORD } from "./lockout.js";
 import { freedNameWarnings, removalOf } from "./user-removal.js";
 
 type UserRow = AccessDocument["users"][number];
@@ -59,6 +58,8 @@ function userPlan(rules: AccessRules, row: UserRow, withHashes: boolean): Plan {
     warnings.push(
       `the password hash of ${name} is ignored; only jangada user passwd ${forShell(name)} changes a password`,
     );
+  if (stored !== undefined && groups.includes(ADMINS) && !stored.groups.includes(ADMINS))
+    warnings.push(`${name} becomes an administrator, because the document has it in ${ADMINS}`);
   if (stored?.blocked && !blocked) warnings.push(staysBlocked(name));
   return { changes: Object.keys(fields).length === 0 ? [] : [{ op: "set-user", name, ...fields }], warnings };
 }

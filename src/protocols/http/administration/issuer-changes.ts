@@ -71,7 +71,7 @@ function planOf(
   return { changes, warnings: [...notes, ...(stored ? effectsOf(rules, name, stored, wanted) : [])] };
 }
 
-/** Says what the new settings of an issuer take away, and which restrictions they get around. */
+/** Says what an issuer's new settings take away, whom they promote, and which restrictions they get around. */
 function effectsOf(
   rules: AccessRules,
   name: string,
@@ -85,6 +85,10 @@ function effectsOf(
   ];
   const effects: (readonly [applies: boolean, text: string])[] = [
     [isDropped("adminGroup"), `${before.adminGroup} are no longer administrators (--admin-group)`],
+    [
+      "adminGroup" in after && after.adminGroup !== before.adminGroup,
+      `${after.adminGroup} become administrators`,
+    ],
     [isDropped("grantsClaim"), "the grants in its tokens no longer apply (--grants-claim)"],
     [isDropped("revoker"), `${before.revoker} may no longer revoke its tokens (--revoker)`],
     [

@@ -11,11 +11,9 @@ import type { AccessRules } from "../../../base/access/rules.js";
 import { JangadaError } from "../../../base/errors.js";
 import { settingsOf } from "../../../services/security/issuers.js";
 import { LOCAL_SECRET_PREFIX, OS_USER_HEADER } from "../../../services/security/local-secret.js";
+import { UNKNOWN_PASSWORD } from "../access/changes.js";
 import { type HttpContext, identityOf, isExposed } from "../context.js";
 import { flag } from "../request/query.js";
-
-/** A hash of zeros, which no known password has. It keeps tokens and certificates from using a user's name. */
-export const UNKNOWN_PASSWORD = `$sha256$${"A".repeat(43)}`;
 
 export const HOW_TO_ADD_ADMINISTRATOR = `on a node's machine, jangada user add NAME --groups ${ADMINS} adds one`;
 

@@ -217,8 +217,8 @@ function defaultsOf(destination: string): Pick<ConsumerSettings, "order" | "maxO
 
 /**
  * Returns a consumer's settings after a PUT, in which omitted fields get their defaults. The user, the workers, a
- * webhook's signing secret and a bridge's client id are carried over from `before`. Other secrets are kept only
- * if the request sends them back masked as `***`.
+ * webhook's signing secret and a bridge's client id and CA are carried over from `before`. Other secrets are kept
+ * only if the request sends them back masked as `***`.
  */
 export function replaceConsumerSettings(
   name: string,
@@ -227,7 +227,10 @@ export function replaceConsumerSettings(
 ): ResolvedConsumerSettings {
   const { to = null, body = hasBrokerScheme(to ?? "") ? "payload" : "record" } = given;
   const previousDestination = before?.destination ?? "";
-  const unset = BRIDGE_ONLY_FIELDS.filter((field) => field !== "clientId").map((field) => [field, null]);
+  const unset = BRIDGE_ONLY_FIELDS.filter((field) => field !== "clientId" && field !== "ca").map((field) => [
+    field,
+    null,
+  ]);
   return patchConsumerSettings(
     name,
     {
@@ -253,27 +256,19 @@ export function replaceConsumerSettings(
 }
 
 /** Returns warnings about the omitted fields of a PUT that decide who has access to the consumer's messages. */
-export function replacementWarnings(
-  before: ConsumerSettings,
-  after: ConsumerSettings,
-  given: Given,
-): string[] {
+export function replacementWarnings(after: ConsumerSettings, given: Given): string[] {
   const warnings: string[] = [];
+  const isBridge = isBridgeDestination(after.destination);
   const kept = [
     given.as === undefined && after.user !== "" && ["its user", "--unset as"],
     given.workers === undefined &&
       after.destination === "" &&
       after.workers?.length && ["its workers", "--unset worker"],
+    given.ca === undefined && isBridge && readBridge(after.destination).ca && ["its CA", "--unset remote-ca"],
   ].filter((it) => Array.isArray(it));
   if (kept.length > 0)
     warnings.push(
       `the consumer keeps ${kept.map(([what]) => what).join(" and ")}; to change that, send null, or run jangada consumer set NAME ${kept.map(([, flag]) => flag).join(" ")}`,
-    );
-  const hasCa = ({ destination }: ConsumerSettings): boolean => Boolean(readBridge(destination).ca);
-  const isBridged = [before, after].every(({ destination }) => isBridgeDestination(destination));
-  if (isBridged && given.ca === undefined && hasCa(before) && !hasCa(after))
-    warnings.push(
-      "the bridge has lost its own CA (ca, --remote-ca), and now trusts the public certificate authorities",
     );
   return warnings;
 }

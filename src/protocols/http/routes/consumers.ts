@@ -223,7 +223,7 @@ export const consumerRoutes: readonly Route[] = [
         const isNew = before === undefined;
         const from = body.from ?? "latest";
         const seek = isNew ? await startPositionOf(context, reply.raw, settings.filters, "from", from) : null;
-        const warnings = isNew ? [] : replacementWarnings(before.settings, settings, body);
+        const warnings = isNew ? [] : replacementWarnings(settings, body);
         const isDecided = isNew || body.workers === null;
         const decided = isDecided ? withWorkerList(broker.state.clusterVersion, settings) : settings;
         return { settings: decided, secret, isNew, seek, warnings };

@@ -94,6 +94,26 @@ async function countSessions({ broker }: HttpContext, named: readonly Certificat
   return count;
 }
 
+/** Returns the certificates from the same CAs as `named` with which a user's MQTT sessions were last opened. */
+async function usedBy(
+  { broker }: HttpContext,
+  user: string,
+  named: readonly CertificateId[],
+): Promise<CertificateId[]> {
+  const issuers = new Set(named.map(({ issuer }) => issuer));
+  const used: CertificateId[] = [];
+  const { sessions } = broker.state;
+  await systemScheduler.each(sessions.page(0, sessions.size), ({ identity }) => {
+    const [own] = identity.certificates ?? [];
+    if (own !== undefined && identity.user === user && issuers.has(own.issuer)) used.push(own);
+  });
+  return used;
+}
+
+function distinct(ids: readonly CertificateId[]): CertificateId[] {
+  return [...new Map(ids.map((id) => [keyOfTarget(targetOfCertificate(id)), id])).values()];
+}
+
 /** Warns about what a revocation cannot end. */
 async function warnOfLimits({ broker }: HttpContext, warn: Warn): Promise<void> {
   if (!broker.state.access.isClosed)
@@ -162,6 +182,10 @@ export const revokedCertificateRoutes: readonly Route[] = [
           .min(1)
           .max(authenticationLimits.certificatesPerRequestMax)
           .describe("The certificates to revoke. Those that are revoked already are skipped."),
+        user: z
+          .string()
+          .optional()
+          .describe("Also revokes the certificates from the same CAs that this user's MQTT sessions have."),
       })
       .meta({ id: "CertificatesToRevoke" }),
     response: {
@@ -179,7 +203,9 @@ export const revokedCertificateRoutes: readonly Route[] = [
     async handle({ body, request, reply }, context) {
       const { audit, broker, guard, warnings } = context;
       const ids = body.certificates.map(({ issuer, serial }) => certificateIdOf(issuer, serial));
-      const certificates = [...new Map(ids.map((id) => [keyOfTarget(targetOfCertificate(id)), id])).values()];
+      if (body.user !== undefined) await guard.catchUp();
+      const used = body.user === undefined ? [] : await usedBy(context, body.user, ids);
+      const certificates = distinct([...ids, ...used]);
       audit.note(
         request,
         certificates.map((id) => `revoke ${describe(id)}`),

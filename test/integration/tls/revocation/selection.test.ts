@@ -1,6 +1,6 @@
 /** Tests which certificates `jangada certs revoke` selects, how revocations are listed and undone, and what lasts. */
 import { X509Certificate } from "node:crypto";
-import { readFileSync, writeFileSync } from "node:fs";
+import { readFileSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { expect, test } from "vitest";
 import { quoted } from "../../../../common/format.js";
@@ -164,6 +164,13 @@ test(
     expect(replacement.key).not.toBe(old[0]!.key);
     for (const pair of old) expect(await verdict(node, pair)).toMatch(REVOKED);
     expect(await verdict(node, replacement)).toBe("works");
+
+    // Release 1.3.0 kept no copy of a renewed certificate, so only the device's session shows it.
+    await device(node, replacement);
+    await issued("renew dev-17");
+    rmSync(join(folder, "replaced"), { recursive: true });
+    expect((await run(`certs revoke dev-17 ${dir}`)).out).toContain("revoked 1 other certificate");
+    expect(await verdict(node, replacement)).toMatch(REVOKED);
   },
 );
 
