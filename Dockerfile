@@ -4,7 +4,7 @@
 #     docker run -p 127.0.0.1:1883:1883 -p 127.0.0.1:8080:8080 -v jangada:/data jangada serve --allow-anonymous
 #
 # Without --allow-anonymous clients must log in. Add the first user with: docker exec CONTAINER jangada user add admin
-ARG BASE_IMAGE=node:24-bookworm-slim
+ARG BASE_IMAGE=node:26-bookworm-slim
 
 FROM ${BASE_IMAGE} AS build
 WORKDIR /app

@@ -41,7 +41,7 @@ services:
     build:
       context: .
       args:
-        BASE_IMAGE: ${BASE_IMAGE:-node:24-bookworm-slim}
+        BASE_IMAGE: ${BASE_IMAGE:-node:26-bookworm-slim}
     entrypoint: ["node", "--eval"]
     command:
       - |

@@ -8,7 +8,7 @@ services:
     build:
       context: .
       args:
-        BASE_IMAGE: ${BASE_IMAGE:-node:24-bookworm-slim}
+        BASE_IMAGE: ${BASE_IMAGE:-node:26-bookworm-slim}
     # The image is on no registry.
     pull_policy: build
     environment:

@@ -282,7 +282,7 @@ export class MemberChanges {
     const { status, calls, monotonicMs, after, electionMs = 0 } = this.#options;
     const startMs = monotonicMs();
     const deadlineMs = startMs + Math.max(TIMEOUT_MS, 5 * electionMs);
-    for (let params = first; ; ) {
+    for (let params = first; ;) {
       const { role, leaderId } = status();
       try {
         if (role === "leader") return { params: {}, ...(await here(params)) };

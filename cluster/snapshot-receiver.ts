@@ -136,7 +136,7 @@ export class SnapshotReceiver {
     await idle();
     // Download until this node has the latest snapshot that the leader has offered. That can take several
     // downloads, because the leader may offer a newer snapshot during a transfer.
-    for (let received: SnapshotSource | null = null; !(await this.#hasOffered(from, received)); ) {
+    for (let received: SnapshotSource | null = null; !(await this.#hasOffered(from, received));) {
       const listing = await this.#fetchListing(from);
       if (listing.meta.index < this.#wanted(from)) {
         throw new ClusterError("call_failed", "the peer has only an older snapshot");

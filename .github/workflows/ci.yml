@@ -20,7 +20,7 @@ jobs:
     timeout-minutes: 30
     # The scripts install Debian's packages. --init reaps the orphans of the processes that tests kill.
     container:
-      image: node:24-bookworm
+      image: node:26-bookworm
       options: --init --shm-size 2g
     steps:
       - uses: actions/checkout@3d3c42e5aac5ba805825da76410c181273ba90b1 # v7.0.1

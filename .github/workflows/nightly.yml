@@ -19,7 +19,7 @@ jobs:
     timeout-minutes: 300
     # The scripts install Debian's packages. Some campaigns mount loop devices and create memory cgroups.
     container:
-      image: node:24-bookworm
+      image: node:26-bookworm
       options: --init --shm-size 2g --privileged --cgroupns host
     steps:
       - uses: actions/checkout@3d3c42e5aac5ba805825da76410c181273ba90b1 # v7.0.1
@@ -54,7 +54,7 @@ jobs:
           persist-credentials: false
       - uses: actions/setup-node@820762786026740c76f36085b0efc47a31fe5020 # v7.0.0
         with:
-          node-version: 24
+          node-version: 26
       - name: Audit the libraries that main bundles
         run: npm ci && npm run audit
       - name: Audit the latest release, with its Node.js

@@ -69,7 +69,7 @@ export function readEntries(
 ): boolean {
   let hi = range.lo;
   while (hi < range.hi && budget.take(index.dataEnd(hi) - index.dataStart(hi))) hi += 1;
-  for (let at = range.lo; at < hi; ) {
+  for (let at = range.lo; at < hi;) {
     const segment = openSegment(segments, index.segment(at));
     const span = spanOf(index, at, hi, READ_BYTES_MAX);
     const buffer = Buffer.allocUnsafeSlow(span.bytes);

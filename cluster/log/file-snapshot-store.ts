@@ -369,7 +369,7 @@ async function checksumOf(
 ): Promise<number> {
   const buffer = Buffer.allocUnsafeSlow(Math.max(1, Math.min(CHUNK_BYTES, range.to - range.from)));
   let { crc } = range;
-  for (let at = range.from; at < range.to; ) {
+  for (let at = range.from; at < range.to;) {
     const wanted = buffer.subarray(0, Math.min(buffer.byteLength, range.to - at));
     if ((await readFully(file, wanted, at)) < wanted.byteLength) {
       throw new ClusterError("snapshot_corrupt", `a file of a snapshot is shorter than ${range.to} bytes`);

@@ -67,7 +67,7 @@ export class FrameReader {
    * their numbers are lower.
    */
   findLaterFrame(position: number, sequence: number): number {
-    for (let at = position; at + FRAME_HEADER_BYTES <= this.#options.end; ) {
+    for (let at = position; at + FRAME_HEADER_BYTES <= this.#options.end;) {
       const window = this.#view(at, this.#options.windowBytes, true);
       const found = findHeader(window, this.#seed, sequence);
       if (found >= 0) return at + found;
@@ -96,7 +96,7 @@ export class FrameReader {
    */
   endOfContent(position: number): number {
     let end = position;
-    for (let at = position; at < this.#options.end; ) {
+    for (let at = position; at < this.#options.end;) {
       const window = this.#view(at, this.#options.windowBytes, true);
       if (window.byteLength === 0) break;
       const last = lastNonZero(window);

@@ -29,7 +29,7 @@ export async function isLogSegmentIntact(disk: Disk, segment: SegmentFile, pace:
     await load(0, headerBytes);
     const header = window.subarray(0, headerBytes);
     decodeHeader(path, (bytes) => header.subarray(0, bytes));
-    for (let at = headerBytes; at < end; ) {
+    for (let at = headerBytes; at < end;) {
       if (!has(at, FRAME_HEADER_BYTES)) await load(at, FRAME_HEADER_BYTES);
       const frame = readFrameHeader(window, at - from, seed);
       if (frame === null) return false;

@@ -93,8 +93,7 @@ export interface DiskNotice {
  * the node still serves reads, as it does without a leader.
  */
 export type Readiness =
-  | { readonly ready: true }
-  | { readonly ready: false; readonly reason: string; readonly canRead: boolean };
+  { readonly ready: true } | { readonly ready: false; readonly reason: string; readonly canRead: boolean };
 
 /** Receives the effects of committed entries on sessions that are connected to this process. */
 export interface SessionListener {

@@ -102,7 +102,7 @@ class StateLoader implements Loading {
  */
 function sizeWith(soFar: StateSize, rest: Iterator<StateRecord>): StateSize {
   const size = { ...soFar };
-  for (let next = rest.next(); next.done !== true; ) {
+  for (let next = rest.next(); next.done !== true;) {
     const loader = new StateLoader(new State({}, HOOKS));
     for (; next.done !== true && loader.count < COUNTED_AT_ONCE; next = rest.next()) loader.take(next.value);
     const { memoryBytes, outsideBytes, topicCount } = loader.size;

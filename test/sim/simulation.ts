@@ -489,7 +489,7 @@ class Simulation {
         ({ name, lacks }) => (lacks === null ? [] : [`${name} lacks ${lacks}`]),
       );
     // A consumer that runs one job at a time and retries failures can take minutes, so keep waiting as long as its backlog shrinks.
-    for (let before = Number.POSITIVE_INFINITY; consumers.unfinished < before; ) {
+    for (let before = Number.POSITIVE_INFINITY; consumers.unfinished < before;) {
       before = consumers.unfinished;
       if (await this.#world.runUntil(this.#world.nowMs + CLIENTS_MS, () => lacking().length === 0)) return;
     }

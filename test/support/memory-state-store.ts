@@ -59,7 +59,7 @@ export class MemoryStateStore implements StateStore {
     const entries = sorted(this.#image.entries);
     return {
       async *entries() {
-        for (let at = 0; at < entries.length; ) {
+        for (let at = 0; at < entries.length;) {
           const chunk = firstChunk(entries.slice(at, at + SLICE));
           at += chunk.length;
           yield chunk;

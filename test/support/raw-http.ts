@@ -63,7 +63,7 @@ export class RawConnection {
   /** Waits until `word` is received. Unlike `until`, it scans each chunk only once, which matters for many megabytes. */
   async untilWord(word: string): Promise<string> {
     let tail = "";
-    for (let next = 0; !tail.includes(word); ) {
+    for (let next = 0; !tail.includes(word);) {
       const chunk = this.#chunks[next];
       if (chunk !== undefined) {
         tail = tail.slice(-word.length) + chunk.toString("latin1");

@@ -45,7 +45,7 @@ export interface ServerFrame {
 /** Parses the complete frames that a server sent. Throws if one is masked or has reserved bits, which a server must not send. */
 export function serverFrames(bytes: Buffer): ServerFrame[] {
   const frames: ServerFrame[] = [];
-  for (let at = 0; at + 2 <= bytes.length; ) {
+  for (let at = 0; at + 2 <= bytes.length;) {
     const first = bytes[at]!;
     let length = bytes[at + 1]!;
     let start = at + 2;

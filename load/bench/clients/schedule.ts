@@ -19,7 +19,7 @@ export function follow(schedule: Schedule, publish: (message: number) => void): 
   return new Promise((resolve) => {
     let next = 0;
     const tick = (): void => {
-      for (const nowMs = machineMs(); next < schedule.messages && dueMs(schedule, next) <= nowMs; )
+      for (const nowMs = machineMs(); next < schedule.messages && dueMs(schedule, next) <= nowMs;)
         publish(next++);
       if (next < schedule.messages) setTimeout(tick, Math.max(0, dueMs(schedule, next) - machineMs()));
       else resolve();

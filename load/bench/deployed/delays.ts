@@ -44,10 +44,11 @@ export class Delayer {
   /** Rejects with the reason why this machine cannot provide the delays. */
   static async build(delays: Delays): Promise<Delayer> {
     if (process.platform !== "linux") throw new Error("the delays need Linux");
-    if (findProgram("cc") === null) throw new Error("the delays need a C compiler: put cc on the PATH");
+    if (findProgram("cc") === null) throw new Error("the delays need a C23 compiler: put cc on the PATH");
     const program = join(temporaryDirectory("delay"), "delay");
     await runCommand(
       "cc",
+      "-std=gnu2x",
       "-O2",
       "-pthread",
       "-o",

@@ -52,7 +52,7 @@ export async function fill(node: Node, plan: Plan): Promise<number> {
     console.log(`${formatNumber(sent)} readings: ${store} MiB, of which ${packed} are packed`);
   }, PROGRESS_MS);
   let [wasOver, removedBefore]: [boolean, number | null] = [false, gauges.removed];
-  for (let isFull = false; !isFull; ) {
+  for (let isFull = false; !isFull;) {
     const step = nextStep(gauges, plan);
     if (step === "publish") {
       for (let bytes = 0; bytes < STEP_SHARE * plan.fileMib * MIB; bytes += WRITE_BYTES) await write();

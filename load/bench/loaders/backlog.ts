@@ -66,7 +66,7 @@ class Tally {
 
   /** Waits until `isDone` returns true. Rejects if messages stop arriving before that. */
   async until(isDone: () => boolean): Promise<void> {
-    for (let before = -1; this.received > before; ) {
+    for (let before = -1; this.received > before;) {
       before = this.received;
       if (await waitUntil(isDone, SILENCE_MS, 5)) return;
     }

@@ -69,7 +69,7 @@ async function run(args: ScheduledArgs): Promise<PublishReport> {
   const startMs = performance.now();
   const nextDueMs = (): number => startMs + (totals.published * 1000) / args.rate;
   const timer = setInterval(() => {
-    for (const nowMs = performance.now(); nextDueMs() <= nowMs; )
+    for (const nowMs = performance.now(); nextDueMs() <= nowMs;)
       at(publishers, totals.published % publishers.length)(nextDueMs());
   }, 1);
   const figures = await meter(args, () => totals.acknowledged, latencies);

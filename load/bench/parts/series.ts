@@ -120,7 +120,7 @@ async function startJangada(group: Group, build: Build, range: Range): Promise<D
   // Query the topic once, because a node may wait for minutes before it summarises a short topic that nobody has queried.
   bodyOf(await askOnce(node.http, "GET", "/topics/room/series?field=temperature&last=1"), 200);
   let summaryBytes = -1;
-  for (let before: number | undefined; before !== summaryBytes; ) {
+  for (let before: number | undefined; before !== summaryBytes;) {
     await Promise.all([settle(node), delay(SUMMARY_PAUSE_MS)]);
     before = summaryBytes;
     summaryBytes = bytesOfFiles(group.directory(0), /\.summary\./);

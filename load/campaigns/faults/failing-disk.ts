@@ -68,7 +68,7 @@ export function shimUnavailable(): string | null {
 async function compileShim(directory: string): Promise<string> {
   const [source, library] = [join(directory, "disk.c"), join(directory, "disk.so")];
   writeFileSync(source, SHIM);
-  await runCommand("gcc", "-shared", "-fPIC", "-O1", "-o", library, source, "-ldl");
+  await runCommand("gcc", "-std=gnu2x", "-shared", "-fPIC", "-O1", "-o", library, source, "-ldl");
   return library;
 }
 

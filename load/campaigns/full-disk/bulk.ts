@@ -46,7 +46,7 @@ export class Bulk {
     await Promise.all(
       TOPICS.map(async (topic, nth) => {
         const node = nodes[nth % nodes.length];
-        for (let refusals = 0; node && refusals < REFUSALS && this.acknowledgedBytes < bytesMax; ) {
+        for (let refusals = 0; node && refusals < REFUSALS && this.acknowledgedBytes < bytesMax;) {
           refusals = (await this.publish(node, topic)) ? 0 : refusals + 1;
           if (refusals > 0) await delay(REFUSED_PAUSE_MS);
         }

@@ -68,7 +68,7 @@ async function observe(
 ): Promise<void> {
   const watch = new DiagnosisWatch({ victim, healthy, causesLoad: plan.fault.causesLoad === true, record });
   let isLate = false;
-  for (let isDecided = false; !isDecided; ) {
+  for (let isDecided = false; !isDecided;) {
     await delay(POLL_MS);
     await leadership.poll();
     const nowMs = performance.now();

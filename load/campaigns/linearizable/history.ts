@@ -5,11 +5,7 @@ import { pick } from "../harness/campaign.js";
 export const HTTP_WRITES = ["write", "clear", "patch", "transaction"] as const;
 export const MQTT_WRITES = ["MQTT write", "MQTT clear"] as const;
 export type Kind =
-  | "read"
-  | "list read"
-  | "local read"
-  | (typeof HTTP_WRITES)[number]
-  | (typeof MQTT_WRITES)[number];
+  "read" | "list read" | "local read" | (typeof HTTP_WRITES)[number] | (typeof MQTT_WRITES)[number];
 
 export type Condition = { readonly topic: string } & Expectation;
 

@@ -15,7 +15,7 @@ export type Check = (name: string, operations: readonly Operation[]) => Promise<
 
 /** Tests the model, and builds the checker. The program and the histories go into `directory`, and each check times out after `seconds`. */
 export async function buildChecker(directory: string, seconds: number): Promise<Check> {
-  if (findProgram("go") === null) throw new Error("the checker needs Go 1.21 or newer: put `go` on the PATH");
+  if (findProgram("go") === null) throw new Error("the checker needs Go 1.27 or newer: put `go` on the PATH");
   const source = join(repositoryRoot(), "load/campaigns/linearizable/checker");
   const program = join(directory, "checker");
   await runCommand("go", "-C", source, "test");

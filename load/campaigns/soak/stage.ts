@@ -228,7 +228,7 @@ export class Stage implements StageOptions {
   async newest(filter: string, count: number, node?: ClusterNode): Promise<HistoryRecord[]> {
     const records: HistoryRecord[] = [];
     // Read page by page, because a page ends early where a repair could not restore some messages.
-    for (let start: string | null = `last=${count}`; start !== null; ) {
+    for (let start: string | null = `last=${count}`; start !== null;) {
       const request: Request = ["GET", `/messages?topic=${encodeURIComponent(filter)}&${start}`];
       const page: Page = await this.ask(request, () => (node ?? this.anyNode()).http);
       records.push(...page.messages);

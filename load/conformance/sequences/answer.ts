@@ -70,7 +70,7 @@ function propertiesAt(body: Buffer, at: number): Properties {
   const length = variable(body, at);
   const end = length.end + length.value;
   const all: [number, string][] = [];
-  for (let cursor = length.end; cursor < end; ) {
+  for (let cursor = length.end; cursor < end;) {
     const id = body.readUInt8(cursor);
     const next = valueEnd(body, id, cursor + 1);
     all.push([id, body.toString("hex", cursor + 1, next)]);

@@ -60,7 +60,7 @@ export function afterString(bytes: Uint8Array, start: number): number {
  */
 export function afterValue(bytes: Uint8Array, start: number, openBrackets = 0): number {
   let at = start;
-  for (let depth = openBrackets; at < bytes.length; ) {
+  for (let depth = openBrackets; at < bytes.length;) {
     const byte = bytes[at] ?? 0;
     if (byte === OPEN_OBJECT || byte === OPEN_ARRAY) depth += 1;
     else if (byte === CLOSE_OBJECT || byte === CLOSE_ARRAY) depth -= 1;

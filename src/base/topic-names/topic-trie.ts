@@ -154,7 +154,7 @@ function levelEnd(text: string, at: number): number {
 
 function insertFilter<Value>(root: Branch<Value>, filter: string, value: Value): void {
   let branch = root;
-  for (let at = 0; at <= filter.length; ) {
+  for (let at = 0; at <= filter.length;) {
     const end = levelEnd(filter, at);
     const level = filter.slice(at, end);
     if (level === "#") {

@@ -20,8 +20,7 @@ export interface Authority {
 }
 
 export type Holder =
-  | { readonly names: readonly string[] }
-  | { readonly user: string; readonly groups: readonly string[] };
+  { readonly names: readonly string[] } | { readonly user: string; readonly groups: readonly string[] };
 
 /** Returns a self-signed certificate for a new CA, in PEM format. */
 export function issueAuthority(key: KeyObject): Promise<string> {

@@ -242,8 +242,7 @@ class ChatTerminal {
 }
 
 type Input =
-  | { readonly kind: "text"; readonly text: string }
-  | { readonly kind: "command"; readonly name: string };
+  { readonly kind: "text"; readonly text: string } | { readonly kind: "command"; readonly name: string };
 
 /**
  * Decides whether a line is a command. In piped input only `/who` and `/quit` are, because a program's lines

@@ -180,7 +180,7 @@ export class RecordRequests {
 
 /** Splits `body` into lines and parses each as a record. Every line must end with a line feed. */
 function* linesOf(body: Uint8Array): Generator<Line> {
-  for (let start = 0; start < body.length; ) {
+  for (let start = 0; start < body.length;) {
     const bytes = body.subarray(start, body.indexOf(LINE_FEED, start) + 1);
     start += bytes.length;
     try {

@@ -17,7 +17,7 @@ export function signMessages(
   /** The text between the ids, alternating with the ids. */
   const parts: string[] = [];
   let copied = 0;
-  for (let start = 0; start < events.length; ) {
+  for (let start = 0; start < events.length;) {
     const idEnd = events.indexOf("\n", start);
     const dataEnd = events.indexOf("\n", idEnd + 1);
     // A field's first letter identifies it, because SSE has only `id`, `data`, `event` and `retry`.

@@ -77,8 +77,7 @@ export type Awaitable<Value> = Value | PromiseLike<Value>;
 
 /** What a route streams: either just the topics, or an object with the topics and further options. */
 export type StreamChoice<Of extends Schema | undefined = Schema | undefined> =
-  | StreamOptions["topics"]
-  | StreamOptions<Of>;
+  StreamOptions["topics"] | StreamOptions<Of>;
 
 export interface SigningOptions {
   /**

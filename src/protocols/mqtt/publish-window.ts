@@ -265,7 +265,7 @@ function shareResponse(repeat: Waiting, { outcome, ack }: Waiting): void {
  * keep all later packets from being garbage collected.
  */
 function forget(first: Waiting | null, end: Waiting | null): void {
-  for (let packet = first; packet !== null && packet !== end; ) {
+  for (let packet = first; packet !== null && packet !== end;) {
     const { next } = packet;
     packet.next = null;
     packet.ack = null;

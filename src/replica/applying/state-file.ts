@@ -71,7 +71,7 @@ export async function* readStateFile(source: SnapshotSource): AsyncIterable<read
   const file = source.files.find(({ name }) => name === STATE_FILE);
   if (file === undefined) throw new ClusterError("snapshot_corrupt", `the snapshot has no ${STATE_FILE}`);
   let rest: Buffer = Buffer.alloc(0);
-  for (let offset = 0; offset < file.bytes; ) {
+  for (let offset = 0; offset < file.bytes;) {
     const chunk = await source.read(STATE_FILE, offset, Math.min(READ_BYTES, file.bytes - offset));
     offset += chunk.byteLength;
     const { records, used } = decodeRecords(Buffer.concat([rest, chunk]));

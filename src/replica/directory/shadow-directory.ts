@@ -256,7 +256,7 @@ export class ShadowDirectory {
           for (let at = size - (size % CHUNK_BYTES); at >= 0; at -= CHUNK_BYTES) {
             const bytes = chunk.subarray(0, fs.readSync(source, chunk, 0, CHUNK_BYTES, at));
             if (bytes.equals(zeros)) continue;
-            for (let done = 0; done < bytes.length; )
+            for (let done = 0; done < bytes.length;)
               done += inTemporary(() => fs.writeSync(copy, bytes, done, bytes.length - done, at + done));
           }
         },

@@ -273,7 +273,7 @@ function* topicSteps(
 ): Iterable<readonly { name: string }[]> {
   const names = filters.filters.map(({ filter }) => filter);
   for (const stem of stemsOf(names, "")) {
-    for (let last: string | null | undefined = after; last !== undefined; ) {
+    for (let last: string | null | undefined = after; last !== undefined;) {
       const step = topics.page(stem, last, TOPICS_PER_STEP);
       yield step;
       last = step.at(TOPICS_PER_STEP - 1)?.name;

@@ -179,7 +179,7 @@ export class BackupReader {
 
   async #upTo(length: number): Promise<Buffer> {
     const parts: Uint8Array[] = [];
-    for (const end = this.#bytes + length; this.#bytes < end; ) {
+    for (const end = this.#bytes + length; this.#bytes < end;) {
       if (this.#unread.length === 0) {
         const next = await this.#chunks.next();
         if (next.done === true) break;

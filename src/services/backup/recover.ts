@@ -114,7 +114,7 @@ async function identityOf(root: string): Promise<NodeIdentity> {
 }
 
 function* pagesAfter(log: SegmentLog, index: number): Iterable<readonly RaftEntry[]> {
-  for (let next = Math.max(index + 1, log.firstIndex()); next <= log.lastIndex(); ) {
+  for (let next = Math.max(index + 1, log.firstIndex()); next <= log.lastIndex();) {
     const page = log.entries(next, log.lastIndex() + 1, PAGE_BYTES);
     yield page;
     next += page.length;

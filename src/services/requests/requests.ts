@@ -20,8 +20,7 @@ import { correlationOf, type MatchedField, TopicReplies } from "./topic-reply.js
  * The result of a request: its reply or a failure. `topic` is omitted if the reply arrived under `$reply/`.
  */
 export type RequestOutcome =
-  | { readonly kind: "replied"; readonly reply: Reply; readonly topic?: string }
-  | Failed;
+  { readonly kind: "replied"; readonly reply: Reply; readonly topic?: string } | Failed;
 
 export interface Caller {
   readonly identity: Identity | undefined;

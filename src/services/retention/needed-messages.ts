@@ -306,7 +306,7 @@ export class NeededMessages {
 
   /** Visits each session that is so far behind that retention might remove messages that it has not read. */
   async #eachSession(visit: (session: Session) => unknown): Promise<void> {
-    for (let after: number | undefined = 0; after !== undefined; ) {
+    for (let after: number | undefined = 0; after !== undefined;) {
       const page: readonly Session[] = this.#machine().sessions.page(after, SESSIONS_PER_PAGE);
       await this.#scheduler.each(page, (session) => lowestCursor(session) < this.#through && visit(session));
       after = page.at(-1)?.number;

@@ -61,7 +61,7 @@ function holdsAfter({ machine, scheduler }: BacklogSources, release: BacklogRele
       sessions: overriding(sessions, {
         page(after, limit) {
           // An empty page ends the caller's iteration, so skip the pages that have only removed sessions.
-          for (let page = sessions.page(after, limit); ; ) {
+          for (let page = sessions.page(after, limit); ;) {
             const kept = page.filter((session) => !endsSession(session));
             const last = page.at(-1);
             if (kept.length > 0 || last === undefined) return kept;

@@ -106,7 +106,7 @@ async function countErasedLetters(
   const deleted = new Map([[pattern, broker.head]]);
   let count = 0;
   for (const topic of deadTopics) {
-    for (let after = 0; topic.messages > 0 && after < topic.newestPosition; ) {
+    for (let after = 0; topic.messages > 0 && after < topic.newestPosition;) {
       const page = await broker.messages.history(topic, after, READ_PER_STEP, topic.newestPosition);
       await systemScheduler.each(page.messages, (letter) => {
         if (losesPayload(letter, deleted)) count += 1;

@@ -60,7 +60,7 @@ export class ClientChains {
     if (this.#listed.some(({ raw }) => raw.equals(leaf.raw))) return [];
     const chain: X509Certificate[] = [];
     let others: readonly X509Certificate[] | undefined;
-    for (let below = leaf; chain.length <= SENT_MAX; ) {
+    for (let below = leaf; chain.length <= SENT_MAX;) {
       const listed = this.#listedAbove(below, nowMs);
       if (listed.length > 0) {
         for (const authority of chain) this.learn(authority);
@@ -80,7 +80,7 @@ export class ClientChains {
   /** Returns the chain of listed CAs above a certificate. Of two certificates of one CA, it prefers a valid one. */
   #listedAbove(certificate: X509Certificate, nowMs: number): X509Certificate[] {
     const chain: X509Certificate[] = [];
-    for (let below = certificate; chain.length === 0 || !isRoot(below); ) {
+    for (let below = certificate; chain.length === 0 || !isRoot(below);) {
       const issuers = this.#listed.filter((one) => !chain.includes(one) && hasIssued(one, below));
       const next = issuers.find((one) => isValid(one, nowMs)) ?? issuers[0];
       if (next === undefined) break;

@@ -23,7 +23,7 @@ export class DerError extends Error {}
 /** Returns the values that follow each other in `bytes`. Throws `DerError` if one is cut off or malformed. */
 export function valuesIn(bytes: Buffer): DerValue[] {
   const values: DerValue[] = [];
-  for (let at = 0; at < bytes.length; ) {
+  for (let at = 0; at < bytes.length;) {
     const [tag = 0, first = 0x80] = bytes.subarray(at, at + 2);
     const lengthBytes = first < 0x80 ? 0 : first - 0x80;
     const start = at + 2 + lengthBytes;

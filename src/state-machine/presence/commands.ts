@@ -43,7 +43,4 @@ export interface AnnounceClientsCommand {
 }
 
 export type PresenceCommand =
-  | HoldPresenceCommand
-  | ReleasePresenceCommand
-  | EndPresenceCommand
-  | AnnounceClientsCommand;
+  HoldPresenceCommand | ReleasePresenceCommand | EndPresenceCommand | AnnounceClientsCommand;

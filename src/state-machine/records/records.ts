@@ -111,22 +111,7 @@ export const META_KEY = "m";
  * (q), retention rules (k), alarms (w) and discarded sessions (x).
  */
 export type NumberedKind =
-  | "v"
-  | "c"
-  | "d"
-  | "t"
-  | "e"
-  | "f"
-  | "r"
-  | "i"
-  | "s"
-  | "p"
-  | "g"
-  | "m"
-  | "q"
-  | "k"
-  | "w"
-  | "x";
+  "v" | "c" | "d" | "t" | "e" | "f" | "r" | "i" | "s" | "p" | "g" | "m" | "q" | "k" | "w" | "x";
 
 /**
  * The number of base-36 digits in a record key, enough for about 2.8 * 10^12 numbers. The fixed width makes

@@ -80,8 +80,4 @@ export interface CountDowntimeCommand {
 }
 
 export type StreamCommand =
-  | GenesisCommand
-  | TickCommand
-  | AdoptClusterVersionCommand
-  | CorrectDatesCommand
-  | CountDowntimeCommand;
+  GenesisCommand | TickCommand | AdoptClusterVersionCommand | CorrectDatesCommand | CountDowntimeCommand;

@@ -99,7 +99,7 @@ export class Refill {
       return;
     }
     let width = isListed ? Number.POSITIVE_INFINITY : MESSAGES_AT_ONCE;
-    for (let { after } = extent; after < extent.through; ) {
+    for (let { after } = extent; after < extent.through;) {
       const found = new RecoveredMessages(after, Math.min(extent.through, after + width), holes);
       for (const { bytes } of extent.blocks) await found.addBlocks(bytes, this.#scheduler);
       yield await this.#complete(found);
@@ -163,7 +163,7 @@ export class Refill {
     for (const source of this.#sources) {
       if (found.holes().length === 0) break;
       try {
-        for (let { after } = found; after < found.through && !this.#unresponsive.has(source); ) {
+        for (let { after } = found; after < found.through && !this.#unresponsive.has(source);) {
           const page = await source({ after, through: found.through, topicIds: found.topicIds });
           if (!(page.next > after)) throw new Error("the page does not go on");
           await found.addBlocks(page.bytes, this.#scheduler);
@@ -212,7 +212,7 @@ class RecoveredMessages {
    */
   async addBlocks({ buffer, byteOffset, length }: Uint8Array, scheduler: Scheduler): Promise<void> {
     const from = scratch(Buffer.from(buffer, byteOffset, length));
-    for (let at = 0; at < length; ) {
+    for (let at = 0; at < length;) {
       if (!isIntactBlock(from, at, length)) throw new Error("a block has a wrong checksum");
       const entry = decodeBlockEntry(from, at, at);
       if (!isPiece(entry.topicId)) {

@@ -179,11 +179,11 @@ export class SegmentCompressor {
     const byPosition = await records.byPosition(scheduler);
     this.#copy.endGroup(records.position(byPosition[0] ?? 0) - 1);
     await this.#copy.flush();
-    for (let at = 0; at < byPosition.length; ) {
+    for (let at = 0; at < byPosition.length;) {
       at = this.#addTimes(byPosition, at);
       if (scheduler.isDue()) await scheduler.nextTurn();
     }
-    for (let rows = await records.byTopic(byPosition, scheduler); rows.length > 0; ) {
+    for (let rows = await records.byTopic(byPosition, scheduler); rows.length > 0;) {
       const count = this.#rowsOfPiece(rows);
       this.#addPiece(rows.subarray(0, count));
       rows = rows.subarray(count);
@@ -220,7 +220,7 @@ export class SegmentCompressor {
       else decodeBlock(from, at, topic, this.#floorOf(id), Number.POSITIVE_INFINITY, this.#take);
     }
     if (id !== MESSAGE_PIECE) return;
-    for (const cursor = new PieceCursor(openPiece(from, at)); cursor.next(); ) {
+    for (const cursor = new PieceCursor(openPiece(from, at)); cursor.next();) {
       if (cursor.position <= this.#floorOf(cursor.topicId)) continue;
       const name = this.#edit?.topics.get(cursor.topicId);
       if (name === undefined) this.#records.addEncoded(cursor);
@@ -334,7 +334,7 @@ export class SegmentCompressor {
     const bytes = this.#contentBuffer(contentBytesMax);
     let at = HEADS_AT;
     let topicId = 0;
-    for (let i = 0; i < rows.length; ) {
+    for (let i = 0; i < rows.length;) {
       const first = rows[i] ?? 0;
       const end = this.#endOfBlock(rows, i);
       at = writeVarint(bytes, at, records.topicId(first) - topicId);

@@ -116,7 +116,7 @@ class Layout {
     const view = new DataView(payload.buffer, payload.byteOffset, payload.length);
     const sections: Section[] = [];
     let start = 0;
-    for (let at = 0; at < payload.length; ) {
+    for (let at = 0; at < payload.length;) {
       const isString = payload[at] === QUOTE;
       const from = isString ? at + 1 : at;
       const end = (isString ? afterPlainText : afterDigits)(view, from, payload.length);

@@ -175,7 +175,7 @@ export class LineReader {
    */
   async #lookBack(reader: SourceReader): Promise<void> {
     const { kind, sinceMs, holdMs } = this.#plan;
-    for (let through = reader.source.after, count = 1; through > 0; ) {
+    for (let through = reader.source.after, count = 1; through > 0;) {
       const after = await reader.source.startOfLast(count, through);
       const { timestampMs, toMs } = await this.#cover(reader, { after, through });
       if (!Number.isFinite(timestampMs)) return;

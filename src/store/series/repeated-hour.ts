@@ -108,7 +108,7 @@ export class RepeatedHours {
       toMs: 0,
     };
     let gap = 0;
-    for (let from = after; from < backlog.through; ) {
+    for (let from = after; from < backlog.through;) {
       const { page, positions, next } = await topic.read(from, topic.through);
       const ambiguous = new Set(page?.ambiguous.map(({ position }) => position));
       for (const position of positions) {
@@ -124,10 +124,10 @@ export class RepeatedHours {
 
   /** Returns the position after which the backlog begins that has an ambiguous message at `member`. */
   async #startOfBacklog(member: number): Promise<number> {
-    for (let through = member - 1; ; ) {
+    for (let through = member - 1; ;) {
       const after = await this.#topic.startOfLast(GAP_MESSAGES, through);
       let earlier: RepeatedTime | undefined;
-      for (let from = after; from < through && earlier === undefined; ) {
+      for (let from = after; from < through && earlier === undefined;) {
         const { page, next } = await this.#topic.read(from, through);
         earlier = page?.ambiguous[0];
         from = next;

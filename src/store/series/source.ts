@@ -123,7 +123,7 @@ export class SourceReader {
         // The worker thread sees expiry times as they were stored. If downtime has since made one of its
         // messages expire, read the page again here, where the times are corrected.
         if (expiryOf(page) > nowMs) yield page;
-        else for (let from = page.after; from < page.through; ) from = yield* this.#page(from, page.through);
+        else for (let from = page.after; from < page.through;) from = yield* this.#page(from, page.through);
         await pause(this.#around);
       }
     }

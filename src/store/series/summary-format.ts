@@ -191,7 +191,7 @@ export interface SummaryPart extends PositionRange {
 export function splitSummaryFile(bytes: Buffer, name: SummaryName): SummaryPart[] | null {
   const parts: SummaryPart[] = [];
   let { after } = name;
-  for (let at = 0; at < bytes.length; ) {
+  for (let at = 0; at < bytes.length;) {
     if (at + HEADER_BYTES > bytes.length) return null;
     const part = bytes.subarray(at, at + bytes.readUInt32LE(at + 4));
     if (part.length < HEADER_BYTES || part.readUInt32LE(0) !== checksumOf(part, name.topicId)) return null;

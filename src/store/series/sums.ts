@@ -97,7 +97,7 @@ export function runsOf(
 ): RunStatistics[] {
   const runs: RunStatistics[] = [];
   const at = (index: number): SeriesReading => readings[index] as SeriesReading;
-  for (let from = 0; from < readings.length; ) {
+  for (let from = 0; from < readings.length;) {
     const first = at(from);
     let to = from + 1;
     if (isGap(first)) {

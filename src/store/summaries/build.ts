@@ -137,7 +137,7 @@ export async function buildSummary(ports: StorePorts, job: SummaryJob): Promise<
   let builder: PartBuilder | undefined;
   for await (const messages of listedMessages(ports, list)) {
     builder ??= new PartBuilder(layoutOf(messages), after, job.isImported);
-    for (let at = 0; at < messages.length; ) {
+    for (let at = 0; at < messages.length;) {
       const batch = messages.slice(at, at + 3 * pageMessages + 1 - builder.times.length);
       at += batch.length;
       builder.addMessages(batch);

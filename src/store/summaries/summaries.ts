@@ -173,7 +173,7 @@ export class Summaries implements SummaryIndex {
     if (!mayContinue()) return false;
     if (!(await this.#hasNumbers(state))) return true;
     // `isBusy` is not part of `mayContinue`, so that a summary that is already built is saved despite the load.
-    for (let after = 0; mayContinue() && !isBusy(); ) {
+    for (let after = 0; mayContinue() && !isBusy();) {
       after = Math.max(after, state.firstPosition - 1, state.floor);
       for (const file of files.of(ref.id)) if (file.after <= after) after = Math.max(after, file.through);
       const next = files.of(ref.id).find((file) => file.after > after);

@@ -152,7 +152,7 @@ class Feed {
   }
 
   async publish(count: number): Promise<void> {
-    for (const end = this.published + count; this.published < end; ) {
+    for (const end = this.published + count; this.published < end;) {
       await waitUntil(() => this.#session.client !== undefined, PATIENTLY.timeout);
       for (
         const last = Math.min(end, this.published + PUBLISH_WINDOW);

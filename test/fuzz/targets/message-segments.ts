@@ -149,7 +149,7 @@ async function tryDamage(script: Buffer): Promise<void> {
 /** Returns the position of a segment's last message, by following the headers of its message batches. */
 function lastPositionOf(segment: Buffer): number {
   let last = 0;
-  for (let at = SEGMENT_HEADER_BYTES; at + GROUP_HEADER_BYTES <= segment.length; ) {
+  for (let at = SEGMENT_HEADER_BYTES; at + GROUP_HEADER_BYTES <= segment.length;) {
     last = segment.readDoubleLE(at + 16) + segment.readUInt32LE(at + 24) - 1;
     at += Math.max(GROUP_HEADER_BYTES, segment.readUInt32LE(at));
   }
@@ -181,7 +181,7 @@ function checkMessage({ position, offset, timestampMs, payload }: StoredMessage,
 
 /** Recomputes the lengths and checksums in a segment, so that mutated data gets past those checks. */
 function repairGroups(bytes: Buffer): void {
-  for (let at = 0; at + GROUP_HEADER_BYTES + BLOCK_HEADER_BYTES <= bytes.length; ) {
+  for (let at = 0; at + GROUP_HEADER_BYTES + BLOCK_HEADER_BYTES <= bytes.length;) {
     const groupBytes = Math.min(
       bytes.length - at,
       Math.max(GROUP_HEADER_BYTES + BLOCK_HEADER_BYTES, bytes.readUInt32LE(at + 4)),

@@ -47,7 +47,7 @@ interface Answer {
 /** Parses the server's packets. Throws if the bytes are not valid packets. */
 function answersOf(bytes: Buffer): Answer[] {
   const found: Answer[] = [];
-  for (let at = 0; at < bytes.length; ) {
+  for (let at = 0; at < bytes.length;) {
     const first = bytes[at] ?? 0;
     const type = first >> 4;
     must(SENT_TYPES.has(type), `a packet of type ${type}`);

@@ -167,7 +167,7 @@ export const target: Target = {
     "\\ud800",
   ],
   repair: (input) => {
-    for (let at = 1; at + HEADER_BYTES < input.length; ) {
+    for (let at = 1; at + HEADER_BYTES < input.length;) {
       const room = input.length - at - HEADER_BYTES;
       const length = Math.min(room, input.readUInt32LE(at));
       input.writeUInt32LE(length, at);

@@ -195,7 +195,7 @@ function repairSegment(bytes: Buffer): void {
   if (headerBytes < 76) return;
   bytes.writeUInt32LE(crc32(bytes.subarray(20, headerBytes), crc32(bytes.subarray(0, 16))), 16);
   const seed = crc32(bytes.subarray(32, 48));
-  for (let at = headerBytes; at + FRAME_HEADER_BYTES < bytes.length; ) {
+  for (let at = headerBytes; at + FRAME_HEADER_BYTES < bytes.length;) {
     const length = Math.min(bytes.readUInt32LE(at + 4), bytes.length - at - FRAME_HEADER_BYTES);
     bytes.write("JNGF", at, "latin1");
     bytes.writeUInt32LE(length, at + 4);
@@ -255,7 +255,7 @@ export const target: Target = {
   repair: (input) => {
     if (isDamage(input)) return;
     if (hasMark(input)) for (const at of [1, 1 + SLOT_BYTES]) repairSlot(input.subarray(at, at + SLOT_BYTES));
-    for (let at = segmentsAt(input); at + 2 < input.length; ) {
+    for (let at = segmentsAt(input); at + 2 < input.length;) {
       const end = Math.min(input.length, at + 2 + input.readUInt16LE(at));
       repairSegment(input.subarray(at + 2, end));
       at = end;

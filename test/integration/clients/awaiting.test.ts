@@ -95,7 +95,7 @@ it("an unread subscription applies backpressure to a node that floods it", async
   });
   const messages = await new Jangada(url).subscribe("a");
   // Make round trips until the server stops writing. A client without backpressure would keep reading in the meantime.
-  for (let still = 0; still < 50 && written < 1_000; ) {
+  for (let still = 0; still < 50 && written < 1_000;) {
     const before = written;
     await (await fetch(url)).text();
     still = written === before ? still + 1 : 0;

@@ -19,7 +19,7 @@ interface Row {
 
 async function listed(name: string, list: "failing" | "dead", limit = 100): Promise<Row[]> {
   const rows: Row[] = [];
-  for (let cursor = ""; cursor !== null; ) {
+  for (let cursor = ""; cursor !== null;) {
     const page = await api.do(`GET /consumers/${name}/${list}?limit=${limit}&cursor=${cursor}`);
     expect(page.jobs.length).toBeLessThanOrEqual(limit);
     rows.push(...page.jobs);
@@ -110,7 +110,7 @@ it("with 2,500 dead letters, the last can be discarded by id and paging lists ea
   await api.add("many");
   await api.publishMany("many/x", 2_500);
   let last = "";
-  for (let count = 0; count < 2_500; ) {
+  for (let count = 0; count < 2_500;) {
     const jobs = await api.pull("many", "max=1000&wait=20");
     await api.ack("many", { dead: receiptsOf(jobs) });
     count += jobs.length;

@@ -221,7 +221,7 @@ describe("a consumer", () => {
   it("is listed in pages, oldest first", async () => {
     for (const name of ["page-z", "page-a", "page-m"]) await api.add(name);
     const names: string[] = [];
-    for (let cursor = ""; cursor !== null; ) {
+    for (let cursor = ""; cursor !== null;) {
       const page = await api.do(`GET /consumers?limit=2&cursor=${cursor}`);
       names.push(...page.consumers.map(({ name }: { name: string }) => name));
       cursor = page.next;

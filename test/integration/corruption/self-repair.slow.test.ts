@@ -86,7 +86,7 @@ class Stage {
   async history(id: string): Promise<string[]> {
     type Page = { messages: { payload: string }[]; next: string | null; gap?: object | null };
     const seen: string[] = [];
-    for (let query: string | null = ""; query !== null; ) {
+    for (let query: string | null = ""; query !== null;) {
       const page: Page = await this.ask(id, `topics/t/messages${query}`);
       seen.push(
         ...(page.gap ? ["gap"] : []),

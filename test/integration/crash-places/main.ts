@@ -59,7 +59,7 @@ async function ofThree(table: Table, only: string, ordinals: readonly number[], 
   const aims: Aim[] = points.flatMap((point) => ordinals.map((ordinal) => ({ point, ordinal })));
   log(`one of three: ${points.length} points`);
   // A cluster is abandoned at the first failed check. The remaining crashes are tried on the next cluster.
-  for (let at = 0; at < aims.length; ) {
+  for (let at = 0; at < aims.length;) {
     const group = aims.slice(at, at + AIMS_A_GROUP);
     at += (await oneGroup(table, conditions, group)) || group.length;
   }

@@ -63,7 +63,7 @@ it("a delayed message can be listed, and replaced or cancelled by its key", asyn
 it("delayed messages without a key each get their own, and are listed by due time", async () => {
   for (const delay of [300, 100, 100, 100, 200]) await post(`topic=pages/${delay}&delay=${delay}`);
   const topics: string[] = [];
-  for (let cursor = ""; cursor !== null; ) {
+  for (let cursor = ""; cursor !== null;) {
     const { delayed, next } = await waiting(`topic=pages/%23&limit=2&cursor=${cursor}`);
     topics.push(...delayed.map(({ topic }: { topic: string }) => topic.slice(6)));
     cursor = next;

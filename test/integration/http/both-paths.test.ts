@@ -131,7 +131,7 @@ async function answerOf({ node, https }: TlsNode, isTls: boolean, request: strin
   const chunks = socket.setEncoding("latin1")[Symbol.asyncIterator]();
   const exchange = async (bytes: string) => {
     socket.write(bytes, "latin1");
-    for (let text = ""; ; ) {
+    for (let text = ""; ;) {
       const { value = "", done } = await chunks.next();
       text += value;
       const answer = parsedResponse(text);

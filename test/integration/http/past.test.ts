@@ -16,7 +16,7 @@ const { get, publish } = callsTo(() => host.url);
 /** Follows the `Link` header and returns the payloads of each page. */
 async function pages(path: string, headers = {}): Promise<string[]> {
   const found: string[] = [];
-  for (let url: URL | null = new URL(path, host.url); url !== null; ) {
+  for (let url: URL | null = new URL(path, host.url); url !== null;) {
     const response: Response = await fetch(url, { headers });
     expect([response.status, response.headers.get("jangada-unknown-parameters")]).toEqual([200, null]);
     const link = /<(.*)>; rel="next"/.exec(response.headers.get("link") ?? "")?.[1];

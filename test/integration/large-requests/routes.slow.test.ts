@@ -296,7 +296,7 @@ it("payloads that grow hugely as JSON are split over several pages, and every me
   await converse(front, [connectPacket("publisher"), ...topics.map((topic) => retain(topic, CONTROLS))]);
   for (const path of ["/messages", "/retained"]) {
     const pages: string[][] = [];
-    for (let query: string | undefined = "?topic=%23"; query !== undefined; ) {
+    for (let query: string | undefined = "?topic=%23"; query !== undefined;) {
       const answer: Response = await fetch(`http://${front.http.host}:${front.http.port}${path}${query}`);
       const { messages } = (await answer.json()) as { messages: { topic: string; payload: string }[] };
       pages.push(messages.filter(({ payload }) => payload === CONTROLS).map(({ topic }) => topic));

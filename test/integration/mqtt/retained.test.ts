@@ -85,7 +85,7 @@ describe("the lookup of retained messages", () => {
       Buffer.concat([...Array.from({ length: rounds }, () => subscribePacket(1, 0, "#")), bytes("c0 00")]),
     );
     const count = { suback: 0, retained: 0 };
-    for (let first = 0; first !== 0xd0; ) {
+    for (let first = 0; first !== 0xd0;) {
       first = (await client.takePacket())[0] ?? 0;
       if (first === 0x90) count.suback += 1;
       if (first === 0x31) count.retained += 1;

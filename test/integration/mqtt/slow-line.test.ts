@@ -67,7 +67,7 @@ it("a client that resumes with a large backlog gets its PINGRESP after only a fe
   proxy.pause("client");
   client.send(connectPacket("c", false));
   // Ping until two PINGRESPs arrive with nothing between them, which shows that the server has nothing more to send.
-  for (let before = 0, now = 4; before < 100 || now > before + PINGRESP.length; ) {
+  for (let before = 0, now = 4; before < 100 || now > before + PINGRESP.length;) {
     before = now;
     client.send("c0 00");
     await until(() => proxy.queued.length > before && proxy.queued.subarray(-2).equals(PINGRESP));

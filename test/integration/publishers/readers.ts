@@ -61,7 +61,7 @@ function eachTopic(read: (attempt: Attempt, query: string) => Promise<Omit<Seen,
 function pages(path: string): Reader {
   return afterwards(async (attempt) => {
     const seen: Seen[] = [];
-    for (let query: string | undefined = `?${TOPIC_QUERY}&limit=8${asking(attempt)}`; query; ) {
+    for (let query: string | undefined = `?${TOPIC_QUERY}&limit=8${asking(attempt)}`; query;) {
       const response = await attempt.stage.ok(attempt.login, `GET ${path}${query}`);
       seen.push(...((await response.json()) as { messages: Seen[] }).messages);
       query = /<(.*?)>; rel="next"/.exec(response.headers.get("link") ?? "")?.[1];

@@ -33,7 +33,7 @@ const { post } = callsTo(() => host.url);
 /** Splits a chunked body into its chunks. The terminating chunk is "". */
 function chunksOf(text: string): string[] {
   const chunks: string[] = [];
-  for (let at = 0; at < text.length; ) {
+  for (let at = 0; at < text.length;) {
     const end = text.indexOf("\r\n", at);
     const size = Number.parseInt(text.slice(at, end), 16);
     chunks.push(text.slice(end + 2, end + 2 + size));

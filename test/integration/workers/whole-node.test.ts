@@ -49,7 +49,7 @@ afterAll(async () => {
 
 async function idsOf(query: string): Promise<string[]> {
   const ids: string[] = [];
-  for (let cursor: unknown = ""; cursor !== null; ) {
+  for (let cursor: unknown = ""; cursor !== null;) {
     const page = await read(node, `/clients?limit=3&${query}${cursor === "" ? "" : `&cursor=${cursor}`}`);
     ids.push(...(page["clients"] as { id: string }[]).map(({ id }) => id));
     cursor = page["next"];

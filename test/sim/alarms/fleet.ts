@@ -143,7 +143,7 @@ export class Fleet {
   /** Runs the simulation until `isDone` returns true. It calls `isDone` rarely, because each call may send a command. */
   async #until(what: string, isDone: () => boolean, patienceMs = PATIENCE_MS): Promise<void> {
     const { world } = this.#stage.setting;
-    for (const endMs = world.nowMs + patienceMs; world.violation === null && !isDone(); ) {
+    for (const endMs = world.nowMs + patienceMs; world.violation === null && !isDone();) {
       world.check(world.nowMs < endMs, () => `alarms: not within ${patienceMs} ms: ${what}`);
       await world.runUntil(world.nowMs + RETRY_MS);
     }

@@ -7,7 +7,7 @@ import { hasSmallBacklogs, mayTrim } from "../profile.js";
 async function messagesOf(life: MemberLife, through: number): Promise<StoredMessage[]> {
   const messages: StoredMessage[] = [];
   for (const { id } of life.replica.machine.topics.all()) {
-    for (let after = 0; after < through; ) {
+    for (let after = 0; after < through;) {
       const query = { topics: { ids: [id] }, after, through, messagesMax: 100, bytesMax: 1 << 20 };
       const page = life.store.readRecent(query) ?? (await life.store.read(query));
       messages.push(...page.messages);

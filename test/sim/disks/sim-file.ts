@@ -172,7 +172,7 @@ export class SimFile {
     const { at, bytes } = change;
     if (chance.of(0.5)) return this.#undo(change, chance.whole(0, bytes));
     let kept = 0;
-    for (let from = 0; from < bytes; ) {
+    for (let from = 0; from < bytes;) {
       const to = Math.min(bytes, from + SECTOR_BYTES - ((at + from) % SECTOR_BYTES));
       if (chance.of(0.5)) kept = to;
       else this.#undo(change, from, to);

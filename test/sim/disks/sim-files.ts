@@ -96,7 +96,7 @@ export class SimFiles {
 
   find(path: string): Node | undefined {
     let node: Node | undefined = this.#root;
-    for (let from = 1; from < path.length && node !== undefined; ) {
+    for (let from = 1; from < path.length && node !== undefined;) {
       const slash = path.indexOf("/", from);
       const end = slash < 0 ? path.length : slash;
       node = node instanceof SimFile ? undefined : node.names.get(path.slice(from, end));

@@ -7,15 +7,7 @@ import { systemError } from "../disks/sim-files.js";
 import type { Chance } from "../world/chance.js";
 
 export type DiskCall =
-  | "open"
-  | "read"
-  | "write"
-  | "durable write"
-  | "sync"
-  | "truncate"
-  | "list"
-  | "name"
-  | "sync directory";
+  "open" | "read" | "write" | "durable write" | "sync" | "truncate" | "list" | "name" | "sync directory";
 
 /** The result of a disk call that does not fail at once: completed, half written, or lost by a failed sync. */
 export type Outcome = "done" | "half" | "lost";

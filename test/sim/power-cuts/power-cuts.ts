@@ -134,7 +134,7 @@ export class PowerCuts {
       () => "retention has removed positions that new messages will take",
     );
     const messages: StoredMessage[] = [];
-    for (let after = 0; after < head; ) {
+    for (let after = 0; after < head;) {
       const page = await store.read({ topics, after, through: head, messagesMax: 1_000, bytesMax: PLENTY });
       messages.push(...page.messages);
       after = page.next;

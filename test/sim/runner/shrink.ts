@@ -50,7 +50,7 @@ class Shrinking {
 
   async strokes(): Promise<void> {
     for (let size = Math.ceil(this.#result.strokes.length / 2); size >= 1; size = Math.floor(size / 2)) {
-      for (let from = 0; from < this.#result.strokes.length; ) {
+      for (let from = 0; from < this.#result.strokes.length;) {
         const { skipped = [] } = this.#options;
         const without = this.#result.strokes.slice(from, from + size);
         if (!(await this.#try({ ...this.#options, skipped: [...skipped, ...without] }))) from += size;

@@ -45,7 +45,7 @@ export function plain(entries: readonly RaftEntry[]): unknown[] {
 
 export function readAll(log: LogStore): readonly RaftEntry[] {
   const all: RaftEntry[] = [];
-  for (let lo = log.firstIndex(); lo <= log.lastIndex(); ) {
+  for (let lo = log.firstIndex(); lo <= log.lastIndex();) {
     const some = log.entries(lo, log.lastIndex() + 1, 1000);
     all.push(...some);
     lo += some.length;

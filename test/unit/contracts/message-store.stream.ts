@@ -141,7 +141,7 @@ export async function rewriteAll(
     commit(mark);
     return work(mark);
   };
-  for (let total = 0; ; ) {
+  for (let total = 0; ;) {
     const { writtenBytes } = await store.rewrite({
       freeSpaceBytes: 1e12,
       bytesMax: 0,
@@ -162,7 +162,7 @@ export async function readAll(
   const messages: StoredMessage[] = [];
   const gaps: number[] = [];
   const through = Math.min(parts.through ?? store.lastPosition, store.lastPosition);
-  for (let after = parts.after ?? 0; after < through; ) {
+  for (let after = parts.after ?? 0; after < through;) {
     const page = await store.read(query({ ...parts, after, through }));
     if (page.next <= after) throw new Error(`the page after ${after} does not go on`);
     if (page.trimmedThrough > 0) gaps.push(page.trimmedThrough);

@@ -198,7 +198,7 @@ function afterString(bytes: Uint8Array, start: number): number {
 
 function afterValue(bytes: Uint8Array, start: number): number {
   let at = start;
-  for (let depth = 0; at < bytes.length; ) {
+  for (let depth = 0; at < bytes.length;) {
     const byte = bytes[at] ?? 0;
     if (byte === OPEN_OBJECT || byte === OPEN_ARRAY) depth += 1;
     else if (byte === CLOSE_OBJECT || byte === CLOSE_ARRAY) depth -= 1;

@@ -158,7 +158,7 @@ describe("with real stalls of this thread", () => {
     Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 1_300);
     await until(() => lines.length > 0);
     expect(lines[0]!.runningMs).toBeLessThan(200);
-    for (const endMs = meter.times().runningMs + 200; meter.times().runningMs < endMs; );
+    for (const endMs = meter.times().runningMs + 200; meter.times().runningMs < endMs;);
     await until(() => lines.some(({ runningMs }) => runningMs >= 200));
   });
 });

@@ -8,7 +8,7 @@ it("a scrape yields to the event loop between slow gauges, and still includes th
   for (const name of ["first", "second", "third"])
     metrics.gauge(name, name, () => {
       setImmediate(() => happened.push(`a client after the ${name}`));
-      for (const endMs = performance.now() + 5; performance.now() < endMs; );
+      for (const endMs = performance.now() + 5; performance.now() < endMs;);
       return happened.push(name);
     });
   const { text } = await metrics.expose();
@@ -19,7 +19,7 @@ it("a scrape yields to the event loop between slow gauges, and still includes th
 it("a gauge that throws rejects the scrape, without an unhandled rejection", async () => {
   const metrics = createMetrics();
   metrics.gauge("broken", "broken", () => {
-    for (const endMs = performance.now() + 5; performance.now() < endMs; );
+    for (const endMs = performance.now() + 5; performance.now() < endMs;);
     throw new Error("no figure");
   });
   metrics.gauge("later", "later", () => 1);

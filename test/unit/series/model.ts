@@ -84,7 +84,7 @@ export function naiveSeries(reports: readonly Report[], query: Query) {
     const untilMs = Math.min(reports[at + 1]?.timeMs ?? endMs, endMs, timeMs + holdMs);
     if (untilMs > sinceMs && untilMs - timeMs > 25 * HOUR_MS)
       silences.push({ fromMs: timeMs, ms: untilMs - timeMs, value });
-    for (let fromMs = Math.max(timeMs, sinceMs); fromMs < untilMs; ) {
+    for (let fromMs = Math.max(timeMs, sinceMs); fromMs < untilMs;) {
       const toMs = Math.min(untilMs, boundaries.find((boundary) => boundary > fromMs)!);
       stepAt(fromMs).held.push({ value, ms: toMs - fromMs });
       fromMs = toMs;

@@ -282,7 +282,7 @@ describe("the list of sessions", () => {
       if (i % 3 !== 0) driver.apply({ kind: "displace-session", clientId: `c${i}`, forget: true });
     }
     const listed: number[] = [];
-    for (let after = 0, page = driver.machine.sessions.page(0, 7); page.length > 0; ) {
+    for (let after = 0, page = driver.machine.sessions.page(0, 7); page.length > 0;) {
       listed.push(...page.map(({ number }) => number));
       after = listed.at(-1)!;
       page = driver.machine.sessions.page(after, 7);

@@ -28,7 +28,7 @@ function piecesOf(home: PackedStore): Buffer[] {
   const parts: Buffer[] = [];
   for (const path of home.packed()) {
     const from = scratch(Buffer.from(home.disk.content(path)));
-    for (let group = SEGMENT_HEADER_BYTES; group < from.bytes.length; ) {
+    for (let group = SEGMENT_HEADER_BYTES; group < from.bytes.length;) {
       const end = group + decodeGroupHeader(from, group)!.bytes;
       for (let at = group + GROUP_HEADER_BYTES; at < end; at += from.view.getUint32(at, true))
         if (from.view.getUint32(at + 8, true) === MESSAGE_PIECE) parts.push(openPiece(from, at).content);

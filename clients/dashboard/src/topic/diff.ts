@@ -64,7 +64,7 @@ function unchangedLines(old: readonly string[], now: readonly string[]): [inOld:
     }
   }
   const unchanged: [number, number][] = [];
-  for (let x = 0, y = 0; x < old.length && y < now.length; ) {
+  for (let x = 0, y = 0; x < old.length && y < now.length;) {
     if (old[x] === now[y]) unchanged.push([x++, y++]);
     else if (longest(x + 1, y) >= longest(x, y + 1)) x += 1;
     else y += 1;

@@ -152,7 +152,7 @@ const BARS_PER_LABEL = { month: [1, 2, 3, 4, 6, 12, 24, 60, 120], year: [1, 2, 5
 /** Returns the middles of the bars of months or years that get a label, if there is room for `labelsMax`. */
 export function barLabelTimes(axis: Span, unit: keyof typeof BARS_PER_LABEL, labelsMax: number): number[] {
   const middles: Date[] = [];
-  for (let sinceMs = axis.sinceMs; sinceMs < axis.endMs; ) {
+  for (let sinceMs = axis.sinceMs; sinceMs < axis.endMs;) {
     const endMs = Math.min(axis.endMs, calendarSpan(sinceMs, unit).endMs);
     middles.push(new Date(sinceMs + (BAR_WIDTH_RATIO * (endMs - sinceMs)) / 2));
     sinceMs = endMs;

@@ -46,7 +46,7 @@ export function countWithin(bytes: number, messageBytes: number, most: number): 
  * request with smaller counts until nothing is cut off. The result's `asked` is the last count tried.
  */
 export async function newestPage(read: ReadPage, count: number): Promise<Page & { readonly asked: number }> {
-  for (let asked = count; ; ) {
+  for (let asked = count; ;) {
     const page = await read("messages", { last: asked });
     if (page.next === null || asked === 1) return { ...page, asked };
     asked = Math.max(1, Math.floor(page.messages.length / 2));

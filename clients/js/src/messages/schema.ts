@@ -16,8 +16,7 @@ export interface Schema<Input = unknown, Output = Input> {
 }
 
 type Verdict<Output> =
-  | { readonly value: Output; readonly issues?: undefined }
-  | { readonly issues: readonly SchemaIssue[] };
+  { readonly value: Output; readonly issues?: undefined } | { readonly issues: readonly SchemaIssue[] };
 
 /** A schema's input type, which is the type of the payloads that you publish. */
 export type InputOf<Of extends Schema> = NonNullable<Of["~standard"]["types"]>["input"];

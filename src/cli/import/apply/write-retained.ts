@@ -80,7 +80,7 @@ export async function writeRetained(
   const valid = messages.filter(({ topic }) => !refused.has(topic));
   await publishAll(base, valid, refused);
   let unsure = valid.filter(({ qos }) => qos === 0);
-  for (let before = Number.POSITIVE_INFINITY; unsure.length > 0 && unsure.length < before; ) {
+  for (let before = Number.POSITIVE_INFINITY; unsure.length > 0 && unsure.length < before;) {
     if (Number.isFinite(before)) await delay(COMMIT_WAIT_MS);
     const present = await presentOf(base, unsure);
     // The loop repeats while the list of messages not yet found on the node (`unsure`) keeps shrinking, so
@@ -147,7 +147,7 @@ async function publishOver(
     if (packet.cmd === "pubrec" && !isRefused) wire.send({ cmd: "pubrel", messageId, reasonCode: 0 });
     else open.delete(messageId);
   };
-  for (let at = 0; at < messages.length; ) {
+  for (let at = 0; at < messages.length;) {
     let bytes = 0;
     const next = messages.slice(at, at + BATCH.messages);
     const end = next.findIndex(({ payload }) => {

@@ -128,7 +128,7 @@ class Parser {
     }
     if (this.#series === null) return SYNTAX;
     const fields = new Map<string, SourceValue>();
-    for (let hasMore = true; hasMore; ) {
+    for (let hasMore = true; hasMore;) {
       const [, name, quoted, bare = "", comma] = this.#match(FIELD) ?? [];
       if (name === undefined) return SYNTAX;
       const value = quoted === undefined ? parseValue(bare) : copyOf(quoted.replace(/\\(["\\])/g, "$1"));

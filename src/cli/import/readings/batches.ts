@@ -44,7 +44,7 @@ export function* batchesOf(
   while (entry !== undefined) {
     const topic = topics[entry[0]] as TargetTopic;
     const batch: ReadingBatch = { topic, readings: [], values: 0, repeated: 0 };
-    for (let bytes = 0; entry?.[0] === topic.index && bytes < BATCH_BYTES; ) {
+    for (let bytes = 0; entry?.[0] === topic.index && bytes < BATCH_BYTES;) {
       const [, time, line]: Entry = entry;
       const byField = new Map<number, Entry>();
       for (; entry?.[0] === topic.index && entry[1] === time; entry = sorted.next().value) {

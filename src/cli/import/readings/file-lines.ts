@@ -75,7 +75,7 @@ export class FileLines {
   /** Returns the index of the file that has a line, by binary search. */
   #fileAt(number: number): number {
     let low = 0;
-    for (let high = this.#offsets.length - 1; low < high; ) {
+    for (let high = this.#offsets.length - 1; low < high;) {
       const middle = Math.ceil((low + high) / 2);
       if ((this.#offsets[middle] ?? 0) < number) low = middle;
       else high = middle - 1;

@@ -84,7 +84,7 @@ export class InputFile implements SourceFile {
   }
 
   async *#stored(): AsyncGenerator<Buffer> {
-    for (let position = 0; position < this.#size; ) {
+    for (let position = 0; position < this.#size;) {
       const bytes = Buffer.allocUnsafe(Math.min(CHUNK_BYTES, this.#size - position));
       const { bytesRead } = await readAt(this.#descriptor, bytes, 0, bytes.length, position);
       if (bytesRead === 0) throw new Error("it was truncated during the import");

@@ -90,7 +90,7 @@ function compare(one: Entry, other: Entry): number {
 }
 
 function* entriesOf(file: TemporaryFile, { start, end }: Run): Generator<Entry> {
-  for (let position = start; position < end; ) {
+  for (let position = start; position < end;) {
     const length = file.read(position, LENGTH_BYTES).readUInt32BE();
     const block: Entry[] = JSON.parse(file.read(position + LENGTH_BYTES, length).toString());
     yield* block;

@@ -83,7 +83,7 @@ export class TimeIndex {
     visit: Visit,
   ): Promise<IndexedPage[]> {
     const pages: IndexedPage[] = [];
-    for (let after = start; after < end; ) {
+    for (let after = start; after < end;) {
       const { messages, next } = await this.#broker.messages.history(
         topic,
         after,

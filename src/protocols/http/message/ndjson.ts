@@ -36,7 +36,7 @@ export function isUtf16(body: Buffer): boolean {
 export function splitLines(body: Buffer, linesMax: number): Buffer[] | null {
   const lines: Buffer[] = [];
   const begins = body.subarray(0, UTF8_MARK.length).equals(UTF8_MARK) ? UTF8_MARK.length : 0;
-  for (let start = begins; start < body.length; ) {
+  for (let start = begins; start < body.length;) {
     const found = body.indexOf(LF, start);
     const next = found === -1 ? body.length : found;
     const end = next > start && body[next - 1] === CR ? next - 1 : next;

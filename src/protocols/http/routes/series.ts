@@ -270,7 +270,7 @@ async function topicsOf({ context, user }: SeriesCall, readable: FilterSet, most
   const names = new Set(readable.asked.map(({ filter }) => filter).filter((filter) => !isWildcard(filter)));
   for (const name of filters) if (!isWildcard(name) && context.broker.topics.get(name)) names.add(name);
   for (const stem of stemsOf(filters.filter(isWildcard), "")) {
-    for (let last: string | null | undefined = null; last !== undefined && names.size <= most; ) {
+    for (let last: string | null | undefined = null; last !== undefined && names.size <= most;) {
       const step = context.broker.topics.page(stem, last, TOPICS_PER_STEP);
       for (const { name } of step) if (readable.matches(name)) names.add(name);
       last = step.at(TOPICS_PER_STEP - 1)?.name;

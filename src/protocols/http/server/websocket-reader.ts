@@ -48,7 +48,7 @@ export class WebSocketReader {
 
   /** Reads the next bytes of the connection. It unmasks them in place. */
   push(chunk: Buffer): void {
-    for (let at = 0; at < chunk.length && !this.#isDone; ) {
+    for (let at = 0; at < chunk.length && !this.#isDone;) {
       if (this.#missingBytes === 0) {
         this.#addToHeader(chunk.readUInt8(at));
         at += 1;

@@ -78,7 +78,7 @@ export class TreeSelection {
     const { start, end } = rangeOf(this.topics, prefix);
     const children: number[] = [];
     let last: string | null = null;
-    for (let at = start; at < end; ) {
+    for (let at = start; at < end;) {
       const name = this.#nameAt(at);
       const child = throughLevel(name, prefix.length);
       if (last === null || child > last) {

@@ -371,7 +371,7 @@ export class MqttDelivery implements OutboxOwner, LiveOwner, RetainedOwner {
    */
   #pumpInOrder(): void {
     const { cursor, resendsThrough } = this.#live;
-    for (let pass = NONE; pass !== this.#nextPass; ) {
+    for (let pass = NONE; pass !== this.#nextPass;) {
       pass = this.#nextPass;
       if (this.exchanges.hasInflightTable) this.#shared?.pumpPersisted();
       else this.#shared?.pumpAsGiven(Math.min(cursor, pass));

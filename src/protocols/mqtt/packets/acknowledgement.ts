@@ -10,10 +10,7 @@ import { LEVEL_3_1_1, PacketType, type ProtocolLevel, uint16At } from "./protoco
 import { ALLOWED_REASONS, Reason } from "./reason-codes.js";
 
 export type AckType =
-  | typeof PacketType.Puback
-  | typeof PacketType.Pubrec
-  | typeof PacketType.Pubrel
-  | typeof PacketType.Pubcomp;
+  typeof PacketType.Puback | typeof PacketType.Pubrec | typeof PacketType.Pubrel | typeof PacketType.Pubcomp;
 
 export interface AckPacket {
   readonly packetId: number;

@@ -126,8 +126,8 @@ export class Lags {
     this.withheldForScrapes = forScrapes<LagTable>(sources.clock, new Map(), () =>
       this.withheldOf(sources.machine().consumers.all()),
     );
-    this.ofConsumersForScrapes = forScrapes(clock, new Map(), this.ofAllConsumers);
-    this.#ofConnectionsForScrapes = forScrapes(clock, new Map(), this.ofConnections);
+    this.ofConsumersForScrapes = forScrapes<LagTable>(clock, new Map(), this.ofAllConsumers);
+    this.#ofConnectionsForScrapes = forScrapes<LagTable>(clock, new Map(), this.ofConnections);
   }
 
   /** Like `ofConnections`, but reuses a recent count, and does not wait for a slow one. */

@@ -45,7 +45,7 @@ class Backlogs {
 
   *gather(): Generator<void> {
     const state = this.#state;
-    for (let page = state.sessions.page(0, SUBSCRIBERS_PER_STEP); page.length > 0; ) {
+    for (let page = state.sessions.page(0, SUBSCRIBERS_PER_STEP); page.length > 0;) {
       for (const session of page)
         eachFilter(session, (filter, above, except) => this.#add({ filter, above, except, hasQos0: false }));
       yield;

@@ -66,7 +66,7 @@ export class RowPage {
     const bytes = inflate(deflated, numbers.length * VARINT_BYTES_MAX);
     if (bytes === null || (bytes.at(-1) ?? 0) >= 0x80) return null;
     const reader = new RecordReader(bytes, 0, bytes.length);
-    for (let at = 0; at < numbers.length; ) {
+    for (let at = 0; at < numbers.length;) {
       for (let value = 0, end = at + rows; at < end; at += 1) {
         if (reader.at === reader.end) return null;
         const isNegative = ((bytes[reader.at] ?? 0) & 1) === 1;

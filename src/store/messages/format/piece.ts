@@ -489,7 +489,7 @@ export function eachBlockInPiece(
  */
 export function positionSince({ position, timestampMs, content }: OpenPiece, timeMs: number): number {
   const reader = new RecordReader(content, 0, content.length);
-  for (let at = position, atMs = timestampMs; reader.at < reader.end; ) {
+  for (let at = position, atMs = timestampMs; reader.at < reader.end;) {
     at += reader.varint();
     atMs += reader.varint();
     if (atMs >= timeMs) return at;

@@ -123,7 +123,7 @@ async function readCompressedBlocks<Packed>(
         cursor.seek(block.topicId);
         const above = Math.max(after, block.firstPosition - 1);
         const last = Math.min(through, block.lastPosition);
-        for (let taken = 0, position = 0; taken < wanted && position < last; ) {
+        for (let taken = 0, position = 0; taken < wanted && position < last;) {
           if (!cursor.next() || cursor.topicId !== block.topicId) throw doesNotCheck(handle, block);
           position = cursor.position;
           if (position <= above || position > last) continue;

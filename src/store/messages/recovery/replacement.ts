@@ -67,7 +67,7 @@ async function writeFile(
 ): Promise<void> {
   const file = await disk.open(path, "replace");
   try {
-    for (let at = 0; at < bytes; ) {
+    for (let at = 0; at < bytes;) {
       const chunk = await read(at, Math.min(READ_BYTES, bytes - at));
       assertInvariant(chunk.length > 0, "a snapshot gives its files whole");
       await writeFully(file, [chunk], at);

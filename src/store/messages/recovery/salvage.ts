@@ -101,7 +101,7 @@ export class Salvage {
    */
   async hasIntactGroups(pace: Pace): Promise<boolean> {
     let offset = SEGMENT_HEADER_BYTES;
-    for (let after = this.#facts.basePosition; after < this.#facts.lastPosition; ) {
+    for (let after = this.#facts.basePosition; after < this.#facts.lastPosition;) {
       const head = await this.#headAt(offset);
       if (head?.firstPosition !== after + 1) return false;
       if (!this.#hasIntactBlocks(scratch(await this.#read(offset, head.bytes)), head)) return false;
@@ -113,7 +113,7 @@ export class Salvage {
   }
 
   #hasIntactBlocks(group: Scratch, head: GroupHead): boolean {
-    for (let at = GROUP_HEADER_BYTES; at < head.bytes; ) {
+    for (let at = GROUP_HEADER_BYTES; at < head.bytes;) {
       if (!isIntactBlock(group, at, head.bytes)) return false;
       const entry = decodeBlockEntry(group, at, at);
       if (!this.#belongs(entry, head.firstPosition - 1, head.lastPosition)) return false;
@@ -253,7 +253,7 @@ export class Salvage {
    */
   async #nextGroup({ offset, after }: GroupLocation): Promise<GroupLocation> {
     const { bytes: end, lastPosition } = this.#facts;
-    for (let from = offset + GROUP_HEADER_BYTES; from < end; ) {
+    for (let from = offset + GROUP_HEADER_BYTES; from < end;) {
       const chunk = scratch(await this.#read(from, READ_BYTES + GROUP_HEADER_BYTES));
       let at = 0;
       for (; at < READ_BYTES && from + at < end; at += 1) {
@@ -278,7 +278,7 @@ export class Salvage {
    * positions.
    */
   async #follow(from: GroupLocation): Promise<GroupLocation> {
-    for (let place = from; ; ) {
+    for (let place = from; ;) {
       const head = await this.#headAt(place.offset);
       if (head?.firstPosition !== place.after + 1) return place;
       place = { offset: place.offset + head.bytes, after: head.lastPosition };
@@ -304,7 +304,7 @@ export class Salvage {
       return this.#window.bytes.subarray(at, at + length);
     const bytes = Buffer.alloc(Math.max(length, Math.min(READ_BYTES, this.#facts.bytes - offset)));
     if (!(await this.#tryRead(bytes, offset))) {
-      for (let from = 0; from < bytes.length; ) {
+      for (let from = 0; from < bytes.length;) {
         const to = from + SECTOR_BYTES - ((offset + from) % SECTOR_BYTES);
         await this.#tryRead(bytes.subarray(from, to), offset + from);
         from = to;

@@ -304,7 +304,7 @@ export class SegmentWriter {
    */
   #publish(active: ActiveSegment, used: number): void {
     const from = this.#writtenThrough;
-    for (let at = 0; at < used; ) {
+    for (let at = 0; at < used;) {
       const head = decodeGroupHeader(this.#buffer, at);
       assertInvariant(head !== null, "a group that was just encoded can be decoded");
       indexGroup(this.#buffer, at, active.bytes + at, head, active.index);

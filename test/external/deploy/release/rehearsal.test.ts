@@ -70,7 +70,7 @@ beforeAll(async () => {
     HELM_REGISTRY_CONFIG: join(settings, "helm.json"),
     HELM_CACHE_HOME: join(settings, "helm"),
     SSL_CERT_DIR: join(oci.certificate, ".."),
-    BASE_IMAGE: `${oci.host}/base/node:24`,
+    BASE_IMAGE: `${oci.host}/base/node:26`,
     PATH: `${github}:${process.env["PATH"]}`,
     // On GitHub, the script would ask for provenance and write the job's outputs.
     GITHUB_ACTIONS: "",

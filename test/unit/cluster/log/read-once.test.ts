@@ -48,7 +48,7 @@ test.each([4_000, 500_000, 4_000_000])(
     async function expectEachReadsOnce(): Promise<void> {
       for (const read of [toApply, toSend]) {
         reads.length = 0;
-        for (let done = 0; done < entries.length; ) {
+        for (let done = 0; done < entries.length;) {
           const batch = await read(done + 1);
           expect(batch.every(({ data }, nth) => entries[done + nth]!.data.equals(data))).toBe(true);
           done += batch.length;

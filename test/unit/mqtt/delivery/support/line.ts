@@ -48,7 +48,7 @@ export class Line {
   /** Advances the time, and returns the peak number of queued bytes. */
   run(ms: number): number {
     let most = 0;
-    for (const endMs = this.#nowMs + ms; this.#nowMs < endMs; ) {
+    for (const endMs = this.#nowMs + ms; this.#nowMs < endMs;) {
       this.#nowMs += STEP_MS;
       this.#peer.node.replicated.clock.advance(STEP_MS);
       most = Math.max(most, this.waitingBytes);
