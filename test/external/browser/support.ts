@@ -65,9 +65,11 @@ export async function brokenRules(page: Page): Promise<readonly string[]> {
   if (await page.evaluate("globalThis.axe === undefined")) await page.evaluate(AXE);
   // A page learns of a new window size only in its next frame, and its tables change their layout in the one after.
   await page.evaluate("new Promise((done) => requestAnimationFrame(() => requestAnimationFrame(done)))");
-  return page.evaluate(
-    `axe.run().then(({ violations }) => violations.map(({ id, nodes }) => id + ": " + nodes[0].html))`,
-  );
+  // A long name is shown in two boxes, which axe reads as two words. Its label is right if it is their text.
+  return page.evaluate(`axe.run({ elementRef: true }).then(({ violations }) => violations.flatMap(({ id, nodes }) => {
+    const isWholeName = ({ element }) => id === "label-content-name-mismatch" && element.ariaLabel === element.textContent;
+    return nodes.filter((node) => !isWholeName(node)).slice(0, 1).map(({ html }) => id + ": " + html);
+  }))`);
 }
 
 /** How many pixels of the page are beyond the window's right edge. */
