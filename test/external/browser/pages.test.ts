@@ -61,9 +61,9 @@ describe.each([
   });
 
   it("the API reference lists /healthz, and Try it out gets a 200", async () => {
-    await page.goto(addressOf("/docs"));
+    // Swagger UI renders only the visible part of a long list, so go to the route with a deep link.
+    await page.goto(addressOf("/docs#/operations/healthz"));
     const health = page.locator(".opblock", { hasText: "/healthz" });
-    await health.getByRole("button").first().click();
     await health.getByRole("button", { name: "Try it out" }).click();
     await health.getByRole("button", { name: "Execute" }).click();
     await expect.poll(() => health.locator(".live-responses-table").textContent()).toContain("200");

@@ -31,7 +31,7 @@ it("an administrator revokes a certificate, pages through the revocations, and u
     ["No certificate is revoked.", "revoked-certificates"],
     ["No token is revoked.", "revocations"],
   ] as const) {
-    await ui.tap("Restore");
+    await ui.tap(/^Restore/);
     await ui.page.locator("dialog button.danger").tap();
     await ui.shows("main", empty);
     expect(Object.values(await admin.call(`GET /access/${list}`))).toEqual([[], null]);

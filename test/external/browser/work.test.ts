@@ -366,6 +366,7 @@ it("a worker and a reader of $SYS see only what their grants allow, and no admin
   await asAdmin("PATCH", "/consumers/mailer", { workers: ["worker"] });
   for (const topic of ["jobs/later", "lamp/off", "secret"])
     await asAdmin("POST", `/topic/messages?topic=${topic}&delay=1h`);
+  await askerOf(() => other, worker)("POST", "/topic/messages?topic=lamp/own&delay=1h");
   const logIn = async ({ name, password }: Account): Promise<void> => {
     await page.getByLabel("User").fill(name);
     await page.getByLabel("Password").fill(password);
@@ -376,9 +377,8 @@ it("a worker and a reader of $SYS see only what their grants allow, and no admin
   await logIn(worker);
   await expect
     .poll(() => page.locator("td[data-name=Topic]").allTextContents(), PATIENCE)
-    .toEqual(["jobs/later", "lamp/off"]);
-  expect(await row("jobs/later").getByRole("button", { name: "Cancel" }).count()).toBe(0);
-  expect(await row("lamp/off").getByRole("button", { name: "Cancel" }).count()).toBe(1);
+    .toEqual(["lamp/own"]);
+  expect(await row("lamp/own").getByRole("button", { name: "Cancel" }).count()).toBe(1);
   expect(await main().textContent()).not.toContain("mailer");
   await page.getByLabel("Name of a consumer").fill("mailer");
   await page.keyboard.press("Enter");
