@@ -14,7 +14,7 @@ import {
   parseLine,
   silentLogger,
 } from "../base/runtime/logger.js";
-import { keepTickShape } from "../base/runtime/tick-shape.js";
+import { tuneThread } from "../base/runtime/tune-thread.js";
 import type { ServeConfig } from "../config/config.js";
 import { localAddress } from "../config/hosts.js";
 import { loadAndStart, logConfigWarnings } from "../node/launch.js";
@@ -143,7 +143,7 @@ async function run(): Promise<void> {
   await node.stop();
 }
 
-keepTickShape();
+tuneThread();
 limitMemory(data.memory, data.hostFlags);
 // Avoid top-level await: V8 aborts the whole process if a thread is terminated just as that await settles.
 void run()

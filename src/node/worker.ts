@@ -8,7 +8,7 @@ import { FatalError } from "../base/errors.js";
 import { chooseMemory } from "../base/runtime/given-memory.js";
 import { createLogger, type Logger, type LogLevel } from "../base/runtime/logger.js";
 import { version } from "../base/runtime/package.js";
-import { keepTickShape } from "../base/runtime/tick-shape.js";
+import { tuneThread } from "../base/runtime/tune-thread.js";
 import { ClientChains } from "../services/security/client-chains.js";
 import type { ServedCertificate } from "../services/security/served-certificate.js";
 import { startEdge } from "./edge-node.js";
@@ -129,7 +129,7 @@ function handleMessage(message: ToWorker, handle: unknown): void {
   }
 }
 
-keepTickShape();
+tuneThread();
 // Ignore these signals. A terminal sends signals to all of the node's processes, and only the main process
 // should act on them.
 for (const signal of ["SIGINT", "SIGHUP", "SIGUSR1", "SIGUSR2"]) process.on(signal, () => undefined);

@@ -3,8 +3,10 @@
  * buffer can be shared by many connections, but TLS copies whatever is written to it. Large buffers are
  * therefore written a piece at a time, to keep those copies small.
  */
+
 import type { Writable } from "node:stream";
 import { append, dropFirst, EMPTY } from "../../common/lists.js";
+import { SLAB_BYTES_MAX } from "../base/runtime/tune-thread.js";
 import type { BufferAccount, BufferBudget } from "./buffer-budget.js";
 
 const KIB = 1024;
@@ -93,7 +95,7 @@ export class SendQueue {
     if (
       this.backlogBytes === 0 &&
       bytes.length <= UNCOUNTED_BYTES_MAX &&
-      bytes.buffer.byteLength <= Buffer.poolSize
+      bytes.buffer.byteLength <= SLAB_BYTES_MAX
     )
       return stream.write(bytes);
     this.#waiting = append(this.#waiting, bytes);

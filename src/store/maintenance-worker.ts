@@ -11,6 +11,7 @@ import { systemScheduler } from "../../common/scheduler.js";
 import { systemClock } from "../base/runtime/clock.js";
 import { containerBytes } from "../base/runtime/given-memory.js";
 import { guardMemory } from "../base/runtime/memory-guard.js";
+import { tuneThread } from "../base/runtime/tune-thread.js";
 import { inlineMaintenanceRunner, type MaintenanceTask, type MaintenanceTaskKind } from "./maintenance.js";
 
 export type MaintenanceRequest =
@@ -87,6 +88,7 @@ try {
 } catch {
   // Ignore the error: a sandbox may forbid changing the priority, and the tasks work without it.
 }
+tuneThread();
 guardMemory(systemClock, containerBytes());
 parentPort?.on("message", (order: MaintenanceRequest) => {
   if ("job" in order) void work(order.id, order.kind, order.job);

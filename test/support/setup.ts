@@ -1,7 +1,7 @@
 /** Runs before each test file, to fix the seed and make assertions cheaper. */
 import fc from "fast-check";
 import { chai, expect } from "vitest";
-import { keepTickShape } from "../../src/base/runtime/tick-shape.js";
+import { tuneThread } from "../../src/base/runtime/tune-thread.js";
 
 /** A fast comparison of byte arrays, which vitest would compare byte by byte, twice. Arrays of different classes are left to vitest. */
 function sameBytes(one: unknown, other: unknown): boolean | undefined {
@@ -13,6 +13,6 @@ function sameBytes(one: unknown, other: unknown): boolean | undefined {
 if (chai.config.useProxy) {
   chai.config.useProxy = false;
   expect.addEqualityTesters([sameBytes]);
-  keepTickShape();
+  tuneThread();
   fc.configureGlobal({ seed: Number(process.env["TEST_SEED"] || 1) });
 }

@@ -11,7 +11,7 @@ import { limits } from "../../base/limits/limits.js";
 import { systemClock } from "../../base/runtime/clock.js";
 import { type LogOutput, logOutputOf } from "../../base/runtime/log-output.js";
 import { createLogger, type Logger, type LogLevel, withEscapesKept } from "../../base/runtime/logger.js";
-import { keepTickShape } from "../../base/runtime/tick-shape.js";
+import { tuneThread } from "../../base/runtime/tune-thread.js";
 import type { ServeConfig } from "../../config/config.js";
 import { loadAndStart, logConfigWarnings } from "../../node/launch.js";
 import { StoppedEarly } from "../../node/lifecycle.js";
@@ -45,7 +45,7 @@ async function loggers(output: LogOutput): Promise<(level: LogLevel) => Logger> 
  * a secret or TLS file is invalid.
  */
 export async function runNode(config: ServeConfig, warnings: readonly string[] = []): Promise<number> {
-  keepTickShape();
+  tuneThread();
   const output = logOutputOf(1);
   const loggerFor = await loggers(output);
   // Use a separate logger for the ready message and fatal errors, so that `--log-level` cannot suppress them.

@@ -228,7 +228,7 @@ it("an unknown placeholder in a permission from the login service is logged only
   for (const username of ["ana", "rui"])
     expect(await connack(node, { username, password: PASSWORD })).toBe(0);
   expect(node.lines.filter((line) => JSON.stringify(line).includes("%g is no placeholder"))).toHaveLength(1);
-  expect(await (await send(node, "GET /access/why?user=ana&right=read&topic=a")).text()).toContain(
+  expect(await (await send(node, "GET /access/why?user=eva&right=read&topic=a")).text()).toContain(
     "the login service may add",
   );
 });

@@ -1,5 +1,7 @@
 /** Tests that compressing the store's files does not change the result of any read. */
+
 import { describe, expect, it } from "vitest";
+import { SLAB_BYTES_MAX } from "../../../src/base/runtime/tune-thread.js";
 import type { MemberStore } from "../../../src/store/member-store.js";
 import type { TopicSelection } from "../../../src/store/message-store.js";
 import { COMPRESSION_SIZES } from "../../../src/store/retention/compressor.js";
@@ -199,7 +201,7 @@ describe("a compressed store of readings from 500 devices", () => {
     const { store } = await twin();
     expect(store.figures.cacheBytes).toBe(0);
     const { messages } = await store.read(query({ messagesMax: 1 }));
-    expect(messages[0]!.payload.buffer.byteLength).toBeLessThanOrEqual(Buffer.poolSize);
+    expect(messages[0]!.payload.buffer.byteLength).toBeLessThanOrEqual(SLAB_BYTES_MAX);
     expect(store.figures.cacheBytes).toBeGreaterThan(0);
     for (let round = 0; round < 3; round += 1) await store.retain(policy({}));
     expect(store.figures.cacheBytes).toBe(0);

@@ -1,6 +1,8 @@
 /** Tests that concurrent reads of a file are merged into fewer disk calls, and that each read still gets the right bytes. */
+
 import { describe, expect, test } from "vitest";
 import type { DiskFile } from "../../../common/disk.js";
+import { SLAB_BYTES_MAX } from "../../../src/base/runtime/tune-thread.js";
 import { SharedReads } from "../../../src/store/messages/segments/shared-reads.js";
 import { seededRandom } from "../../support/seeded-random.js";
 
@@ -53,7 +55,7 @@ describe("concurrent reads of one file", () => {
     const places = [0, 100 * KIB, 200 * KIB, 210 * KIB];
     const got = await Promise.all(places.map((offset) => reads.read(offset, 100)));
     expect(file.calls).toBe(3);
-    expect(Math.max(...got.map(({ buffer }) => buffer.byteLength))).toBeLessThanOrEqual(8 * KIB);
+    expect(Math.max(...got.map(({ buffer }) => buffer.byteLength))).toBeLessThanOrEqual(SLAB_BYTES_MAX);
   });
 
   test("fail together only if they were merged into the disk call that failed", async () => {
