@@ -48,7 +48,8 @@ const LISTS = [
   ...["/topics", "/retained?topic=%23", "/delayed", "/consumers", "/sessions", "/shares"].map(
     (path) => `${path}${path.includes("?") ? "&" : "?"}limit=1000`,
   ),
-  ...["/retention", "/alarms", "/presence/clients", "/access", "/access/revocations", "/cluster"],
+  ...["/retention", "/alarms", "/presence/clients", "/cluster"],
+  ...["/access", "/access/revocations", "/access/revoked-certificates"],
 ];
 /**
  * Fields to ignore when comparing state, because they change with time, with background maintenance, or when a busy
