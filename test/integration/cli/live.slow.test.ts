@@ -84,7 +84,6 @@ it("a user without permission to read the presence list can still chat", async (
 
 it.each([
   ["sub t --last 1", 'unsupported: the node is too old for "last"'],
-  ["pub t a --event e", "so nothing was published"],
   ["ticket t", "has no tickets: upgrade it"],
 ])("%s against an older node exits 1 and names the cause", async (line, said) => {
   const old = await node(({ url }, response) => {

@@ -16,7 +16,7 @@ const USE = `
   const responder = client.respond("ask", (request) => request.text() + "!");
   await responder.ready;
   const reply = await client.request("ask", "x");
-  await client.users.set("ana", { password: "a long password" });
+  await client.users.set("ana", { password: "a long password", groups: ["@admins"] });
   const { url } = await client.createTicket("a");
   const [live, kept] = await Promise.all([messages.next(), client.subscribe({ ticket: url }, { last: 1 }).next()]);
   const refusal = await client.publish("a/#", "x").catch(({ code }) => code);
@@ -102,6 +102,6 @@ it("a node without authentication reports proxied requests in its overview, but 
   ];
   for (const [headers, sign] of proxied)
     await expect.poll(() => causesAfter(headers)).toEqual([expect.stringMatching(sign)]);
-  await broker.client.users.set("ana", { password: "a long password" });
+  await broker.client.users.set("ana", { password: "a long password", groups: ["@admins"] });
   await expect.poll(() => causesAfter({ via: "1.1 proxy" })).toEqual([]);
 });
