@@ -99,6 +99,10 @@ export class AccessBook {
     return permits(this.#versions[version]!, user, right, topic);
   }
 
+  barsAt(version: number, user: string, topic: string): boolean {
+    return isBarred(this.#versions[version]!, user, "read", topic);
+  }
+
   applied(command: Command, result: CommandResult | undefined): void {
     if (command.kind === "publish" && result !== undefined) this.#published(command, result);
     if (result === undefined || result.kind === "failed") return;

@@ -137,7 +137,8 @@ export class ConsumerBook implements Moment {
     if (grant === undefined) return;
     this.world.check(!this.#heard.has(grant), () => `two workers get the receipt ${delivery.receipt}`);
     this.#heard.set(grant, new Set());
-    for (const reader of [model.settings.user, user]) this.#checkRight(reader, grant, grant.version);
+    this.#checkRight(model.settings.user, grant, grant.version);
+    this.#checkRight(user, grant, grant.version, model.settings.workers?.includes(user));
   }
 
   /**
@@ -194,11 +195,14 @@ export class ConsumerBook implements Moment {
     return payload.length === 0 && isFromDeleted(stored, this.deletedNames);
   }
 
-  #checkRight(user: string, { work, position }: Grant, since: number): void {
+  /** A named worker needs no grant, so only a block or a deny rule keeps a job from it. */
+  #checkRight(user: string, { work, position }: Grant, since: number, isNamed = false): void {
     const topic = work.original.topic.name;
     let hasRight = user === "";
     for (let version = since; !hasRight && version <= this.version; version += 1)
-      hasRight = this.#access.permitsAt(version, user, "read", topic);
+      hasRight = isNamed
+        ? !this.#access.barsAt(version, user, topic)
+        : this.#access.permitsAt(version, user, "read", topic);
     this.world.check(hasRight, () => `${user} consumes ${position} of ${topic} without the right`);
   }
 
