@@ -57,5 +57,6 @@ await launch("bench", {
   ),
   publishing: here("publishing", "the publish rate of the JavaScript client, beside --old BUILT_CHECKOUT"),
   hour: here("hour/main", "an hour of mixed load on a full store: nothing is lost, and nothing grows"),
+  neighbours: here("neighbours/main", "the waits of a light client beside a busy one, on one node and three"),
   stalled: here("stalled/main", "2,000 subscribers, where stalled ones must not slow the others"),
 });

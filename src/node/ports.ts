@@ -20,6 +20,7 @@ import { envelopeJson } from "../protocols/http/message/envelope.js";
 import { propertyHeaders } from "../protocols/http/message/properties.js";
 import type { SocketBudget } from "../protocols/socket-budget.js";
 import { createWebhookSender } from "../protocols/webhook/sender.js";
+import type { Resources } from "../replica/admission/check.js";
 import type { DataDirectory } from "../replica/directory/data-directory.js";
 import type { FeedLimits } from "../replica/feed/link.js";
 import type { FileStorage, Storage } from "../replica/storage.js";
@@ -43,7 +44,7 @@ export interface ServingPorts {
     readonly payloadBytesMax: number;
   };
   readonly limits: {
-    readonly submit: SubmitterOptions["limits"];
+    readonly submit: SubmitterOptions["limits"] & Resources["queueLimits"];
     readonly fanout: FanoutLimits;
     readonly feed: FeedLimits;
     readonly historyBytesMax: number;
@@ -235,7 +236,6 @@ export function systemServingPorts({ config, sockets }: Pick<NodeParts, "config"
       submit: {
         ...limits,
         submitBytesMax: bounds.submitBytes,
-        backpressureBytes: bounds.backpressureBytes,
         submitTimeoutMs: feed.timeoutMs,
       },
       fanout: {

@@ -151,6 +151,7 @@ export function createServing(ports: ServingPorts, given: Upstream): Serving {
     isAlone: upstream.isAlone,
     hasDeadlines: () => replica.machine.clusterVersion >= DEADLINES_SINCE,
     recordsPublishers: () => replica.machine.clusterVersion >= PUBLISHERS_SINCE,
+    isRefusing: () => ports.lifecycle.refusal() !== null || !upstream.isAdmitted(),
     admission: control.admission,
     ledger,
     clock,
@@ -265,7 +266,7 @@ function createAdmission(
     queueLimits: limits.submit,
     currentQueueLimit: ports.sharedBudget?.join({
       bytesMax: limits.submit.submitBytesMax,
-      bytesMin: 2 * limits.submit.backpressureBytes,
+      bytesMin: 2 * limits.submit.queueWorkMax,
       isDownstream: true,
       usedBytes: () => ledger.bytes,
     }).limitBytes,

@@ -110,6 +110,10 @@ export class BufferBudget {
     return this.#bytes;
   }
 
+  get freeBytes(): number {
+    return this.#currentLimit() - this.#bytes;
+  }
+
   get isTight(): boolean {
     return this.#bytes > TIGHT_RATIO * this.bytesMax;
   }

@@ -11,6 +11,7 @@ import type { SubscribeRequest, Subscription } from "../topics/subscriber.js";
 import type { MemoryWatch } from "./admission/memory-watch.js";
 import type { MessageReader } from "./reading/message-reader.js";
 import type { TopicReader } from "./reading/topic-reader.js";
+import type { Writes } from "./scheduling/write-scheduler.js";
 
 export type { ListedTopic, NodeStatistics as NodeFigures, TopicView } from "./reading/topic-reader.js";
 
@@ -137,19 +138,8 @@ export interface NodeBroker {
    */
   beforeNextSubmit(listener: (next: Command) => void): void;
 
-  /**
-   * Whether so many commands are waiting to be committed that the servers should stop reading from publishers
-   * (backpressure).
-   */
-  readonly saturated: boolean;
-  /**
-   * Returns whether most of the uncommitted commands come from a single user other than `user`. If so, exempt
-   * `user` from backpressure, because the other user could keep the queue full indefinitely, for example over
-   * HTTP.
-   */
-  isFloodedByOther?(user: string): boolean;
-  /** Calls `listener` once, when backpressure ends (`saturated` becomes false). */
-  onceDrained(listener: () => void): void;
+  /** Shares the capacity for writes. A connection that can send many asks here before it submits each. */
+  readonly writes: Writes;
 
   /**
    * Read access to the replicated state. Do not keep a reference to it or its views, because installing a

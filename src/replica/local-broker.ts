@@ -42,9 +42,7 @@ export interface LocalBrokerOptions extends MessageReaderOptions {
   readonly replica: Pick<Replica, "machine" | "accessEvents">;
   readonly store: MessageReaderOptions["store"] & TopicReaderOptions["store"];
   readonly brokers: Pick<TopicBrokers, "subscribe" | "selection">;
-  readonly submitter: Pick<Submitter, "submit"> & {
-    readonly backpressure: Pick<Submitter["backpressure"], "saturated" | "onceDrained">;
-  };
+  readonly submitter: Pick<Submitter, "submit"> & Pick<NodeBroker, "writes">;
   readonly admission: AdmissionControl;
   readonly memory: NodeBroker["memory"];
   readonly stalls?: Pick<StallSensor, "unreadMs">;
@@ -105,16 +103,8 @@ export class LocalBroker implements NodeBroker {
     this.#beforeSubmit = listener;
   }
 
-  get saturated(): boolean {
-    return this.#options.submitter.backpressure.saturated;
-  }
-
-  isFloodedByOther(user: string): boolean {
-    return this.#options.admission.isFloodedByOther(user);
-  }
-
-  onceDrained(listener: () => void): void {
-    this.#options.submitter.backpressure.onceDrained(listener);
+  get writes(): NodeBroker["writes"] {
+    return this.#options.submitter.writes;
   }
 
   get head(): number {

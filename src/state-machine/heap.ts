@@ -23,6 +23,11 @@ export class Heap<Item extends { place: number }> {
     return this.#items[0];
   }
 
+  /** All items, in no particular order. */
+  get items(): readonly Item[] {
+    return this.#items;
+  }
+
   add(item: Item): void {
     this.#items.push(item);
     this.#settle(item, this.#items.length - 1);

@@ -38,18 +38,15 @@ export class Cluster {
     );
   }
 
-  get isSaturated(): boolean {
-    return this.#stall?.saturates === true;
-  }
-
   stall(stall: Stall): void {
     this.#stall = stall;
+    if (stall.saturates) for (const { turns } of this.brokers) turns.stop();
   }
 
   recover(): void {
     this.#stall = null;
     for (const _ of this.#proposed) this.#clock.soon(() => this.#commit());
-    for (const broker of this.brokers) broker.recovered();
+    for (const { turns } of this.brokers) turns.resume();
   }
 
   propose(payload: Uint8Array): boolean {
@@ -76,16 +73,13 @@ export class ModelBroker extends ArrayBroker {
   observe: (command: Command, done: Done) => Done = (_, done) => done;
   readonly #nodeId: string;
   readonly #clock: Clock;
-  readonly #cluster: Cluster;
   readonly #submitter: Submitter;
   readonly #sessions: SessionEvents;
-  readonly #waiting: (() => void)[] = [];
 
-  constructor(nodeId: string, clock: Clock, cluster: Cluster) {
+  constructor(nodeId: string, clock: Clock, cluster: Pick<Cluster, "propose">) {
     super({ machine: new Machine(), store: new ArrayMessageStore(), clock });
     this.#nodeId = nodeId;
     this.#clock = clock;
-    this.#cluster = cluster;
     this.#sessions = new SessionEvents(nodeId, () => 1);
     this.#submitter = new Submitter({
       origin: nodeId,
@@ -99,6 +93,7 @@ export class ModelBroker extends ArrayBroker {
       publishSeconds: { observe: () => undefined },
       limits,
     });
+    this.turns.real = this.#submitter.writes;
     adoptBehaviour(this.machine, NEWEST_CLUSTER_VERSION);
   }
 
@@ -109,20 +104,6 @@ export class ModelBroker extends ArrayBroker {
   applied(applied: Applied): void {
     this.carryOut(applied.effects);
     this.#submitter.applied(applied);
-  }
-
-  /** Ends the backpressure of a stall. */
-  recovered(): void {
-    for (const listener of this.#waiting.splice(0)) listener();
-  }
-
-  override get saturated(): boolean {
-    return this.#cluster.isSaturated || this.#submitter.backpressure.saturated;
-  }
-
-  override onceDrained(listener: () => void): void {
-    if (this.#cluster.isSaturated) this.#waiting.push(listener);
-    else this.#submitter.backpressure.onceDrained(listener);
   }
 
   override listenToSessions(listener: SessionListener): void {

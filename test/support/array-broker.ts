@@ -17,6 +17,7 @@ import { admissionOf } from "./admission.js";
 import type { ArrayMessageStore } from "./array-message-store.js";
 import { MemoryMessageStore } from "./memory-store.js";
 import { fixedTerms, sizeServices } from "./retention-services.js";
+import { StoppableWrites } from "./stoppable-writes.js";
 
 interface Parts {
   readonly machine: Machine;
@@ -39,6 +40,7 @@ export const FANOUT_LIMITS: FanoutLimits = {
 };
 
 export abstract class ArrayBroker extends LocalBroker {
+  readonly turns: StoppableWrites;
   readonly machine: Machine;
   readonly store: ArrayMessageStore;
   readonly brokers: TopicBrokers;
@@ -74,15 +76,13 @@ export abstract class ArrayBroker extends LocalBroker {
       isLeader: () => false,
       submit: () => undefined,
     });
+    const writes = new StoppableWrites();
     super({
       scheduler: clock.scheduler,
       replica: { machine, accessEvents },
       store,
       brokers,
-      submitter: {
-        submit: () => undefined,
-        backpressure: { saturated: false, onceDrained: () => undefined },
-      },
+      submitter: { submit: () => undefined, writes },
       sessions: { listen: () => undefined },
       liveness: { otherNode: () => this.elsewhere },
       eventIds: () => ids,
@@ -93,6 +93,7 @@ export abstract class ArrayBroker extends LocalBroker {
       historyBytesMax: 1_000_000,
       ...admissionOf(() => machine),
     });
+    this.turns = writes;
     this.machine = machine;
     this.store = store;
     this.brokers = brokers;

@@ -24,8 +24,6 @@ import { keepChanges, recordsOf } from "./kept-records.js";
 export class FakeBroker extends ArrayBroker {
   /** Every command that was submitted. */
   readonly commands: Command[] = [];
-  /** Makes the broker report saturation, whatever the submitter reports. */
-  isSaturated = false;
   /** If set, every command is rejected with this error code. */
   refusal: ErrorCode | null = null;
   timeMs = 1_700_000_000_000;
@@ -37,7 +35,6 @@ export class FakeBroker extends ArrayBroker {
   #isReplacing = false;
   /** The state records from which `#copy` loads a state machine. */
   readonly #records = new Map<string, Uint8Array>();
-  #drained: (() => void)[] = [];
 
   constructor(clock: Clock = systemClock, behaviour = NEWEST_CLUSTER_VERSION, fanout = FANOUT_LIMITS) {
     super({ machine: new Machine(), store: new ArrayMessageStore(), clock }, fanout);
@@ -52,6 +49,7 @@ export class FakeBroker extends ArrayBroker {
       publishSeconds: { observe: () => undefined },
       limits,
     });
+    this.turns.real = this.#submitter.writes;
     adoptBehaviour(this.machine, behaviour);
   }
 
@@ -84,12 +82,6 @@ export class FakeBroker extends ArrayBroker {
     return applied.results[0] ?? { kind: "failed", code: "internal" };
   }
 
-  /** Ends the saturation, and calls the `onceDrained` listeners. */
-  drain(): void {
-    this.isSaturated = false;
-    for (const listener of this.#drained.splice(0)) listener();
-  }
-
   /** The next command of this kind is applied normally, but its caller gets `outcome_unknown`. */
   loseNext(kind: Command["kind"]): void {
     this.#lost = kind;
@@ -118,15 +110,6 @@ export class FakeBroker extends ArrayBroker {
   /** Submits a command, and resolves with its result. */
   perform(command: Command): Promise<CommandResult> {
     return new Promise((resolve) => this.submit(command, resolve));
-  }
-
-  override get saturated(): boolean {
-    return this.isSaturated || this.#submitter.backpressure.saturated;
-  }
-
-  override onceDrained(listener: () => void): void {
-    if (this.isSaturated) this.#drained.push(listener);
-    else this.#submitter.backpressure.onceDrained(listener);
   }
 
   override listenToSessions(listener: SessionListener): void {

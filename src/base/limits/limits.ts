@@ -114,8 +114,8 @@ export const limits = Object.freeze({
    */
   submitBytesMax: memoryBounds(Number.POSITIVE_INFINITY).submitBytes,
   submitCommandsMax: 100_000,
-  /** The size of those commands from which publishers are slowed down. A small node has a lower one. */
-  backpressureBytes: memoryBounds(Number.POSITIVE_INFINITY).backpressureBytes,
+  /** The most work that may wait for its commit before busy clients take turns. It fills the batches in flight. */
+  queueWorkMax: 6 * MIB,
   /**
    * How long a node waits for Raft to commit and apply a command, such as a publish, before it reports a
    * failure. The wait is extended to five election timeouts if that is longer, so that it outlasts a leader

@@ -41,6 +41,7 @@ import type { Cors, CorsHeaders } from "./request/origins.js";
 import type { RequestHead, WholeResponse } from "./request/request-head.js";
 import type { UnknownParameters } from "./request/unknown-parameters.js";
 import type { Warnings } from "./request/warnings.js";
+import type { WriteTurns } from "./request/write-turns.js";
 import type { ResponseBudget } from "./response-budget.js";
 
 /** The response body of `GET /node`. Its fields are documented in routes/ops.ts. */
@@ -180,6 +181,7 @@ export interface NodeServices {
 export interface HttpContext extends NodeServices {
   readonly cors: Cors;
   readonly arrivals: ArrivalCheck;
+  readonly writeTurns: WriteTurns;
   readonly guard: Guard;
   readonly audit: Audit;
   readonly unknownParameters: UnknownParameters;

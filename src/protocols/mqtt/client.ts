@@ -20,6 +20,7 @@ import type { ServerContext } from "./context.js";
 import type { ClientSession } from "./delivery/context.js";
 import { MqttDelivery } from "./delivery/delivery.js";
 import { announcedReasons, departureOf, watchTakeover } from "./departure.js";
+import { Intake, type IntakeClient } from "./intake.js";
 import { KeepAlive, type KeepAliveClient } from "./keep-alive.js";
 import { type PacedClient, Pacer } from "./pacer.js";
 import { decodeAck } from "./packets/acknowledgement.js";
@@ -73,7 +74,8 @@ const DISPLACED: Readonly<Record<DisplacedReason, readonly [MqttRefusalCode, str
  */
 const SERVER_PAUSES =
   Pause.Publishes |
-  Pause.Saturated |
+  Pause.Turn |
+  Pause.Upload |
   Pause.Subscriptions |
   Pause.Opening |
   Pause.Cooldown |
@@ -82,7 +84,14 @@ const SERVER_PAUSES =
   Pause.Search;
 
 export class Client
-  implements PacketHandler, ConnectedClient, KeepAliveClient, PublishingClient, SubscribingClient, PacedClient
+  implements
+    PacketHandler,
+    ConnectedClient,
+    KeepAliveClient,
+    PublishingClient,
+    SubscribingClient,
+    PacedClient,
+    IntakeClient
 {
   readonly id: string;
   readonly context: ClientContext;
@@ -97,6 +106,7 @@ export class Client
   readonly subscriptions: Subscriptions = new Subscriptions(this);
   meter: Meter | null = null;
   #publisher: MqttPublisher | null = null;
+  #intake: Intake | null = null;
   #delivery: MqttDelivery | null = null;
   readonly #keepAlive: KeepAlive | null;
   readonly #keepAliveSeconds: number;
@@ -132,6 +142,12 @@ export class Client
   get publisher(): MqttPublisher {
     this.#publisher ??= new MqttPublisher(this);
     return this.#publisher;
+  }
+
+  /** The client's place among the node's writers. It is created when the node is first busy, or for a large packet. */
+  get intake(): Intake {
+    this.#intake ??= new Intake(this);
+    return this.#intake;
   }
 
   get delivery(): MqttDelivery {
@@ -237,17 +253,43 @@ export class Client
     this.context.meters?.of(this).received(messages, bytes);
   }
 
+  slowed(waitedMs: number): void {
+    this.context.meters?.of(this).slowed(waitedMs);
+  }
+
   header(first: number, remainingLength: number, lengthBytes: number): number {
     checkLength(this.level, remainingLength, lengthBytes);
     const checked = this.connect.isMqtt31 ? firstByteOf31(first) : first;
     return bodyBytesToBuffer(this.level, checked, remainingLength, this.context.payloadBytesMax);
   }
 
+  /** A rate-limited client's publishes are always read, and wait for their turns in the pacer's queue. */
+  admits(first: number, bodyBytes: number): boolean {
+    if (packetType(first) !== PacketType.Publish || this.#isEnded) return true;
+    if (hasRates(this.access.permissions.limits)) this.#pacer ??= new Pacer(this, this.#keepAliveSeconds);
+    if (this.#pacer !== null || this.mayWrite(bodyBytes)) return true;
+    this.connection.pause(Pause.Turn);
+    return false;
+  }
+
+  /** Returns whether a publish of this size may be submitted now. Otherwise `takeTurn` is called later. */
+  mayWrite(bytes: number): boolean {
+    return !this.context.broker.writes.isBusy || this.intake.take(bytes);
+  }
+
+  takeTurn(): void {
+    this.unpause(Pause.Turn);
+    this.connection.flush();
+  }
+
+  gathered(heldBytes: number, missingBytes: number): void {
+    this.intake.gathered(heldBytes, missingBytes);
+  }
+
   frame(first: number, bytes: Buffer, start: number, end: number, skipped: number): void {
+    this.#intake?.handled();
     const type = packetType(first);
     const isPublish = type === PacketType.Publish;
-    if (isPublish && hasRates(this.access.permissions.limits))
-      this.#pacer ??= new Pacer(this, this.#keepAliveSeconds);
     if (this.#pacer?.isClosing) {
       if (isPublish) this.discarded();
     } else if (!isPublish) this.#dispatch(type, bytes, start, end);
@@ -452,6 +494,7 @@ export class Client
     this.flush();
     this.#isEnded = true;
     this.#keepAlive?.stop();
+    this.#intake?.end();
     this.access.end();
     this.subscriptions.end();
     const sentThrough = this.#delivery?.close().sentThrough ?? 0;

@@ -15,6 +15,7 @@ import { BUFFERS_FULL, BufferAccount, type BufferBudget } from "../buffer-budget
 import { connectionLost, type DisconnectReason, STOPPING } from "../connection-log.js";
 import type { Channel, LayeredStream } from "../listen/channel.js";
 import { SendQueue, type SendQueueOptions } from "../send-queue.js";
+import { UNPAUSED_BYTES_MAX } from "../upload-queue.js";
 import { type FrameHandler, Framer } from "./packets/framer.js";
 import { PacketType, packetType } from "./packets/protocol.js";
 import type { Reason } from "./packets/reason-codes.js";
@@ -47,8 +48,8 @@ const CLOSED: DisconnectReason = {
 export const Pause = {
   /** Reading is paused because too many of the client's publishes are waiting for commit. */
   Publishes: 1,
-  /** Reading is paused because too many commands are waiting for commit on the whole node. */
-  Saturated: 2,
+  /** Reading is paused because the client uses more than its share of a busy node, and waits for its turn. */
+  Turn: 2,
   /** Reading is paused because the client is not reading the server's responses. */
   Replies: 4,
   /** Reading is paused because the MQTT server is stopping. */
@@ -73,6 +74,8 @@ export const Pause = {
    * Reading is paused while the store is searched for the start of the history that a SUBSCRIBE requested.
    */
   Search: 512,
+  /** Reading is paused in the middle of a large packet, because many such packets are arriving. */
+  Upload: 1024,
 } as const;
 export type Pause = (typeof Pause)[keyof typeof Pause];
 
@@ -93,6 +96,8 @@ export interface PacketHandler extends FrameHandler {
   afterRead?(): void;
   /** Called when another part of a long, incomplete packet has arrived. */
   progressed?(): void;
+  /** Called with the memory that a large packet takes until it is handled, and with the bytes that it lacks. */
+  gathered?(heldBytes: number, missingBytes: number): void;
   /**
    * Lets the handler acknowledge the client's packets that the cluster has committed or rejected. The handler
    * requests this call with `Connection.wake`.
@@ -464,6 +469,8 @@ export class Connection implements StreamListener, SendQueueOptions {
       const isHeard = this.#framer.frames !== frames;
       if (isHeard && this.#isOpen) this.#handler.afterRead?.();
       if (!isHeard && this.#framer.missingBytes >= PROGRESS_BYTES_MIN) this.#handler.progressed?.();
+      if (this.#framer.gatheredTotal > UNPAUSED_BYTES_MAX && !this.#isClosing)
+        this.#handler.gathered?.(this.#framer.bufferedBytes, this.#framer.missingBytes);
     } catch (error) {
       this.#failed(error);
     }

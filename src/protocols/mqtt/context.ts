@@ -15,6 +15,7 @@ import type { BufferBudget } from "../buffer-budget.js";
 import type { ConnectionLog } from "../connection-log.js";
 import type { TransportOptions } from "../listen/ports.js";
 import type { SocketBudget } from "../socket-budget.js";
+import type { UploadQueue } from "../upload-queue.js";
 import type { ConnectionContext } from "./connection.js";
 import type { DelayKeyGenerator } from "./delayed-topic.js";
 import type { DeliveryContext } from "./delivery/context.js";
@@ -78,6 +79,7 @@ export interface MqttServerOptions extends TransportOptions, Pick<ReplyParts, "c
 
 export interface ServerContext extends MqttServerOptions, Omit<ConnectionContext, "metrics"> {
   readonly topics: TopicCache;
+  readonly uploads: UploadQueue;
   readonly keepAliveTimer: KeepAliveTimer;
   readonly delayKeys: DelayKeyGenerator;
   readonly pendingFilters: PendingFilters;

@@ -30,6 +30,7 @@ const OVERHEAD_BYTES = 128;
 /** The part of `Client` that the publish rate limiter, `Pacer`, uses. */
 export interface PacedClient extends PublishingClient {
   readonly publisher: MqttPublisher;
+  mayWrite(bytes: number): boolean;
 }
 
 export class Pacer {
@@ -114,7 +115,7 @@ export class Pacer {
   drain(): void {
     const { connection } = this.#client;
     connection.attempt(() => {
-      while (!this.isEmpty && this.#cancelDelay === null && !this.#isBlocked)
+      while (!this.isEmpty && this.#cancelDelay === null && !this.#isBlocked())
         if (this.#isUnthrottled) this.#submitFirst(this.isClosing ? "submit_last" : "submit");
         else this.#chargeFirst();
       if (this.isEmpty) this.#close?.();
@@ -176,13 +177,14 @@ export class Pacer {
     );
   }
 
-  /** Whether the queue has to wait for the cluster, whatever the rate limit allows. */
-  get #isBlocked(): boolean {
+  /** Whether the queue has to wait for the cluster, whatever the rate limit allows. If not, it takes a turn. */
+  #isBlocked(): boolean {
     const { connection, publisher } = this.#client;
     return (
       publisher.hasFailed ||
       this.#handover.isWaiting ||
-      connection.isPausedBy(Pause.Publishes | Pause.Saturated)
+      connection.isPausedBy(Pause.Publishes) ||
+      !this.#client.mayWrite((this.#queue[0] as Queued).publish.body.length)
     );
   }
 

@@ -458,17 +458,9 @@ export class MqttPublisher implements PublishWindowOwner {
     };
   }
 
-  /**
-   * Pauses reading while too many commands are waiting for commit, on this connection or on the whole node.
-   * The node's total is ignored if another user has caused most of it.
-   */
+  /** Pauses reading while too many of this connection's commands are waiting for commit. */
   #applyBackpressure(): void {
-    const { connection, context } = this.#client;
-    if (this.#window.isFull) connection.pause(Pause.Publishes);
-    if (!context.broker.saturated || connection.isPausedBy(Pause.Saturated)) return;
-    if (context.broker.isFloodedByOther?.(this.#client.access.identity.user)) return;
-    connection.pause(Pause.Saturated);
-    context.broker.onceDrained(() => this.#client.unpause(Pause.Saturated));
+    if (this.#window.isFull) this.#client.connection.pause(Pause.Publishes);
   }
 
   #refuse({ qos, packetId }: PublishPacket, topic: string, payloadBytes: number, fault: Fault): void {

@@ -92,14 +92,6 @@ export class AdmissionControl {
     return this.#run(OPTIONAL_TOPIC_CHECKS, candidate).kind !== "failed";
   }
 
-  /**
-   * Returns whether most of the commands awaiting a Raft commit come from a single user other than `user`. If
-   * so, `user` is exempt from backpressure.
-   */
-  isFloodedByOther(user: string): boolean {
-    return this.#resources.ledger.isFloodedByOther(user);
-  }
-
   #candidate(command: Command, identity: Identity | undefined): Candidate {
     const machine = this.#resources.machine();
     const needs = machine.needsOf(command);

@@ -30,6 +30,8 @@ export class Reservation {
    * document stores the whole new document.
    */
   causedBytes = 0;
+  /** What the command costs the node, in the unit of `workOf`. */
+  work = 0;
   /** An upper bound on the memory that the command adds to the replicated state. */
   memoryBytes = 0;
   /**
@@ -66,10 +68,9 @@ interface QueueUse {
 export class Ledger {
   readonly pendingTopics = new PendingTopics();
   readonly evicting = new PendingEvictions();
-  /** Whether uncommitted commands will create so many topics that the servers should stop reading from publishers. */
-  isSaturatedWithTopics = false;
   readonly #newTopicsMax: number;
   #commands = 0;
+  #work = 0;
   #bytes = 0;
   #causedBytes = 0;
   #memoryBytes = 0;
@@ -79,11 +80,6 @@ export class Ledger {
    */
   #resumeAtBytes: number | null = null;
   readonly #queueByUser = new Map<string, QueueUse>();
-  /**
-   * The user with the most uncommitted commands, weighted by size. It is updated only when a command is
-   * added.
-   */
-  #heaviestUser = "";
   readonly #demands = new Holdings();
 
   /** `topicsMax` is the value of `--max-topics`. */
@@ -99,6 +95,10 @@ export class Ledger {
     return this.#bytes;
   }
 
+  get work(): number {
+    return this.#work;
+  }
+
   get causedBytes(): number {
     return this.#causedBytes;
   }
@@ -107,12 +107,9 @@ export class Ledger {
     return this.#memoryBytes;
   }
 
-  /**
-   * Whether uncommitted commands have reserved so much memory that the servers should stop reading from
-   * publishers.
-   */
-  get isMemorySaturated(): boolean {
-    return this.#resumeAtBytes !== null;
+  /** Whether uncommitted commands have reserved so much memory or so many topics that busy clients should wait. */
+  get isCrowded(): boolean {
+    return this.#resumeAtBytes !== null || this.pendingTopics.size > this.#newTopicsMax;
   }
 
   queueOf(user: string): Readonly<QueueUse> | undefined {
@@ -123,25 +120,13 @@ export class Ledger {
     return this.#demands.of(user)[pool];
   }
 
-  /**
-   * Returns whether most of the commands awaiting a Raft commit come from a single user other than `user`. If
-   * so, `user` is exempt from backpressure.
-   */
-  isFloodedByOther(user: string): boolean {
-    const total = weightOf({ bytes: this.#bytes + this.#causedBytes, commands: this.#commands });
-    const heaviest = weightOf(this.queueOf(this.#heaviestUser));
-    return user !== this.#heaviestUser && heaviest > THRESHOLDS.queue.floodRatio * total;
-  }
-
   add(reservation: Reservation): void {
-    const { user, memoryCapacityBytes } = reservation;
+    const { memoryCapacityBytes } = reservation;
     const { startRatio, memoryEndRatio } = THRESHOLDS.backpressure;
     this.#countQueue(reservation, 1);
     this.#countGrowth(reservation, 1);
     if (memoryCapacityBytes !== null && this.#memoryBytes > startRatio * memoryCapacityBytes)
       this.#resumeAtBytes ??= memoryEndRatio * memoryCapacityBytes;
-    if (user === null || user === this.#heaviestUser) return;
-    if (weightOf(this.queueOf(user)) > weightOf(this.queueOf(this.#heaviestUser))) this.#heaviestUser = user;
   }
 
   /**
@@ -162,7 +147,8 @@ export class Ledger {
     this.#countQueue(reservation, -1);
   }
 
-  #countQueue({ user, bytes, causedBytes }: Reservation, sign: 1 | -1): void {
+  #countQueue({ user, bytes, causedBytes, work }: Reservation, sign: 1 | -1): void {
+    this.#work += sign * work;
     this.#commands += sign;
     this.#bytes += sign * bytes;
     this.#causedBytes += sign * causedBytes;
@@ -176,16 +162,9 @@ export class Ledger {
 
   #countGrowth({ user, memoryBytes, demands, newTopics }: Reservation, sign: 1 | -1): void {
     this.#memoryBytes += sign * memoryBytes;
-    for (const topic of newTopics) {
-      this.pendingTopics.count(topic, sign);
-      this.isSaturatedWithTopics = this.pendingTopics.size > this.#newTopicsMax;
-    }
+    for (const topic of newTopics) this.pendingTopics.count(topic, sign);
     if (user === null || demands.length === 0) return;
     const reserved = this.#demands.count(user, sign);
     for (const { pool, more } of demands) reserved[pool] += sign * more;
   }
-}
-
-function weightOf(use: Readonly<QueueUse> | undefined): number {
-  return use === undefined ? 0 : use.bytes + THRESHOLDS.queue.commandBytes * use.commands;
 }

@@ -119,14 +119,6 @@ export const THRESHOLDS = {
      * that data counts as at most this fraction of the limit.
      */
     causedRatioMax: 0.5,
-    /** The fraction of the queued work above which one user is considered to be flooding the queue. */
-    floodRatio: 0.75,
-    /**
-     * To find the user that is flooding the command queue, each command is weighed as its size plus this many
-     * bytes. Many tiny commands then count as a flood too. The value is roughly the queue's byte limit
-     * divided by its count limit.
-     */
-    commandBytes: 320,
   },
 
   /**
@@ -136,7 +128,7 @@ export const THRESHOLDS = {
   backpressure: {
     /**
      * The servers stop reading from publishers when uncommitted commands reach this fraction of their limit
-     * on count or memory.
+     * on memory.
      */
     startRatio: 0.5,
     /**
@@ -149,15 +141,5 @@ export const THRESHOLDS = {
      * `--max-topics`. A topic cannot be evicted before it exists, so a larger burst would be rejected.
      */
     newTopicsRatio: 1 / 32,
-    /**
-     * Reading from publishers pauses when the uncommitted commands would take longer than this to commit and
-     * apply, judging by recent throughput. In a longer queue, commands would time out.
-     */
-    queueMs: 2_000,
-    /**
-     * Slow commits pause reading from publishers only once this many bytes of commands are queued. With less
-     * queued, a slow network link would sit idle part of the time.
-     */
-    queueBytesMin: 2 * MIB,
   },
 } as const;

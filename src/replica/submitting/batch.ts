@@ -29,7 +29,9 @@ export interface Batch {
    * commit, in the order of the commands.
    */
   readonly reservations: readonly Reservation[];
-  readonly bytes: number;
+  /** The work of its commands, and the same with that of the batches which were ahead of it when it was closed. */
+  readonly work: number;
+  readonly queuedWork: number;
   readonly begunMs: number;
   /**
    * Whether this batch of commands was started while callers were still waiting for the previous batch. If

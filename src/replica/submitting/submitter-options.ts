@@ -35,6 +35,8 @@ export interface SubmitterOptions {
   readonly hasDeadlines?: () => boolean;
   /** Returns whether the cluster version allows messages to record their publisher. */
   readonly recordsPublishers?: () => boolean;
+  /** Returns whether the node refuses every write, as when it has no leader. */
+  readonly isRefusing?: () => boolean;
   readonly admission: Pick<AdmissionControl, "reserveInternal">;
   readonly ledger: Ledger;
   /**
@@ -50,10 +52,7 @@ export interface SubmitterOptions {
      */
     readonly proposalBytesTarget: number;
     readonly proposalsInFlightMax: number;
-    readonly submitBytesMax: number;
-    /** The queue size from which publishers are slowed down. */
-    readonly backpressureBytes: number;
-    readonly submitCommandsMax: number;
+    readonly queueWorkMax: number;
     /**
      * The longest time that a caller waits for a result. After that, the command fails with
      * `outcome_unknown`.

@@ -14,7 +14,8 @@ import { EnvelopeEncoder } from "../../commands/encode.js";
 import type { Command, Deadline } from "../../state-machine/command.js";
 import { type Applied, type CommandResult, LATE } from "../../state-machine/effects.js";
 import type { Reservation } from "../admission/ledger.js";
-import { Backpressure } from "./backpressure.js";
+import { messagesIn, workOf } from "../scheduling/work.js";
+import { WriteScheduler } from "../scheduling/write-scheduler.js";
 import { type Batch, type Callers, type Done, markedPayload, takeCallers } from "./batch.js";
 import { CHECK_MS, LossDetector, PROBE_SEQUENCE } from "./loss-detector.js";
 import type { SubmitterOptions } from "./submitter-options.js";
@@ -40,7 +41,7 @@ const DEADLINE_RATIO = 0.9;
 const CAUSED_BYTES_PER_BATCH = 4 * 1024 * 1024;
 
 export class Submitter {
-  readonly backpressure: Backpressure;
+  readonly writes: WriteScheduler;
   readonly #options: SubmitterOptions;
   readonly #losses: LossDetector;
   readonly #encoder = new EnvelopeEncoder();
@@ -48,7 +49,7 @@ export class Submitter {
   #reservations: Reservation[] = [];
   #begunMs = 0;
   #follows = false;
-  #openBytes = 0;
+  #openWork = 0;
   #openCausedBytes = 0;
   /** The finished batches that Raft has not accepted yet, oldest first. */
   readonly #closed: Batch[] = [];
@@ -83,7 +84,7 @@ export class Submitter {
 
   constructor(options: SubmitterOptions) {
     this.#options = options;
-    this.backpressure = new Backpressure(options, this.#closed, this.#inFlight);
+    this.writes = new WriteScheduler({ ...options, queueWorkMax: options.limits.queueWorkMax });
     this.#losses = new LossDetector(options, () => this.proposeAgain());
   }
 
@@ -110,10 +111,11 @@ export class Submitter {
     this.#waiting.push(done);
     this.#reservations.push(reservation);
     reservation.bytes = after - before;
+    reservation.work = workOf(reservation.bytes + causedBytes, messagesIn(command));
     ledger.add(reservation);
-    this.#openBytes += reservation.bytes;
+    this.#openWork += reservation.work;
     this.#openCausedBytes += causedBytes;
-    if (after >= limits.proposalBytesTarget) {
+    if (after >= limits.proposalBytesTarget || this.#openWork >= this.writes.batchWork) {
       this.#close();
       this.#flush();
     } else if (this.#cancelFlush === null && this.#isDue()) this.#flushSoon();
@@ -159,7 +161,7 @@ export class Submitter {
     const followers = applied.isLate ? this.#takeFollowers() : [];
     const { clock, publishSeconds, isAlone, limits } = this.#options;
     const nowMs = clock.monotonicMs();
-    this.backpressure.addApplied(batch.bytes, nowMs);
+    this.writes.applied(batch.work, batch.queuedWork, nowMs - batch.begunMs);
     publishSeconds.observe((nowMs - batch.begunMs) / 1000);
     this.#respond(batch, (index) => applied.results[index]);
     for (const follower of followers) this.#respond(follower, () => LATE);
@@ -238,7 +240,7 @@ export class Submitter {
     for (const batch of batches) this.#dequeue(batch);
     for (const batch of batches)
       this.#respond(takeCallers(batch), () => ({ kind: "failed", code, detail: ERROR_CODES[code] }));
-    this.backpressure.notifyDrained();
+    this.writes.advance();
   }
 
   /**
@@ -327,7 +329,8 @@ export class Submitter {
       needsOverdueMark: false,
       waiting: this.#waiting,
       reservations: this.#reservations,
-      bytes: this.#openBytes,
+      work: this.#openWork,
+      queuedWork: this.#options.ledger.work,
       begunMs: this.#begunMs,
       follows: this.#follows,
       proposedMs: 0,
@@ -339,7 +342,7 @@ export class Submitter {
   #clearOpen(): void {
     this.#waiting = [];
     this.#reservations = [];
-    this.#openBytes = 0;
+    this.#openWork = 0;
     this.#openCausedBytes = 0;
   }
 
@@ -363,7 +366,7 @@ export class Submitter {
   }
 
   #resume(): void {
-    this.backpressure.notifyDrained();
+    this.writes.advance();
     if (this.#waiting.length > 0 || this.#closed.length > 0) this.#flush();
   }
 
@@ -385,7 +388,7 @@ export class Submitter {
       for (const batch of [...this.#inFlight, ...this.#closed]) {
         if (nowMs - batch.begunMs > limits.submitTimeoutMs) this.#respondUnknown(batch);
       }
-      this.backpressure.notifyDrained();
+      this.writes.advance();
       if (this.#inFlight.length > 0 && !this.#options.isLeader())
         this.#losses.check(nowMs, this.#incarnation);
     });

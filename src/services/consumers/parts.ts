@@ -9,7 +9,7 @@ import type { Lease, SessionOwner } from "../../state-machine/effects.js";
 import { type QueueParts, RETRY_MS } from "../queues/parts.js";
 
 export interface ConsumerParts extends QueueParts {
-  readonly broker: QueueParts["broker"] & Pick<NodeBroker, "head" | "saturated" | "onceDrained">;
+  readonly broker: QueueParts["broker"] & Pick<NodeBroker, "head" | "writes">;
   /** The node settings that apply to messages received through a bridge. */
   readonly config: { readonly autoCreate: boolean; readonly payloadBytesMax: number };
   /**

@@ -157,25 +157,16 @@ describe("a publisher that sends faster than the node commits", () => {
     await publisher.take(4 * total);
   });
 
-  it("is not paused when another user has saturated the node", async () => {
+  it("is paused while it waits for its turn, and others still connect", async () => {
     const publisher = await RawClient.connected(server.port, "publisher");
-    Object.assign(server.broker, { isSaturated: true, isFloodedByOther: () => true });
-    for (const id of [1, 2]) {
-      publisher.send(publishPacket("a", "1", id));
-      await publisher.expect(`40 02 00 0${id}`);
-    }
-  });
-
-  it("is paused while the node is saturated", async () => {
-    const publisher = await RawClient.connected(server.port, "publisher");
-    server.broker.isSaturated = true;
     await publisher.publish("a", "1");
+    server.broker.turns.stop();
     publisher.send(publishPacket("a", "2", 2));
     const other = await RawClient.open(server.port);
     other.send(connectPacket("other"));
     await other.expect("20 02 00 00");
     expect(server.broker.publishes.length).toBe(1);
-    server.broker.drain();
+    server.broker.turns.resume();
     await publisher.expect("40 02 00 02");
   });
 });

@@ -235,10 +235,10 @@ describe("an MQTT 5 publish at QoS 1 from a rate-limited user", () => {
     const client = await upload(5, 40);
     client.send(v5.publishPacket("alarm", "fire", { id: 1 }));
     await client.expectNothing();
-    server.broker.isSaturated = true;
+    server.broker.turns.stop();
     clock.advance(6_000);
     await expect.poll(stored).toEqual(readings(BURST + 1));
-    server.broker.drain();
+    server.broker.turns.resume();
     await client.expectNothing();
     clock.advance(3_000);
     await client.expect("40 02 00 01");

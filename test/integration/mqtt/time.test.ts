@@ -101,12 +101,12 @@ it("a keep-alive of 0 disables the timeout", async () => {
 
 it("the keep-alive does not expire while the server has paused reading from the client", async () => {
   const client = await RawClient.connected(server.port, "held", 10);
-  server.broker.isSaturated = true;
-  await client.publish("a", "1");
-  client.send("c0 00");
+  server.broker.turns.stop();
+  client.send("30 04 00 01 61 31 c0 00");
+  await expect.poll(() => server.broker.turns.waiting).toBe(1);
   clock.advance(60_000);
   expect(server.mqttServer.clients().length).toBe(1);
-  server.broker.drain();
+  server.broker.turns.resume();
   await client.expect("d0 00");
   clock.advance(15_001);
   await client.expectClosed();

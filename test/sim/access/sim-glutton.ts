@@ -29,7 +29,7 @@ export class SimGlutton {
   /** Floods the node with probability FLOOD_CHANCE. */
   visit(life: Life): void {
     const { world, profile } = this.#setting;
-    const { saturated } = life.broker;
+    const { isBusy } = life.broker.writes;
     const { access } = life.broker.state;
     if (!profile.hasTransactions || !access.usesLoginService || !this.#chance.of(FLOOD_CHANCE)) return;
     const [name, make] = this.#chance.pick(Object.entries(this.#floods()));
@@ -45,7 +45,7 @@ export class SimGlutton {
       { kind: "cancel-delay", topic: LATER, key: "none" },
       (result) =>
         world.check(
-          saturated || result.kind !== "failed" || result.code !== "overloaded",
+          isBusy || result.kind !== "failed" || result.code !== "overloaded",
           () => `a modest user is refused at node ${life.id}, behind another's flood of ${name}`,
         ),
       loginOf(`modest-${this.#id()}`),

@@ -138,7 +138,7 @@ export class Lulls {
     const guest = new Guest(world, luck, place, connect);
     if (!(await guest.hears("connack"))) return;
     // An overloaded node may refuse the message without the client noticing, so wait first.
-    await this.#until("the other clients come to rest", () => !place.broker.saturated);
+    await this.#until("the other clients come to rest", () => !place.broker.writes.isBusy);
     guest.publish("keep/b", clientId, { qos: luck.pick([0, 1] as const), messageId: 1 });
     guest.connection.end(true);
     await world.runUntil(guest.connection.arrivesMs);

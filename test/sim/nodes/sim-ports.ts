@@ -107,7 +107,7 @@ function limitsOf(profile: Profile): CorePorts["limits"] {
       snapshotBytesPerSecondMax: 1e9,
     },
     ceilings: profile.ceilings,
-    submit: { ...profile.submit, backpressureBytes: profile.submit.submitBytesMax / 2 },
+    submit: { ...profile.submit, queueWorkMax: profile.submit.submitBytesMax / 2 },
     fanout: profile.fanout,
     historyBytesMax: 1 << 20,
     messageSegmentBytes: profile.files?.messageSegmentBytes ?? 0,

@@ -61,13 +61,13 @@ it("on a full disk, a bridge disconnects after a while so that the remote broker
   expect(node.link).toMatchObject({ acknowledged: [], state: "closed" });
 });
 
-it("a bridge stops reading while the node is saturated", async () => {
+it("a bridge stops reading while it waits for its turn", async () => {
   const node = await linked();
-  node.isSaturated = true;
+  node.turns.stop();
   node.link.bring("a");
   node.link.bring("b");
-  expect([node.link.state, node.drained.length]).toEqual(["paused", 1]);
-  node.drained[0]!();
+  expect([node.link.state, node.turns.waiting]).toEqual(["paused", 1]);
+  node.turns.resume();
   expect(node.link.state).toBe("open");
 });
 

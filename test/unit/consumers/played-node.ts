@@ -1,4 +1,5 @@
 /** One node's consumer service, with a fake log, clock and endpoint that the test controls. */
+
 import { setImmediate as nextTurn } from "node:timers/promises";
 import { expect } from "vitest";
 import type { PresetName } from "../../../common/notification-presets.js";
@@ -14,6 +15,7 @@ import type { CommandResult } from "../../../src/state-machine/effects.js";
 import type { StoredMessage } from "../../../src/state-machine/message.js";
 import { ArrayMessageStore } from "../../support/array-message-store.js";
 import { ManualClock } from "../../support/manual-clock.js";
+import { StoppableWrites } from "../../support/stoppable-writes.js";
 import { type Driver, START_MS } from "../state-machine/driver.js";
 import { put, started } from "./script.js";
 
@@ -32,8 +34,7 @@ export class Node {
   hasMessages = true;
   /** Nothing is committed while this is set. */
   isStalled = false;
-  isSaturated = false;
-  readonly drained: (() => void)[] = [];
+  readonly turns = new StoppableWrites();
   /** Commands of this kind are refused at once. */
   refuses: Command["kind"] | null = null;
   refusal: ErrorCode = "overloaded";
@@ -42,7 +43,6 @@ export class Node {
   constructor(runBridge: RunBridge = () => expect.unreachable(), driver = started()) {
     this.driver = driver;
     const { store } = this;
-    const isSaturated = () => this.isSaturated;
     const broker = {
       state: driver.machine,
       submit: (command: Command, done: (result: CommandResult) => void, identity?: Identity) => {
@@ -53,10 +53,7 @@ export class Node {
       get head() {
         return driver.machine.head;
       },
-      get saturated() {
-        return isSaturated();
-      },
-      onceDrained: (listener: () => void) => void this.drained.push(listener),
+      writes: this.turns,
       eventId: (position: number) => `id-${position}`,
       messages: {
         trimmedThrough: (_: unknown, after: number) => store.trimmedThrough({ accepts: () => true }, after),

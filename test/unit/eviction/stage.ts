@@ -95,7 +95,7 @@ export class Stage {
     for (let n = 0; n < count; n += 1) {
       const outcome = this.submit(publishOf(`${prefix}/${n}`, "x"), user);
       if (outcome !== "taken") refusals.push(outcome);
-      if ((n + 1) % window === 0 || ledger.isSaturatedWithTopics || ledger.isMemorySaturated) this.commit();
+      if ((n + 1) % window === 0 || ledger.isCrowded) this.commit();
     }
     this.commit();
     return refusals;

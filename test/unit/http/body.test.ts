@@ -10,7 +10,7 @@ import { ManualClock } from "../../support/manual-clock.js";
 const BYTES_MAX = 64 * 2 ** 20;
 
 function newReader(clock = new ManualClock()): BodyReader {
-  return new BodyReader(clock, { saturated: false, onceDrained: () => undefined }, BYTES_MAX);
+  return new BodyReader(clock, BYTES_MAX);
 }
 
 /** A chunked request whose chunks the test supplies. */
@@ -28,6 +28,7 @@ function request(reader = newReader()): {
   const refusals: unknown[] = [];
   reader.read(
     incoming,
+    "",
     limits.batchBytesMax,
     (body) => taken.push(body),
     (reason) => refusals.push(reason),

@@ -86,11 +86,7 @@ it("a body too large for the free heap is rejected with an error that names the 
 
 it("a body's memory stays reserved until the response ends, and one user cannot reserve it all", () => {
   const half = 1_000_000;
-  const bodies = new BodyReader(
-    new ManualClock(),
-    { saturated: false, onceDrained: () => undefined },
-    4 * half,
-  );
+  const bodies = new BodyReader(new ManualClock(), 4 * half);
   const first = response();
   expect(bodies.reserve("a", first, half)).toBe(true);
   expect([..."abc"].map((user) => bodies.reserve(user, response(), half))).toEqual([false, true, false]);

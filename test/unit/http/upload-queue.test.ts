@@ -11,16 +11,15 @@ const BYTES_MAX = 320 * CHUNK.length;
 
 function setUp() {
   const clock = new ManualClock();
-  const drained: (() => void)[] = [];
-  const writes = { saturated: false, onceDrained: (listener: () => void) => void drained.push(listener) };
-  const reader = new BodyReader(clock, writes, BYTES_MAX);
+  const reader = new BodyReader(clock, BYTES_MAX);
   const outcomes: unknown[] = [];
   /** Starts an upload. The returned function sends up to `count` chunks, and stops if the upload is paused. */
-  const upload = (chunks: number): ((count?: number) => void) => {
+  const upload = (chunks: number, user = ""): ((count?: number) => void) => {
     const request = new IncomingMessage(new Socket());
     request.headers["content-length"] = String(chunks * CHUNK.length);
     reader.read(
       request,
+      user,
       2 * BYTES_MAX,
       ({ length }) => outcomes.push(length / CHUNK.length),
       (reason) => outcomes.push(reason),
@@ -34,7 +33,7 @@ function setUp() {
       }
     };
   };
-  return { clock, writes, drained, reader, outcomes, upload };
+  return { clock, reader, outcomes, upload };
 }
 
 it("forty concurrent uploads of 4 MiB all succeed without exceeding the memory limit", () => {
@@ -61,33 +60,42 @@ it("200 concurrent uploads of 192 KiB are paused at their first chunk, and all s
   expect(outcomes).toEqual(new Array(200).fill(3));
 });
 
-it.each(["the queue drains", "ten seconds pass"])(
-  "when the write queue is saturated, a large upload is paused until %s",
-  (end) => {
-    const { clock, writes, drained, outcomes, upload } = setUp();
-    writes.saturated = true;
-    const send = upload(8);
-    send();
-    upload(1)();
-    clock.advance(9_000);
-    send();
-    expect(outcomes).toEqual([1]);
-    writes.saturated = end !== "the queue drains";
-    if (!writes.saturated) drained[0]?.();
-    clock.advance(writes.saturated ? 1_000 : 1);
-    send();
-    expect(outcomes).toEqual([1, 8]);
-  },
-);
+it("a large upload is paused while complete ones wait for their turns, and a small one is not", () => {
+  const { clock, reader, outcomes, upload } = setUp();
+  const release = reader.hold("", 100 * CHUNK.length);
+  const send = upload(8);
+  send();
+  upload(1)();
+  clock.advance(60_000);
+  send();
+  expect(outcomes).toEqual([1]);
+  release?.();
+  clock.advance(1);
+  send();
+  expect(outcomes).toEqual([1, 8]);
+});
 
-it("uploads that have waited ten seconds for a saturated write queue continue one at a time", () => {
-  const { clock, writes, outcomes, upload } = setUp();
-  writes.saturated = true;
-  const senders = Array.from({ length: 10 }, () => upload(8));
-  for (const send of senders) send();
-  clock.advance(10_000);
-  for (const send of senders) send();
+it("small bodies that wait for their turns do not keep a large upload waiting", () => {
+  const { clock, reader, outcomes, upload } = setUp();
+  for (let nth = 0; nth < 300; nth += 1) reader.hold("", 20_000);
+  upload(8)();
+  clock.advance(1);
   expect(outcomes).toEqual([8]);
+});
+
+it.each([
+  ["another user's upload", 16, "other"],
+  ["a smaller upload", 4, ""],
+])("%s does not wait for all of a busy user's", (_, chunks, user) => {
+  const { clock, outcomes, upload } = setUp();
+  const busy = Array.from({ length: 100 }, () => upload(15));
+  for (const send of busy) send(1);
+  const light = upload(chunks, user);
+  while (!outcomes.includes(chunks)) {
+    for (const send of [light, ...busy]) send(1);
+    clock.advance(1);
+  }
+  expect(outcomes.length).toBeLessThan(5);
 });
 
 it("when the active upload stalls, the next waiting upload continues", () => {
@@ -124,8 +132,11 @@ it("a slow upload keeps its turn if the memory cannot complete the next one too"
 });
 
 it("a single upload may exceed the shared memory limit if it is within its route's limit", () => {
-  const { outcomes, upload } = setUp();
-  upload(400)();
+  const { clock, outcomes, upload } = setUp();
+  const send = upload(400);
+  send();
+  clock.advance(1);
+  send();
   expect(outcomes).toEqual([400]);
 });
 

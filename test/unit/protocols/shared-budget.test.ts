@@ -30,14 +30,14 @@ const connections: Create = (shared) => {
 };
 
 const uploads: Create = (shared) => {
-  const writes = { saturated: false, onceDrained: () => undefined };
-  const reader = new BodyReader(new ManualClock(), writes, 32 * MIB, shared);
+  const reader = new BodyReader(new ManualClock(), 32 * MIB, shared);
   return () => {
     const request = new IncomingMessage(new Socket());
     request.headers["transfer-encoding"] = "chunked";
     let isAccepted = true;
     reader.read(
       request,
+      "",
       2 * MIB,
       () => undefined,
       () => (isAccepted = false),
@@ -155,8 +155,7 @@ describe.each([
   });
 
   it(`a body of 12 MiB is parsed: ${isHandled}`, () => {
-    const writes = { saturated: false, onceDrained: () => undefined };
-    const reader = new BodyReader(new ManualClock(), writes, 32 * MIB, shared());
+    const reader = new BodyReader(new ManualClock(), 32 * MIB, shared());
     expect(outcomeOf(() => reader.reserve("", response(), 12 * MIB))).toBe(expected);
   });
 });

@@ -80,14 +80,13 @@ it.each(["apply", "restore", "abandon", "timeout apply", "timeout restore", "tim
     const command = publish("large", { retain: true, payload: new Uint8Array(300_000) });
     const reservation = admission.reserve(command, loginOf("ana")) as Reservation;
     submitter.submit(command, () => events.push("result"), reservation);
-    submitter.backpressure.onceDrained(() => events.push("drained"));
-    expect([submitter.backpressure.saturated, ledger.demandOf("ana", "topics")]).toEqual([true, 1]);
+    expect([submitter.writes.isBusy, ledger.demandOf("ana", "topics")]).toEqual([true, 1]);
     for (const step of steps.split(" ")) {
       if (step === "timeout") clock.advance(2 * limits.submitTimeoutMs);
       else if (step === "apply") submitter.applied(machine.apply(decodeEnvelope(proposed[0]!), 99));
       else if (step === "restore") submitter.restored(1, 1);
       else submitter.abandon("shutting_down");
-      expect(events).toEqual(["result", "drained"]);
+      expect([events, submitter.writes.isBusy]).toEqual([["result"], false]);
       expect([ledger.memoryBytes, ledger.demandOf("ana", "topics")]).toEqual([0, 0]);
       expect(ledger.commands).toBe(step === "timeout" ? 1 : 0);
     }

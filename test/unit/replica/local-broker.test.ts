@@ -12,6 +12,7 @@ import { TopicBrokers } from "../../../src/topics/registry.js";
 import { admissionOf } from "../../support/admission.js";
 import { ManualClock } from "../../support/manual-clock.js";
 import { SimulatedDisk } from "../../support/simulated-disk.js";
+import { StoppableWrites } from "../../support/stoppable-writes.js";
 import { publishOf } from "../commands/arbitrary-command.js";
 import { EMPTY_MARK, FOREVER, policy, show } from "../contracts/message-store.stream.js";
 import { delayOf } from "../state-machine/delay-script.js";
@@ -54,7 +55,7 @@ class Home {
       }),
       submitter: {
         submit: (command, done) => done(driver.result(command)),
-        backpressure: { saturated: false, onceDrained: unused },
+        writes: new StoppableWrites(),
       },
       sessions: { listen: unused },
       liveness: { otherNode: unused },

@@ -147,9 +147,9 @@ describe("a node near its memory limit", () => {
   it("applies backpressure before it has to reject publishers, until its commands complete", () => {
     const { admit, ledger, answerTo } = watched();
     const large = admit(publish("large", { retain: true, payload: new Uint8Array(0.3 * LIMIT) }));
-    expect([ledger.isMemorySaturated, answerTo(publish("new"))]).toEqual([true, "taken"]);
+    expect([ledger.isCrowded, answerTo(publish("new"))]).toEqual([true, "taken"]);
     ledger.releaseGrowth(large as Reservation);
-    expect(ledger.isMemorySaturated).toBe(false);
+    expect(ledger.isCrowded).toBe(false);
   });
 
   it("rejects a subscription whose list of retained messages does not fit in memory", () => {

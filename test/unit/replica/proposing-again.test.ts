@@ -48,9 +48,7 @@ describe("a submitter whose proposals can be lost", () => {
       limits: {
         proposalBytesTarget,
         proposalsInFlightMax: 3,
-        submitBytesMax: 10_000,
-        backpressureBytes: 5_000,
-        submitCommandsMax: 1_000,
+        queueWorkMax: 5_000,
         submitTimeoutMs: 3_000,
       },
     });

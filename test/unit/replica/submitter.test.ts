@@ -5,11 +5,12 @@ import { Scheduler } from "../../../common/scheduler.js";
 import type { ErrorCode } from "../../../src/base/errors.js";
 import type { Clock } from "../../../src/base/runtime/clock.js";
 import { decodeEnvelope } from "../../../src/commands/decode.js";
+import type { Resources } from "../../../src/replica/admission/check.js";
 import { Reservation } from "../../../src/replica/admission/ledger.js";
 import { checkQueue } from "../../../src/replica/admission/process-checks.js";
 import { Submitter } from "../../../src/replica/submitting/submitter.js";
 import type { SubmitterOptions } from "../../../src/replica/submitting/submitter-options.js";
-import type { Command } from "../../../src/state-machine/command.js";
+import type { Command, PublishCommand } from "../../../src/state-machine/command.js";
 import { Machine } from "../../../src/state-machine/machine.js";
 import { Needs } from "../../../src/state-machine/needs.js";
 import { admissionOf, type TestAdmission } from "../../support/admission.js";
@@ -60,7 +61,10 @@ describe("Submitter", () => {
     index = 1;
   });
 
-  function create(limits: Partial<SubmitterOptions["limits"]> = {}, isAlone = false): Submitter {
+  function create(
+    limits: Partial<SubmitterOptions["limits"] & Resources["queueLimits"]> = {},
+    isAlone = false,
+  ): Submitter {
     const queueLimits = { submitBytesMax: 10_000, submitCommandsMax: 1_000, ...limits };
     control = admissionOf(() => machine, { queueLimits, unavailability: (command) => refusal(command) });
     return new Submitter({
@@ -79,7 +83,7 @@ describe("Submitter", () => {
         proposalBytesTarget: 1_000,
         proposalsInFlightMax: 2,
         submitTimeoutMs: 10_000,
-        backpressureBytes: queueLimits.submitBytesMax / 2,
+        queueWorkMax: queueLimits.submitBytesMax / 2,
         ...queueLimits,
       },
     });
@@ -146,7 +150,6 @@ describe("Submitter", () => {
     const taken = fill();
     expect(taken).toBeLessThan(200);
     expect(isTaken("ana", 0)).toBe(true);
-    expect(["ana", "greedy"].map((user) => control.ledger.isFloodedByOther(user))).toEqual([true, false]);
     clock.run();
     while (proposed.length > 0) commit(submitter);
     expect([control.ledger.bytes, fill()]).toEqual([0, taken]);
@@ -166,7 +169,8 @@ describe("Submitter", () => {
 
   test("ends a batch before its commands would write more data than the state machine allows per batch", () => {
     const submitter = create({ submitBytesMax: 1e9, proposalsInFlightMax: 4 });
-    for (const text of ["a", "b", "c"]) submitAs(submitter, publish(text), null, 2e6);
+    for (const [text, causedBytes] of Object.entries({ a: 4e5, b: 4e5, c: 4e6 }))
+      submitAs(submitter, publish(text), null, causedBytes);
     clock.run();
     expect(proposed.map(payloadsOf)).toEqual([["a", "b"], ["c"]]);
   });
@@ -249,19 +253,14 @@ describe("Submitter", () => {
     expect(answers).toEqual(["a@0", "b@1"]);
   });
 
-  test("is saturated above half of its queue limit, and signals once when it has drained", () => {
-    const submitter = create({ submitCommandsMax: 4 });
-    let told = 0;
-    for (const letter of ["a", "b", "c"]) submit(submitter, letter);
-    expect(submitter.backpressure.saturated).toBe(true);
-    submitter.backpressure.onceDrained(() => {
-      told += 1;
-    });
+  test("counts the messages of a command as work, until it is applied", () => {
+    const submitter = create();
+    const one = publish("a") as PublishCommand;
+    submitter.submit({ ...one, messages: Array(30).fill(one.messages[0]) }, () => undefined);
+    expect([submitter.pendingBytes < 500, submitter.writes.isBusy]).toEqual([true, true]);
     clock.run();
     commit(submitter);
-    expect(submitter.backpressure.saturated).toBe(false);
-    expect(told).toBe(1);
-    expect(submitter.pendingCommands).toBe(0);
+    expect([control.ledger.work, submitter.writes.isBusy]).toEqual([0, false]);
   });
 
   test("rejects a command as overloaded at the queue limit, and does not propose it", () => {
@@ -279,7 +278,7 @@ describe("Submitter", () => {
       while (proposed.length > 0) commit(submitter);
     }
     expect(answers.filter((answer) => answer.includes("overloaded"))).toEqual([]);
-    expect(submitter.backpressure.saturated).toBe(false);
+    expect(submitter.writes.isBusy).toBe(false);
   });
 
   test.each(["disk_full", "not_ready"] as const)(

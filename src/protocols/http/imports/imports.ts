@@ -92,6 +92,7 @@ function pageText(messages: readonly StoredMessage[], next: string | null): stri
 export const importRoutes: readonly Route[] = [
   route({
     operationId: "importReadings",
+    takesTurns: true,
     method: "POST",
     path: PATH,
     // Requests run one at a time, so that they do not fail each other's conditional append.

@@ -2,6 +2,8 @@
  * Reads and writes newline-delimited JSON (NDJSON). Splitting a body returns views of it, without copying.
  */
 
+import { limits } from "../../../base/limits/limits.js";
+
 const CR = 13;
 const LF = 10;
 
@@ -27,6 +29,14 @@ export function isUtf16(body: Buffer): boolean {
   return (
     (first === 0xff && second === 0xfe && fourth === 0) || (first === 0xfe && second === 0xff && third === 0)
   );
+}
+
+/** Returns an upper bound on the number of lines in a body. */
+export function countLines(body: Buffer): number {
+  let lines = 1;
+  for (let at = body.indexOf(LF); at !== -1 && lines < limits.batchMessagesMax; at = body.indexOf(LF, at + 1))
+    lines += 1;
+  return lines;
 }
 
 /**

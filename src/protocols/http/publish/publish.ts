@@ -14,12 +14,14 @@ import type { Identity } from "../../../base/access/model.js";
 import { invalid, JangadaError } from "../../../base/errors.js";
 import { limits } from "../../../base/limits/limits.js";
 import { isPrintable } from "../../../base/topic-names/topic-name.js";
+import { workOf } from "../../../replica/scheduling/work.js";
 import { submitReply } from "../../../services/requests/replies.js";
 import { type Command, type PublishCommand, replyCommand } from "../../../state-machine/command.js";
 import type { CommandResult } from "../../../state-machine/effects.js";
 import type { OutgoingMessage } from "../../../state-machine/message.js";
 import { type HttpContext, refuse } from "../context.js";
 import { refuseUnread } from "../linger.js";
+import { countLines } from "../message/ndjson.js";
 import { propertiesOf } from "../message/properties.js";
 import { type HttpProblem, problemOf, problemOfError } from "../problem.js";
 import { announcedLength, mayBeOvertaken, sendContinue } from "../request/body.js";
@@ -208,7 +210,7 @@ export class PublishRoute {
     const expectedBytes = head.isBatch ? 0 : body.length;
     const exchange = exchangeOf(request, response, head, expectedBytes);
     const identity = this.#guard.admitNow(exchange);
-    if (identity !== undefined) this.#publish(exchange, identity, body);
+    if (identity !== undefined) this.#publishInTurn(exchange, identity, body);
     return identity !== undefined;
   }
 
@@ -244,9 +246,10 @@ export class PublishRoute {
     const bytesMax = head.isBatch ? limits.batchBytesMax : this.#context.payloadBytesMax;
     this.#context.bodies.read(
       request,
+      identity.user,
       bytesMax,
       (body) => {
-        this.#publish(exchange, identity, body);
+        this.#publishInTurn(exchange, identity, body);
         onDone?.();
       },
       (reason) => {
@@ -288,6 +291,24 @@ export class PublishRoute {
     const header = headers["content-type"] ?? "";
     if (header !== this.#lastType.header) this.#lastType = { header, checked: checkedContentType(header) };
     return this.#lastType.checked;
+  }
+
+  #publishInTurn(exchange: Exchange, identity: Identity, body: Buffer): void {
+    const { writeTurns } = this.#context;
+    const { request, response, head } = exchange;
+    const work = writeTurns.isBusy ? workOf(body.length, head.isBatch ? countLines(body) : 1) : 0;
+    if (work === 0 || writeTurns.take(request, identity.user, work)) {
+      this.#publish(exchange, identity, body);
+      return;
+    }
+    // A body that is a part of a chunk is copied, because it would keep the whole chunk in memory.
+    const kept = body.length === body.buffer.byteLength ? body : Buffer.from(body);
+    writeTurns.wait(request, identity.user, {
+      work,
+      bytes: kept.length,
+      submit: () => this.#publish(exchange, identity, kept),
+      refuse: (error) => refuse(this.#context, response, problemOfError(error)),
+    });
   }
 
   #publish(exchange: Exchange, identity: Identity, body: Buffer): void {

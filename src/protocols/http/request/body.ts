@@ -12,8 +12,8 @@ import { systemCode } from "../../../../common/errors.js";
 import { FairQueue } from "../../../../common/fair-queue.js";
 import { invalid, JangadaError } from "../../../base/errors.js";
 import { type BudgetShare, SharedBudget, shortOfMemory } from "../../../base/limits/limits.js";
-import type { Clock } from "../../../base/runtime/clock.js";
-import { UploadQueue, type WriteQueue } from "./upload-queue.js";
+import type { Cancel, Clock } from "../../../base/runtime/clock.js";
+import { UNPAUSED_BYTES_MAX, Upload, UploadQueue } from "../../upload-queue.js";
 
 /** Receives a complete request body. The bytes are valid only during the call, so copy them to keep them. */
 export type BodyTaken = (body: Buffer) => void;
@@ -21,9 +21,6 @@ export type BodyRefused = (reason: unknown) => void;
 
 /** The age after which an unfinished upload counts as slow, and may be dropped to free memory for others. */
 const SLOW_AFTER_MS = 10_000;
-
-/** An upload of at most this size is never paused, so small requests do not wait. */
-const UNPAUSED_BYTES_MAX = 64 * 1024;
 
 const EMPTY = Buffer.alloc(0);
 
@@ -121,7 +118,7 @@ class Pieces {
 }
 
 /** A request body that is still being received. */
-interface Upload {
+interface Incomplete {
   readonly pieces: Pieces;
   readonly sinceMs: number;
   /** Stops reading this request body and rejects the request, in order to free the body's memory. */
@@ -134,22 +131,19 @@ export class BodyReader {
   readonly #share: BudgetShare;
   readonly #queue: UploadQueue;
   readonly #decompressions = new FairQueue(AT_ONCE_MAX);
-  readonly #uploads = new Set<Upload>();
+  readonly #uploads = new Set<Incomplete>();
   #bytesUnderWay = 0;
   #bytesHeld = 0;
   readonly #heldByUser = new Map<string, number>();
   readonly #reservations = new WeakMap<ServerResponse, { readonly user: string; readonly bytes: number }>();
 
   /** `bytesMax` limits the total size of incomplete bodies. Complete ones may use another half of it. */
-  constructor(clock: Clock, writes: WriteQueue, bytesMax: number, shared = new SharedBudget()) {
+  constructor(clock: Clock, bytesMax: number, shared = new SharedBudget()) {
     this.#clock = clock;
     this.#bytesMax = bytesMax;
     const usedBytes = (): number => this.#bytesUnderWay + this.#bytesHeld;
     this.#share = shared.join({ bytesMax, bytesMin: bytesMax / 2, usedBytes });
-    this.#queue = new UploadQueue(clock, writes, {
-      isCrowded: () => this.#bytesUnderWay > bytesMax / 4,
-      freeBytes: () => this.#share.limitBytes() - this.#bytesUnderWay,
-    });
+    this.#queue = new UploadQueue(clock, () => this.#share.limitBytes() - this.#bytesUnderWay);
   }
 
   /** The total size of the request bodies that are still being received or decompressed. */
@@ -161,7 +155,13 @@ export class BodyReader {
    * Reads and decompresses the body, then calls `taken`. Calls `refused` with `payload_too_large`,
    * `overloaded` or a decompression error, and neither if the client disconnects. Throws `UnknownCoding`.
    */
-  read(request: IncomingMessage, bytesMax: number, taken: BodyTaken, refused: BodyRefused): void {
+  read(
+    request: IncomingMessage,
+    user: string,
+    bytesMax: number,
+    taken: BodyTaken,
+    refused: BodyRefused,
+  ): void {
     // Stop if the client disconnected during authentication, because no further event would clean up the
     // upload.
     if (request.destroyed) return;
@@ -188,7 +188,7 @@ export class BodyReader {
     if (length === undefined) {
       // The body has no `Content-Length`, so collect its chunks until it ends. The code below cannot be used:
       // it does nothing until the first `data` event, which an empty chunked body never emits.
-      this.#readOn(request, EMPTY, bytesMax, whole, refused);
+      this.#readOn(request, user, EMPTY, bytesMax, whole, refused);
       return;
     }
     // Handle only the first chunk here. A flag is faster than `request.once`, which wraps the listener and
@@ -198,7 +198,7 @@ export class BodyReader {
       if (!isFirst) return;
       isFirst = false;
       if (first.length === length) whole(first);
-      else this.#readOn(request, first, bytesMax, whole, refused);
+      else this.#readOn(request, user, first, bytesMax, whole, refused);
     });
   }
 
@@ -220,6 +220,21 @@ export class BodyReader {
     this.#reservations.set(response, { user, bytes });
     response.once("close", () => this.release(response));
     return true;
+  }
+
+  /**
+   * Counts a complete body that waits for its turn to write, until the returned function is called. Returns `null` if
+   * the memory for bodies is full.
+   */
+  hold(user: string, bytes: number): Cancel | null {
+    if (this.#bytesUnderWay > this.#share.limitBytes()) return null;
+    const upload = new Upload(user, { pause: () => undefined, resume: () => undefined });
+    this.#bytesUnderWay += bytes;
+    if (bytes > UNPAUSED_BYTES_MAX) this.#queue.received(upload, bytes, 0);
+    return () => {
+      this.#bytesUnderWay -= bytes;
+      this.#queue.ended(upload);
+    };
   }
 
   /** Stops counting a request's body. A route whose response stays open calls this once it has begun. */
@@ -252,6 +267,7 @@ export class BodyReader {
 
   #readOn(
     request: IncomingMessage,
+    user: string,
     first: Buffer,
     bytesMax: number,
     taken: BodyTaken,
@@ -259,12 +275,13 @@ export class BodyReader {
   ): void {
     const pieces = new Pieces();
     const length = announcedLength(request);
+    const queued = new Upload(user, request);
     let counted = 0;
     const settle = (): void => {
       this.#uploads.delete(upload);
       this.#bytesUnderWay -= counted;
       request.off("data", take).off("end", end).off("close", settle);
-      this.#queue.ended(request);
+      this.#queue.ended(queued);
     };
     const giveUp = (): void => {
       settle();
@@ -287,13 +304,13 @@ export class BodyReader {
       // A single body may exceed the total, because its route has a limit of its own.
       if (this.#bytesUnderWay > Math.max(this.#share.limitBytes(), counted)) this.#slowest(upload).giveUp();
       if ((length ?? pieces.length) > UNPAUSED_BYTES_MAX && this.#uploads.has(upload))
-        this.#queue.received(request, (length ?? bytesMax) - pieces.length);
+        this.#queue.received(queued, counted, (length ?? bytesMax) - pieces.length);
     };
     const end = (): void => {
       settle();
       taken(pieces.joined());
     };
-    const upload: Upload = { pieces, sinceMs: this.#clock.monotonicMs(), giveUp };
+    const upload: Incomplete = { pieces, sinceMs: this.#clock.monotonicMs(), giveUp };
     this.#uploads.add(upload);
     request.on("data", take).once("end", end).once("close", settle);
     take(first);
@@ -303,7 +320,7 @@ export class BodyReader {
    * Chooses the upload to drop when memory runs out: the slowest one older than `SLOW_AFTER_MS`, or else
    * `newest`.
    */
-  #slowest(newest: Upload): Upload {
+  #slowest(newest: Incomplete): Incomplete {
     const nowMs = this.#clock.monotonicMs();
     let slowest = newest;
     let lowestRate = Number.POSITIVE_INFINITY;

@@ -126,6 +126,8 @@ export interface Operation {
    * Regardless of this flag, an edge node answers requests about itself, such as `/metrics`.
    */
   readonly isServedByEdges?: boolean;
+  /** Whether clients can write much through this route, so that it waits for its turn on a busy node. */
+  readonly takesTurns?: boolean;
   readonly params?: ParameterSchemas;
   readonly query?: ParameterSchemas;
   /**

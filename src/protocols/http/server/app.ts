@@ -14,6 +14,7 @@ import { asError } from "../../../../common/errors.js";
 import { ERROR_CODES, JangadaError } from "../../../base/errors.js";
 import { limits } from "../../../base/limits/limits.js";
 import { givenBounds } from "../../../base/runtime/given-memory.js";
+import { workOf } from "../../../replica/scheduling/work.js";
 import { SeriesCache } from "../../../store/series/cache.js";
 import { alarmRoutes } from "../alarms/alarms.js";
 import { FORWARDED_REQUESTS, type HttpContext, identityOf, originProblem } from "../context.js";
@@ -272,7 +273,7 @@ function bodyBytesMax({ routeOptions }: FastifyRequest): number {
 }
 
 function readBody(
-  { bodies }: HttpContext,
+  { bodies, guard }: HttpContext,
   request: FastifyRequest,
   done: (error: Error | null, body?: Buffer) => void,
 ): void {
@@ -284,11 +285,20 @@ function readBody(
   };
   try {
     // Copy the body, because it is valid only during this callback and the route handler runs later.
-    bodies.read(request.raw, bytesMax, (body) => done(null, Buffer.from(body)), refused);
+    bodies.read(
+      request.raw,
+      guard.knownIdentity(request.raw)?.user ?? "",
+      bytesMax,
+      (body) => done(null, Buffer.from(body)),
+      refused,
+    );
   } catch (error) {
     refused(error);
   }
 }
+
+/** A byte of JSON costs about as much as this many bytes of payload, because it is parsed and validated. */
+const JSON_WORK = 4;
 
 function addRequestHandling(app: FastifyInstance, context: HttpContext): RouteTable {
   const routes = new RouteTable();
@@ -314,13 +324,20 @@ function addRequestHandling(app: FastifyInstance, context: HttpContext): RouteTa
     if (refused === undefined) done(null, sent);
     else done(refused);
   });
-  app.addHook("preValidation", async ({ body, raw }, reply) => {
-    if (!isLarge(body)) return;
-    const { user } = await identityOf(context, raw);
-    if (!context.bodies.reserve(user, reply.raw, body.length))
+  app.addHook("preValidation", async ({ body, raw, routeOptions }, reply) => {
+    if (
+      isLarge(body) &&
+      !context.bodies.reserve((await identityOf(context, raw)).user, reply.raw, body.length)
+    )
       throw new JangadaError(
         "overloaded",
         "too many large request bodies wait at this node: try again later",
+      );
+    if (routeOptions.config.operation?.takesTurns && Buffer.isBuffer(body) && context.writeTurns.isBusy)
+      await context.writeTurns.turn(
+        raw,
+        (await identityOf(context, raw)).user,
+        workOf(JSON_WORK * body.length),
       );
   });
   app.addHook("preParsing", (request, reply, _payload, done) => {

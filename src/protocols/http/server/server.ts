@@ -20,6 +20,7 @@ import { BodyReader } from "../request/body.js";
 import { Cors } from "../request/origins.js";
 import { UnknownParameters } from "../request/unknown-parameters.js";
 import { Warnings } from "../request/warnings.js";
+import { WriteTurns } from "../request/write-turns.js";
 import { ResponseBudget } from "../response-budget.js";
 import { EventStreams } from "../stream/streams.js";
 import { buildApp } from "./app.js";
@@ -72,6 +73,7 @@ export class HttpServer implements ProtocolServer {
 
   constructor(options: HttpServerOptions, listener: HttpListener) {
     const cors = new Cors(options.corsOrigins);
+    const bodies = new BodyReader(options.clock, options.memoryBounds.httpBodyBytes, options.sharedBudget);
     this.#context = {
       ...options,
       cors,
@@ -83,12 +85,8 @@ export class HttpServer implements ProtocolServer {
       arrivals: new ArrivalCheck(options.gate, options),
       listensBeyondLoopback: !isLoopback(options.host),
       isStopping: () => this.#isStopping,
-      bodies: new BodyReader(
-        options.clock,
-        options.broker,
-        options.memoryBounds.httpBodyBytes,
-        options.sharedBudget,
-      ),
+      bodies,
+      writeTurns: new WriteTurns({ ...options, writes: options.broker.writes, bodies }),
       responseBudget: new ResponseBudget(
         options.clock,
         options.memoryBounds.httpResponseBytes,

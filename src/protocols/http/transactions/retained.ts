@@ -276,6 +276,7 @@ export const retainedRoutes: readonly Route[] = [
 
   {
     operationId: "patchRetained",
+    takesTurns: true,
     method: "PATCH",
     path: PATH,
     tag: "messages",

@@ -123,6 +123,7 @@ function responseOf(broker: NodeBroker, { writes }: Parts, result: Published): J
 
 export const transactionRoute: Route = route({
   operationId: "transact",
+  takesTurns: true,
   method: "POST",
   path: "/transactions",
   tag: "messages",

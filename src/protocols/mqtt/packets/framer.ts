@@ -14,6 +14,11 @@ export interface FrameHandler {
    */
   header(first: number, remainingLength: number, lengthBytes: number): number;
   /**
+   * Returns whether a complete packet may be handled now. To return false, the handler must call `hold`. It is then asked
+   * again after `resume`.
+   */
+  admits?(first: number, bodyBytes: number): boolean;
+  /**
    * Handles a packet whose body is `bytes[start, end)`, which is valid only during the call. `skipped` is the
    * number of bytes that were discarded beyond the limit returned by `header`.
    */
@@ -69,6 +74,9 @@ export class Framer {
       return;
     }
     let at = this.#gatheredBytes > 0 ? this.#complete(chunk) : 0;
+    // A complete packet that was not admitted is unprocessed input, even if nothing follows it.
+    if (this.#gatheredBytes > 0 && this.#gatheredBytes === this.#gatheredTotal)
+      this.#rest = chunk.subarray(at);
     while (at < chunk.length && !this.#isStopped) {
       if (this.#isHeld) {
         this.#rest = chunk.subarray(at);
@@ -84,6 +92,7 @@ export class Framer {
         this.#gather(chunk, at, chunk.length);
         return;
       }
+      if (!this.#isAdmitted()) continue;
       at = end;
       this.#handOn(chunk);
     }
@@ -97,6 +106,11 @@ export class Framer {
   /** The number of bytes still missing from a packet whose header is complete, or 0 between packets. */
   get missingBytes(): number {
     return Math.max(0, this.#gatheredTotal - this.#gatheredBytes);
+  }
+
+  /** The total size of the packet being reassembled, or 0 if there is none. */
+  get gatheredTotal(): number {
+    return this.#gatheredTotal;
   }
 
   /** The memory used by the incomplete packet and by the input that was buffered during a pause. */
@@ -149,12 +163,16 @@ export class Framer {
     const end = Math.min(chunk.length, at + this.#gatheredTotal - this.#gatheredBytes);
     this.#gather(chunk, at, end);
     const gathered = this.#gathered;
-    if (gathered === null || this.#gatheredBytes < this.#gatheredTotal) return end;
+    if (gathered === null || this.#gatheredBytes < this.#gatheredTotal || !this.#isAdmitted()) return end;
     this.#gathered = null;
     this.#gatheredBytes = 0;
     this.#gatheredTotal = 0;
     this.#handOn(gathered);
     return end;
+  }
+
+  #isAdmitted(): boolean {
+    return this.handler.admits?.(this.#first, this.#bodyKept) !== false;
   }
 
   /**

@@ -7,6 +7,8 @@ import { ERROR_CODES, type ErrorCode } from "../../../base/errors.js";
 import { limits } from "../../../base/limits/limits.js";
 import type { Cancel } from "../../../base/runtime/clock.js";
 import { isTopicName } from "../../../base/topic-names/topic-name.js";
+import { workOf } from "../../../replica/scheduling/work.js";
+import { Sender } from "../../../replica/scheduling/write-scheduler.js";
 import type { Command } from "../../../state-machine/command.js";
 import { type Consumer, describeRejectedMessage } from "../../../state-machine/consumers/consumer-view.js";
 import type { CommandResult } from "../../../state-machine/effects.js";
@@ -57,6 +59,18 @@ const NO_CAPACITY_MS = 10_000;
 const UNASKED =
   "no incoming filter of the bridge matches it; the session there may have a subscription of earlier settings";
 
+/** A bridge's place among the node's writers. It asks after each message, because its link has read that already. */
+class BridgeSender extends Sender {
+  readonly user: string;
+  readonly onTurn: () => void;
+
+  constructor(user: string, onTurn: () => void) {
+    super();
+    this.user = user;
+    this.onTurn = onTurn;
+  }
+}
+
 export class Inbound {
   readonly #parts: InboundParts;
   /**
@@ -71,13 +85,18 @@ export class Inbound {
    * reconnect, further QoS 1 messages are ignored, since they will be redelivered too.
    */
   #cancelNoCapacity: Cancel | null = null;
-  #isSaturated = false;
+  readonly #sender: BridgeSender;
+  #isWaitingForTurn = false;
   #isPaused = false;
   #isFlowControlDue = false;
   #isStopped = false;
 
   constructor(parts: InboundParts, consumer: Consumer) {
     this.#parts = parts;
+    this.#sender = new BridgeSender(consumer.settings.user, () => {
+      this.#isWaitingForTurn = false;
+      this.#controlFlow();
+    });
     this.#replay = new Replay(parts.parts, parts.replay, consumer);
     this.#backlog = new BacklogDetector(parts.link, parts.parts.clock, () => this.#waiting.size);
   }
@@ -92,6 +111,7 @@ export class Inbound {
 
   stop(): void {
     this.#isStopped = true;
+    this.#parts.parts.broker.writes.cancel(this.#sender);
     this.#cancelNoCapacity?.();
   }
 
@@ -109,24 +129,19 @@ export class Inbound {
     const command = message && this.#commandFor(consumer, topic, message);
     if (command === null) this.#done(waiting);
     else parts.broker.submit(command, (result) => this.#onResult(waiting, result));
-    if (!this.#isSaturated && parts.broker.saturated) {
-      this.#isSaturated = true;
-      parts.broker.onceDrained(() => {
-        this.#isSaturated = false;
-        this.#controlFlow();
-      });
-    }
+    const bytes = message !== null && "payload" in message ? message.payload.length : 0;
+    this.#isWaitingForTurn ||= !parts.broker.writes.take(this.#sender, workOf(bytes));
     this.#controlFlow();
   }
 
   /**
-   * Applies backpressure: pauses reading while too many messages are uncommitted or the local broker is
-   * saturated. MQTT 3.1.1 has no Receive Maximum, and mosquitto 2.0.11 exceeds it. If a whole backlog were
+   * Applies backpressure: pauses reading while too many messages are uncommitted or the bridge waits
+   * for its turn. MQTT 3.1.1 has no Receive Maximum, and mosquitto 2.0.11 exceeds it. If a whole backlog were
    * read at once, its commits would time out and it would be redelivered.
    */
   #controlFlow(): void {
     const isFull = this.#waiting.size > limits.bridgeReceiveMax && this.#cancelNoCapacity === null;
-    if (this.#isPaused === (isFull || this.#isSaturated)) return;
+    if (this.#isPaused === (isFull || this.#isWaitingForTurn)) return;
     this.#isPaused = !this.#isPaused;
     if (this.#isPaused) this.#parts.link.pause();
     else this.#parts.link.resume();

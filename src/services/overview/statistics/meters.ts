@@ -15,6 +15,9 @@ export class Meter {
   bytesIn = 0;
   messagesOut = 0;
   bytesOut = 0;
+  /** The time for which a client's writes have waited for their turns. */
+  slowedMs = 0;
+  #oldSlowedMs = 0;
   #oldMessagesIn = 0;
   #oldBytesIn = 0;
   #oldMessagesOut = 0;
@@ -30,6 +33,10 @@ export class Meter {
     this.bytesOut += bytes;
   }
 
+  slowed(waitedMs: number): void {
+    this.slowedMs += Math.round(waitedMs);
+  }
+
   /**
    * Starts a new sampling interval, keeping only the message and byte counts of the interval that just ended.
    * Returns false if that interval had no messages.
@@ -39,11 +46,13 @@ export class Meter {
     this.bytesIn -= this.#oldBytesIn;
     this.messagesOut -= this.#oldMessagesOut;
     this.bytesOut -= this.#oldBytesOut;
+    this.slowedMs -= this.#oldSlowedMs;
+    this.#oldSlowedMs = this.slowedMs;
     this.#oldMessagesIn = this.messagesIn;
     this.#oldBytesIn = this.bytesIn;
     this.#oldMessagesOut = this.messagesOut;
     this.#oldBytesOut = this.bytesOut;
-    return this.messagesIn + this.messagesOut > 0;
+    return this.messagesIn + this.messagesOut + this.slowedMs > 0;
   }
 }
 
