@@ -146,6 +146,12 @@ export function startMonitoring(
   const nodeMetrics = new NodeMetrics(metrics, links, clock);
   for (const service of sources.services) service.metrics?.(metrics);
   serving.brokers.onPublish = (messages) => meters.applied(messages);
+  metrics.gauges(
+    "client_slowed_ratio",
+    "Fraction of the time for which a client's writes wait for their turns, for the ten that wait most",
+    "client",
+    () => meters.slowed(10).map((client) => [client.id, meters.slowedRatio(client)]),
+  );
   registerLagGauge(metrics, overview.lags, clock, roleOf(links) === "member");
   registerConsumerMetrics(metrics, () => machine().consumers.all(), overview, clock);
   registerGroupMetrics(metrics, () => machine().shares.byNumber.values());

@@ -101,6 +101,11 @@ export function registerServingGauges(
     () => submitter.pendingBytes,
   );
   metrics.gauge(
+    "writers_waiting",
+    "Connections that wait for their turn to write",
+    () => submitter.writes.waiting,
+  );
+  metrics.gauge(
     "buffers_latest_bytes",
     "Memory in which latest-value subscriptions track changed topics",
     () => brokers.latestBytes,

@@ -101,7 +101,8 @@ function shareViolations(
       const isSameUser = one.flood.user === other.flood.user;
       const [own, others] = isSameUser ? [msOf(one), msOf(other)] : [ofUser(one), ofUser(other)];
       // Only a few large packets of a user are read at once, so its small ones can get more than their part.
-      if (isSameUser && one.flood !== other.flood && one.flood.lines === 0 && one.flood.bytes > LARGE_BYTES) continue;
+      if (isSameUser && one.flood !== other.flood && one.flood.lines === 0 && one.flood.bytes > LARGE_BYTES)
+        continue;
       if (others <= SHARE_FACTOR * (own + slackMs)) continue;
       const [name, rival] = [one, other].map((it) => (isSameUser ? it.client.name : it.flood.user));
       violations.add(`shares: ${name} gets ${Math.round(own)} ms, and ${rival} ${Math.round(others)}`);

@@ -1,6 +1,6 @@
 /**
  * The named schemas of /openapi.json, by openapi-typescript. `npm run suite snippets -- wire --update` writes this file.
- * Hash of the schemas and these types: 9a201044cec2912bbf8a99db8801327c004ad14c5f94af8b6c406d20bf012e4e
+ * Hash of the schemas and these types: 8c43c6d1fc14302632f8a79d1c570e50fc5088313107e338a56bd3ca5108d987
  */
 export interface components {
     schemas: {
@@ -1264,6 +1264,8 @@ export interface components {
             readonly publishers: readonly components["schemas"]["OverviewClient"][];
             readonly subscribers: readonly components["schemas"]["OverviewClient"][];
             readonly slow: readonly components["schemas"]["OverviewClient"][];
+            /** The publishers that send more than their share of a busy node. Omitted by older releases. */
+            readonly slowed?: readonly components["schemas"]["OverviewClient"][];
             /** The shared subscriptions with the highest lag. */
             readonly shares: readonly {
                 readonly name: string;
@@ -1363,6 +1365,8 @@ export interface components {
             readonly lagExact: boolean;
             /** The change in lag, in messages per second, or null if unknown. */
             readonly lagTrend: number | null;
+            /** The fraction of the last 5 to 10 seconds for which a busy node has made its writes wait. Omitted by older releases. */
+            readonly slowedRatio?: number;
         };
         readonly Status: {
             readonly status: string;

@@ -98,11 +98,10 @@ export const mqttLimits = {
   subscriptionsPerConnectionMax: 1_000,
   unreleasedMax: 4_096,
   /**
-   * The limits on the number and total size of one MQTT connection's publishes that wait for a Raft commit.
-   * At either limit, the node stops reading from the connection.
+   * The limit on the number of one MQTT connection's publishes that wait for a Raft commit.
+   * At the limit, the node stops reading from the connection.
    */
   publishesInFlightMax: 1_024,
-  publishBytesInFlightMax: 4 * MIB,
   /**
    * The Receive Maximum that the server announces to MQTT 5 clients, set to the highest possible value.
    * Popular clients ignore this limit, so with a lower value they would exceed it and be disconnected. The

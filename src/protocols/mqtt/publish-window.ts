@@ -43,7 +43,6 @@ export type Rejection = PublishAck | "withheld" | "refused";
 export interface PublishWindowOwner {
   readonly level: ProtocolLevel;
   readonly publishesMax: number;
-  readonly bytesMax: number;
   /**
    * Called when one of the client's PUBLISH or PUBREL packets has been committed or rejected. The callback
    * should schedule `flush`, which produces the acknowledgements.
@@ -89,7 +88,6 @@ export class PublishWindow {
   #oldest: Waiting | null = null;
   #newest: Waiting | null = null;
   #packets = 0;
-  #payloadBytes = 0;
   /**
    * The topics on which one of the client's publishes failed and was left unacknowledged, to make the client
    * resend it. Its later publishes to these topics are left unacknowledged too. The client then resends them
@@ -106,21 +104,14 @@ export class PublishWindow {
     return this.#packets === 0;
   }
 
-  /**
-   * Whether the limit on pending packets or bytes is reached, so that reading from the client should pause.
-   */
+  /** Whether the limit on pending packets is reached, so that reading from the client should pause. */
   get isFull(): boolean {
-    const { publishesMax, bytesMax } = this.#owner;
-    return this.#packets >= publishesMax || this.#payloadBytes >= bytesMax;
+    return this.#packets >= this.#owner.publishesMax;
   }
 
-  /**
-   * Whether the client's uncommitted publishes are down to half their limits on count and bytes, so that
-   * reading from its socket may resume.
-   */
+  /** Whether the pending packets are down to half their limit, so that reading from the client may resume. */
   get hasCapacity(): boolean {
-    const { publishesMax, bytesMax } = this.#owner;
-    return this.#packets <= publishesMax / 2 && this.#payloadBytes <= bytesMax / 2;
+    return this.#packets <= this.#owner.publishesMax / 2;
   }
 
   /**
@@ -173,7 +164,6 @@ export class PublishWindow {
     let bytes = 0;
     for (; packet !== null && packet.outcome !== "open"; packet = packet.next) {
       this.#packets -= 1;
-      this.#payloadBytes -= packet.payloadBytes;
       if (this.#resentTopics?.has(packet.topic)) packet.outcome = "refused";
       if (packet.repeat !== null) shareResponse(packet.repeat, packet);
       if (packet.outcome === "withheld") continue;
@@ -206,7 +196,6 @@ export class PublishWindow {
     else this.#newest.next = packet;
     this.#newest = packet;
     this.#packets += 1;
-    this.#payloadBytes += payloadBytes;
     return packet;
   }
 

@@ -116,7 +116,6 @@ export interface PublishingClient {
 
 export class MqttPublisher implements PublishWindowOwner {
   readonly publishesMax = limits.publishesInFlightMax;
-  readonly bytesMax = limits.publishBytesInFlightMax;
   readonly #client: PublishingClient;
   readonly #window: PublishWindow;
   #lastTopic = "";

@@ -89,7 +89,11 @@ export class FairOrder<Member extends Flow & { readonly user: string }> {
   firstOf(accepts: (user: string) => boolean): Member | undefined {
     let best: User<Member> | undefined;
     for (const user of this.#users.waiting.items)
-      if (user.endsAt < (best?.endsAt ?? Number.POSITIVE_INFINITY) && accepts(user.flows.waiting.first?.user ?? "")) best = user;
+      if (
+        user.endsAt < (best?.endsAt ?? Number.POSITIVE_INFINITY) &&
+        accepts(user.flows.waiting.first?.user ?? "")
+      )
+        best = user;
     return best?.flows.waiting.first;
   }
 

@@ -63,7 +63,7 @@ export class WriteScheduler {
   #current: Sender | null = null;
   #turnWork = 0;
   #nextWork = 0;
-  /** The work that must still be applied before that of the last turn is. */
+  /** The work that was queued at the last turn, or when the first sender began to wait, and is not applied yet. */
   #untilLastTurnWork = 0;
   #cancelFill: Cancel | null = null;
 
@@ -177,6 +177,7 @@ export class WriteScheduler {
   }
 
   #wait(sender: Sender, work: number, nowMs: number): void {
+    if (this.#order.size === 0) this.#untilLastTurnWork = this.#options.ledger.work;
     sender.waitingSinceMs = nowMs;
     this.#order.add(sender, work);
     if (this.#isTurnDue) this.advance();

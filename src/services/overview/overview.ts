@@ -140,6 +140,7 @@ export class Overview {
       publishers: highest(clients, ROWS, ({ rates }) => rates.messagesIn),
       subscribers: highest(clients, ROWS, ({ rates }) => rates.messagesOut),
       slow,
+      slowed: highest(clients, ROWS, ({ slowedRatio = 0 }) => slowedRatio),
       shares,
       consumers: consumerRows(consumers, consumerLags, ROWS),
       retention: sections.flatMap((section) => section.retention ?? []),
@@ -261,13 +262,14 @@ export class Overview {
         address,
         rates: meters.rates(client.meter),
         ...lagOf(client),
+        slowedRatio: meters.slowedRatio(client),
       };
     };
     return {
       build: { version: version(), behaviour: NEWEST_CLUSTER_VERSION },
       now,
       problems: [...catchUpProblems(status), ...own],
-      clients: [...new Set([...busiest, ...slowest])].map(rowOf),
+      clients: [...new Set([...busiest, ...slowest, ...meters.slowed(ROWS)])].map(rowOf),
       clientCount: now.clients + meters.httpPublishers.size,
       steps: this.#sources.gate.upgradeSteps.missing().map(({ cause, command }) => ({ cause, command })),
     };

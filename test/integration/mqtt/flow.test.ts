@@ -143,16 +143,16 @@ describe("a publisher that sends faster than the node commits", () => {
     }
   });
 
-  it("is paused at the limit of in-flight bytes", async () => {
+  it("is paused once its large publishes have filled the queue", async () => {
     const publisher = await RawClient.connected(server.port, "publisher");
     const other = await RawClient.connected(server.port, "other");
     const commit = server.broker.holdCommits();
     const body = Buffer.alloc(1024 * 1024);
     const total = 8;
     for (let i = 0; i < total; i += 1) publisher.send(publishPacket("a", body, i + 1));
-    await until(() => server.broker.publishes.length === limits.publishBytesInFlightMax / body.length);
+    await until(() => server.broker.writes.waiting === 1);
     await other.expectNothing();
-    expect(server.broker.publishes.length).toBe(limits.publishBytesInFlightMax / body.length);
+    expect(server.broker.publishes.length).toBe(1);
     commit();
     await publisher.take(4 * total);
   });

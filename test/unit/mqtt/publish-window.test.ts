@@ -23,7 +23,6 @@ const { Puback, Pubrec, Pubcomp } = PacketType;
 
 function create(
   publishesMax = 10,
-  bytesMax = 1_000,
   answer: PublishAck | null | (() => PublishAck) = null,
 ): { window: PublishWindow; refused: [number, string][]; asked: () => number } {
   const refused: [number, string][] = [];
@@ -31,7 +30,6 @@ function create(
   const window = new PublishWindow({
     level: answer === null ? LEVEL_3_1_1 : LEVEL_5,
     publishesMax,
-    bytesMax,
     onSettled: () => {
       asked += 1;
     },
@@ -82,7 +80,7 @@ describe("acknowledgements", () => {
   });
 
   it("stay in order when the window grows beyond its initial capacity", () => {
-    const { window } = create(10_000, 1_000_000);
+    const { window } = create(10_000);
     const settles = Array.from({ length: 200 }, (_, i) => window.open(Puback, i + 1, 1));
     for (const settle of settles.slice(0, 50)) settle(DONE);
     expect(acknowledged(window)).toEqual(Array.from({ length: 50 }, (_, i) => i + 1));
@@ -107,7 +105,7 @@ describe("with QoS 2", () => {
     ["no PUBREC", null, undefined],
     ["the same error", { reason: 0x90, reasonString: "" } as const, "5003000290".repeat(3)],
   ])("the repeats of a QoS 2 publish that then fails get %s", (_what, answer, acknowledgements) => {
-    const { window } = create(10, 1_000, answer);
+    const { window } = create(10, answer);
     const first = window.open(Pubrec, 2, 3, "a");
     window.ackRepeat(2);
     window.ackRepeat(2);
@@ -136,7 +134,7 @@ describe("with MQTT 5", () => {
       "500900099705" + "1f00026e6f",
     ],
   ])("a rejected publish is acknowledged in order, with %s", (_what, type, answer, hex) => {
-    const { window } = create(10, 1_000, answer);
+    const { window } = create(10, answer);
     window.open(Puback, 8, 1)(PUBLISHED);
     window.open(type, 9, 1)(FAILED);
     window.open(Puback, 10, 1)(PUBLISHED);
@@ -148,7 +146,7 @@ describe("with MQTT 5", () => {
 
 it("sent acknowledgements are garbage collected even if the window is never empty", async () => {
   const given: WeakRef<PublishAck>[] = [];
-  const { window } = create(10, 1_000, () => {
+  const { window } = create(10, () => {
     const answer = { reason: Reason.QuotaExceeded, reasonString: "" };
     given.push(new WeakRef(answer));
     return answer;
@@ -178,17 +176,6 @@ describe("the window of a client's unacknowledged publishes", () => {
     settles[1]?.(DONE);
     window.flush();
     expect(window.hasCapacity).toBe(true);
-  });
-
-  it("is full at its byte limit, and has capacity again at half of it", () => {
-    const { window } = create(100, 10);
-    const first = window.open(Puback, 1, 6);
-    expect(window.isFull).toBe(false);
-    window.open(Puback, 2, 4);
-    expect([window.isFull, window.hasCapacity]).toEqual([true, false]);
-    first(DONE);
-    window.flush();
-    expect([window.isFull, window.hasCapacity]).toEqual([false, true]);
   });
 });
 

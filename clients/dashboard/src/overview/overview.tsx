@@ -25,6 +25,11 @@ const CLIENT: Column<ClientOfNode> = {
   cell: (client) => <Name text={client.id} href={hashOf("clients", { client: writeName(client) })} />,
 };
 
+const SLOWED: Column<ClientOfNode> = {
+  name: "Waits for its turn",
+  cell: ({ slowedRatio = 0 }) => `${Math.round(100 * slowedRatio)}% of the time`,
+};
+
 interface ClusterViewProps {
   readonly report: Polled<Report | null>;
   readonly mayAct: boolean;
@@ -85,7 +90,16 @@ function Traffic({ report }: { readonly report: Report }): VNode {
   );
 }
 
-function Rankings({ nodes, edges = [], publishers, subscribers, slow, shares, topics }: Report): VNode {
+function Rankings({
+  nodes,
+  edges = [],
+  publishers,
+  subscribers,
+  slow,
+  slowed = [],
+  shares,
+  topics,
+}: Report): VNode {
   const place: readonly Column<ClientOfNode>[] =
     nodes.length + edges.length > 1 ? [{ name: "Node", cell: ({ node }) => <Name text={node} /> }] : [];
   const keyOf = ({ node, edge, id }: ClientOfNode): string => `${node} ${edge} ${id}`;
@@ -100,6 +114,16 @@ function Rankings({ nodes, edges = [], publishers, subscribers, slow, shares, to
         keyOf={keyOf}
         empty="No client is publishing."
       />
+      {slowed.length > 0 && (
+        <Card
+          caption="Slowed publishers"
+          href={hashOf("clients", { sort: "messagesIn" })}
+          columns={[CLIENT, SLOWED, ...place]}
+          rows={slowed.slice(0, RANKS)}
+          keyOf={keyOf}
+          empty=""
+        />
+      )}
       <Card
         caption="Busiest topics"
         href={hashOf("topics", { sort: "messagesIn" })}

@@ -12,7 +12,7 @@ import type { StoredMessage } from "../../../state-machine/message.js";
 import { ownTimeOf } from "../../../store/series/readings.js";
 import { identityOf, requestPermissionsOf, submitAsAdmin } from "../context.js";
 import { asBuffer, timestamp } from "../message/envelope.js";
-import { chargeRate, withinRate } from "../publish/publish-guard.js";
+import { assertRate, chargeRate, withinRate } from "../publish/publish-guard.js";
 import { entryLimit } from "../request/json-body.js";
 import { flag, keyOfCursor, nextCursor, pageOf, pageQuery } from "../request/query.js";
 import { assertWritable, storedNameOf, topicParams } from "../request/topic-path.js";
@@ -132,6 +132,7 @@ export const importRoutes: readonly Route[] = [
     ],
     async handle({ params: { topic }, query, body, request }, context) {
       assertWritable(topic);
+      assertRate(context, await identityOf(context, request));
       const latestMs = context.broker.dateMs() + DAY_MS;
       const late = body.readings.findIndex(({ time }) => time > latestMs);
       if (late !== -1) throw invalid(`readings.${late}.time: ${TIME_RULE}`);

@@ -6,7 +6,7 @@
 import type { Socket } from "node:net";
 import { ANONYMOUS_IDENTITY, type Identity } from "../../../base/access/model.js";
 import { JangadaError } from "../../../base/errors.js";
-import { hasRates } from "../../../services/security/usage.js";
+import { hasRates, type UserAccount } from "../../../services/security/usage.js";
 import { assertMet, isAccessError } from "../access/requirement.js";
 import type { HttpContext } from "../context.js";
 import type { RequestHead } from "../request/request-head.js";
@@ -30,6 +30,22 @@ export interface IncomingPublish {
   };
 }
 
+function assertNotTooFarAhead(account: UserAccount): void {
+  if (account.mayPublish()) return;
+  const retryAfterSeconds = Math.ceil(account.waitMs / 1_000);
+  const detail = `the user is ${retryAfterSeconds} s ahead of its limit of publishes or bytes a second: wait that long, or have the limit raised`;
+  throw new JangadaError("rate_limited", detail, { retryAfterSeconds });
+}
+
+/**
+ * Throws `rate_limited` if the user is too far over its rate limit. Call it just before a batch is charged, because
+ * several batches may have passed `withinRate` while their sizes were unknown.
+ */
+export function assertRate({ gate }: HttpContext, identity: Identity): void {
+  const { limits } = gate.permissionsOf(identity);
+  if (hasRates(limits)) assertNotTooFarAhead(gate.usage.of(identity.user, limits));
+}
+
 /**
  * Charges a publish to the user's rate limit, and delays it if the user is over the limit. Rejects with
  * `rate_limited` if the user is too far over.
@@ -44,11 +60,7 @@ export async function withinRate(
   if (!hasRates(limits)) return;
   const account = gate.usage.of(identity.user, limits);
   const { waitMs } = account;
-  if (!account.mayPublish()) {
-    const retryAfterSeconds = Math.ceil(waitMs / 1_000);
-    const detail = `the user is ${retryAfterSeconds} s ahead of its limit of publishes or bytes a second: wait that long, or have the limit raised`;
-    throw new JangadaError("rate_limited", detail, { retryAfterSeconds });
-  }
+  assertNotTooFarAhead(account);
   account.publish(messages, bytes);
   if (waitMs > 0) await new Promise<void>((resolve) => clock.after(waitMs, resolve));
 }
@@ -121,12 +133,13 @@ export class PublishGuard {
    * a slow upload. Throws if access is denied.
    *
    * `messages` and `bytes` are the body's actual totals. Whatever exceeds the earlier estimate is counted
-   * against the user's rate limit.
+   * against the user's rate limit, which may refuse a batch.
    */
   confirm(asked: IncomingPublish, identity: Identity, messages: number, bytes: number): void {
     const { expectedBytes } = asked;
     this.#assertPermissions(asked, identity);
     if (messages === 1 && bytes <= expectedBytes) return;
+    if (messages > 1) assertRate(this.#context, identity);
     chargeRate(this.#context, identity, messages - 1, bytes - expectedBytes);
   }
 

@@ -14,7 +14,7 @@ import { problemOf, STATUS_BY_CODE } from "../problem.js";
 import { Query } from "../request/query.js";
 import type { RequestHead } from "../request/request-head.js";
 import { type Head, linesOf, messageOf, publishCommandOf, sizeLimitText } from "./publish-command.js";
-import { chargeRate, type IncomingPublish, type PublishGuard } from "./publish-guard.js";
+import { assertRate, chargeRate, type IncomingPublish, type PublishGuard } from "./publish-guard.js";
 import { rateLimitOf, responseText } from "./publish-response.js";
 import { type PublishTarget, publishQuery, publishTargetOf } from "./publish-target.js";
 import { assertNoGuard, contentOfFields, type Fields, fieldsIn, marksOf, textOf } from "./records.js";
@@ -56,6 +56,7 @@ export async function publishSeparately(
       "batch_too_large",
       `?separate=true takes at most ${LINES_MAX} lines; send several`,
     );
+  if (lines.length > 1) assertRate(context, identity);
   // An `await` here would keep the body in memory until the commit.
   return responseTo(context, identity, target, submitLines(context, exchange, identity, lines));
 }

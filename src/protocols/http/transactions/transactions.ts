@@ -19,7 +19,7 @@ import { type HttpContext, identityOf } from "../context.js";
 import { eventId, offset, timestamp } from "../message/envelope.js";
 import { checkEmptyLocks, errorOf, warnOfLostExpiry } from "../publish/conditions.js";
 import { checkDelayed } from "../publish/delay-checks.js";
-import { chargeRate, withinRate } from "../publish/publish-guard.js";
+import { assertRate, chargeRate, withinRate } from "../publish/publish-guard.js";
 import { delayedResponse, scheduleJson } from "../request/delay.js";
 import {
   checkedKey,
@@ -182,6 +182,7 @@ export const transactionRoute: Route = route({
         "payload_too_large",
         `the payloads of a transaction have at most ${limits.batchBytesMax} bytes together`,
       );
+    if (parts.writes.length > 1) assertRate(context, identity);
     chargeRate(context, identity, Math.max(0, parts.writes.length - 1), payloadBytes);
     const result = await retryAfterCatchUp(context, () => {
       const command = commandOf(context, identity, parts, idempotency);

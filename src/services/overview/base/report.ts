@@ -23,7 +23,18 @@ export const clientName = z.object({
   address: z.string(),
 });
 
-const clientRow = z.object({ node: z.string(), ...clientName.shape, rates, ...lag.shape });
+const clientRow = z.object({
+  node: z.string(),
+  ...clientName.shape,
+  rates,
+  ...lag.shape,
+  slowedRatio: z
+    .number()
+    .optional()
+    .describe(
+      "The fraction of the last 5 to 10 seconds for which a busy node has made its writes wait. Omitted by older releases.",
+    ),
+});
 
 const problem = z.object({
   kind: z.string(),
@@ -162,6 +173,10 @@ const overview = z.object({
   publishers: z.array(clientRow),
   subscribers: z.array(clientRow),
   slow: z.array(clientRow),
+  slowed: z
+    .array(clientRow)
+    .optional()
+    .describe("The publishers that send more than their share of a busy node. Omitted by older releases."),
   shares: z
     .array(z.object({ name: z.string(), ...lag.shape }))
     .describe("The shared subscriptions with the highest lag."),

@@ -31,13 +31,13 @@ const COUNTED_ALIKE =
  * replicated state, of which every process has the same copy.
  */
 const SUMMED =
-  /^(?:jangada_(?:commands_pending|requests_waiting|topic_brokers|subscriptions|queued_|connections|user_)|process_(?:\w+_memory|heap)_bytes|nodejs_(?:heap|external|active))/;
+  /^(?:jangada_(?:commands_pending|writers_waiting|requests_waiting|topic_brokers|subscriptions|queued_|connections|user_)|process_(?:\w+_memory|heap)_bytes|nodejs_(?:heap|external|active))/;
 /**
  * Matches the gauges that report the maximum across a node's processes. Each process has its own limit, so
  * the highest value shows how close the node is to reaching one.
  */
 const HIGHEST =
-  /^(?:jangada_(?:lag_messages|users_at_disk_quota|buffers_(?!limit)|memory_used_bytes|memory_full)|process_open_fds|nodejs_eventloop)/;
+  /^(?:jangada_(?:lag_messages|client_slowed|users_at_disk_quota|buffers_(?!limit)|memory_used_bytes|memory_full)|process_open_fds|nodejs_eventloop)/;
 /**
  * Matches the per-user metrics. Each process exports only its top users, and the merged list is truncated
  * too.

@@ -5,6 +5,7 @@
 import type { Clock } from "../../../base/runtime/clock.js";
 import type { StoredMessage } from "../../../state-machine/message.js";
 import type { ClientName, Rates } from "../base/report.js";
+import { highest } from "../base/top-n.js";
 
 /** The sampling interval. Rates are averaged over the current interval and the previous one. */
 export const STEP_MS = 5_000;
@@ -146,6 +147,16 @@ export class Meters {
       messagesOut: rounded(messagesOut / seconds),
       bytesOut: rounded(bytesOut / seconds),
     };
+  }
+
+  /** Returns the fraction of the time for which a client has waited for turns. An HTTP publisher's connections add up. */
+  slowedRatio({ meter }: Metered): number {
+    return Math.min(1, rounded((meter?.slowedMs ?? 0) / (1_000 * this.seconds)));
+  }
+
+  /** Returns the clients that have waited longest for their turns. */
+  slowed(count: number): Metered[] {
+    return highest(this.clients, count, (client) => this.slowedRatio(client));
   }
 
   topicRates(topicId: number, seconds = this.seconds): Pick<Rates, "messagesIn" | "bytesIn"> {
