@@ -55,8 +55,6 @@ interface AnyCore {
  */
 export function createCore(ports: CorePorts): Core {
   const member = new LocalMember(ports, (upstream) => createServing(ports, upstream));
-  // Installing a snapshot loads a whole new state, and cannot wait for the clients' buffers to drain.
-  ports.sharedBudget?.useLargestReserveWhile(() => member.raft.isReceivingSnapshot);
   return { ports, member, half: member, serving: member.serving };
 }
 

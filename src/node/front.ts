@@ -4,16 +4,10 @@
  */
 
 import { assertInvariant, PAUSED } from "../base/errors.js";
-import {
-  connectionBufferBytesMax,
-  connectionBufferBytesMin,
-  limits,
-  SharedBudget,
-  sharedBufferBytesMax,
-  waitingRequestsWithin,
-} from "../base/limits/limits.js";
+import { BufferPool, poolBytesOf } from "../base/limits/buffer-pool.js";
+import { limits, waitingRequestsWithin } from "../base/limits/limits.js";
 import { type Clock, keepAlive, systemClock } from "../base/runtime/clock.js";
-import { containerBytes, enforcedBytes, givenMemory } from "../base/runtime/given-memory.js";
+import { containerBytes, givenMemory } from "../base/runtime/given-memory.js";
 import type { Logger } from "../base/runtime/logger.js";
 import { collectWhenIdle, guardMemory } from "../base/runtime/memory-guard.js";
 import { createMetrics, type ProtocolMetrics } from "../base/runtime/metrics.js";
@@ -55,7 +49,7 @@ import { Lifecycle } from "./lifecycle.js";
 import { type MonitoredSources, startMonitoring } from "./monitoring.js";
 import type { FrontParts } from "./ports.js";
 import type { Serving } from "./serving.js";
-import { ownBounds, ownMemory, payloadLimit } from "./workers/sizing.js";
+import { ownMemory, payloadLimit, workerCount } from "./workers/sizing.js";
 
 const OPEN_TO_ALL =
   "no login is required: every client that reaches this address may publish, subscribe and delete topics";
@@ -184,21 +178,17 @@ export class Front {
     const sockets = socketBudget(config, logger);
     const clientEvents = new ClientEvents(systemClock, eventBytesWithin(givenMemory().heapBytes));
     const stalls = new StallSensor(systemClock, { meter: systemThreadMeter, logger, metrics });
-    const guard = guardMemory(systemClock, containerBytes());
+    const { totalBytes } = ownMemory(config);
+    const guard = guardMemory(systemClock, containerBytes() / (workerCount(config) + 1));
     const checkMemory = guard.check;
-    const sharedBudget = new SharedBudget(sharedBufferBytesMax(ownMemory(config), payloadLimit(config)), {
-      killedAtBytes: enforcedBytes(),
-      monotonicMs: () => systemClock.monotonicMs(),
-      checkMemory,
-      residentBytes: guard.residentBytes,
-    });
+    const pool = new BufferPool(poolBytesOf(totalBytes, payloadLimit(config)), checkMemory);
     this.parts = {
       config,
       logger,
       metrics,
       lifecycle,
       sockets,
-      sharedBudget,
+      pool,
       checkMemory,
       clientEvents,
       stalls,
@@ -403,7 +393,6 @@ export class Front {
       presences: serving.presences,
       requests: serving.requests,
       payloadBytesMax: payloadLimit(config),
-      memoryBounds: ownBounds(config),
       waitingRequestsMax: Math.min(limits.waitingRequestsMax, waitingRequestsWithin(givenMemory())),
       checkDestination: (url: string, field: string) =>
         checkDestination(url, systemAddresses(config.pushNetworks), field),
@@ -414,7 +403,7 @@ export class Front {
       clientEvents,
       sockets,
       buffers,
-      sharedBudget: parts.sharedBudget,
+      pool: parts.pool,
       clusterSecret: this.#clusterSecret,
     };
   }
@@ -501,10 +490,8 @@ function socketBudget(config: ServeConfig, logger: Logger): SocketBudget {
   return new SocketBudget(socketsMax);
 }
 
-function bufferBudget({ config, metrics, sharedBudget }: FrontParts): BufferBudget {
-  const bytesMax = connectionBufferBytesMax(ownMemory(config), payloadLimit(config));
-  const bytesMin = connectionBufferBytesMin(ownMemory(config), payloadLimit(config));
-  const budget = new BufferBudget(systemClock, bytesMax, sharedBudget, bytesMin);
+function bufferBudget({ metrics, pool }: FrontParts): BufferBudget {
+  const budget = new BufferBudget(systemClock, pool);
   metrics.gauge(
     "buffers_used_bytes",
     "Unsent output and unhandled input of MQTT connections and event streams",
@@ -512,8 +499,8 @@ function bufferBudget({ config, metrics, sharedBudget }: FrontParts): BufferBudg
   );
   metrics.gauge(
     "buffers_limit_bytes",
-    "Total size of MQTT and event stream buffers at which connections are closed",
-    () => budget.bytesMax,
+    "Size of the pool that connections, request bodies, responses and uncommitted commands share",
+    () => pool.bytesMax,
   );
   return budget;
 }

@@ -5,7 +5,8 @@
  */
 
 import type { RaftNodeLimits, RaftNodeOptions } from "../../cluster/node.js";
-import { type GivenMemory, limits, type SharedBudget } from "../base/limits/limits.js";
+import type { BufferPool } from "../base/limits/buffer-pool.js";
+import { type GivenMemory, limits } from "../base/limits/limits.js";
 import { type Clock, systemClock, systemUptimeMs } from "../base/runtime/clock.js";
 import { givenMemory } from "../base/runtime/given-memory.js";
 import type { Logger } from "../base/runtime/logger.js";
@@ -58,7 +59,7 @@ export interface ServingPorts {
   readonly uptimeMs: () => number;
   readonly memory: GivenMemory;
   /** The budget that uncommitted commands share with the buffers of the protocol servers. */
-  readonly sharedBudget?: SharedBudget;
+  readonly pool?: BufferPool;
   /** Collects garbage if the process is close to its memory limit. See `MemoryGuard`. */
   readonly checkMemory?: () => void;
   readonly logger: Logger;
@@ -172,7 +173,7 @@ export interface FrontParts {
   readonly logger: Logger;
   readonly metrics: Metrics;
   readonly sockets: SocketBudget;
-  readonly sharedBudget: SharedBudget;
+  readonly pool: BufferPool;
   readonly checkMemory: () => void;
   readonly clientEvents: ClientEvents;
   readonly stalls: StallSensor;
@@ -276,7 +277,7 @@ export function systemPorts(parts: NodeParts, storage: FileStorage): CorePorts {
 }
 
 export function raftLimits(config: ServeConfig, snapshotLogBytes: number): RaftNodeLimits {
-  const { raftWindowBytes, backpressureBytes } = ownBounds(config);
+  const { raftWindowBytes, uncommittedLogBytes } = ownBounds(config);
   return {
     tickMs: TICK_MS,
     electionTicks: Math.ceil(config.electionTimeoutMs / TICK_MS),
@@ -286,7 +287,7 @@ export function raftLimits(config: ServeConfig, snapshotLogBytes: number): RaftN
       limits.raftApplyBytesMax,
       Math.floor(givenMemory().heapBytes / HEAP_PER_APPLIED_BYTE),
     ),
-    uncommittedBytesMax: backpressureBytes * 4,
+    uncommittedBytesMax: uncommittedLogBytes,
     inflightMessagesMax: limits.raftInflightMessagesMax,
     snapshotLogBytes,
     snapshotBytesPerSecondMax: limits.snapshotBytesPerSecondMax,

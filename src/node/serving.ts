@@ -127,6 +127,7 @@ export function createServing(ports: ServingPorts, given: Upstream): Serving {
     limits: limits.fanout,
   });
   const ledger = new Ledger(config.topicsMax);
+  ports.pool?.join(() => ledger.bytes);
   const evictor = new TopicEvictor({
     machine: () => replica.machine,
     store: given.store,
@@ -264,12 +265,6 @@ function createAdmission(
     unreadMs: () => stalls.unreadMs(),
     topicsMax: config.topicsMax,
     queueLimits: limits.submit,
-    currentQueueLimit: ports.sharedBudget?.join({
-      bytesMax: limits.submit.submitBytesMax,
-      bytesMin: 2 * limits.submit.queueWorkMax,
-      isDownstream: true,
-      usedBytes: () => ledger.bytes,
-    }).limitBytes,
   });
   return { admission, fullSignal, memory, diskQuotas };
 }

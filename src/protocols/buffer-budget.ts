@@ -5,15 +5,9 @@
  * Above the limit, some connections are closed. Waiting for memory instead would not work: a few stalled
  * clients could keep all of it, and block everyone else.
  */
-import { LAST_RESORT_RATIO, SharedBudget } from "../base/limits/limits.js";
+import type { BufferPool } from "../base/limits/buffer-pool.js";
 import type { Clock } from "../base/runtime/clock.js";
 
-/**
- * Once connections use more than this fraction of the buffer memory limit, output is written to sockets in
- * small chunks (see `SendQueue`). Small writes complete often, which tells a slow client apart from a stalled
- * one in case connections must be closed to free memory.
- */
-const TIGHT_RATIO = 0.25;
 /**
  * When connections exceed the buffer memory limit, some are closed until usage falls to this fraction of the
  * limit. Freeing a little extra avoids having to search for more connections to close right away.
@@ -79,7 +73,6 @@ interface Candidate {
 }
 
 export class BufferBudget {
-  readonly bytesMax: number;
   readonly #clock: Pick<Clock, "monotonicMs">;
   /** The connections that currently buffer data, in the order in which they started buffering. */
   readonly #active = new Map<BufferAccount, Usage>();
@@ -88,34 +81,34 @@ export class BufferBudget {
    * only once, however many connections share it.
    */
   readonly #holders = new Map<ArrayBufferLike, number>();
-  /** The lowest value of `#currentLimit`. */
-  readonly #lowestLimit: number;
+  readonly #pool: BufferPool;
   readonly #currentLimit: () => number;
   #bytes = 0;
 
-  /** The limit falls from `bytesMax` to `bytesMin` while other buffers fill the `shared` budget. */
-  constructor(
-    clock: Pick<Clock, "monotonicMs">,
-    bytesMax: number,
-    shared = new SharedBudget(),
-    bytesMin = bytesMax,
-  ) {
+  constructor(clock: Pick<Clock, "monotonicMs">, pool: BufferPool) {
     this.#clock = clock;
-    this.bytesMax = bytesMax;
-    this.#lowestLimit = LAST_RESORT_RATIO * bytesMin;
-    this.#currentLimit = shared.join({ bytesMax, bytesMin, usedBytes: () => this.#bytes }).limitBytes;
+    this.#pool = pool;
+    this.#currentLimit = pool.join(() => this.#bytes);
   }
 
   get bytes(): number {
     return this.#bytes;
   }
 
+  get bytesMax(): number {
+    return this.#pool.bytesMax;
+  }
+
   get freeBytes(): number {
     return this.#currentLimit() - this.#bytes;
   }
 
+  /**
+   * Whether output should be written to sockets in small chunks (see `SendQueue`). Small writes complete often, which
+   * tells a slow client from a stalled one, in case connections must be closed to free memory.
+   */
   get isTight(): boolean {
-    return this.#bytes > TIGHT_RATIO * this.bytesMax;
+    return this.#bytes > this.#pool.reservedBytes;
   }
 
   /**
@@ -176,7 +169,7 @@ export class BufferBudget {
    * buffers have grown.
    */
   enforce(): void {
-    if (this.#bytes <= this.#lowestLimit) return;
+    if (!this.isTight) return;
     const limitBytes = this.#currentLimit();
     if (this.#bytes <= limitBytes) return;
     const targetBytes = TARGET_RATIO * limitBytes;

@@ -6,6 +6,7 @@
  * An upload over a slow link would spend its turn waiting for data, and a few of those each second would
  * delay all others. Its turn therefore ends early, if the memory suffices to complete the next upload too.
  */
+import { CROWDED_UPLOAD_BYTES } from "../base/limits/buffer-pool.js";
 import type { Cancel, Clock } from "../base/runtime/clock.js";
 import { FairOrder, Flow } from "../replica/scheduling/fair-order.js";
 
@@ -22,10 +23,8 @@ const TICK_BYTES_MIN = 16 * 1024;
  * node can run a timer before it has read from the socket.
  */
 const SLOW_TICKS = 2;
-/** Uploads take turns when they hold this much, and none starts while the complete ones do. */
-const CROWDED_BYTES = 5 * 1024 * 1024;
 /** No upload of a user starts while its complete ones hold this much, because those may wait long for their turns. */
-const USER_BYTES_MAX = CROWDED_BYTES / 3;
+const USER_BYTES_MAX = CROWDED_UPLOAD_BYTES / 3;
 
 interface Pausable {
   pause(): void;
@@ -95,7 +94,7 @@ export class UploadQueue {
   }
 
   get #isCrowded(): boolean {
-    return this.#heldBytes > CROWDED_BYTES;
+    return this.#heldBytes > CROWDED_UPLOAD_BYTES;
   }
 
   #count(upload: Upload, heldBytes: number, missingBytes: number): void {
@@ -137,7 +136,7 @@ export class UploadQueue {
 
   /** Returns whether the current turn has ended for the `next` upload. */
   #isTurnFree(next: Upload, nowMs: number): boolean {
-    if (this.#completeBytes > CROWDED_BYTES) return false;
+    if (this.#completeBytes > CROWDED_UPLOAD_BYTES) return false;
     if (this.#turn === null || nowMs >= this.#turn.endMs) return true;
     if (this.#turn.slowTicks < SLOW_TICKS) return false;
     let neededBytes = next.missingBytes;

@@ -1,5 +1,7 @@
 /** A client that sends one HTTP batch after another. It stands in for the HTTP server, but takes its turns as that does. */
+
 import { Socket } from "node:net";
+import { BufferPool } from "../../src/base/limits/buffer-pool.js";
 import type { Clock } from "../../src/base/runtime/clock.js";
 import { BodyReader } from "../../src/protocols/http/request/body.js";
 import type { RequestHead } from "../../src/protocols/http/request/request-head.js";
@@ -23,7 +25,7 @@ export class BatchFlooder {
 
   constructor(name: string, { user, bytes, lines }: Flood, broker: NodeBroker, clock: Clock) {
     this.name = name;
-    const bodies = new BodyReader(clock, BODY_BYTES_MAX);
+    const bodies = new BodyReader(clock, new BufferPool(BODY_BYTES_MAX));
     const turns = new WriteTurns({ clock, writes: broker.writes, bodies, meters: new Meters(clock) });
     const request: RequestHead = { method: "POST", url: "/", headers: {}, socket: new Socket() };
     const command: PublishCommand = {

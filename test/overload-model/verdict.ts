@@ -6,7 +6,9 @@
  * - Capacity is not left unused while clients wait.
  * - A busy client is not disconnected, and loses nothing. Once it is dead, the node notices.
  */
+
 import type { AccessChange } from "../../src/base/access/model.js";
+import { BufferPool } from "../../src/base/limits/buffer-pool.js";
 import type { Clock } from "../../src/base/runtime/clock.js";
 import { silentLogger } from "../../src/base/runtime/logger.js";
 import { createMetrics } from "../../src/base/runtime/metrics.js";
@@ -49,7 +51,7 @@ function serverOf(broker: NodeBroker, clock: Clock): MqttServer {
     random: seededRandom(1),
     payloadBytesMax: 2 * MIB,
     connectionsMax: 10_000,
-    buffers: new BufferBudget(clock, 32 * MIB),
+    buffers: new BufferBudget(clock, new BufferPool(32 * MIB)),
     sockets: new SocketBudget(Number.POSITIVE_INFINITY),
     sessionExpirySecondsMax: 60,
     keepAliveSecondsMax: 65_535,

@@ -1,4 +1,5 @@
 /** Runs the production MQTT server on one of the cluster's brokers, and reports to an `Observer`. */
+import { BufferPool } from "../../src/base/limits/buffer-pool.js";
 import type { Clock } from "../../src/base/runtime/clock.js";
 import { silentLogger } from "../../src/base/runtime/logger.js";
 import { BufferBudget } from "../../src/protocols/buffer-budget.js";
@@ -33,7 +34,7 @@ export class ModelNode {
       payloadBytesMax: 1024 * 1024,
       connectionsMax: 10_000,
       autoCreate: true,
-      buffers: new BufferBudget(clock, Number.POSITIVE_INFINITY),
+      buffers: new BufferBudget(clock, new BufferPool()),
       sockets: new SocketBudget(Number.POSITIVE_INFINITY),
       sessionExpirySecondsMax: SESSION_NEVER_EXPIRES,
       keepAliveSecondsMax: 65_535,

@@ -3,6 +3,7 @@
  * whole node: rejected commands, delayed commits, trimmed topics, or a node that is not ready.
  */
 
+import { BufferPool } from "../../src/base/limits/buffer-pool.js";
 import { systemClock } from "../../src/base/runtime/clock.js";
 import { type Logger, silentLogger } from "../../src/base/runtime/logger.js";
 import { createMetrics } from "../../src/base/runtime/metrics.js";
@@ -28,7 +29,7 @@ import { FakeBroker } from "./fake-broker.js";
 import { FakeCluster } from "./fake-cluster.js";
 import { plainGate } from "./gate.js";
 
-/** The memory limit for request bodies, and the one for responses. */
+/** The memory for request bodies and responses. */
 export const HTTP_BUDGET_BYTES = 64 * 2 ** 20;
 
 /** An empty consumer service. It needs no other methods, because the routes first look up a consumer. */
@@ -106,7 +107,7 @@ export async function startHttpHost(
     consumers: NO_CONSUMERS,
     presences: new PresenceService({ broker, autoCreate: true, clock, logger }),
     requests: new Requests(broker, clock),
-    memoryBounds: { httpBodyBytes: HTTP_BUDGET_BYTES, httpResponseBytes: HTTP_BUDGET_BYTES },
+    pool: new BufferPool(HTTP_BUDGET_BYTES),
     waitingRequestsMax: 100,
     checkDestination: async () => undefined,
     gate,
@@ -155,7 +156,7 @@ export async function startHttpHost(
     payloadBytesMax: 1024 * 1024,
     connectionsMax: 20_000,
     autoCreate: true,
-    buffers: new BufferBudget({ monotonicMs: () => 0 }, Number.POSITIVE_INFINITY),
+    buffers: new BufferBudget({ monotonicMs: () => 0 }, new BufferPool()),
     sockets: new SocketBudget(Number.POSITIVE_INFINITY),
     corsOrigins: [],
     // Tests may send any Host header, and those of a proxy.

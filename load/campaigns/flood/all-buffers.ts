@@ -37,8 +37,6 @@ const LEAD_MS = 5_000;
  * longer for that, so only the MQTT uploads have to fill the connections' buffers.
  */
 const STREAM_STALL_MS = 25_000;
-/** For this long after several loads, a member that is short of memory may still refuse large requests. */
-const SEVERAL_LOADS_MS = 30_000;
 /** An overloaded member transfers less than 2 MB of the snapshot per second. */
 const SNAPSHOT_TIMEOUT_MS = 3 * PATIENCE_MS;
 const RECEIVING = "left by snapshot";
@@ -195,7 +193,6 @@ async function run(cluster: Cluster, testbed: LimitedTestbed, role: Role, given:
   );
 
   await campaign.step(async () => {
-    await delay(SEVERAL_LOADS_MS);
     await untilInstalled();
     await assertRecovered(cluster, mixed);
     assert.equal((await askOnce(target.http, "GET", mixed.chartPath)).status, 200);

@@ -18,8 +18,8 @@ const RESIDENT_PERIOD_MS = 10;
 function limitsOf(memoryMib: number): Record<string, number> {
   return {
     buffers_used_bytes: memoryMib / 8,
-    buffers_upload_bytes: Math.max(20, memoryMib / 12),
-    buffers_response_bytes: Math.max(36, memoryMib / 8),
+    buffers_upload_bytes: memoryMib / 8,
+    buffers_response_bytes: memoryMib / 8,
     buffers_latest_bytes: memoryMib / 48,
     commands_pending_bytes: Math.max(6, memoryMib / 48),
   };

@@ -5,6 +5,7 @@
  * - `readings [--topics 5000] [--readings 10000000]`: one publisher floods a node. The node then compresses the
  *   readings, sends a backup, serves series, and starts again after a kill.
  * - `mixed [--streams 1000]`: see mixed.ts.
+ * - `workers [--seconds 60]`: see workers.ts.
  * - `buffers-of-leader`, `buffers-of-follower` `[--seconds 60] [--streams 60] [--no-alone]`: see all-buffers.ts.
  */
 
@@ -28,6 +29,7 @@ import { hasMemoryGroups, MemoryGroups } from "../harness/memory-groups.js";
 import { drainBackup } from "../harness/probes.js";
 import { fillAllBuffers } from "./all-buffers.js";
 import { floodWithMixedLoad } from "./mixed.js";
+import { floodWithWorkers } from "./workers.js";
 
 const MIB = 1024 * 1024;
 /** The publisher keeps more messages in flight than the node reads, so that the node has to apply backpressure. */
@@ -142,6 +144,7 @@ async function main(): Promise<number> {
   const cases = {
     readings: floodWithReadings,
     mixed: floodWithMixedLoad,
+    workers: floodWithWorkers,
     "buffers-of-leader": () => fillAllBuffers("leader", given),
     "buffers-of-follower": () => fillAllBuffers("follower", given),
   };

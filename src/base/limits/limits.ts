@@ -14,7 +14,6 @@ export * from "./authentication.js";
 export * from "./disk.js";
 export * from "./fair-quota.js";
 export * from "./memory.js";
-export * from "./shared-budget.js";
 
 const KIB = 1024;
 const MIB = 1024 * KIB;
@@ -241,10 +240,6 @@ assertInvariant(limits.batchBytesMax < limits.logSegmentBytes / 2, "a batch must
 assertInvariant(
   limits.batchBytesMax < limits.messageSegmentBytes / 2,
   "a batch must fit into a message segment",
-);
-assertInvariant(
-  3 * 1.5 * limits.historyBytesMax <= memoryBounds(0).httpResponseBytes,
-  "three history pages, half as large again in JSON, must fit into the limit on unread responses",
 );
 assertInvariant(
   Math.max(limits.batchBytesMax, limits.transactionBodyBytesMax) < memoryBounds(0).submitBytes,

@@ -106,23 +106,16 @@ export function memoryBounds(totalBytes: number) {
     fanoutBytes: part(1024, 12),
     /**
      * The default of `--max-payload-bytes`: 1/64 of the memory, but 2 to 8 MiB. It is the largest payload for which the
-     * connections' buffers need no more than their usual share (see `connectionBufferBytesMax`).
+     * pool of buffers needs no more than its usual share (see buffer-pool.ts).
      */
     payloadBytes: Math.max(2 * MIB, part(8, 64)),
     /**
-     * The total size of the commands that wait for their commit, beyond which publishes are rejected. It is as
-     * large as the connections' buffers, because the packets in those can all be completed at once.
+     * The total size of the commands that wait for their commit, beyond which publishes are rejected. The write
+     * scheduler keeps it far smaller, except for the commands that do not take turns.
      */
     submitBytes: Math.max(12 * MIB, part(32, 8)),
-    /** The size of those commands from which publishers are slowed down. */
-    backpressureBytes: Math.max(6 * MIB, part(16, 48)),
-    /**
-     * The total size of partially received HTTP request bodies. From a quarter of it, large uploads take
-     * turns. Complete bodies that wait to be processed may use another half.
-     */
-    httpBodyBytes: Math.max(20 * MIB, part(128, 12)),
-    /** The total size of large HTTP responses that are being built, or that clients have not read yet. */
-    httpResponseBytes: Math.max(36 * MIB, part(64, 8)),
+    /** The size of the entries that a leader accepts beyond those that are committed. */
+    uncommittedLogBytes: Math.max(24 * MIB, part(64, 12)),
     /** The total body size of the webhook requests in flight. Further deliveries wait. */
     pushBytes: part(64, 16),
     /** The Raft entries that a leader has sent to one follower, and that are not acknowledged yet. */
@@ -143,45 +136,6 @@ export function memoryBounds(totalBytes: number) {
     catchUpPageMessages: Math.ceil(totalBytes / (512 * KIB)),
   };
 }
-
-/**
- * Returns how many bytes all client connections together may buffer, normally an eighth of the node's memory.
- *
- * The result is never less than eight times `payloadBytesMax`, so that the largest message always fits.
- * Encoding a payload as a server-sent event can make it seven times larger.
- */
-export function connectionBufferBytesMax({ totalBytes }: GivenMemory, payloadBytesMax: number): number {
-  return Math.max(Math.floor(totalBytes / 8), 8 * payloadBytesMax);
-}
-
-/** Returns how many bytes the connections may buffer even while all other buffers are full. */
-export function connectionBufferBytesMin({ totalBytes }: GivenMemory, payloadBytesMax: number): number {
-  return Math.max(Math.floor(totalBytes / 32), 8 * payloadBytesMax);
-}
-
-/**
- * Returns the size of the budget that the clients' buffers share (see shared-budget.ts).
- *
- * It is at least the largest of their own limits, plus the commands that can wait before publishers are slowed
- * down. So a load that fills only one buffer never notices the budget. On a node with 2 GiB or more, the
- * budget exceeds the sum of the limits.
- */
-export function sharedBufferBytesMax(memory: GivenMemory, payloadBytesMax: number): number {
-  const { httpBodyBytes, httpResponseBytes, backpressureBytes } = memoryBounds(memory.totalBytes);
-  const largestBytes = Math.max(
-    connectionBufferBytesMax(memory, payloadBytesMax),
-    httpBodyBytes,
-    httpResponseBytes,
-  );
-  return Math.max(largestBytes + backpressureBytes, BUFFERS_RATIO * (memory.totalBytes - BASE_TOTAL_BYTES));
-}
-
-/**
- * The fraction of the process's memory that the clients' buffers may use together, after subtracting what an
- * empty node needs. It is half of what the state leaves (`TOTAL_RATIO`). The other half is for the copies that
- * are made of buffered data, and for uncollected garbage.
- */
-const BUFFERS_RATIO = 0.3;
 
 /**
  * The baseline memory use of a busy node with an empty state and full caches and queues: on the heap, and for

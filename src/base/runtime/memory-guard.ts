@@ -48,11 +48,8 @@ export interface MemoryPorts {
   allocatedBytes(): number;
   /** Collects all garbage and compacts the heap, in a later turn of the event loop. */
   collect(): Promise<unknown>;
-  /**
-   * Collects the garbage among the young objects, or among all, before it returns. It exists only in a process that
-   * was started with `--expose-gc`.
-   */
-  readonly collectNow?: ((objects: "young" | "all") => void) | undefined;
+  /** Collects all garbage before it returns. It exists only in a process that was started with `--expose-gc`. */
+  readonly collectNow?: (() => void) | undefined;
 }
 
 export interface MemoryGuard {
@@ -61,8 +58,6 @@ export interface MemoryGuard {
    * because a burst can fill the margin within one turn of the event loop, before any timer runs.
    */
   readonly check: () => void;
-  /** Returns the process's resident memory at the last measurement. */
-  readonly residentBytes: () => number;
   readonly stop: Cancel;
 }
 
@@ -73,6 +68,7 @@ export function guardMemory(clock: Clock, limitBytes: number, ports: MemoryPorts
   let usedBytes = 0;
   let measureAtMs = 0;
   let isStopped = false;
+  let needsCompaction = false;
   const needsCollection = (): boolean => {
     usedBytes = ports.usedBytes();
     const allocatedBytes = ports.allocatedBytes();
@@ -83,24 +79,23 @@ export function guardMemory(clock: Clock, limitBytes: number, ports: MemoryPorts
     );
     return usedBytes > markBytes && allocatedBytes - leastBytes > garbageBytesMax;
   };
-  /**
-   * Measures the memory, and collects garbage synchronously if that is needed and possible. Returns true if too much
-   * garbage remains, which the caller can remove with the asynchronous `collect`.
-   */
-  const measure = (): boolean => {
-    const { collectNow } = ports;
-    if (!needsCollection()) return false;
-    if (collectNow === undefined) return true;
-    collectNow("young");
-    if (!needsCollection()) return false;
-    collectNow("all");
-    leastBytes = Number.POSITIVE_INFINITY;
-    return needsCollection();
+  /** Measures the memory, and collects garbage at once if that is needed and possible. The timer does the rest. */
+  const measure = (): void => {
+    if (!needsCollection()) return;
+    if (ports.collectNow !== undefined) {
+      ports.collectNow();
+      leastBytes = ports.allocatedBytes();
+      usedBytes = ports.usedBytes();
+    }
+    // The gaps in a heap that is never compacted can take a fifth of it.
+    needsCompaction = ports.collectNow === undefined || usedBytes > (markBytes + limitBytes) / 2;
   };
   const safeForMs = (): number => Math.min(PERIOD_MS_MAX, (markBytes - usedBytes) / GROWTH_BYTES_PER_MS);
   const checkByTimer = async (): Promise<void> => {
-    if (measure()) {
+    measure();
+    if (needsCompaction) {
       await ports.collect();
+      needsCompaction = false;
       leastBytes = ports.allocatedBytes();
     }
     if (!isStopped) cancel = clock.after(Math.max(PERIOD_MS_MIN, safeForMs()), () => void checkByTimer());
@@ -113,7 +108,6 @@ export function guardMemory(clock: Clock, limitBytes: number, ports: MemoryPorts
   let cancel = clock.after(0, () => void checkByTimer());
   return {
     check,
-    residentBytes: () => usedBytes,
     stop() {
       isStopped = true;
       cancel();
@@ -162,16 +156,14 @@ export function collectWhenIdle(clock: Clock, ports: IdlePorts = SYSTEM): Cancel
   return clock.every(IDLE.periodMs, () => void check());
 }
 
-const exposedGc = (globalThis as { gc?: (options: object) => void }).gc;
-/** A collection of last resort also compacts the heap, whose free gaps would otherwise take a fifth of it. */
-const GC_OPTIONS = { young: { type: "minor" }, all: { type: "major", flavor: "last-resort" } };
-
 const SYSTEM: MemoryPorts & IdlePorts = {
   busyMs: () => performance.eventLoopUtilization().active,
   heapBytes: () => getHeapStatistics().used_heap_size,
   usedBytes() {
     try {
-      return 1024 * Number(/^RssAnon:\s+(\d+)/m.exec(readFileSync("/proc/self/status", "utf8"))?.[1] ?? 0);
+      const [, kib] = /^RssAnon:\s+(\d+)/m.exec(readFileSync("/proc/self/status", "utf8")) ?? [];
+      // gVisor does not tell anonymous memory from mapped files.
+      return kib === undefined ? process.memoryUsage.rss() : 1024 * Number(kib);
     } catch {
       // Report zero memory use if /proc/self/status cannot be read, as on systems other than Linux. The
       // figure is not needed there, because only Linux kills a process at its memory limit.
@@ -182,7 +174,7 @@ const SYSTEM: MemoryPorts & IdlePorts = {
     const { used_heap_size: heap, external_memory: buffers } = getHeapStatistics();
     return heap + buffers;
   },
-  collectNow: exposedGc && ((objects) => exposedGc(GC_OPTIONS[objects])),
+  collectNow: (globalThis as { gc?: () => void }).gc,
   /**
    * Forces a garbage collection through an in-process inspector session. It opens no port and, unlike
    * `--expose-gc`, needs no startup flag.

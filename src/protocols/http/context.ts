@@ -5,7 +5,6 @@ import type { Socket } from "node:net";
 import type { Identity } from "../../base/access/model.js";
 import type { Permissions } from "../../base/access/permissions.js";
 import { JangadaError } from "../../base/errors.js";
-import type { MemoryBounds } from "../../base/limits/limits.js";
 import type { Clock } from "../../base/runtime/clock.js";
 import type { Logger } from "../../base/runtime/logger.js";
 import type { Metrics, ProtocolMetrics } from "../../base/runtime/metrics.js";
@@ -154,7 +153,6 @@ export interface NodeServices {
   readonly clock: Clock;
 
   readonly payloadBytesMax: number;
-  readonly memoryBounds: Pick<MemoryBounds, "httpBodyBytes" | "httpResponseBytes">;
   readonly waitingRequestsMax: number;
   readonly autoCreate: boolean;
   /** Returns how many bytes of the heap are still available. See `spareHeapBytesOf`. */

@@ -2,9 +2,10 @@
  * Limits the total memory of large responses that are being built or that clients have not yet read. At the
  * limit, new requests wait, and responses that have been unread for too long are dropped.
  */
+
 import type { ServerResponse } from "node:http";
 import { JangadaError } from "../../base/errors.js";
-import { type BudgetShare, SharedBudget, shortOfMemory } from "../../base/limits/limits.js";
+import type { BufferPool } from "../../base/limits/buffer-pool.js";
 import type { Cancel, Clock } from "../../base/runtime/clock.js";
 
 /**
@@ -12,8 +13,6 @@ import type { Cancel, Clock } from "../../base/runtime/clock.js";
  * anyway, because the number of connections is limited.
  */
 const SMALL_RESPONSE_BYTES = 64 * 1024;
-/** A response that needs at most this much memory is built even if none is spare, so that ordinary pages are served. */
-const ALWAYS_BUILT_BYTES = 1024 * 1024;
 /**
  * Two timeouts that apply when the memory for HTTP responses is full:
  * - A new request fails if it has waited this long for memory.
@@ -43,28 +42,20 @@ function budgetExceeded(): JangadaError {
 
 export class ResponseBudget {
   readonly #clock: Clock;
-  readonly #share: BudgetShare;
+  readonly #limitBytes: () => number;
   /** The responses that clients have not finished reading, oldest first. */
   readonly #unread = new Map<ServerResponse, UnreadResponse>();
   readonly #waiting = new Set<Waiting>();
   #bytes = 0;
-  /** The part of `#bytes` that the unread responses hold. The rest is reserved for those that are being built. */
-  #unreadBytes = 0;
   /**
    * Cancels the timer that wakes the requests waiting for response memory. The timer is set for when the
    * oldest unread response times out, because dropping that response frees memory for them.
    */
   #cancelRetry: Cancel = () => undefined;
 
-  constructor(clock: Clock, bytesMax: number, shared = new SharedBudget()) {
+  constructor(clock: Clock, pool: BufferPool) {
     this.#clock = clock;
-    // One response is always allowed, so the minimum is needed only for several small ones.
-    this.#share = shared.join({
-      bytesMax,
-      bytesMin: bytesMax / 8,
-      usedBytes: () => this.#bytes,
-      heldBytes: () => this.#unreadBytes,
-    });
+    this.#limitBytes = pool.join(() => this.#bytes);
   }
 
   /** The total size of unread responses, plus the bytes reserved for responses that are being built. */
@@ -88,14 +79,6 @@ export class ResponseBudget {
   }
 
   /**
-   * Throws `overloaded` if clients fill several buffers at once, and too little memory is free for `bytes` more. Pass a
-   * known size, never an upper bound, which would refuse small responses too.
-   */
-  assertMemoryFor(bytes: number): void {
-    if (bytes > ALWAYS_BUILT_BYTES && !this.#share.mayHandle(bytes)) throw shortOfMemory();
-  }
-
-  /**
    * Counts `bytes` against the memory limit for responses, until `response` closes. Throws `overloaded` if
    * that exceeds the limit. A response larger than the whole limit is allowed if no other is being counted.
    */
@@ -103,7 +86,6 @@ export class ResponseBudget {
     // Skip a destroyed response too, because it would never emit the `close` event that releases its bytes.
     if (bytes <= SMALL_RESPONSE_BYTES || response.destroyed) return;
     if (!this.#take(bytes)) throw budgetExceeded();
-    this.#unreadBytes += bytes;
     this.#unread.set(response, { bytes, sinceMs: this.#clock.monotonicMs() });
     response.once("close", () => this.#forget(response));
   }
@@ -162,7 +144,7 @@ export class ResponseBudget {
    * space, it first disconnects clients that have left a response unread for longer than `TIMEOUT_MS`.
    */
   #take(bytes: number): boolean {
-    while (this.#bytes > 0 && this.#bytes + bytes > this.#share.limitBytes()) {
+    while (this.#bytes > 0 && this.#bytes + bytes > this.#limitBytes()) {
       const [oldest] = this.#unread;
       if (oldest === undefined) return false;
       const [response, { sinceMs }] = oldest;
@@ -178,7 +160,6 @@ export class ResponseBudget {
     const unread = this.#unread.get(response);
     if (unread === undefined) return;
     this.#unread.delete(response);
-    this.#unreadBytes -= unread.bytes;
     this.#free(unread.bytes);
   }
 

@@ -57,8 +57,6 @@ export interface Resources {
   readonly topicsMax: number;
   readonly evictor?: Evictor;
   readonly queueLimits: { readonly submitBytesMax: number; readonly submitCommandsMax: number };
-  /** Returns what is left of `submitBytesMax` while the process's other buffers are full. */
-  readonly currentQueueLimit?: (() => number) | undefined;
 }
 
 /** A command that is being checked for admission, with its user and resource needs. */

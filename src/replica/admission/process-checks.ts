@@ -11,7 +11,6 @@ const STALLED: Failed = Object.freeze({
   detail:
     "this node was just stalled for so long that the request may be out of date, so it was not applied; send it again",
 });
-const SHORT_QUEUE_BYTES = 1024 * 1024;
 const QUEUE_FULL: Failed = Object.freeze({ kind: "failed", code: "overloaded" });
 const QUEUE_QUOTA_USED: Failed = Object.freeze({
   ...QUEUE_FULL,
@@ -60,10 +59,7 @@ export function checkQueue({ needs, reservation }: Candidate, resources: Resourc
   // Without per-user quotas (`user === null`), patches could thus fill the queue and block ordinary
   // publishes. So generated data is then ignored when checking a command that generates none.
   const usedBytes = ledger.bytes + (user === null && needs.causedBytes === 0 ? 0 : ledger.causedBytes);
-  // A short queue is far below any limit, so an ordinary message does not ask the other buffers.
-  const bytesMax =
-    usedBytes < SHORT_QUEUE_BYTES ? submitBytesMax : (resources.currentQueueLimit?.() ?? submitBytesMax);
-  const fullness = Math.max(usedBytes / bytesMax, ledger.commands / submitCommandsMax);
+  const fullness = Math.max(usedBytes / submitBytesMax, ledger.commands / submitCommandsMax);
   if (user === null) return fullness < 1 ? null : QUEUE_FULL;
   const held = ledger.queueOf(user);
   if (held !== undefined) {

@@ -1,7 +1,9 @@
 /** Tests that unread HTTP responses use a limited amount of memory in total, and that further requests wait at that limit. */
+
 import { IncomingMessage, ServerResponse } from "node:http";
 import { Socket } from "node:net";
 import { beforeEach, describe, expect, it } from "vitest";
+import { BufferPool } from "../../../src/base/limits/buffer-pool.js";
 import { limits } from "../../../src/base/limits/limits.js";
 import { ResponseBudget } from "../../../src/protocols/http/response-budget.js";
 import { HTTP_BUDGET_BYTES, HttpTestBroker, startHttpHost } from "../../support/http-host.js";
@@ -26,7 +28,7 @@ describe("the memory limit for unsent responses", () => {
   let budget: ResponseBudget;
   beforeEach(() => {
     clock = new ManualClock();
-    budget = new ResponseBudget(clock, 100 * MIB);
+    budget = new ResponseBudget(clock, new BufferPool(100 * MIB));
   });
 
   /** Requests `mib` MiB for a response. When the memory is granted, `mib` is appended to `made`. Call `done` to finish the response. */

@@ -5,7 +5,6 @@
  */
 import { promisify } from "node:util";
 import { expect, it, onTestFinished } from "vitest";
-import { SharedBudget } from "../../../src/base/limits/limits.js";
 import { createMetrics } from "../../../src/base/runtime/metrics.js";
 import { HttpListener } from "../../../src/protocols/http/server/listener.js";
 import { SocketBudget } from "../../../src/protocols/socket-budget.js";
@@ -109,39 +108,4 @@ it("a large publish over the connection limit still gets its 503", async () => {
   await inside.sendHead("GET /healthz HTTP/1.1", "Host: x").until((text) => text.includes("200 OK"));
   expect(await answerTo(host.port, LARGE_PUBLISH, LARGE)).toEqual([503, "too_many_connections"]);
   inside.close();
-});
-
-it("a node without spare memory under several loads refuses large bodies unread, and large pages", async () => {
-  let spareBytes = -1;
-  // The two loads are large enough for the largest reserve.
-  const reserveBytes = 54 * 2 ** 20;
-  const sharedBudget = new SharedBudget(2 ** 30, {
-    killedAtBytes: 2 ** 30,
-    monotonicMs: () => 0,
-    checkMemory: () => undefined,
-    residentBytes: () => 2 ** 30 - reserveBytes - spareBytes,
-  });
-  for (let load = 0; load < 2; load += 1)
-    sharedBudget.join({ bytesMax: 2 ** 30, bytesMin: 0, usedBytes: () => reserveBytes });
-  const host = await autoClose(startHttpHost({ sharedBudget, clock: new ManualClock() }));
-  const statusOf = async (request: RequestInit, query = ""): Promise<number> => {
-    const response = await fetch(`http://127.0.0.1:${host.port}/topics/a/messages${query}`, request);
-    await response.arrayBuffer();
-    return response.status;
-  };
-  const publish = (bytes: number) => statusOf({ method: "POST", body: LARGE.subarray(0, bytes) });
-  const history = (query: string) => statusOf({ method: "GET" }, query);
-  const raw = await RawConnection.open(host.port);
-  raw.sendHead(...LARGE_PUBLISH.slice(0, 2), "Content-Length: 500000");
-  await raw.until((text) => text.includes("too little free memory"));
-  raw.close();
-  expect([await publish(500_000), await publish(1_000)]).toEqual([503, 201]);
-  spareBytes = 500_000;
-  for (let picture = 0; picture < 2; picture += 1) expect(await publish(500_000)).toBe(201);
-  spareBytes = -1;
-  expect([await history("?last=1"), await history("?last=2")]).toEqual([200, 503]);
-  spareBytes = 1_900_000;
-  expect(await history("?last=2")).toBe(503);
-  spareBytes = 2_100_000;
-  expect(await history("?last=2")).toBe(200);
 });

@@ -1,9 +1,11 @@
 /** Tests the memory limit that all connections' buffers share, with real MQTT connections, WebSockets and event streams. */
+
 import { once } from "node:events";
 import { get, type IncomingMessage } from "node:http";
 import { connect, type Socket } from "node:net";
 import { expect, it, onTestFinished } from "vitest";
 import WebSocket from "ws";
+import { BufferPool } from "../../../src/base/limits/buffer-pool.js";
 import { systemClock } from "../../../src/base/runtime/clock.js";
 import { BufferBudget } from "../../../src/protocols/buffer-budget.js";
 import { autoClose } from "../../support/cleanup.js";
@@ -18,7 +20,7 @@ const LARGE_BYTES = 8e6;
 const UPLOAD = publishPacket("camera", Buffer.alloc(1e6), 1);
 
 async function servers(bytesMax: number) {
-  const buffers = new BufferBudget(systemClock, bytesMax);
+  const buffers = new BufferBudget(systemClock, new BufferPool(bytesMax));
   const broker = new HttpTestBroker();
   const mqtt = await autoClose(startMqtt({ buffers, broker }));
   const serveMqtt = mqtt.mqttServer.attach.bind(mqtt.mqttServer);

@@ -2,6 +2,7 @@
 
 import assert from "node:assert";
 import type { Identity } from "../../../src/base/access/model.js";
+import { BufferPool } from "../../../src/base/limits/buffer-pool.js";
 import type { Clock } from "../../../src/base/runtime/clock.js";
 import { silentLogger } from "../../../src/base/runtime/logger.js";
 import type { ProtocolMetrics } from "../../../src/base/runtime/metrics.js";
@@ -69,7 +70,7 @@ export function createSimEdge({
     payloadBytesMax: 1 << 20,
     connectionsMax: 1_000,
     autoCreate: true,
-    buffers: new BufferBudget({ monotonicMs: () => 0 }, Number.POSITIVE_INFINITY),
+    buffers: new BufferBudget({ monotonicMs: () => 0 }, new BufferPool()),
     sockets: new SocketBudget(1_000),
     sessionExpirySecondsMax: SESSION_NEVER_EXPIRES,
     keepAliveSecondsMax: 65_535,

@@ -1,8 +1,10 @@
 /** Tests `BodyReader`, which assembles a request body from its chunks. */
+
 import { IncomingMessage } from "node:http";
 import { Socket } from "node:net";
 import fc from "fast-check";
 import { describe, expect, it } from "vitest";
+import { BufferPool } from "../../../src/base/limits/buffer-pool.js";
 import { limits } from "../../../src/base/limits/limits.js";
 import { BodyReader } from "../../../src/protocols/http/request/body.js";
 import { ManualClock } from "../../support/manual-clock.js";
@@ -10,7 +12,7 @@ import { ManualClock } from "../../support/manual-clock.js";
 const BYTES_MAX = 64 * 2 ** 20;
 
 function newReader(clock = new ManualClock()): BodyReader {
-  return new BodyReader(clock, BYTES_MAX);
+  return new BodyReader(clock, new BufferPool(BYTES_MAX));
 }
 
 /** A chunked request whose chunks the test supplies. */

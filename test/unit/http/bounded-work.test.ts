@@ -1,10 +1,12 @@
 /** Tests the components that limit a request's memory use. test/integration/large-requests tests them in running nodes. */
+
 import { IncomingMessage, ServerResponse } from "node:http";
 import { Socket } from "node:net";
 import fc from "fast-check";
 import type { FastifyRequest } from "fastify";
 import { expect, it } from "vitest";
 import * as z from "zod";
+import { BufferPool } from "../../../src/base/limits/buffer-pool.js";
 import { limits } from "../../../src/base/limits/limits.js";
 import { BodyReader } from "../../../src/protocols/http/request/body.js";
 import { parseJsonBody } from "../../../src/protocols/http/request/json-body.js";
@@ -86,7 +88,7 @@ it("a body too large for the free heap is rejected with an error that names the 
 
 it("a body's memory stays reserved until the response ends, and one user cannot reserve it all", () => {
   const half = 1_000_000;
-  const bodies = new BodyReader(new ManualClock(), 4 * half);
+  const bodies = new BodyReader(new ManualClock(), new BufferPool(4 * half));
   const first = response();
   expect(bodies.reserve("a", first, half)).toBe(true);
   expect([..."abc"].map((user) => bodies.reserve(user, response(), half))).toEqual([false, true, false]);

@@ -1,7 +1,9 @@
 /** Tests that large uploads wait for memory and for commits, instead of being buffered or refused. */
+
 import { IncomingMessage } from "node:http";
 import { Socket } from "node:net";
 import { expect, it } from "vitest";
+import { BufferPool } from "../../../src/base/limits/buffer-pool.js";
 import { BodyReader } from "../../../src/protocols/http/request/body.js";
 import { UploadWatch } from "../../../src/protocols/http/server/connections.js";
 import { ManualClock } from "../../support/manual-clock.js";
@@ -11,7 +13,7 @@ const BYTES_MAX = 320 * CHUNK.length;
 
 function setUp() {
   const clock = new ManualClock();
-  const reader = new BodyReader(clock, BYTES_MAX);
+  const reader = new BodyReader(clock, new BufferPool(BYTES_MAX));
   const outcomes: unknown[] = [];
   /** Starts an upload. The returned function sends up to `count` chunks, and stops if the upload is paused. */
   const upload = (chunks: number, user = ""): ((count?: number) => void) => {

@@ -1,15 +1,17 @@
 /** Tests which connections are closed when their buffers exceed the shared memory limit, and how a send queue writes. */
+
 import { Writable } from "node:stream";
 import { setImmediate as nextTurn } from "node:timers/promises";
 import fc from "fast-check";
 import { expect, it } from "vitest";
+import { BufferPool } from "../../../src/base/limits/buffer-pool.js";
 import { BufferAccount, BufferBudget } from "../../../src/protocols/buffer-budget.js";
 import { SendQueue } from "../../../src/protocols/send-queue.js";
 import { ManualClock } from "../../support/manual-clock.js";
 
 function budgetOf(bytesMax: number) {
   const clock = new ManualClock();
-  const budget = new BufferBudget(clock, bytesMax);
+  const budget = new BufferBudget(clock, new BufferPool(bytesMax));
   const evicted: string[] = [];
   /** Simulates a connection that buffers `bytes`. The first word of `name` is its user. */
   function hold(name: string, bytes: number): BufferAccount {

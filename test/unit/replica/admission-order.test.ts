@@ -4,7 +4,7 @@ import { expect, it } from "vitest";
 import { limits } from "../../../src/base/limits/limits.js";
 import { decodeEnvelope } from "../../../src/commands/decode.js";
 import type { DiskStatus } from "../../../src/replica/admission/check.js";
-import { Reservation } from "../../../src/replica/admission/ledger.js";
+import type { Reservation } from "../../../src/replica/admission/ledger.js";
 import { DiskQuotas } from "../../../src/replica/disk/disk-quotas.js";
 import { Submitter } from "../../../src/replica/submitting/submitter.js";
 import type { Command } from "../../../src/state-machine/command.js";
@@ -97,17 +97,3 @@ it.each(["apply", "restore", "abandon", "timeout apply", "timeout restore", "tim
     ]);
   },
 );
-
-it("a queue of commands below its own limit is full when the other buffers leave it no more", () => {
-  const { machine } = withUsers();
-  let limitBytes = 32 * 2 ** 20;
-  const queueLimits = { submitBytesMax: limitBytes, submitCommandsMax: 1_000 };
-  const { admission, ledger } = admissionOf(() => machine, {
-    queueLimits,
-    currentQueueLimit: () => limitBytes,
-  });
-  ledger.add(Object.assign(new Reservation(null), { bytes: 24 * 2 ** 20 }));
-  expect(codeOf(admission.reserve(publish("new"), loginOf("ana")))).toBe("reserved");
-  limitBytes = 12 * 2 ** 20;
-  expect(codeOf(admission.reserve(publish("new"), loginOf("ana")))).toBe("overloaded");
-});

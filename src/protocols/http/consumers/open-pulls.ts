@@ -95,13 +95,8 @@ export class OpenPulls {
       max,
       waitMs,
       identity,
-      reserve: (messages, bytes, read) => {
-        const textBytes = messages * RECORD_BYTES + JSON_GROWTH * bytes;
-        return responseBudget.make(response, textBytes, () => {
-          responseBudget.assertMemoryFor(textBytes);
-          return read();
-        });
-      },
+      reserve: (messages, bytes, read) =>
+        responseBudget.make(response, messages * RECORD_BYTES + JSON_GROWTH * bytes, read),
     });
     const open: Open = { name: consumer.name, identity, response, cancel };
     const cancelExpiry = gate.atExpiry(identity, cancel);

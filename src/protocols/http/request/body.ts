@@ -6,12 +6,13 @@
  * Compressed bodies (RFC 9110, 8.4) are decompressed with bounded output and concurrency, so that a
  * decompression bomb exhausts neither memory nor the thread pool that writes the log.
  */
+
 import type { IncomingHttpHeaders, IncomingMessage, ServerResponse } from "node:http";
 import { brotliDecompress, gunzip, inflate, inflateRaw } from "node:zlib";
 import { systemCode } from "../../../../common/errors.js";
 import { FairQueue } from "../../../../common/fair-queue.js";
 import { invalid, JangadaError } from "../../../base/errors.js";
-import { type BudgetShare, SharedBudget, shortOfMemory } from "../../../base/limits/limits.js";
+import type { BufferPool } from "../../../base/limits/buffer-pool.js";
 import type { Cancel, Clock } from "../../../base/runtime/clock.js";
 import { UNPAUSED_BYTES_MAX, Upload, UploadQueue } from "../../upload-queue.js";
 
@@ -127,8 +128,8 @@ interface Incomplete {
 
 export class BodyReader {
   readonly #clock: Pick<Clock, "monotonicMs">;
-  readonly #bytesMax: number;
-  readonly #share: BudgetShare;
+  readonly #pool: BufferPool;
+  readonly #limitBytes: () => number;
   readonly #queue: UploadQueue;
   readonly #decompressions = new FairQueue(AT_ONCE_MAX);
   readonly #uploads = new Set<Incomplete>();
@@ -137,13 +138,11 @@ export class BodyReader {
   readonly #heldByUser = new Map<string, number>();
   readonly #reservations = new WeakMap<ServerResponse, { readonly user: string; readonly bytes: number }>();
 
-  /** `bytesMax` limits the total size of incomplete bodies. Complete ones may use another half of it. */
-  constructor(clock: Clock, bytesMax: number, shared = new SharedBudget()) {
+  constructor(clock: Clock, pool: BufferPool) {
     this.#clock = clock;
-    this.#bytesMax = bytesMax;
-    const usedBytes = (): number => this.#bytesUnderWay + this.#bytesHeld;
-    this.#share = shared.join({ bytesMax, bytesMin: bytesMax / 2, usedBytes });
-    this.#queue = new UploadQueue(clock, () => this.#share.limitBytes() - this.#bytesUnderWay);
+    this.#pool = pool;
+    this.#limitBytes = pool.join(() => this.#bytesUnderWay + this.#bytesHeld);
+    this.#queue = new UploadQueue(clock, () => this.#limitBytes() - this.#bytesUnderWay);
   }
 
   /** The total size of the request bodies that are still being received or decompressed. */
@@ -169,11 +168,6 @@ export class BodyReader {
     const length = announcedLength(request);
     if (length !== undefined && length > bytesMax) {
       refused(new JangadaError("payload_too_large"));
-      return;
-    }
-    // Refuse before the body is read, because reading it only to refuse it would fill the memory with garbage.
-    if (length !== undefined && length > UNPAUSED_BYTES_MAX && !this.#share.mayHandle(length)) {
-      refused(shortOfMemory());
       return;
     }
     if (length === 0 || (length === undefined && request.headers["transfer-encoding"] === undefined)) {
@@ -204,18 +198,16 @@ export class BodyReader {
 
   /**
    * Counts a fully received request body of size `bytes` against the memory limit for bodies, until
-   * `response` closes. Returns false, counting nothing, if it does not fit. Throws `overloaded` if the node is short
-   * of memory.
+   * `response` closes. Returns false, counting nothing, if it does not fit.
    */
   reserve(user: string, response: ServerResponse, bytes: number): boolean {
     // One user's request bodies, including this one, may total at most as much memory as is still free. A
     // user who sends many bodies is thus stopped at about half of the limit, which leaves space for other
     // users. A single body may exceed the limit, because its route has a limit of its own.
-    const freeBytes = this.#bytesHeld === 0 ? bytes : this.#bytesMax / 2 - this.#bytesHeld;
+    const freeBytes = this.#bytesHeld === 0 ? bytes : this.#pool.bytesMax / 2 - this.#bytesHeld;
     // Also refuse if the client has already disconnected. The reservation is released by the response's
     // `close` event, which will not fire again, so it would leak.
     if ((this.#heldByUser.get(user) ?? 0) + bytes > freeBytes || response.destroyed) return false;
-    if (!this.#share.mayHandle(bytes)) throw shortOfMemory();
     this.#countHeld(user, bytes);
     this.#reservations.set(response, { user, bytes });
     response.once("close", () => this.release(response));
@@ -227,7 +219,7 @@ export class BodyReader {
    * the memory for bodies is full.
    */
   hold(user: string, bytes: number): Cancel | null {
-    if (this.#bytesUnderWay > this.#share.limitBytes()) return null;
+    if (this.#bytesUnderWay > 0 && this.#bytesUnderWay + bytes > this.#limitBytes()) return null;
     const upload = new Upload(user, { pause: () => undefined, resume: () => undefined });
     this.#bytesUnderWay += bytes;
     if (bytes > UNPAUSED_BYTES_MAX) this.#queue.received(upload, bytes, 0);
@@ -302,7 +294,7 @@ export class BodyReader {
         return;
       }
       // A single body may exceed the total, because its route has a limit of its own.
-      if (this.#bytesUnderWay > Math.max(this.#share.limitBytes(), counted)) this.#slowest(upload).giveUp();
+      if (this.#bytesUnderWay > Math.max(this.#limitBytes(), counted)) this.#slowest(upload).giveUp();
       if ((length ?? pieces.length) > UNPAUSED_BYTES_MAX && this.#uploads.has(upload))
         this.#queue.received(queued, counted, (length ?? bytesMax) - pieces.length);
     };

@@ -9,7 +9,7 @@ import type { Warn } from "../../../../common/units.js";
 import { JangadaError } from "../../../base/errors.js";
 import { limits } from "../../../base/limits/limits.js";
 import type { NodeBroker, TopicView } from "../../../replica/broker.js";
-import { bodyBytes, type StoredMessage } from "../../../state-machine/message.js";
+import type { StoredMessage } from "../../../state-machine/message.js";
 import type { ReadPage } from "../../../store/message-store.js";
 import { FilterSet } from "../../../topics/filter-set.js";
 import { type ReplayWindow, SINCE_RULE, sinceOf, timeMsOf } from "../../replay-rules.js";
@@ -73,19 +73,14 @@ const historyPageSchema = z
   })
   .meta({ id: "HistoryPage" });
 
-/**
- * Sets the `Content-Type` and `Link` headers for a page of messages, and returns the response body. Throws
- * `overloaded` if the node is short of memory.
- */
+/** Sets the `Content-Type` and `Link` headers for a page of messages, and returns the response body. */
 export function pageText(
-  { broker, responseBudget }: HttpContext,
+  { broker }: HttpContext,
   reply: FastifyReply,
   type: string,
   page: HistoryPage,
 ): string | Buffer {
   const { messages, gap, nextAfter, previous, withPublisher } = page;
-  // The page's size is known only now. Its text is built in one step, in which it exists twice: in pieces and as a whole.
-  responseBudget.assertMemoryFor(2 * messages.reduce((bytes, message) => bytes + bodyBytes(message), 0));
   const isLines = type === NDJSON_TYPE;
   const text = new ResponseText();
   if (!isLines) text.add('{"messages":[');

@@ -2,9 +2,10 @@
  * Assembles the HTTP server from its listening ports, the Fastify router and the routes. Publishes and event
  * streams use Fastify at most for routing, and then work directly on Node's request and response objects.
  */
+
 import type { IncomingMessage } from "node:http";
 import type { Socket } from "node:net";
-import type { SharedBudget } from "../../../base/limits/limits.js";
+import type { BufferPool } from "../../../base/limits/buffer-pool.js";
 import { isLoopback } from "../../../config/hosts.js";
 import type { BufferBudget } from "../../buffer-budget.js";
 import type { ProtocolServer } from "../../protocol-server.js";
@@ -37,7 +38,7 @@ export interface HttpServerOptions extends Omit<HttpListenerOptions, "logger" | 
   /** The limit on connection buffer memory that all protocol servers share. */
   readonly buffers: BufferBudget;
   /** The budget that request bodies and responses share with the other buffers of the process. */
-  readonly sharedBudget?: SharedBudget;
+  readonly pool: BufferPool;
   /** Passes each new WebSocket connection to the MQTT server. */
   readonly serveMqtt: ServeMqtt;
 }
@@ -73,7 +74,7 @@ export class HttpServer implements ProtocolServer {
 
   constructor(options: HttpServerOptions, listener: HttpListener) {
     const cors = new Cors(options.corsOrigins);
-    const bodies = new BodyReader(options.clock, options.memoryBounds.httpBodyBytes, options.sharedBudget);
+    const bodies = new BodyReader(options.clock, options.pool);
     this.#context = {
       ...options,
       cors,
@@ -87,11 +88,7 @@ export class HttpServer implements ProtocolServer {
       isStopping: () => this.#isStopping,
       bodies,
       writeTurns: new WriteTurns({ ...options, writes: options.broker.writes, bodies }),
-      responseBudget: new ResponseBudget(
-        options.clock,
-        options.memoryBounds.httpResponseBytes,
-        options.sharedBudget,
-      ),
+      responseBudget: new ResponseBudget(options.clock, options.pool),
     };
     this.#listener = listener;
     this.#proxies = new ProxyWatch({ ...options, ...this.#context });

@@ -1,5 +1,6 @@
 /** Starts the MQTT server on a free port, with a fake broker that the test controls. */
 
+import { BufferPool } from "../../../../src/base/limits/buffer-pool.js";
 import { systemClock } from "../../../../src/base/runtime/clock.js";
 import { silentLogger } from "../../../../src/base/runtime/logger.js";
 import type { ProtocolMetrics, Total } from "../../../../src/base/runtime/metrics.js";
@@ -84,7 +85,7 @@ export async function startMqtt(
     payloadBytesMax: 1024 * 1024,
     connectionsMax: 1_000,
     autoCreate: true,
-    buffers: new BufferBudget({ monotonicMs: () => 0 }, Number.POSITIVE_INFINITY),
+    buffers: new BufferBudget({ monotonicMs: () => 0 }, new BufferPool()),
     sockets: new SocketBudget(Number.POSITIVE_INFINITY),
     sessionExpirySecondsMax: SESSION_NEVER_EXPIRES,
     keepAliveSecondsMax: 65_535,
