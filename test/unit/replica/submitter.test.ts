@@ -169,7 +169,7 @@ describe("Submitter", () => {
 
   test("ends a batch before its commands would write more data than the state machine allows per batch", () => {
     const submitter = create({ submitBytesMax: 1e9, proposalsInFlightMax: 4 });
-    for (const [text, causedBytes] of Object.entries({ a: 4e5, b: 4e5, c: 4e6 }))
+    for (const [text, causedBytes] of Object.entries({ a: 1e5, b: 1e5, c: 4e6 }))
       submitAs(submitter, publish(text), null, causedBytes);
     clock.run();
     expect(proposed.map(payloadsOf)).toEqual([["a", "b"], ["c"]]);
@@ -202,7 +202,7 @@ describe("Submitter", () => {
     { where: "a quick cluster", commitMs: 0.1, isAlone: false, batches: ["0", "1.25", "2.5", "3.75"] },
     { where: "a node alone", commitMs: 8, isAlone: true, batches: ["0"] },
   ])("in $where, proposes batches that end with the commands submitted at $batches ms", (each) => {
-    const submitter = create({ proposalsInFlightMax: 4 }, each.isAlone);
+    const submitter = create({ proposalsInFlightMax: 4, queueWorkMax: 1e6 }, each.isAlone);
     submit(submitter, "timed");
     clock.run();
     clock.monotonicMs = () => each.commitMs;

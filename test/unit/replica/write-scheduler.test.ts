@@ -35,7 +35,7 @@ function setUp() {
   }
   const advance = (): void => {
     writes.advance();
-    clock.advance(10);
+    while (clock.hasSoon) clock.turn();
   };
   return { node, writes, served, Writer, advance };
 }
