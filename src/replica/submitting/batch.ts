@@ -29,7 +29,7 @@ export interface Batch {
    * commit, in the order of the commands.
    */
   readonly reservations: readonly Reservation[];
-  /** The work of its commands, and the same with that of the batches which were ahead of it when it was closed. */
+  /** The work of its commands, and the same with that of the batches which were ahead of it when it was begun. */
   readonly work: number;
   readonly queuedWork: number;
   readonly begunMs: number;

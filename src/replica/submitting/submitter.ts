@@ -48,6 +48,8 @@ export class Submitter {
   #waiting: Done[] = [];
   #reservations: Reservation[] = [];
   #begunMs = 0;
+  /** The work that was waiting for its commit when the open batch was begun. */
+  #aheadWork = 0;
   #follows = false;
   #openWork = 0;
   #openCausedBytes = 0;
@@ -304,6 +306,7 @@ export class Submitter {
     const { clock, origin, incarnation } = this.#options;
     if (this.#incarnation === 0) this.#incarnation = incarnation();
     this.#begunMs = clock.monotonicMs();
+    this.#aheadWork = this.#options.ledger.work;
     const deadline = this.#options.hasDeadlines?.() ? this.#deadline() : undefined;
     this.#follows = deadline?.follows ?? false;
     this.#encoder.begin(origin, this.#incarnation, deadline, this.#options.recordsPublishers?.());
@@ -330,7 +333,7 @@ export class Submitter {
       waiting: this.#waiting,
       reservations: this.#reservations,
       work: this.#openWork,
-      queuedWork: this.#options.ledger.work,
+      queuedWork: this.#aheadWork + this.#openWork,
       begunMs: this.#begunMs,
       follows: this.#follows,
       proposedMs: 0,
