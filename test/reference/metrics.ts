@@ -14,7 +14,8 @@ const SECTIONS = Object.entries({
   Problems: /^jangada_(node_)?problems/,
   "Messages and topics":
     /^jangada_(message|publish|delivery|topic|retained|queued|refused|requests|commands)/,
-  "Clients and sessions": /^jangada_(connections|subscriptions|session|share|wills|presence|lag|client|writers)/,
+  "Clients and sessions":
+    /^jangada_(connections|subscriptions|session|share|wills|presence|lag|client|writers)/,
   "Consumers, webhooks and bridges": /^jangada_(consumer|bridge)/,
   "Alarms and delayed messages": /^jangada_(alarm|delayed)/,
   "Users, authentication and TLS": /^jangada_(user|limited|login|jwks|tls)/,
