@@ -77,8 +77,10 @@ export class UploadQueue {
   /** Records an upload's progress, and pauses it if the node has no capacity for more. */
   received(upload: Upload, heldBytes: number, missingBytes: number): void {
     this.#count(upload, heldBytes, missingBytes);
+    // An upload never overtakes paused ones, or each client's next upload could take the memory of its last for ever.
+    const mustQueue = this.#isCrowded || this.#paused.size > 0;
     if (missingBytes === 0) this.#leave(upload);
-    else if (this.#isCrowded && !upload.isWaiting && !this.#admitted.has(upload)) {
+    else if (mustQueue && !upload.isWaiting && !this.#admitted.has(upload)) {
       upload.source.pause();
       upload.pausedAtMs = this.#clock.monotonicMs();
       this.#paused.add(upload, missingBytes);

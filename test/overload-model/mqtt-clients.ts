@@ -65,7 +65,8 @@ export class MqttFlooder {
     this.#stream = connect(
       place,
       () => undefined,
-      () => void place.clock.soon(() => this.#send()),
+      // Node reads its sockets before it runs the tasks that `clock.soon` has scheduled.
+      () => queueMicrotask(() => this.#send()),
     );
   }
 

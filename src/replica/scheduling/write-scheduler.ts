@@ -107,7 +107,7 @@ export class WriteScheduler {
     else this.#order.remove(sender);
   }
 
-  /** Records that a batch was applied after `waitMs`. `queuedWork` is its `work` and what was ahead of it. */
+  /** Records that a batch was applied. `queuedWork` is its `work` and what was ahead of it, which took `waitMs`. */
   applied(work: number, queuedWork: number, waitMs: number): void {
     this.#untilLastTurnWork -= work;
     this.#limit.measured(queuedWork, waitMs);

@@ -8,6 +8,15 @@ import type { Reservation } from "../admission/ledger.js";
 export type Done = (result: CommandResult) => void;
 
 /**
+ * The work that was waiting for its commit when a batch was begun, and since when the cluster has been busy with it.
+ * Without that time, a batch behind a large one that is almost done would suggest a very fast cluster.
+ */
+export interface Ahead {
+  readonly work: number;
+  readonly sinceMs: number;
+}
+
+/**
  * A finished batch of commands. Its commands never change, because it may be proposed several times and any
  * of those copies may be applied.
  */
@@ -29,9 +38,9 @@ export interface Batch {
    * commit, in the order of the commands.
    */
   readonly reservations: readonly Reservation[];
-  /** The work of its commands, and the same with that of the batches which were ahead of it when it was begun. */
+  /** The work of its commands. */
   readonly work: number;
-  readonly queuedWork: number;
+  readonly ahead: Ahead;
   readonly begunMs: number;
   /**
    * Whether this batch of commands was started while callers were still waiting for the previous batch. If

@@ -16,7 +16,7 @@ import { type Applied, type CommandResult, LATE } from "../../state-machine/effe
 import type { Reservation } from "../admission/ledger.js";
 import { messagesIn, workOf } from "../scheduling/work.js";
 import { WriteScheduler } from "../scheduling/write-scheduler.js";
-import { type Batch, type Callers, type Done, markedPayload, takeCallers } from "./batch.js";
+import { type Ahead, type Batch, type Callers, type Done, markedPayload, takeCallers } from "./batch.js";
 import { CHECK_MS, LossDetector, PROBE_SEQUENCE } from "./loss-detector.js";
 import type { SubmitterOptions } from "./submitter-options.js";
 
@@ -48,8 +48,9 @@ export class Submitter {
   #waiting: Done[] = [];
   #reservations: Reservation[] = [];
   #begunMs = 0;
-  /** The work that was waiting for its commit when the open batch was begun. */
-  #aheadWork = 0;
+  /** When a batch was last applied, or the queue last ceased to be empty. */
+  #progressMs = 0;
+  #ahead: Ahead = { work: 0, sinceMs: 0 };
   #follows = false;
   #openWork = 0;
   #openCausedBytes = 0;
@@ -163,7 +164,8 @@ export class Submitter {
     const followers = applied.isLate ? this.#takeFollowers() : [];
     const { clock, publishSeconds, isAlone, limits } = this.#options;
     const nowMs = clock.monotonicMs();
-    this.writes.applied(batch.work, batch.queuedWork, nowMs - batch.begunMs);
+    this.#progressMs = nowMs;
+    this.writes.applied(batch.work, batch.ahead.work + batch.work, nowMs - batch.ahead.sinceMs);
     publishSeconds.observe((nowMs - batch.begunMs) / 1000);
     this.#respond(batch, (index) => applied.results[index]);
     for (const follower of followers) this.#respond(follower, () => LATE);
@@ -303,10 +305,11 @@ export class Submitter {
   }
 
   #begin(): void {
-    const { clock, origin, incarnation } = this.#options;
+    const { clock, origin, incarnation, ledger } = this.#options;
     if (this.#incarnation === 0) this.#incarnation = incarnation();
     this.#begunMs = clock.monotonicMs();
-    this.#aheadWork = this.#options.ledger.work;
+    if (ledger.work === 0) this.#progressMs = this.#begunMs;
+    this.#ahead = { work: ledger.work, sinceMs: this.#progressMs };
     const deadline = this.#options.hasDeadlines?.() ? this.#deadline() : undefined;
     this.#follows = deadline?.follows ?? false;
     this.#encoder.begin(origin, this.#incarnation, deadline, this.#options.recordsPublishers?.());
@@ -333,7 +336,7 @@ export class Submitter {
       waiting: this.#waiting,
       reservations: this.#reservations,
       work: this.#openWork,
-      queuedWork: this.#aheadWork + this.#openWork,
+      ahead: this.#ahead,
       begunMs: this.#begunMs,
       follows: this.#follows,
       proposedMs: 0,
