@@ -148,7 +148,8 @@ export class WriteScheduler {
     const ownWaiting = this.#order.waitingOf(sender.user);
     const otherWaitingUsers = this.#order.waitingUsers - Math.sign(ownWaiting);
     const userShare = (LIGHT_RATIO * this.#limit.work) / (this.#roundOfUser.size + otherWaitingUsers);
-    const share = userShare / (ofUser.senders + ownWaiting);
+    // Work says nothing about the memory and the topics that commands reserve, so only the smallest share is safe then.
+    const share = this.#options.ledger.isCrowded ? 0 : userShare / (ofUser.senders + ownWaiting);
     const roundWork = sender.roundWork + work;
     if (roundWork > Math.max(SHARE_WORK_MIN, share)) return false;
     if (roundWork > share) {
