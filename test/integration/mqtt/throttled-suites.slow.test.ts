@@ -8,6 +8,7 @@ import { NO_LIMITS } from "../../../src/base/access/model.js";
 import { Permissions } from "../../../src/base/access/permissions.js";
 import { systemClock } from "../../../src/base/runtime/clock.js";
 import { Client } from "../../../src/protocols/mqtt/client.js";
+import { Handover } from "../../../src/protocols/mqtt/handover.js";
 import { Gate } from "../../../src/services/security/gate.js";
 import { bytes } from "./support/raw-client.js";
 
@@ -42,9 +43,14 @@ function addBacklog(client: Client): void {
   const frozen = vi.spyOn(systemClock, "monotonicMs").mockReturnValue(systemClock.monotonicMs());
   while (account.waitMs === 0) account.publish(1, 0);
   const { slowed } = account;
-  for (let i = 0; i < BACKLOG; i += 1) frame.call(client, 0x30, FILLER, 0, FILLER.length, 0);
+  // A session that comes from another node queues its publishes until that node has submitted its own.
+  const handover = vi.spyOn(Handover.prototype, "isWaiting", "get");
+  for (let i = 0; i < BACKLOG && client.admits(0x30, FILLER.length); i += 1)
+    frame.call(client, 0x30, FILLER, 0, FILLER.length, 0);
   frozen.mockRestore();
-  throttled.set(client, throttled.get(client) || account.slowed > slowed);
+  const isQueued = account.slowed > slowed || handover.mock.results.some(({ value }) => value === true);
+  handover.mockRestore();
+  throttled.set(client, throttled.get(client) || isQueued);
 }
 
 beforeEach(() => {
