@@ -7,7 +7,7 @@ import { assertInvariant, PAUSED } from "../base/errors.js";
 import { BufferPool, poolBytesOf } from "../base/limits/buffer-pool.js";
 import { limits, waitingRequestsWithin } from "../base/limits/limits.js";
 import { type Clock, keepAlive, systemClock } from "../base/runtime/clock.js";
-import { containerBytes, givenMemory } from "../base/runtime/given-memory.js";
+import { givenMemory, processBytes, shareMemory } from "../base/runtime/given-memory.js";
 import type { Logger } from "../base/runtime/logger.js";
 import { collectWhenIdle, guardMemory } from "../base/runtime/memory-guard.js";
 import { createMetrics, type ProtocolMetrics } from "../base/runtime/metrics.js";
@@ -179,7 +179,8 @@ export class Front {
     const clientEvents = new ClientEvents(systemClock, eventBytesWithin(givenMemory().heapBytes));
     const stalls = new StallSensor(systemClock, { meter: systemThreadMeter, logger, metrics });
     const { totalBytes } = ownMemory(config);
-    const guard = guardMemory(systemClock, containerBytes() / (workerCount(config) + 1));
+    shareMemory(workerCount(config) + 1);
+    const guard = guardMemory(systemClock, processBytes());
     const checkMemory = guard.check;
     const pool = new BufferPool(poolBytesOf(totalBytes, payloadLimit(config)), checkMemory);
     this.parts = {

@@ -9,7 +9,7 @@ import { asError, FatalError } from "../../common/errors.js";
 import { nodeDisk } from "../../common/node-disk.js";
 import { systemScheduler } from "../../common/scheduler.js";
 import { systemClock } from "../base/runtime/clock.js";
-import { containerBytes } from "../base/runtime/given-memory.js";
+import { processBytes } from "../base/runtime/given-memory.js";
 import { guardMemory } from "../base/runtime/memory-guard.js";
 import { tuneThread } from "../base/runtime/tune-thread.js";
 import { inlineMaintenanceRunner, type MaintenanceTask, type MaintenanceTaskKind } from "./maintenance.js";
@@ -89,7 +89,7 @@ try {
   // Ignore the error: a sandbox may forbid changing the priority, and the tasks work without it.
 }
 tuneThread();
-guardMemory(systemClock, containerBytes());
+guardMemory(systemClock, processBytes());
 parentPort?.on("message", (order: MaintenanceRequest) => {
   if ("job" in order) void work(order.id, order.kind, order.job);
   else paused.get(order.id)?.(order.goesOn);

@@ -87,6 +87,19 @@ export function containerBytes(): number {
   return Math.min(enforcedBytes(), Number(getEnvironmentData(CHOSEN_BYTES) ?? Number.POSITIVE_INFINITY));
 }
 
+/** The key of the number of the node's processes in the data that new threads inherit. */
+const PROCESSES = "jangada.processes";
+
+/** Tells this thread, and those that it starts later, how many processes share `containerBytes`. */
+export function shareMemory(processes: number): void {
+  setEnvironmentData(PROCESSES, processes);
+}
+
+/** Returns this process's part of `containerBytes`. */
+export function processBytes(): number {
+  return containerBytes() / Number(getEnvironmentData(PROCESSES) ?? 1);
+}
+
 /**
  * Returns the process's memory limit as Node.js reports it, or `Infinity` if there is none. A soft limit
  * counts as none, because the process may exceed it.
