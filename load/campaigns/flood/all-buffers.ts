@@ -18,7 +18,7 @@ import { ProxyNetwork } from "../../lib/proxy-network.js";
 import { delay, inParallel } from "../../lib/support.js";
 import { Campaign, PATIENCE_MS, runCases, until } from "../harness/campaign.js";
 import { Fleet } from "../memory/fleet.js";
-import { BufferWatch, TOGETHER } from "./buffer-watch.js";
+import { BufferWatch, TOGETHER, WRITE_QUEUE } from "./buffer-watch.js";
 import { LimitedTestbed } from "./limited-testbed.js";
 import { assertRecovered, MixedLoad, PICTURE_BYTES } from "./mixed-load.js";
 import { readResponsesLate, readStreamLate, uploadOverHttp, uploadOverMqtt } from "./slow-clients.js";
@@ -66,7 +66,7 @@ function loadsOf({ http, mqtt }: ClusterNode, other: ClusterNode, mixed: MixedLo
       fills: "buffers_used_bytes",
     },
     "http-uploads": {
-      clients: 42,
+      clients: 64,
       work: () => mixed.sendPictureWith((payload) => uploadOverHttp(http, PICTURES, payload)),
       fills: "buffers_upload_bytes",
     },
@@ -75,7 +75,7 @@ function loadsOf({ http, mqtt }: ClusterNode, other: ClusterNode, mixed: MixedLo
       work: () => mixed.moveCars(other.http).then(() => true),
       fills: "buffers_latest_bytes",
     },
-    batches: { clients: 20, work: () => mixed.sendBatch(http), fills: "commands_pending_bytes" },
+    batches: { clients: 20, work: () => mixed.sendBatch(http), fills: WRITE_QUEUE },
     charts: { clients: 12, work: () => readResponsesLate(http, mixed.chartPath, 3) },
     history: {
       clients: 5,

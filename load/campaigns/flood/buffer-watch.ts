@@ -11,6 +11,8 @@ const MIB = 1024 * 1024;
 const FILLED_RATIO = 0.7;
 /** The name for the sum of all gauges in one scrape. */
 export const TOGETHER = "together";
+/** The queue of uncommitted commands has no fixed size. It is full while this gauge counts a client that waits. */
+export const WRITE_QUEUE = "writers_waiting";
 const SCRAPE_PAUSE_MS = 100;
 const RESIDENT_PERIOD_MS = 10;
 
@@ -29,6 +31,7 @@ export class BufferWatch {
   readonly #limitsMib: Record<string, number>;
   readonly #peaksMib = new Map<string, number>();
   readonly #timer: NodeJS.Timeout;
+  #hasWriterWaited = false;
   #isStopped = false;
 
   constructor(node: ClusterNode, groups: MemoryGroups, memoryMib: number) {
@@ -47,6 +50,10 @@ export class BufferWatch {
 
   /** Throws unless a gauge came close to its limit. The buffers `TOGETHER` must have reached the largest limit. */
   assertFilled(gauge: string): void {
+    if (gauge === WRITE_QUEUE) {
+      assert(this.#hasWriterWaited, "no writer had to wait for its turn");
+      return;
+    }
     const limitMib = this.#limitsMib[gauge];
     const wantedMib =
       limitMib === undefined ? Math.max(...Object.values(this.#limitsMib)) : FILLED_RATIO * limitMib;
@@ -76,6 +83,7 @@ export class BufferWatch {
         togetherMib += mib;
       }
       this.#record(TOGETHER, togetherMib);
+      this.#hasWriterWaited ||= mibOf(`jangada_${WRITE_QUEUE}`) > 0;
       this.#record("heap", mibOf("nodejs_heap_size_used_bytes"));
       await delay(SCRAPE_PAUSE_MS);
     }
