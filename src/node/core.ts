@@ -55,6 +55,8 @@ interface AnyCore {
  */
 export function createCore(ports: CorePorts): Core {
   const member = new LocalMember(ports, (upstream) => createServing(ports, upstream));
+  // Installing a snapshot loads a whole new state, and cannot wait for the clients' buffers to drain.
+  ports.pool?.shrinkWhile(() => member.raft.isReceivingSnapshot);
   return { ports, member, half: member, serving: member.serving };
 }
 

@@ -3,6 +3,7 @@
  * and uncommitted commands. Each kind may take what the others leave, and a quarter of the pool in any case.
  */
 import { assertInvariant } from "../../../common/errors.js";
+import { JangadaError } from "../errors.js";
 import { limits } from "./limits.js";
 
 const MIB = 1024 * 1024;
@@ -11,6 +12,8 @@ const MEMORY_RATIO = 1 / 8;
 const POOL_BYTES_MIN = 24 * MIB;
 /** The fraction of the pool that one kind of buffer may use however full the others are, so that none is starved. */
 const RESERVED_RATIO = 1 / 4;
+/** The fraction of the pool that each kind of buffer may use while the node needs the memory for itself. */
+const SHRUNK_RATIO = 1 / 8;
 /** A payload can be seven times as large in an event stream. */
 const PAYLOADS_MIN = 8;
 /** Large uploads take turns when they hold this much, and none starts while the complete ones do. */
@@ -40,6 +43,7 @@ export class BufferPool {
   readonly reservedBytes: number;
   readonly #onGrowth: () => void;
   readonly #usages: (() => number)[] = [];
+  #isShrunk = (): boolean => false;
 
   /** `onGrowth` is called whenever a buffer asks for its limit, so that a burst's garbage can be collected in time. */
   constructor(bytesMax = Number.POSITIVE_INFINITY, onGrowth = (): void => undefined) {
@@ -48,11 +52,26 @@ export class BufferPool {
     this.#onGrowth = onGrowth;
   }
 
+  /** Shrinks the pool while `isNeeded` returns true, for work that needs much memory and cannot wait. */
+  shrinkWhile(isNeeded: () => boolean): void {
+    this.#isShrunk = isNeeded;
+  }
+
+  /** Returns the error for one body or response that is too large now. Usually it may exceed the limit if it is alone. */
+  refusalOf(bytes: number): JangadaError | null {
+    if (bytes <= SHRUNK_RATIO * this.bytesMax || !this.#isShrunk()) return null;
+    return new JangadaError(
+      "overloaded",
+      "the node is catching up, and has no memory for a request of this size meanwhile: try again later, or use another node",
+    );
+  }
+
   /** Adds a kind of buffer, given a function for its size. Returns a function for its current limit. */
   join(usedBytes: () => number): () => number {
     this.#usages.push(usedBytes);
     return () => {
       this.#onGrowth();
+      if (this.#isShrunk()) return SHRUNK_RATIO * this.bytesMax;
       const ofOthers = this.#usages.reduce((sum, usage) => (usage === usedBytes ? sum : sum + usage()), 0);
       return Math.max(this.reservedBytes, this.bytesMax - ofOthers);
     };

@@ -42,6 +42,7 @@ function budgetExceeded(): JangadaError {
 
 export class ResponseBudget {
   readonly #clock: Clock;
+  readonly #pool: BufferPool;
   readonly #limitBytes: () => number;
   /** The responses that clients have not finished reading, oldest first. */
   readonly #unread = new Map<ServerResponse, UnreadResponse>();
@@ -55,6 +56,7 @@ export class ResponseBudget {
 
   constructor(clock: Clock, pool: BufferPool) {
     this.#clock = clock;
+    this.#pool = pool;
     this.#limitBytes = pool.join(() => this.#bytes);
   }
 
@@ -70,6 +72,8 @@ export class ResponseBudget {
    */
   async make<T>(response: ServerResponse, bytes: number, make: () => Promise<T>): Promise<T> {
     if (bytes <= SMALL_RESPONSE_BYTES) return make();
+    const refusal = this.#pool.refusalOf(bytes);
+    if (refusal !== null) throw refusal;
     if (this.#waiting.size > 0 || !this.#take(bytes)) await this.#waitForCapacity(response, bytes);
     try {
       return await make();

@@ -62,3 +62,13 @@ it.each([
 ])("with %i MiB and payloads of %i MiB, the pool has %i MiB", (memoryMib, payloadMib, poolMib) => {
   expect(poolBytesOf(memoryMib * MIB, payloadMib * MIB)).toBe(poolMib * MIB);
 });
+
+test("a shrunk pool gives each buffer an eighth, and refuses a larger request even if it is alone", () => {
+  const pool = new BufferPool(800);
+  const limit = pool.join(() => 0);
+  let isInstalling = true;
+  pool.shrinkWhile(() => isInstalling);
+  expect([limit(), pool.refusalOf(100), pool.refusalOf(101)?.code]).toEqual([100, null, "overloaded"]);
+  isInstalling = false;
+  expect([limit(), pool.refusalOf(900)]).toEqual([800, null]);
+});

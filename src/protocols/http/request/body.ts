@@ -170,6 +170,11 @@ export class BodyReader {
       refused(new JangadaError("payload_too_large"));
       return;
     }
+    const refusal = this.#pool.refusalOf(length ?? 0);
+    if (refusal !== null) {
+      refused(refusal);
+      return;
+    }
     if (length === 0 || (length === undefined && request.headers["transfer-encoding"] === undefined)) {
       request.resume();
       taken(EMPTY);
