@@ -63,7 +63,7 @@ it.each([
   expect(poolBytesOf(memoryMib * MIB, payloadMib * MIB)).toBe(poolMib * MIB);
 });
 
-test("a shrunk pool gives each buffer an eighth, and refuses a larger request even if it is alone", () => {
+it("a shrunk pool gives each buffer an eighth, and refuses a larger request even if it is alone", () => {
   const pool = new BufferPool(800);
   const limit = pool.join(() => 0);
   let isInstalling = true;
