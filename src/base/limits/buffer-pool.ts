@@ -1,6 +1,7 @@
 /**
  * The memory for the buffers that clients fill: the input and output of connections, request bodies, large responses
- * and uncommitted commands. Each kind may take what the others leave, and a quarter of the pool in any case.
+ * and uncommitted commands. Each kind may take what the others leave, or a quarter of the pool. Beside other loads it
+ * grows only into memory that is measured to be spare, because the pool's size ignores the state and the garbage.
  */
 import { assertInvariant } from "../../../common/errors.js";
 import { JangadaError } from "../errors.js";
@@ -12,8 +13,13 @@ const MEMORY_RATIO = 1 / 8;
 const POOL_BYTES_MIN = 24 * MIB;
 /** The fraction of the pool that one kind of buffer may use however full the others are, so that none is starved. */
 const RESERVED_RATIO = 1 / 4;
-/** The fraction of the pool that each kind of buffer may use while the node needs the memory for itself. */
-const SHRUNK_RATIO = 1 / 8;
+/** The fraction of the pool that one kind of buffer may use even if no memory is spare, so that small messages flow. */
+const LEAST_RATIO = 1 / 16;
+/** The free memory that the buffers leave, as a fraction of all memory and at most. */
+const MARGIN_RATIO = 1 / 5;
+const MARGIN_BYTES_MAX = 56 * MIB;
+/** Buffers that hold no more than this are not a load. */
+const IDLE_BYTES_MAX = MIB;
 /** A payload can be seven times as large in an event stream. */
 const PAYLOADS_MIN = 8;
 /** Large uploads take turns when they hold this much, and none starts while the complete ones do. */
@@ -37,32 +43,39 @@ export function poolBytesOf(totalBytes: number, payloadBytesMax: number): number
   return Math.max(POOL_BYTES_MIN, Math.floor(MEMORY_RATIO * totalBytes), PAYLOADS_MIN * payloadBytesMax);
 }
 
+/** Returns how much of a process's free memory the buffers may take. The rest is for the copies and garbage of their data. */
+export function spareBytesOf(freeBytes: number, totalBytes: number): number {
+  return freeBytes - Math.min(MARGIN_BYTES_MAX, MARGIN_RATIO * totalBytes);
+}
+
 export class BufferPool {
   readonly bytesMax: number;
   /** The size up to which one kind of buffer need not ask for its limit. */
   readonly reservedBytes: number;
-  readonly #onGrowth: () => void;
+  readonly #leastBytes: number;
+  readonly #spareBytes: () => number;
   readonly #usages: (() => number)[] = [];
-  #isShrunk = (): boolean => false;
+  #isMemoryNeeded = (): boolean => false;
 
-  /** `onGrowth` is called whenever a buffer asks for its limit, so that a burst's garbage can be collected in time. */
-  constructor(bytesMax = Number.POSITIVE_INFINITY, onGrowth = (): void => undefined) {
+  /** `spareBytes` measures the memory (see `spareBytesOf`), and may collect a burst's garbage first. */
+  constructor(bytesMax = Number.POSITIVE_INFINITY, spareBytes = (): number => Number.POSITIVE_INFINITY) {
     this.bytesMax = bytesMax;
     this.reservedBytes = RESERVED_RATIO * bytesMax;
-    this.#onGrowth = onGrowth;
+    this.#leastBytes = LEAST_RATIO * bytesMax;
+    this.#spareBytes = spareBytes;
   }
 
-  /** Shrinks the pool while `isNeeded` returns true, for work that needs much memory and cannot wait. */
+  /** Treats no memory as spare while `isNeeded` returns true, for work that needs much of it and cannot wait. */
   shrinkWhile(isNeeded: () => boolean): void {
-    this.#isShrunk = isNeeded;
+    this.#isMemoryNeeded = isNeeded;
   }
 
-  /** Returns the error for one body or response that is too large now. Usually it may exceed the limit if it is alone. */
+  /** Returns the error for a body or response that is too large now. It exists twice while it is parsed or built. */
   refusalOf(bytes: number): JangadaError | null {
-    if (bytes <= SHRUNK_RATIO * this.bytesMax || !this.#isShrunk()) return null;
+    if (bytes <= this.#leastBytes || 2 * bytes <= this.#growthBytesMax(this.#usedBesides(null))) return null;
     return new JangadaError(
       "overloaded",
-      "the node is catching up, and has no memory for a request of this size meanwhile: try again later, or use another node",
+      "the node has too little free memory for a request of this size: try again later, or give it more memory",
     );
   }
 
@@ -70,10 +83,20 @@ export class BufferPool {
   join(usedBytes: () => number): () => number {
     this.#usages.push(usedBytes);
     return () => {
-      this.#onGrowth();
-      if (this.#isShrunk()) return SHRUNK_RATIO * this.bytesMax;
-      const ofOthers = this.#usages.reduce((sum, usage) => (usage === usedBytes ? sum : sum + usage()), 0);
-      return Math.max(this.reservedBytes, this.bytesMax - ofOthers);
+      const ofOthers = this.#usedBesides(usedBytes);
+      const byMemory = Math.max(this.#leastBytes, usedBytes() + this.#growthBytesMax(ofOthers));
+      return Math.min(byMemory, Math.max(this.reservedBytes, this.bytesMax - ofOthers));
     };
+  }
+
+  #usedBesides(own: (() => number) | null): number {
+    return this.#usages.reduce((sum, usage) => (usage === own ? sum : sum + usage()), 0);
+  }
+
+  /** A load that has the pool to itself always fits, so that a node with a large state still serves it. */
+  #growthBytesMax(ofOthers: number): number {
+    const spareBytes = this.#spareBytes();
+    if (this.#isMemoryNeeded()) return Number.NEGATIVE_INFINITY;
+    return ofOthers > IDLE_BYTES_MAX ? spareBytes : Number.POSITIVE_INFINITY;
   }
 }

@@ -58,6 +58,8 @@ export interface MemoryGuard {
    * because a burst can fill the margin within one turn of the event loop, before any timer runs.
    */
   readonly check: () => void;
+  /** Does the same as `check`, and returns the memory that was free at the last measurement. */
+  readonly freeBytes: () => number;
   readonly stop: Cancel;
 }
 
@@ -108,6 +110,10 @@ export function guardMemory(clock: Clock, limitBytes: number, ports: MemoryPorts
   let cancel = clock.after(0, () => void checkByTimer());
   return {
     check,
+    freeBytes() {
+      check();
+      return limitBytes - usedBytes;
+    },
     stop() {
       isStopped = true;
       cancel();

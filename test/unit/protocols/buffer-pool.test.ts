@@ -63,12 +63,20 @@ it.each([
   expect(poolBytesOf(memoryMib * MIB, payloadMib * MIB)).toBe(poolMib * MIB);
 });
 
-it("a shrunk pool gives each buffer an eighth, and refuses a larger request even if it is alone", () => {
-  const pool = new BufferPool(800);
-  const limit = pool.join(() => 0);
-  let isInstalling = true;
-  pool.shrinkWhile(() => isInstalling);
-  expect([limit(), pool.refusalOf(100), pool.refusalOf(101)?.code]).toEqual([100, null, "overloaded"]);
-  isInstalling = false;
-  expect([limit(), pool.refusalOf(900)]).toEqual([800, null]);
+it("beside another load, a buffer grows only into spare memory, and keeps a sixteenth of the pool", () => {
+  const node = { spareMib: 3, otherMib: 0, isInstalling: false };
+  const pool = new BufferPool(32 * MIB, () => node.spareMib * MIB);
+  pool.shrinkWhile(() => node.isInstalling);
+  pool.join(() => node.otherMib * MIB);
+  const limit = pool.join(() => MIB / 2);
+  const state = () => [limit() / MIB, pool.refusalOf(2 * MIB)?.code, pool.refusalOf(8 * MIB)?.code];
+  expect(state()).toEqual([32, undefined, undefined]);
+  node.otherMib = 2;
+  expect(state()).toEqual([3.5, undefined, "overloaded"]);
+  node.spareMib = -9;
+  expect(state()).toEqual([2, undefined, "overloaded"]);
+  node.spareMib = 100;
+  expect(state()).toEqual([30, undefined, undefined]);
+  node.isInstalling = true;
+  expect(state()).toEqual([2, undefined, "overloaded"]);
 });
