@@ -18,8 +18,8 @@ const LEAST_RATIO = 1 / 16;
 /** The free memory that the buffers leave, as a fraction of all memory and at most. */
 const MARGIN_RATIO = 1 / 5;
 const MARGIN_BYTES_MAX = 56 * MIB;
-/** Buffers that hold no more than this are not a load. */
-const IDLE_BYTES_MAX = MIB;
+/** Other buffers that hold no more than this are not another load, because one load's commands can take as much. */
+const IDLE_BYTES_MAX = limits.queueWorkMax;
 /** A payload can be seven times as large in an event stream. */
 const PAYLOADS_MIN = 8;
 /** Large uploads take turns when they hold this much, and none starts while the complete ones do. */
@@ -70,9 +70,13 @@ export class BufferPool {
     this.#isMemoryNeeded = isNeeded;
   }
 
-  /** Returns the error for a body or response that is too large now. It exists twice while it is parsed or built. */
-  refusalOf(bytes: number): JangadaError | null {
-    if (bytes <= this.#leastBytes || 2 * bytes <= this.#growthBytesMax(this.#usedBesides(null))) return null;
+  /**
+   * Returns the error for a body or response that is too large now. It exists twice while it is parsed or built.
+   * `ownBytes` is the size of its buffer.
+   */
+  refusalOf(bytes: number, ownBytes: number): JangadaError | null {
+    if (bytes <= this.#leastBytes || 2 * bytes <= this.#growthBytesMax(this.#usedBytes - ownBytes))
+      return null;
     return new JangadaError(
       "overloaded",
       "the node has too little free memory for a request of this size: try again later, or give it more memory",
@@ -83,14 +87,14 @@ export class BufferPool {
   join(usedBytes: () => number): () => number {
     this.#usages.push(usedBytes);
     return () => {
-      const ofOthers = this.#usedBesides(usedBytes);
+      const ofOthers = this.#usedBytes - usedBytes();
       const byMemory = Math.max(this.#leastBytes, usedBytes() + this.#growthBytesMax(ofOthers));
       return Math.min(byMemory, Math.max(this.reservedBytes, this.bytesMax - ofOthers));
     };
   }
 
-  #usedBesides(own: (() => number) | null): number {
-    return this.#usages.reduce((sum, usage) => (usage === own ? sum : sum + usage()), 0);
+  get #usedBytes(): number {
+    return this.#usages.reduce((sum, usage) => sum + usage(), 0);
   }
 
   /** A load that has the pool to itself always fits, so that a node with a large state still serves it. */

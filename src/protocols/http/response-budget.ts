@@ -72,7 +72,7 @@ export class ResponseBudget {
    */
   async make<T>(response: ServerResponse, bytes: number, make: () => Promise<T>): Promise<T> {
     if (bytes <= SMALL_RESPONSE_BYTES) return make();
-    const refusal = this.#pool.refusalOf(bytes);
+    const refusal = this.#pool.refusalOf(bytes, this.#bytes);
     if (refusal !== null) throw refusal;
     if (this.#waiting.size > 0 || !this.#take(bytes)) await this.#waitForCapacity(response, bytes);
     try {

@@ -45,7 +45,10 @@ describe.each(Object.entries(KINDS))("the buffers of %s", (_, create) => {
     ["a quarter of the pool however full the others are", 40, 8],
   ])("take %s", (_, othersMib, expectedMib) => {
     let growths = 0;
-    const pool = new BufferPool(32 * MIB, () => void growths++);
+    const pool = new BufferPool(32 * MIB, () => {
+      growths += 1;
+      return Number.POSITIVE_INFINITY;
+    });
     pool.join(() => othersMib * MIB);
     const grow = create(pool);
     let mib = 0;
@@ -69,14 +72,18 @@ it("beside another load, a buffer grows only into spare memory, and keeps a sixt
   pool.shrinkWhile(() => node.isInstalling);
   pool.join(() => node.otherMib * MIB);
   const limit = pool.join(() => MIB / 2);
-  const state = () => [limit() / MIB, pool.refusalOf(2 * MIB)?.code, pool.refusalOf(8 * MIB)?.code];
+  const state = () => [
+    limit() / MIB,
+    pool.refusalOf(2 * MIB, MIB / 2)?.code,
+    pool.refusalOf(8 * MIB, MIB / 2)?.code,
+  ];
   expect(state()).toEqual([32, undefined, undefined]);
-  node.otherMib = 2;
+  node.otherMib = 7;
   expect(state()).toEqual([3.5, undefined, "overloaded"]);
   node.spareMib = -9;
   expect(state()).toEqual([2, undefined, "overloaded"]);
   node.spareMib = 100;
-  expect(state()).toEqual([30, undefined, undefined]);
+  expect(state()).toEqual([25, undefined, undefined]);
   node.isInstalling = true;
   expect(state()).toEqual([2, undefined, "overloaded"]);
 });

@@ -170,7 +170,7 @@ export class BodyReader {
       refused(new JangadaError("payload_too_large"));
       return;
     }
-    const refusal = this.#pool.refusalOf(length ?? 0);
+    const refusal = this.#pool.refusalOf(length ?? 0, this.#bytesUnderWay + this.#bytesHeld);
     if (refusal !== null) {
       refused(refusal);
       return;
