@@ -77,7 +77,7 @@ module.exports = {
       {
         path: "^src/(replica|store|commands)/|^src/state-machine/(machine|state)\\.ts|/rules/",
         pathNot:
-          "^src/(replica/(broker|cluster-control|peers/node-query)\\.ts|store/(message-store\\.ts|series/))",
+          "^src/(replica/scheduling/|replica/(broker|cluster-control|peers/node-query)\\.ts|store/(message-store\\.ts|series/))",
       },
     ),
     rule(

@@ -77,7 +77,7 @@ export function chooseMemory(bytes: number | null): void {
 let knownEnforcedBytes: number | undefined;
 
 /** Returns the lowest of the machine's memory, and the limits of the container and its ancestor cgroups. */
-export function enforcedBytes(): number {
+function enforcedBytes(): number {
   knownEnforcedBytes ??= Math.min(totalmem(), memoryLimit(), limitKnownToNode());
   return knownEnforcedBytes;
 }
