@@ -88,7 +88,7 @@ export class BufferBudget {
   constructor(clock: Pick<Clock, "monotonicMs">, pool: BufferPool) {
     this.#clock = clock;
     this.#pool = pool;
-    this.#currentLimit = pool.join(() => this.#bytes);
+    this.#currentLimit = pool.join(() => this.#bytes, { canRefuse: false });
   }
 
   get bytes(): number {

@@ -83,13 +83,17 @@ export class BufferPool {
     );
   }
 
-  /** Adds a kind of buffer, given a function for its size. Returns a function for its current limit. */
-  join(usedBytes: () => number): () => number {
+  /**
+   * Adds a kind of buffer, given a function for its size. Returns a function for its current limit. Only a buffer that
+   * `canRefuse` gives way to the measured memory, because any other would have to close connections.
+   */
+  join(usedBytes: () => number, { canRefuse } = { canRefuse: true }): () => number {
     this.#usages.push(usedBytes);
     return () => {
       const ofOthers = this.#usedBytes - usedBytes();
       const byMemory = Math.max(this.#leastBytes, usedBytes() + this.#growthBytesMax(ofOthers));
-      return Math.min(byMemory, Math.max(this.reservedBytes, this.bytesMax - ofOthers));
+      const byOthers = Math.max(this.reservedBytes, this.bytesMax - ofOthers);
+      return canRefuse ? Math.min(byMemory, byOthers) : byOthers;
     };
   }
 

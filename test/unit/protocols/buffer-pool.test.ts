@@ -86,4 +86,5 @@ it("beside another load, a buffer grows only into spare memory, and keeps a sixt
   expect(state()).toEqual([25, undefined, undefined]);
   node.isInstalling = true;
   expect(state()).toEqual([2, undefined, "overloaded"]);
+  expect(pool.join(() => 0, { canRefuse: false })() / MIB).toBe(24.5);
 });
