@@ -16,7 +16,7 @@ export const UNPAUSED_BYTES_MAX = 64 * 1024;
 const TURN_MS = 250;
 /** The interval at which the progress of the current turn is checked. */
 const TICK_MS = 10;
-/** An upload that receives less than this between two ticks is limited by its client or its link. */
+/** An upload that receives fewer bytes than this in `TICK_MS` has a slow client or link, and may lose its turn. */
 const TICK_BYTES_MIN = 16 * 1024;
 /**
  * The number of such ticks in a row after which an upload counts as slow. One is not enough, because a busy

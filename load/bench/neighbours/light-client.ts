@@ -9,7 +9,7 @@ import { delay, waitUntil } from "../../lib/support.js";
 const PERIOD_MS = 100;
 /** A ping, a CONNECT of another connection and an HTTP publish accompany every so many publishes. */
 const OTHERS_EVERY = 10;
-const PATIENCE_MS = 15_000;
+const TIMEOUT_MS = 15_000;
 const PINGREQ = Buffer.from([0xc0, 0]);
 const PINGRESP = 13;
 const READING = Buffer.alloc(64, "x");
@@ -48,7 +48,7 @@ export async function connectLightClient({
     },
     onClose: () => undefined,
   });
-  const web = http && new HttpConnection({ ...http, login: account }, PATIENCE_MS);
+  const web = http && new HttpConnection({ ...http, login: account }, TIMEOUT_MS);
   let pending = 0;
   const timed = async (work: () => Promise<unknown>): Promise<void> => {
     const beganMs = performance.now();
@@ -86,7 +86,7 @@ export async function connectLightClient({
       if (web !== undefined) void timed(() => post(web));
     }
     const unanswered = (): number => pending + publishedAtMs.length + pingedAtMs.length;
-    await waitUntil(() => unanswered() === 0 || socket.destroyed, PATIENCE_MS);
+    await waitUntil(() => unanswered() === 0 || socket.destroyed, TIMEOUT_MS);
     if (socket.destroyed) result.errors.push("disconnected");
     if (unanswered() > 0) result.errors.push("no response");
     // A publish without an acknowledgement has waited at least until now.

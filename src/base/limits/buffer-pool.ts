@@ -1,7 +1,7 @@
 /**
  * The memory for the buffers that clients fill: the input and output of connections, request bodies, large responses
- * and uncommitted commands. Each kind may take what the others leave, or a quarter of the pool. Beside other loads it
- * grows only into memory that is measured to be spare, because the pool's size ignores the state and the garbage.
+ * and uncommitted commands. Each kind may take what the others leave, or a quarter of the pool. Beside other loads,
+ * bodies and responses grow only into measured free memory, because the pool's size ignores the state and the garbage.
  */
 import { assertInvariant } from "../../../common/errors.js";
 import { JangadaError } from "../errors.js";
@@ -101,7 +101,10 @@ export class BufferPool {
     return this.#usages.reduce((sum, usage) => sum + usage(), 0);
   }
 
-  /** A load that has the pool to itself always fits, so that a node with a large state still serves it. */
+  /**
+   * Returns how many bytes a buffer may add, given the size of the other buffers. While those are nearly empty, the
+   * measured memory sets no limit, or a node with a large state would never accept a large request.
+   */
   #growthBytesMax(ofOthers: number): number {
     const spareBytes = this.#spareBytes();
     if (this.#isMemoryNeeded()) return Number.NEGATIVE_INFINITY;

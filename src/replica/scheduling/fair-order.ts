@@ -7,7 +7,7 @@ import { Heap } from "../../state-machine/heap.js";
 
 /** One claim to a share. Its times are virtual, and count the work that each waiting flow of its level has had. */
 export class Flow {
-  /** The virtual time up to which the flow has been served. */
+  /** The virtual time at which its last request ended. It grows with the work served, so a busy flow sorts later. */
   servedUntil = 0;
   /** The virtual time at which its waiting request would end. */
   endsAt = 0;
@@ -97,7 +97,7 @@ export class FairOrder<Member extends Flow & { readonly user: string }> {
     return best?.flows.waiting.first;
   }
 
-  /** Makes a flow wait with a request of this much work. */
+  /** Queues a flow, such as a connection. `work` is the cost of the request with which it waits. */
   add(flow: Member, work: number): void {
     const user = this.#userOf(flow.user);
     user.flows.add(flow, work);

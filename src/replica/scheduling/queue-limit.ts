@@ -10,7 +10,10 @@ const ROUND_TRIPS = 4;
 const WORK_MIN = 128 * 1024;
 /** The limit at startup, which lets a burst of a thousand small messages share one commit. */
 const WORK_AT_FIRST = 1024 * 1024;
-/** How much one slow commit may raise the estimate of an idle commit's time. A fast one lowers it at once. */
+/**
+ * The commit latency of an idle node is estimated from the batches that met a short queue. One slow batch raises the
+ * estimate by at most this factor, so that a stall does not lengthen the queue. A faster batch lowers it at once.
+ */
 const RISE_FACTOR = 1.05;
 
 export class QueueLimit {

@@ -63,7 +63,10 @@ export class WriteScheduler {
   #current: Sender | null = null;
   #turnWork = 0;
   #nextWork = 0;
-  /** The work that was queued at the last turn, or when the first sender began to wait, and is not applied yet. */
+  /**
+   * The work that must still be applied before a waiting sender gets a turn even if the queue is full. It is set to the
+   * queue's size at each turn, and when the first sender begins to wait.
+   */
   #untilLastTurnWork = 0;
   #cancelFill: Cancel | null = null;
 
@@ -107,7 +110,10 @@ export class WriteScheduler {
     else this.#order.remove(sender);
   }
 
-  /** Records that a batch was applied. `queuedWork` is its `work` and what was ahead of it, which took `waitMs`. */
+  /**
+   * Adapts the queue's limit after a batch with the cost `work` was applied. `queuedWork` also includes the batches
+   * that were ahead of it, and `waitMs` is the time that the cluster needed for all of them.
+   */
   applied(work: number, queuedWork: number, waitMs: number): void {
     this.#untilLastTurnWork -= work;
     this.#limit.measured(queuedWork, waitMs);

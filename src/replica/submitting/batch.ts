@@ -38,7 +38,7 @@ export interface Batch {
    * commit, in the order of the commands.
    */
   readonly reservations: readonly Reservation[];
-  /** The work of its commands. */
+  /** The total cost of the batch's commands, in the unit of `workOf`. */
   readonly work: number;
   readonly ahead: Ahead;
   readonly begunMs: number;
