@@ -28,10 +28,20 @@ export abstract class Sender extends Flow {
   round = 0;
   roundWork = 0;
   waitingSinceMs = 0;
+  /** Whether it only keeps its place in the order, and has not asked for a turn yet. */
+  isReading = false;
   /** The user name, which must not change. */
   abstract readonly user: string;
   /** Called after `take` has returned false. During this call, `take` returns true at least once. */
   abstract onTurn(waitedMs: number): void;
+
+  /**
+   * Whether more input is ready, which can be read only after the turn. Such a sender keeps its place in the order.
+   * Otherwise it would get only one chunk of input for each batch, however large its share is.
+   */
+  get hasUnreadInput(): boolean {
+    return false;
+  }
 }
 
 /** The part of the scheduler that the protocol servers use. */
@@ -97,6 +107,7 @@ export class WriteScheduler {
   take(sender: Sender, work: number): boolean {
     if (sender === this.#current) return this.#takeInTurn(work);
     if (!this.isBusy) return true;
+    sender.isReading = false;
     if (sender.isWaiting) return false;
     const nowMs = this.#options.clock.monotonicMs();
     if (this.#takeFromShare(sender, work, nowMs) || this.#options.isRefusing?.()) return true;
@@ -195,10 +206,13 @@ export class WriteScheduler {
     for (let filled = 0; this.#isTurnDue;) {
       const sender = this.#order.first;
       if (sender === undefined) return;
-      // Before a large write, the sockets are read, so that senders whose turn ended with their input can ask again.
-      if (filled >= this.batchWork || (filled > 0 && sender.work > TURN_WORK)) {
+      if (filled >= this.batchWork || (filled > 0 && sender.isReading)) {
         this.advance();
         return;
+      }
+      if (sender.isReading) {
+        this.#order.remove(sender);
+        continue;
       }
       const nowMs = clock.monotonicMs();
       this.#current = sender;
@@ -212,7 +226,9 @@ export class WriteScheduler {
       sender.roundWork += work;
       this.#untilLastTurnWork = ledger.work;
       filled += work;
-      if (this.#nextWork > 0) this.#wait(sender, Math.max(this.#nextWork, TURN_WORK), nowMs);
+      sender.isReading = this.#nextWork === 0;
+      if (!sender.isReading || sender.hasUnreadInput)
+        this.#wait(sender, Math.max(this.#nextWork || work, TURN_WORK), nowMs);
     }
   }
 }
