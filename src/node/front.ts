@@ -20,7 +20,6 @@ import type { ServeConfig } from "../config/config.js";
 import { isLoopback, startsOpen } from "../config/hosts.js";
 import { peerSettings } from "../config/peer-address.js";
 import { type ClusterSecret, loadClusterSecret } from "../config/secret-file.js";
-import { BufferBudget } from "../protocols/buffer-budget.js";
 import { checkDestination, systemAddresses } from "../protocols/dial/addresses.js";
 import type { NodeFacts, NodeServices } from "../protocols/http/context.js";
 import { HttpListener } from "../protocols/http/server/listener.js";
@@ -45,6 +44,7 @@ import {
 } from "../services/security/service/open-service.js";
 import { ServiceAuthenticator } from "../services/security/service/service-authenticator.js";
 import { registerUsage } from "../services/security/usage.js";
+import { clientBuffers } from "./client-buffers.js";
 import { Lifecycle } from "./lifecycle.js";
 import { type MonitoredSources, startMonitoring } from "./monitoring.js";
 import type { FrontParts } from "./ports.js";
@@ -178,11 +178,10 @@ export class Front {
     const sockets = socketBudget(config, logger);
     const clientEvents = new ClientEvents(systemClock, eventBytesWithin(givenMemory().heapBytes));
     const stalls = new StallSensor(systemClock, { meter: systemThreadMeter, logger, metrics });
-    const { totalBytes } = ownMemory(config);
     shareMemory(workerCount(config) + 1);
     const guard = guardMemory(systemClock, processBytes());
     const checkMemory = guard.check;
-    const pool = new BufferPool(poolBytesOf(totalBytes, payloadLimit(config)), () =>
+    const pool = new BufferPool(poolBytesOf(ownMemory(config).totalBytes, payloadLimit(config)), () =>
       spareBytesOf(guard.freeBytes(), processBytes()),
     );
     this.parts = {
@@ -256,7 +255,6 @@ export class Front {
       this.listener,
     );
     servers.push(mqtt, http);
-    registerHttpBuffers(metrics, http);
     const { requests } = backing.serving;
     metrics.gauge(
       "requests_waiting",
@@ -374,7 +372,7 @@ export class Front {
     });
     const gate = createGate(parts, broker, authenticator, calendar);
     this.warnAboutAuthentication(broker.state.access, gate.hasLoginService);
-    const buffers = bufferBudget(parts);
+    const { buffers, transfers } = clientBuffers(parts);
     const { stop, ...monitoring } = startMonitoring(parts, serving, sources, {
       servers,
       sockets,
@@ -406,7 +404,7 @@ export class Front {
       clientEvents,
       sockets,
       buffers,
-      pool: parts.pool,
+      transfers,
       clusterSecret: this.#clusterSecret,
     };
   }
@@ -491,34 +489,6 @@ function socketBudget(config: ServeConfig, logger: Logger): SocketBudget {
     );
   }
   return new SocketBudget(socketsMax);
-}
-
-function bufferBudget({ metrics, pool }: FrontParts): BufferBudget {
-  const budget = new BufferBudget(systemClock, pool);
-  metrics.gauge(
-    "buffers_used_bytes",
-    "Unsent output and unhandled input of MQTT connections and event streams",
-    () => budget.bytes,
-  );
-  metrics.gauge(
-    "buffers_limit_bytes",
-    "Size of the pool that connections, request bodies, responses and uncommitted commands share",
-    () => pool.bytesMax,
-  );
-  return budget;
-}
-
-function registerHttpBuffers(metrics: FrontParts["metrics"], http: HttpServer): void {
-  metrics.gauge(
-    "buffers_upload_bytes",
-    "Size of the partly received HTTP request bodies",
-    () => http.uploadBytes,
-  );
-  metrics.gauge(
-    "buffers_response_bytes",
-    "Size of the large HTTP responses that are being built, or that clients have not read yet",
-    () => http.responseBytes,
-  );
 }
 
 /**

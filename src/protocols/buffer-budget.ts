@@ -1,6 +1,6 @@
 /**
- * Limits the total memory that a process's MQTT connections, WebSockets and event streams use for unsent
- * output and unprocessed input.
+ * Limits the total memory that a process's connections use for unsent output and unprocessed input. Large packets,
+ * bodies and responses have reservations instead (transfer-queue.ts).
  *
  * Above the limit, some connections are closed. Waiting for memory instead would not work: a few stalled
  * clients could keep all of it, and block everyone else.
@@ -82,13 +82,12 @@ export class BufferBudget {
    */
   readonly #holders = new Map<ArrayBufferLike, number>();
   readonly #pool: BufferPool;
-  readonly #currentLimit: () => number;
   #bytes = 0;
 
   constructor(clock: Pick<Clock, "monotonicMs">, pool: BufferPool) {
     this.#clock = clock;
     this.#pool = pool;
-    this.#currentLimit = pool.join(() => this.#bytes, { canRefuse: false });
+    pool.join(() => this.#bytes);
   }
 
   get bytes(): number {
@@ -99,16 +98,12 @@ export class BufferBudget {
     return this.#pool.bytesMax;
   }
 
-  get freeBytes(): number {
-    return this.#currentLimit() - this.#bytes;
-  }
-
   /**
    * Whether output should be written to sockets in small chunks (see `SendQueue`). Small writes complete often, which
    * tells a slow client from a stalled one, in case connections must be closed to free memory.
    */
   get isTight(): boolean {
-    return this.#bytes > this.#pool.reservedBytes;
+    return this.#bytes > this.#pool.connectionBytesMin / 2;
   }
 
   /**
@@ -170,7 +165,8 @@ export class BufferBudget {
    */
   enforce(): void {
     if (!this.isTight) return;
-    const limitBytes = this.#currentLimit();
+    const { connectionBytesMin, bytesMax, usedBytes } = this.#pool;
+    const limitBytes = Math.max(connectionBytesMin, bytesMax - (usedBytes - this.#bytes));
     if (this.#bytes <= limitBytes) return;
     const targetBytes = TARGET_RATIO * limitBytes;
     while (this.#bytes > targetBytes && this.#active.size > 0) {

@@ -1,165 +1,241 @@
 /**
- * Applies backpressure to large MQTT packets and request bodies, so that their unread data stays with the clients.
- * Once they hold much memory, they are paused and continue one at a time, in fair order. None continues while enough
- * complete ones wait for their turn to write.
+ * Reserves memory in the pool for large MQTT packets, request bodies and responses, before they are read or built. A
+ * transfer that has begun can thus always finish, and the data of the others stays with their clients. The rules are:
  *
- * An upload over a slow link would spend its turn waiting for data, and a few of those each second would
- * delay all others. Its turn therefore ends early, if the memory suffices to complete the next upload too.
+ * 1. A transfer that does not fit waits, and the waiting ones start in fair order (fair-order.ts).
+ * 2. A transfer within its share of `LIGHT_BYTES` never waits.
+ * 3. If the queue stands still, the transfers whose clients have stalled are dropped.
  */
-import { CROWDED_UPLOAD_BYTES } from "../base/limits/buffer-pool.js";
+import type { BufferPool } from "../base/limits/buffer-pool.js";
 import type { Cancel, Clock } from "../base/runtime/clock.js";
 import { FairOrder, Flow } from "../replica/scheduling/fair-order.js";
 
-/** An upload of at most this size is never paused here, so small requests do not wait. */
-export const UNPAUSED_BYTES_MAX = 64 * 1024;
-/** If an upload takes longer than this to complete its turn, the next one continues too. */
-const TURN_MS = 250;
-/** The interval at which the progress of the current turn is checked. */
-const TICK_MS = 10;
-/** An upload that receives fewer bytes than this in `TICK_MS` has a slow client or link, and may lose its turn. */
-const TICK_BYTES_MIN = 16 * 1024;
-/**
- * The number of such ticks in a row after which an upload counts as slow. One is not enough, because a busy
- * node can run a timer before it has read from the socket.
- */
-const SLOW_TICKS = 2;
-/** No upload of a user starts while its complete ones hold this much, because those may wait long for their turns. */
-const USER_BYTES_MAX = CROWDED_UPLOAD_BYTES / 3;
+const KIB = 1024;
+const MIB = 1024 * KIB;
+/** A transfer of at most this size needs no reservation, because one read from a socket can return as much. */
+export const SMALL_TRANSFER_BYTES = 64 * KIB;
+/** The memory beyond the pool that is divided among the users with transfers, and then among a user's transfers. */
+const LIGHT_BYTES = 4 * MIB;
+/** No further transfer starts in a turn of the event loop in which this much has started, so that turns stay short. */
+const TURN_BYTES = MIB;
+/** No transfer starts while the node has this much to process, because it would only wait in memory. */
+const BACKLOG_BYTES_MAX = 64 * MIB;
+/** A larger reservation counts as this much in the fair order, because it is usually an upper bound. */
+const WORK_MAX = 2 * MIB;
+/** A client has stalled if it takes longer than this to transfer `PROGRESS_BYTES`. */
+export const STALLED_MS = 10_000;
+const PROGRESS_BYTES = 16 * KIB;
+/** The queue stands still if no transfer has left it for this long. */
+const STANDSTILL_MS = 1_000;
+/** While transfers wait, the memory is checked at this interval, because other buffers shrink without notice. */
+const RETRY_MS = 20;
 
-interface Pausable {
-  pause(): void;
-  /** Continues to read, after a pause of `waitedMs`. */
-  resume(waitedMs: number): void;
+export type TransferKind = "packet" | "body" | "response";
+
+export interface TransferOwner {
+  /** Continues the transfer, for which the memory has been reserved after a wait. */
+  start(waitedMs: number): void;
+  /** Ends the transfer, because it has stalled or the node has too little memory for it. It is released already. */
+  drop(): void;
 }
 
-/** One large packet or body, from its first bytes until it is submitted. */
-export class Upload extends Flow {
+/** One large packet, body or response. Only `TransferQueue` changes its fields. */
+export class Transfer extends Flow {
+  readonly kind: TransferKind;
   readonly user: string;
-  readonly source: Pausable;
-  heldBytes = 0;
-  /** The most that it can still receive. At 0 it is complete. */
-  missingBytes = Number.POSITIVE_INFINITY;
-  pausedAtMs = 0;
+  readonly owner: TransferOwner;
+  /** The reserved bytes, and the limit against which they count. A transfer that waits to grow keeps its bytes. */
+  bytes = 0;
+  part: "pool" | "light" | "waiting" | null = null;
+  wantedBytes = 0;
+  waitingSinceMs = 0;
+  /** When its client last made progress, or `null` while the node has to act. */
+  progressMs: number | null = null;
+  bytesSinceProgress = 0;
 
-  constructor(user: string, source: Pausable) {
+  constructor(kind: TransferKind, user: string, owner: TransferOwner) {
     super();
+    this.kind = kind;
     this.user = user;
-    this.source = source;
+    this.owner = owner;
   }
 }
 
-interface Turn {
-  readonly upload: Upload;
-  readonly endMs: number;
-  /** The bytes that the upload was missing at the last tick. */
-  missingBytes: number;
-  slowTicks: number;
-}
-
-export class UploadQueue {
+export class TransferQueue {
+  /** The reserved bytes of each kind. */
+  readonly bytes: Record<TransferKind, number> = { packet: 0, body: 0, response: 0 };
   readonly #clock: Clock;
-  readonly #freeBytes: () => number;
-  readonly #paused = new FairOrder<Upload>();
-  /** The incomplete uploads whose turn has come. They are not paused again. */
-  readonly #admitted = new Set<Upload>();
-  #heldBytes = 0;
-  #completeBytes = 0;
-  readonly #completeBytesByUser = new Map<string, number>();
-  #turn: Turn | null = null;
-  #cancelTimer: Cancel | null = null;
+  readonly #pool: BufferPool;
+  readonly #waiting = new FairOrder<Transfer>();
+  readonly #byUser = new Map<string, Set<Transfer>>();
+  readonly #bytesIn = { pool: 0, light: 0, waiting: 0 };
+  #backlogBytes = 0;
+  #turnBytes = 0;
+  #movedMs = 0;
+  #isAdvanceAsked = false;
+  #cancelRetry: Cancel | null = null;
 
-  /** `freeBytes` returns by how much the uploads can grow before one is dropped. */
-  constructor(clock: Clock, freeBytes: () => number) {
+  constructor(clock: Clock, pool: BufferPool) {
     this.#clock = clock;
-    this.#freeBytes = freeBytes;
+    this.#pool = pool;
+    pool.join(() => this.#totalBytes);
   }
 
-  /** Records an upload's progress, and pauses it if the node has no capacity for more. */
-  received(upload: Upload, heldBytes: number, missingBytes: number): void {
-    this.#count(upload, heldBytes, missingBytes);
-    // An upload never overtakes paused ones, or each client's next upload could take the memory of its last for ever.
-    const mustQueue = this.#isCrowded || this.#paused.size > 0;
-    if (missingBytes === 0) this.#leave(upload);
-    else if (mustQueue && !upload.isWaiting && !this.#admitted.has(upload)) {
-      upload.source.pause();
-      upload.pausedAtMs = this.#clock.monotonicMs();
-      this.#paused.add(upload, missingBytes);
-      this.#cancelTimer ??= this.#clock.every(TICK_MS, () => this.#tick());
-      this.#clock.soon(() => this.#advance());
-    }
+  /**
+   * Returns whether `bytes` in all are now reserved for a transfer. If not, it waits for `finalBytes`. One that grows
+   * must give its largest size there, or all such transfers could wait for each other's memory.
+   */
+  reserve(transfer: Transfer, bytes: number, finalBytes = bytes): boolean {
+    this.#remove(transfer);
+    if (this.#waiting.size === 0 && this.#mayStart(bytes)) this.#start(transfer, bytes);
+    else if (this.#isLight(transfer, bytes)) this.#add(transfer, "light", bytes);
+    else this.#wait(transfer, finalBytes);
+    return !transfer.isWaiting;
   }
 
-  /** Removes an upload that was submitted, refused or aborted. */
-  ended(upload: Upload): void {
-    this.#count(upload, 0, 0);
-    this.#leave(upload);
+  /** Reserves memory for data that exists already, and so cannot wait. Returns false if it should be discarded. */
+  reserveNow(transfer: Transfer, bytes: number): boolean {
+    const ofKind = (): number => this.bytes[transfer.kind];
+    const fits = (): boolean =>
+      ofKind() === 0 || ofKind() + bytes <= this.#pool.transferBytesMin || this.#pool.hasRoomFor(bytes);
+    const isLight = this.#isLight(transfer, bytes);
+    if (!isLight && !fits()) this.#dropStalled();
+    if (fits()) this.#add(transfer, "pool", bytes);
+    else if (isLight) this.#add(transfer, "light", bytes);
+    return transfer.part !== null;
   }
 
-  get #isCrowded(): boolean {
-    return this.#heldBytes > CROWDED_UPLOAD_BYTES;
+  /** Sets a reservation to the size that its data has turned out to have. */
+  resize(transfer: Transfer, bytes: number): void {
+    const part = transfer.part === "light" ? "light" : "pool";
+    this.release(transfer);
+    this.#add(transfer, part, bytes);
   }
 
-  #count(upload: Upload, heldBytes: number, missingBytes: number): void {
-    this.#heldBytes += heldBytes - upload.heldBytes;
-    if (upload.missingBytes === 0) this.#countComplete(upload.user, -upload.heldBytes);
-    if (missingBytes === 0) this.#countComplete(upload.user, heldBytes);
-    upload.heldBytes = heldBytes;
-    upload.missingBytes = missingBytes;
+  /** Records that a transfer now depends on its client, who has just moved `bytes`. */
+  progressed(transfer: Transfer, bytes: number): void {
+    transfer.bytesSinceProgress += bytes;
+    if (transfer.progressMs !== null && transfer.bytesSinceProgress < PROGRESS_BYTES) return;
+    transfer.bytesSinceProgress = 0;
+    this.#setProgress(transfer, this.#clock.monotonicMs());
   }
 
-  #countComplete(user: string, bytes: number): void {
-    this.#completeBytes += bytes;
-    const ofUser = (this.#completeBytesByUser.get(user) ?? 0) + bytes;
-    if (ofUser === 0) this.#completeBytesByUser.delete(user);
-    else this.#completeBytesByUser.set(user, ofUser);
+  /** Records that an upload has arrived whole, so that it now waits for the node. */
+  completed(transfer: Transfer): void {
+    this.#setProgress(transfer, null);
   }
 
-  #leave(upload: Upload): void {
-    if (upload.isWaiting) this.#resume(upload, 0);
-    this.#admitted.delete(upload);
-    if (this.#turn?.upload === upload) this.#turn = null;
-    if (this.#paused.size > 0) this.#clock.soon(() => this.#advance());
+  /** Ends a transfer's reservation, or its wait. */
+  release(transfer: Transfer): void {
+    this.#remove(transfer);
+    transfer.bytes = 0;
+    if (this.#cancelRetry !== null) this.#advanceSoon();
   }
 
-  #resume(upload: Upload, chargedBytes: number): void {
-    this.#paused.remove(upload, chargedBytes);
-    upload.source.resume(this.#clock.monotonicMs() - upload.pausedAtMs);
+  get #totalBytes(): number {
+    return this.#bytesIn.pool + this.#bytesIn.light + this.#bytesIn.waiting;
   }
 
-  #tick(): void {
-    const turn = this.#turn;
-    if (turn !== null) {
-      const { missingBytes } = turn.upload;
-      turn.slowTicks = turn.missingBytes - missingBytes < TICK_BYTES_MIN ? turn.slowTicks + 1 : 0;
-      turn.missingBytes = missingBytes;
-    }
-    this.#advance();
+  #mayStart(bytes: number): boolean {
+    if (this.#turnBytes >= TURN_BYTES || this.#backlogBytes >= BACKLOG_BYTES_MAX) return false;
+    const pool = this.#pool;
+    if (pool.hasRoomFor(bytes) || this.#bytesIn.pool + bytes <= pool.transferBytesMin) return true;
+    // A single load is never refused, or a node with a large state could not accept a large request at all.
+    return this.#bytesIn.pool === 0 && pool.isIdleBesides(this.#totalBytes);
   }
 
-  /** Returns whether the current turn has ended for the `next` upload. */
-  #isTurnFree(next: Upload, nowMs: number): boolean {
-    if (this.#completeBytes > CROWDED_UPLOAD_BYTES) return false;
-    if (this.#turn === null || nowMs >= this.#turn.endMs) return true;
-    if (this.#turn.slowTicks < SLOW_TICKS) return false;
-    let neededBytes = next.missingBytes;
-    for (const { missingBytes } of this.#admitted) neededBytes += missingBytes;
-    return neededBytes <= this.#freeBytes();
+  #isLight({ user }: Transfer, bytes: number): boolean {
+    const ofUser = this.#byUser.get(user)?.size ?? 0;
+    const users = this.#byUser.size + (ofUser === 0 ? 1 : 0);
+    return bytes <= Math.min(LIGHT_BYTES / users / (ofUser + 1), LIGHT_BYTES - this.#bytesIn.light);
+  }
+
+  #start(transfer: Transfer, bytes: number): void {
+    this.#add(transfer, "pool", bytes);
+    this.#turnBytes += bytes;
+    this.#advanceSoon();
+  }
+
+  #wait(transfer: Transfer, bytes: number): void {
+    transfer.waitingSinceMs = this.#clock.monotonicMs();
+    if (this.#waiting.size === 0) this.#movedMs = transfer.waitingSinceMs;
+    transfer.wantedBytes = bytes;
+    transfer.progressMs = null;
+    this.#add(transfer, "waiting", transfer.bytes);
+    this.#waiting.add(transfer, Math.min(bytes, WORK_MAX));
+    this.#cancelRetry ??= this.#clock.every(RETRY_MS, () => this.#retry());
+    this.#advanceSoon();
+  }
+
+  #add(transfer: Transfer, part: NonNullable<Transfer["part"]>, bytes: number): void {
+    transfer.part = part;
+    transfer.bytes = bytes;
+    this.#count(transfer, 1);
+    this.#byUser.set(transfer.user, (this.#byUser.get(transfer.user) ?? new Set<Transfer>()).add(transfer));
+  }
+
+  #remove(transfer: Transfer, servedWork = 0): void {
+    this.#waiting.remove(transfer, servedWork);
+    this.#count(transfer, -1);
+    transfer.part = null;
+    const ofUser = this.#byUser.get(transfer.user);
+    if (ofUser?.delete(transfer) && ofUser.size === 0) this.#byUser.delete(transfer.user);
+  }
+
+  #setProgress(transfer: Transfer, progressMs: number | null): void {
+    if (transfer.isWaiting) return;
+    this.#count(transfer, -1);
+    transfer.progressMs = progressMs;
+    this.#count(transfer, 1);
+  }
+
+  #count({ kind, part, bytes, progressMs }: Transfer, sign: 1 | -1): void {
+    if (part === null) return;
+    this.bytes[kind] += sign * bytes;
+    this.#bytesIn[part] += sign * bytes;
+    if (part === "pool" && progressMs === null) this.#backlogBytes += sign * bytes;
+  }
+
+  #advanceSoon(): void {
+    if (this.#isAdvanceAsked) return;
+    this.#isAdvanceAsked = true;
+    this.#clock.soon(() => {
+      this.#isAdvanceAsked = false;
+      this.#turnBytes = 0;
+      this.#advance();
+    });
   }
 
   #advance(): void {
-    const nowMs = this.#clock.monotonicMs();
-    const mayStart = (user: string): boolean => (this.#completeBytesByUser.get(user) ?? 0) <= USER_BYTES_MAX;
-    while (this.#paused.size > 0) {
-      const upload = this.#isCrowded ? this.#paused.firstOf(mayStart) : this.#paused.first;
-      if (upload === undefined) return;
-      const { missingBytes } = upload;
-      if (this.#isTurnFree(upload, nowMs)) {
-        this.#admitted.add(upload);
-        this.#turn = { upload, endMs: nowMs + TURN_MS, missingBytes, slowTicks: 0 };
-      } else if (this.#isCrowded) return;
-      this.#resume(upload, missingBytes);
+    for (let next = this.#waiting.first; next !== undefined; next = this.#waiting.first) {
+      if (!this.#mayStart(next.wantedBytes)) return;
+      this.#movedMs = this.#clock.monotonicMs();
+      this.#remove(next, next.work);
+      this.#start(next, next.wantedBytes);
+      next.owner.start(this.#movedMs - next.waitingSinceMs);
     }
-    this.#cancelTimer?.();
-    this.#cancelTimer = null;
+    this.#cancelRetry?.();
+    this.#cancelRetry = null;
+  }
+
+  #retry(): void {
+    this.#advance();
+    const { first } = this.#waiting;
+    const standstillMs = this.#clock.monotonicMs() - this.#movedMs;
+    if (first === undefined || standstillMs < STANDSTILL_MS) return;
+    // With no transfer under way, nothing here will free the memory that the first one needs.
+    if (this.#bytesIn.pool === 0 && standstillMs > STALLED_MS) this.#drop(first);
+    this.#dropStalled();
+  }
+
+  #dropStalled(): void {
+    const beforeMs = this.#clock.monotonicMs() - STALLED_MS;
+    for (const ofUser of this.#byUser.values())
+      for (const transfer of ofUser) if ((transfer.progressMs ?? beforeMs) < beforeMs) this.#drop(transfer);
+  }
+
+  #drop(transfer: Transfer): void {
+    this.release(transfer);
+    transfer.owner.drop();
   }
 }

@@ -1,20 +1,27 @@
-/** A client that sends one HTTP batch after another. It stands in for the HTTP server, but takes its turns as that does. */
+/**
+ * A client that sends one HTTP batch after another. It stands in for the HTTP server, but reserves memory and takes its
+ * turns as that does.
+ */
 
 import { Socket } from "node:net";
-import { BufferPool } from "../../src/base/limits/buffer-pool.js";
 import type { Clock } from "../../src/base/runtime/clock.js";
-import { BodyReader } from "../../src/protocols/http/request/body.js";
 import type { RequestHead } from "../../src/protocols/http/request/request-head.js";
 import { WriteTurns } from "../../src/protocols/http/request/write-turns.js";
+import { SMALL_TRANSFER_BYTES, Transfer } from "../../src/protocols/transfer-queue.js";
 import type { NodeBroker } from "../../src/replica/broker.js";
 import { workOf } from "../../src/replica/scheduling/work.js";
 import { Meters } from "../../src/services/overview/statistics/meters.js";
 import type { PublishCommand } from "../../src/state-machine/command.js";
 import { createMessage } from "../../src/state-machine/message.js";
+import type { buffersOf } from "../support/buffers.js";
 import type { Flood } from "./scenario.js";
 
-const BODY_BYTES_MAX = 32 * 1024 * 1024;
 const ROUND_TRIP_MS = 1;
+
+export interface ModelNode extends ReturnType<typeof buffersOf> {
+  readonly broker: NodeBroker;
+  readonly clock: Clock;
+}
 
 export class BatchFlooder {
   readonly name: string;
@@ -23,10 +30,9 @@ export class BatchFlooder {
   isClosed = false;
   #isStopped = false;
 
-  constructor(name: string, { user, bytes, lines }: Flood, broker: NodeBroker, clock: Clock) {
+  constructor(name: string, { user, bytes, lines }: Flood, { broker, clock, buffers, transfers }: ModelNode) {
     this.name = name;
-    const bodies = new BodyReader(clock, new BufferPool(BODY_BYTES_MAX));
-    const turns = new WriteTurns({ clock, writes: broker.writes, bodies, meters: new Meters(clock) });
+    const turns = new WriteTurns({ clock, writes: broker.writes, buffers, meters: new Meters(clock) });
     const request: RequestHead = { method: "POST", url: "/", headers: {}, socket: new Socket() };
     const command: PublishCommand = {
       ...{
@@ -39,18 +45,31 @@ export class BatchFlooder {
       },
       messages: Array(lines).fill(createMessage({ payload: Buffer.alloc(bytes / lines) })),
     };
+    const isLarge = bytes > SMALL_TRANSFER_BYTES;
     const again = (): void => void clock.after(ROUND_TRIP_MS, send);
-    const submit = (): void =>
+    const refuse = (): void => {
+      transfers.release(transfer);
+      again();
+    };
+    const submit = (): void => {
+      transfers.release(transfer);
       broker.submit(command, ({ kind }) => {
         this.isClosed ||= kind === "failed";
         this.sent += lines;
         again();
       });
-    const send = (): void => {
+    };
+    const start = (): void => {
       const work = workOf(bytes, lines);
-      if (this.#isStopped) return;
       if (turns.take(request, user, work)) submit();
-      else turns.wait(request, user, { work, bytes, submit, refuse: again });
+      else turns.wait(request, user, { work, bytes: isLarge ? 0 : bytes, submit, refuse });
+    };
+    const drop = (): void => {
+      this.isClosed = true;
+    };
+    const transfer = new Transfer("body", user, { start, drop });
+    const send = (): void => {
+      if (!this.#isStopped && (!isLarge || transfers.reserve(transfer, bytes))) start();
     };
     send();
   }

@@ -9,18 +9,16 @@
 
 import type { AccessChange } from "../../src/base/access/model.js";
 import { BufferPool } from "../../src/base/limits/buffer-pool.js";
-import type { Clock } from "../../src/base/runtime/clock.js";
 import { silentLogger } from "../../src/base/runtime/logger.js";
 import { createMetrics } from "../../src/base/runtime/metrics.js";
-import { BufferBudget } from "../../src/protocols/buffer-budget.js";
 import { createMqttServer, type MqttServer } from "../../src/protocols/mqtt/server.js";
 import { SocketBudget } from "../../src/protocols/socket-budget.js";
-import type { NodeBroker } from "../../src/replica/broker.js";
 import { PresenceService } from "../../src/services/presences.js";
 import { ModelClock } from "../rate-model/clock.js";
+import { buffersOf } from "../support/buffers.js";
 import { plainGate } from "../support/gate.js";
 import { seededRandom } from "../support/seeded-random.js";
-import { BatchFlooder } from "./batch-flooder.js";
+import { BatchFlooder, type ModelNode } from "./batch-flooder.js";
 import { Log } from "./log.js";
 import { KEEP_ALIVE_SECONDS, LightClient, MqttFlooder } from "./mqtt-clients.js";
 import { costMsOf, type Flood, type Scenario, USERS } from "./scenario.js";
@@ -31,7 +29,6 @@ const LEAD_MS = 2_000;
 const MEASURED_MS = 6_000;
 /** The longest time for which the cluster may be busy with what the clients have sent before they stop. */
 const DRAIN_MS = 60_000;
-const LARGE_BYTES = 64 * 1024;
 const USED_RATIO_MIN = 0.7;
 /** The scheduler's weights are only estimates of the costs, so shares of the time may differ by this factor. */
 const SHARE_FACTOR = 2.5;
@@ -41,7 +38,7 @@ interface Flooder {
   readonly client: MqttFlooder | BatchFlooder;
 }
 
-function serverOf(broker: NodeBroker, clock: Clock): MqttServer {
+function serverOf({ broker, clock, buffers, transfers }: ModelNode): MqttServer {
   const logger = silentLogger;
   return createMqttServer({
     ...{ broker, clock, logger, host: "", port: null, autoCreate: true, denySubscribe: [] },
@@ -51,7 +48,8 @@ function serverOf(broker: NodeBroker, clock: Clock): MqttServer {
     random: seededRandom(1),
     payloadBytesMax: 2 * MIB,
     connectionsMax: 10_000,
-    buffers: new BufferBudget(clock, new BufferPool(32 * MIB)),
+    buffers,
+    transfers,
     sockets: new SocketBudget(Number.POSITIVE_INFINITY),
     sessionExpirySecondsMax: 60,
     keepAliveSecondsMax: 65_535,
@@ -102,9 +100,6 @@ function shareViolations(
         sum(flooders.filter(({ flood }) => flood.user === user && flood.node === node).map(msOf));
       const isSameUser = one.flood.user === other.flood.user;
       const [own, others] = isSameUser ? [msOf(one), msOf(other)] : [ofUser(one), ofUser(other)];
-      // Only a few large packets of a user are read at once, so its small ones can get more than their part.
-      if (isSameUser && one.flood !== other.flood && one.flood.lines === 0 && one.flood.bytes > LARGE_BYTES)
-        continue;
       if (others <= SHARE_FACTOR * (own + slackMs)) continue;
       const [name, rival] = [one, other].map((it) => (isSameUser ? it.client.name : it.flood.user));
       violations.add(`shares: ${name} gets ${Math.round(own)} ms, and ${rival} ${Math.round(others)}`);
@@ -116,7 +111,12 @@ function shareViolations(
 export async function verdictOf(scenario: Scenario): Promise<string[]> {
   const clock = new ModelClock();
   const log = new Log(scenario, clock);
-  const servers = log.brokers.map((broker) => serverOf(broker, clock));
+  const nodes = log.brokers.map((broker) => ({
+    broker,
+    clock,
+    ...buffersOf(clock, new BufferPool(32 * MIB)),
+  }));
+  const servers = nodes.map(serverOf);
   const pass = async (ms: number): Promise<void> => {
     let isOver = false;
     clock.after(ms, () => {
@@ -136,7 +136,7 @@ export async function verdictOf(scenario: Scenario): Promise<string[]> {
     Array.from({ length: flood.connections }, (_, nth): Flooder => {
       const { user, node, lines } = flood;
       const name = `busy-${at}-${nth}`;
-      if (lines > 0) return { flood, client: new BatchFlooder(name, flood, log.brokers[node]!, clock) };
+      if (lines > 0) return { flood, client: new BatchFlooder(name, flood, nodes[node]!) };
       return { flood, client: new MqttFlooder({ name, user, server: servers[node]!, clock }, flood) };
     }),
   );

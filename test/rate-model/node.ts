@@ -1,13 +1,13 @@
 /** Runs the production MQTT server on one of the cluster's brokers, and reports to an `Observer`. */
-import { BufferPool } from "../../src/base/limits/buffer-pool.js";
+
 import type { Clock } from "../../src/base/runtime/clock.js";
 import { silentLogger } from "../../src/base/runtime/logger.js";
-import { BufferBudget } from "../../src/protocols/buffer-budget.js";
 import { createMqttServer, type MqttServer } from "../../src/protocols/mqtt/server.js";
 import { SocketBudget } from "../../src/protocols/socket-budget.js";
 import { PresenceService } from "../../src/services/presences.js";
 import { SESSION_NEVER_EXPIRES } from "../../src/state-machine/command.js";
 import { createMessage } from "../../src/state-machine/message.js";
+import { buffersOf } from "../support/buffers.js";
 import { plainGate } from "../support/gate.js";
 import { seededRandom } from "../support/seeded-random.js";
 import type { ModelBroker } from "./cluster.js";
@@ -34,7 +34,7 @@ export class ModelNode {
       payloadBytesMax: 1024 * 1024,
       connectionsMax: 10_000,
       autoCreate: true,
-      buffers: new BufferBudget(clock, new BufferPool()),
+      ...buffersOf(clock),
       sockets: new SocketBudget(Number.POSITIVE_INFINITY),
       sessionExpirySecondsMax: SESSION_NEVER_EXPIRES,
       keepAliveSecondsMax: 65_535,

@@ -7,7 +7,6 @@ import { BufferPool } from "../../src/base/limits/buffer-pool.js";
 import { systemClock } from "../../src/base/runtime/clock.js";
 import { type Logger, silentLogger } from "../../src/base/runtime/logger.js";
 import { createMetrics } from "../../src/base/runtime/metrics.js";
-import { BufferBudget } from "../../src/protocols/buffer-budget.js";
 import type { MemberServices, Monitoring } from "../../src/protocols/http/context.js";
 import {
   createHttpServer,
@@ -25,6 +24,7 @@ import { Overview } from "../../src/services/overview/overview.js";
 import { Meters } from "../../src/services/overview/statistics/meters.js";
 import { PresenceService } from "../../src/services/presences.js";
 import { Requests } from "../../src/services/requests/requests.js";
+import { buffersOf } from "./buffers.js";
 import { FakeBroker } from "./fake-broker.js";
 import { FakeCluster } from "./fake-cluster.js";
 import { plainGate } from "./gate.js";
@@ -107,7 +107,6 @@ export async function startHttpHost(
     consumers: NO_CONSUMERS,
     presences: new PresenceService({ broker, autoCreate: true, clock, logger }),
     requests: new Requests(broker, clock),
-    pool: new BufferPool(HTTP_BUDGET_BYTES),
     waitingRequestsMax: 100,
     checkDestination: async () => undefined,
     gate,
@@ -156,7 +155,7 @@ export async function startHttpHost(
     payloadBytesMax: 1024 * 1024,
     connectionsMax: 20_000,
     autoCreate: true,
-    buffers: new BufferBudget({ monotonicMs: () => 0 }, new BufferPool()),
+    ...buffersOf(systemClock, new BufferPool(HTTP_BUDGET_BYTES)),
     sockets: new SocketBudget(Number.POSITIVE_INFINITY),
     corsOrigins: [],
     // Tests may send any Host header, and those of a proxy.

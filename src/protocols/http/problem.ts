@@ -5,7 +5,7 @@
 import { STATUS_CODES } from "node:http";
 import * as z from "zod";
 import { ERROR_CODES, type ErrorCode, JangadaError, REQUEST_ERRORS } from "../../base/errors.js";
-import { ACCEPTED_CODINGS, UnknownCoding } from "./request/body.js";
+import { ACCEPTED_CODINGS, UnknownCoding } from "./request/body-coding.js";
 import type { WholeResponse } from "./request/request-head.js";
 
 export const STATUS_BY_CODE = Object.fromEntries(

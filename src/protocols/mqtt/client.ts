@@ -282,8 +282,12 @@ export class Client
     this.connection.flush();
   }
 
-  gathered(heldBytes: number, missingBytes: number): void {
-    this.intake.gathered(heldBytes, missingBytes);
+  gathered(packetBytes: number, receivedBytes: number, isComplete: boolean): void {
+    this.intake.gathered(packetBytes, receivedBytes, isComplete);
+  }
+
+  get reservedBytes(): number {
+    return this.#intake?.reservedBytes ?? 0;
   }
 
   frame(first: number, bytes: Buffer, start: number, end: number, skipped: number): void {

@@ -15,7 +15,7 @@ import { BUFFERS_FULL, BufferAccount, type BufferBudget } from "../buffer-budget
 import { connectionLost, type DisconnectReason, STOPPING } from "../connection-log.js";
 import type { Channel, LayeredStream } from "../listen/channel.js";
 import { SendQueue, type SendQueueOptions } from "../send-queue.js";
-import { UNPAUSED_BYTES_MAX } from "../upload-queue.js";
+import { SMALL_TRANSFER_BYTES } from "../transfer-queue.js";
 import { type FrameHandler, Framer } from "./packets/framer.js";
 import { PacketType, packetType } from "./packets/protocol.js";
 import type { Reason } from "./packets/reason-codes.js";
@@ -74,7 +74,7 @@ export const Pause = {
    * Reading is paused while the store is searched for the start of the history that a SUBSCRIBE requested.
    */
   Search: 512,
-  /** Reading is paused in the middle of a large packet, because many such packets are arriving. */
+  /** Reading is paused in the middle of a large packet, until memory is reserved for it. */
   Upload: 1024,
 } as const;
 export type Pause = (typeof Pause)[keyof typeof Pause];
@@ -96,8 +96,8 @@ export interface PacketHandler extends FrameHandler {
   afterRead?(): void;
   /** Called when another part of a long, incomplete packet has arrived. */
   progressed?(): void;
-  /** Called with the memory that a large packet takes until it is handled, and with the bytes that it lacks. */
-  gathered?(heldBytes: number, missingBytes: number): void;
+  /** Called while a large packet is buffered, with its whole size and the number of bytes that have just arrived. */
+  gathered?(packetBytes: number, receivedBytes: number, isComplete: boolean): void;
   /**
    * Lets the handler acknowledge the client's packets that the cluster has committed or rejected. The handler
    * requests this call with `Connection.wake`.
@@ -469,8 +469,9 @@ export class Connection implements StreamListener, SendQueueOptions {
       const isHeard = this.#framer.frames !== frames;
       if (isHeard && this.#isOpen) this.#handler.afterRead?.();
       if (!isHeard && this.#framer.missingBytes >= PROGRESS_BYTES_MIN) this.#handler.progressed?.();
-      if (this.#framer.gatheredTotal > UNPAUSED_BYTES_MAX && !this.#isClosing)
-        this.#handler.gathered?.(this.#framer.bufferedBytes, this.#framer.missingBytes);
+      const { packetBytes, missingBytes } = this.#framer;
+      if (packetBytes > SMALL_TRANSFER_BYTES && !this.#isClosing)
+        this.#handler.gathered?.(packetBytes, chunk?.length ?? 0, missingBytes === 0);
     } catch (error) {
       this.#failed(error);
     }
@@ -482,7 +483,7 @@ export class Connection implements StreamListener, SendQueueOptions {
 
   #countInput(chunkBytes: number): void {
     const { buffers } = this.#context;
-    const bytes = this.#framer.bufferedBytes;
+    const bytes = this.#framer.unreservedBytes;
     if (bytes === 0 && this.#inputBytes === 0) return;
     buffers.add(this.account, bytes - this.#inputBytes);
     this.#inputBytes = bytes;

@@ -15,7 +15,7 @@ import type { BufferBudget } from "../buffer-budget.js";
 import type { ConnectionLog } from "../connection-log.js";
 import type { TransportOptions } from "../listen/ports.js";
 import type { SocketBudget } from "../socket-budget.js";
-import type { UploadQueue } from "../upload-queue.js";
+import type { TransferQueue } from "../transfer-queue.js";
 import type { ConnectionContext } from "./connection.js";
 import type { DelayKeyGenerator } from "./delayed-topic.js";
 import type { DeliveryContext } from "./delivery/context.js";
@@ -55,6 +55,7 @@ export interface MqttServerOptions extends TransportOptions, Pick<ReplyParts, "c
   readonly sockets: SocketBudget;
   /** The limit on buffered bytes, which all protocol servers share. */
   readonly buffers: BufferBudget;
+  readonly transfers: TransferQueue;
   /** The maximum time for which a session is stored after its connection closes. */
   readonly sessionExpirySecondsMax: number;
   /** The maximum keep-alive interval. 65,535 means no limit, and also lets clients disable the keep-alive. */
@@ -79,7 +80,6 @@ export interface MqttServerOptions extends TransportOptions, Pick<ReplyParts, "c
 
 export interface ServerContext extends MqttServerOptions, Omit<ConnectionContext, "metrics"> {
   readonly topics: TopicCache;
-  readonly uploads: UploadQueue;
   readonly keepAliveTimer: KeepAliveTimer;
   readonly delayKeys: DelayKeyGenerator;
   readonly pendingFilters: PendingFilters;

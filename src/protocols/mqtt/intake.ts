@@ -1,7 +1,7 @@
 /** Pauses an MQTT connection whose next publish has to wait for its turn, or whose large packet has to wait for memory. */
 import { workOf } from "../../replica/scheduling/work.js";
 import { Sender } from "../../replica/scheduling/write-scheduler.js";
-import { Upload } from "../upload-queue.js";
+import { Transfer, type TransferOwner } from "../transfer-queue.js";
 import { type Connection, Pause } from "./connection.js";
 import type { ServerContext } from "./context.js";
 
@@ -16,9 +16,9 @@ export interface IntakeClient {
   slowed(waitedMs: number): void;
 }
 
-export class Intake extends Sender {
+export class Intake extends Sender implements TransferOwner {
   readonly #client: IntakeClient;
-  #upload: Upload | null = null;
+  #transfer: Transfer | null = null;
 
   constructor(client: IntakeClient) {
     super();
@@ -27,6 +27,11 @@ export class Intake extends Sender {
 
   get user(): string {
     return this.#client.user;
+  }
+
+  /** The memory that is reserved for the current packet. */
+  get reservedBytes(): number {
+    return this.#transfer?.bytes ?? 0;
   }
 
   /** Returns whether a publish of this size may be submitted now. Otherwise the client's `takeTurn` is called later. */
@@ -39,26 +44,35 @@ export class Intake extends Sender {
     this.#client.takeTurn();
   }
 
-  /** Reports the progress of a large packet. */
-  gathered(heldBytes: number, missingBytes: number): void {
-    this.#upload ??= new Upload(this.user, this);
-    this.#client.context.uploads.received(this.#upload, heldBytes, missingBytes);
+  override get hasUnreadInput(): boolean {
+    const { isOpen, stream } = this.#client.connection;
+    return isOpen && stream.readableLength > 0;
   }
 
-  pause(): void {
-    this.#client.connection.pause(Pause.Upload);
+  /** Reserves the memory for a large packet when it begins, and reports its progress. */
+  gathered(packetBytes: number, receivedBytes: number, isComplete: boolean): void {
+    const { context, connection } = this.#client;
+    if (this.#transfer === null) {
+      this.#transfer = new Transfer("packet", this.user, this);
+      if (!context.transfers.reserve(this.#transfer, packetBytes)) connection.pause(Pause.Upload);
+    }
+    if (isComplete) context.transfers.completed(this.#transfer);
+    else context.transfers.progressed(this.#transfer, receivedBytes);
   }
 
-  resume(waitedMs: number): void {
+  start(waitedMs: number): void {
     this.#client.slowed(waitedMs);
     this.#client.unpause(Pause.Upload);
   }
 
+  drop(): void {
+    this.#client.connection.evict();
+  }
+
   /** Reports that the current packet is being handled, and is no longer buffered. */
   handled(): void {
-    const upload = this.#upload;
-    this.#upload = null;
-    if (upload !== null) this.#client.context.uploads.ended(upload);
+    if (this.#transfer !== null) this.#client.context.transfers.release(this.#transfer);
+    this.#transfer = null;
   }
 
   end(): void {

@@ -15,7 +15,6 @@ import { type ConnectionRateLimiters, createConnectionRateLimiters } from "../li
 import { type Channel, channelOf, PLAIN } from "../listen/channel.js";
 import { Ports } from "../listen/ports.js";
 import type { ConnectedClient, ProtocolServer } from "../protocol-server.js";
-import { UploadQueue } from "../upload-queue.js";
 import { type ClientContext, ClientRegistry } from "./client.js";
 import { Connection } from "./connection.js";
 import type { MqttServerOptions, ServerContext } from "./context.js";
@@ -84,7 +83,6 @@ export class MqttServer implements ProtocolServer, SessionListener {
       }),
       clients,
       topics: new TopicCache(),
-      uploads: new UploadQueue(clock, () => options.buffers.freeBytes),
       keepAliveTimer: new KeepAliveTimer(clock),
       pendingFilters: new PendingFilters(clock),
       searches: new HistorySearches(),

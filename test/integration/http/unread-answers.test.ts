@@ -5,7 +5,10 @@ import { Socket } from "node:net";
 import { beforeEach, describe, expect, it } from "vitest";
 import { BufferPool } from "../../../src/base/limits/buffer-pool.js";
 import { limits } from "../../../src/base/limits/limits.js";
+import { systemClock } from "../../../src/base/runtime/clock.js";
 import { ResponseBudget } from "../../../src/protocols/http/response-budget.js";
+import type { TransferQueue } from "../../../src/protocols/transfer-queue.js";
+import { buffersOf } from "../../support/buffers.js";
 import { HTTP_BUDGET_BYTES, HttpTestBroker, startHttpHost } from "../../support/http-host.js";
 import { ManualClock } from "../../support/manual-clock.js";
 import { parsedResponse, problemCodeIn, RawConnection } from "../../support/raw-http.js";
@@ -26,9 +29,11 @@ const isOverloaded = expect.objectContaining({ code: "overloaded" });
 describe("the memory limit for unsent responses", () => {
   let clock: ManualClock;
   let budget: ResponseBudget;
+  let transfers: TransferQueue;
   beforeEach(() => {
     clock = new ManualClock();
-    budget = new ResponseBudget(clock, new BufferPool(100 * MIB));
+    ({ transfers } = buffersOf(clock, new BufferPool(100 * MIB)));
+    budget = new ResponseBudget({ clock, transfers, userOf: () => "" });
   });
 
   /** Requests `mib` MiB for a response. When the memory is granted, `mib` is appended to `made`. Call `done` to finish the response. */
@@ -48,10 +53,20 @@ describe("the memory limit for unsent responses", () => {
   it("rejects a response that does not fit until another closes, but admits any response if it is the only one", () => {
     const [first, second] = [response(), response()];
     budget.count(first, 150 * MIB);
-    expect(() => budget.count(second, MIB)).toThrow(isOverloaded);
+    expect(() => budget.count(second, 3 * MIB)).toThrow(isOverloaded);
     first.emit("close");
     budget.count(second, 60 * MIB);
-    expect(budget.bytes).toBe(60 * MIB);
+    expect(transfers.bytes.response).toBe(60 * MIB);
+  });
+
+  it("never refuses a response that is within its estimate, or within its share", async () => {
+    const { answer, outcome, done } = ask(30, []);
+    done();
+    await outcome;
+    budget.count(response(), 100 * MIB);
+    budget.count(response(), MIB);
+    budget.count(answer, 20 * MIB);
+    expect(transfers.bytes.response).toBe(121 * MIB);
   });
 
   it("does not count small responses, or those whose client has disconnected", () => {
@@ -59,7 +74,7 @@ describe("the memory limit for unsent responses", () => {
     gone.destroy();
     budget.count(gone, 50 * MIB);
     budget.count(response(), 1_000);
-    expect(budget.bytes).toBe(0);
+    expect(transfers.bytes.response).toBe(0);
   });
 
   it("evicts the oldest response that has stalled for too long, to admit a new one", () => {
@@ -71,36 +86,37 @@ describe("the memory limit for unsent responses", () => {
     clock.advance(2_000);
     budget.count(next, 50 * MIB);
     expect([old.socket?.destroyed, newer.socket?.destroyed]).toEqual([true, false]);
-    expect(budget.bytes).toBe(90 * MIB);
+    expect(transfers.bytes.response).toBe(90 * MIB);
     expect(() => budget.count(response(), 20 * MIB)).toThrow("large responses");
     old.emit("close");
-    expect(budget.bytes).toBe(90 * MIB);
+    expect(transfers.bytes.response).toBe(90 * MIB);
   });
 
   it("admits waiting requests in order as capacity becomes free", async () => {
     const made: number[] = [];
     const first = ask(80, made);
-    const second = ask(70, made);
+    const second = ask(50, made);
     const third = ask(10, made);
-    expect([made, budget.bytes]).toEqual([[80], 80 * MIB]);
+    await expect.poll(() => made).toEqual([80]);
+    expect(transfers.bytes.response).toBe(80 * MIB);
     first.done();
     expect(await first.outcome).toBe(80);
     clock.turn();
-    expect([made, budget.bytes]).toEqual([[80], 80 * MIB]);
-    await expect.poll(() => made).toEqual([80, 70, 10]);
+    clock.turn();
+    await expect.poll(() => made).toEqual([80, 50, 10]);
     second.done();
     third.done();
-    expect(await Promise.all([second.outcome, third.outcome])).toEqual([70, 10]);
-    expect(budget.bytes).toBe(0);
+    expect(await Promise.all([second.outcome, third.outcome])).toEqual([50, 10]);
+    expect(transfers.bytes.response).toBe(0);
   });
 
   it("keeps a response's memory reserved until the response is built, even if its client disconnects", async () => {
     const { answer, outcome, done } = ask(80, []);
     answer.destroy();
-    expect(budget.bytes).toBe(80 * MIB);
+    expect(transfers.bytes.response).toBe(80 * MIB);
     done();
     await outcome;
-    expect(budget.bytes).toBe(0);
+    expect(transfers.bytes.response).toBe(0);
   });
 
   it("rejects a request that has waited too long, and admits the later ones that fit", async () => {
@@ -111,7 +127,8 @@ describe("the memory limit for unsent responses", () => {
     const small = ask(20, made);
     clock.advance(9_000);
     await expect(large.outcome).rejects.toThrow(isOverloaded);
-    expect(made).toEqual([20]);
+    clock.turn();
+    await expect.poll(() => made).toEqual([20]);
     small.done();
     await small.outcome;
   });
@@ -136,10 +153,11 @@ describe("the memory limit for unsent responses", () => {
     budget.count(response(), 40 * MIB);
     clock.advance(8_000);
     const waiting = [ask(50, made), ask(45, made)];
-    clock.advance(1_001);
+    clock.advance(1_020);
     await expect.poll(() => made).toEqual([50]);
-    clock.advance(1_000);
+    clock.advance(1_020);
     await expect.poll(() => made).toEqual([50, 45]);
+    clock.turn();
     expect(clock.nextTimerMs).toBe(null);
     for (const { done } of waiting) done();
     await Promise.all(waiting.map(({ outcome }) => outcome));
@@ -154,7 +172,7 @@ describe("the memory limit for unsent responses", () => {
     await expect(outcome).rejects.toThrow(isOverloaded);
     standing.emit("close");
     clock.advance(10_000);
-    expect([made, budget.bytes]).toEqual([[], 0]);
+    expect([made, transfers.bytes.response]).toEqual([[], 0]);
   });
 });
 
@@ -240,7 +258,9 @@ it("clients that disconnect while the node reads their pages free the memory res
 it("when unread responses reach the memory limit, a large request waits and gets a 503, while small ones succeed", async () => {
   const clock = new ManualClock();
   const broker = new RoomyBroker();
-  const host = await startHttpHost({ clock }, broker);
+  // Only the timeouts wait for the test.
+  clock.soon = systemClock.soon;
+  const host = await startHttpHost({ clock, ...buffersOf(clock, new BufferPool(HTTP_BUDGET_BYTES)) }, broker);
   const url = `${host.url}/topics/large/messages`;
   await fill(url);
   const raws: RawConnection[] = [];

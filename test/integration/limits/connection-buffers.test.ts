@@ -7,7 +7,7 @@ import { expect, it, onTestFinished } from "vitest";
 import WebSocket from "ws";
 import { BufferPool } from "../../../src/base/limits/buffer-pool.js";
 import { systemClock } from "../../../src/base/runtime/clock.js";
-import { BufferBudget } from "../../../src/protocols/buffer-budget.js";
+import { buffersOf } from "../../support/buffers.js";
 import { autoClose } from "../../support/cleanup.js";
 import { HttpTestBroker, startHttpHost } from "../../support/http-host.js";
 import { until } from "../../support/until.js";
@@ -20,14 +20,22 @@ const LARGE_BYTES = 8e6;
 const UPLOAD = publishPacket("camera", Buffer.alloc(1e6), 1);
 
 async function servers(bytesMax: number) {
-  const buffers = new BufferBudget(systemClock, new BufferPool(bytesMax));
+  const { buffers, transfers } = buffersOf(systemClock, new BufferPool(bytesMax));
   const broker = new HttpTestBroker();
-  const mqtt = await autoClose(startMqtt({ buffers, broker }));
+  const mqtt = await autoClose(startMqtt({ buffers, transfers, broker }));
   const serveMqtt = mqtt.mqttServer.attach.bind(mqtt.mqttServer);
-  const http = await autoClose(startHttpHost({ buffers, serveMqtt }, broker));
+  const http = await autoClose(startHttpHost({ buffers, transfers, serveMqtt }, broker));
   const retain = (topic: string): Promise<unknown> =>
     broker.perform(publish(topic, { retain: true, payload: Buffer.alloc(LARGE_BYTES, "x") }));
-  return { buffers, broker, mqtt, http, retain, evicted: () => mqtt.metrics.of("refused overloaded") };
+  return {
+    buffers,
+    transfers,
+    broker,
+    mqtt,
+    http,
+    retain,
+    evicted: () => mqtt.metrics.of("refused overloaded"),
+  };
 }
 
 function send(port: number, ...packets: Buffer[]): Socket {
@@ -44,44 +52,51 @@ async function unreadStream(url: string, topic: string): Promise<IncomingMessage
   return response.on("error", () => undefined);
 }
 
-it("when incomplete packets exceed the memory limit shared by all connections, some connections are closed and the rest can finish", async () => {
-  const { buffers, broker, mqtt, evicted } = await servers(3.5e6);
-  const sensor = await RawClient.connected(mqtt.port, "sensor");
-  const cameras: Socket[] = [];
+it.each(["TCP", "WebSocket"])(
+  "large packets over %s wait for memory while a light client goes on, and all are stored",
+  async (transport) => {
+    const { buffers, transfers, broker, mqtt, http, evicted } = await servers(3.5e6);
+    const sensor = await RawClient.connected(mqtt.port, "sensor");
+    const finishers: (() => void)[] = [];
+    for (let n = 1; n <= 10; n += 1) {
+      const start = Buffer.concat([connectPacket(`camera-${n}`), UPLOAD.subarray(0, -1)]);
+      if (transport === "TCP") {
+        const socket = send(mqtt.port, start);
+        finishers.push(() => socket.write(UPLOAD.subarray(-1)));
+      } else {
+        const socket = new WebSocket(`ws://127.0.0.1:${http.port}/mqtt`, "mqtt").on("error", () => undefined);
+        onTestFinished(() => socket.terminate());
+        await once(socket, "open");
+        socket.send(start, { fin: false });
+        finishers.push(() => socket.send(UPLOAD.subarray(-1)));
+      }
+    }
+    await until(
+      () => mqtt.mqttServer.clientCount === 11 && transfers.bytes.packet > 3e6 && buffers.bytes > 0,
+    );
+    await sensor.publish("temperature", "21.5");
+    expect(transfers.bytes.packet).toBeLessThan(7.1e6);
+    for (const finish of finishers) finish();
+    await until(() => broker.publishes.length === 11);
+    expect([evicted(), buffers.bytes, transfers.bytes.packet]).toEqual([0, 0, 0]);
+    await sensor.leave();
+  },
+);
+
+it("when small incomplete packets exceed the memory limit, some connections are closed and the rest can finish", async () => {
+  const { buffers, broker, mqtt, evicted } = await servers(175_000);
+  const packet = publishPacket("meter", Buffer.alloc(50_000), 1);
+  const meters: Socket[] = [];
   for (let n = 1; n <= 6; n += 1) {
-    cameras.push(send(mqtt.port, connectPacket(`camera-${n}`), UPLOAD.subarray(0, -1)));
-    await until(() => Math.floor(buffers.bytes / 1e6) + evicted() === n);
+    const meter = send(mqtt.port, connectPacket(`meter-${n}`));
+    await once(meter, "data");
+    meter.write(packet.subarray(0, -1));
+    meters.push(meter);
+    await until(() => Math.floor(buffers.bytes / 50_000) + evicted() === n);
   }
   expect(evicted()).toBe(3);
-  await sensor.publish("temperature", "21.5");
-  for (const camera of cameras.slice(0, 3)) camera.write(UPLOAD.subarray(-1));
-  await until(() => broker.publishes.length === 4 && buffers.bytes === 0);
-  await sensor.leave();
-});
-
-it("the shared memory limit for connections counts incomplete WebSocket messages, but not complete ones or pings", async () => {
-  const { buffers, broker, http, evicted } = await servers(2.8e6);
-  const sockets: WebSocket[] = [];
-  for (let n = 1; n <= 3; n += 1) {
-    const socket = new WebSocket(`ws://127.0.0.1:${http.port}/mqtt`, "mqtt").on("error", () => undefined);
-    onTestFinished(() => socket.terminate());
-    sockets.push(socket);
-    await once(socket, "open");
-    socket.send(connectPacket(`camera-${n}`));
-    await once(socket, "message");
-    socket.send(UPLOAD.subarray(0, -1), { fin: false });
-    await until(() => Math.floor(buffers.bytes / 1e6) + evicted() === n);
-  }
-  expect(evicted()).toBe(1);
-  for (const socket of sockets.slice(0, 2)) socket.send(UPLOAD.subarray(-1));
-  await until(() => broker.publishes.length === 2);
-  for (const socket of sockets.slice(0, 2)) {
-    socket.send(publishPacket("a", "b"));
-    await until(() => broker.publishes.length === 3 + sockets.indexOf(socket));
-    socket.ping();
-    await once(socket, "pong");
-  }
-  expect(buffers.bytes).toBe(0);
+  for (const meter of meters.slice(0, 3)) meter.write(packet.subarray(-1));
+  await until(() => broker.publishes.length === 3 && buffers.bytes === 0);
 });
 
 it("the shared memory limit for connections counts a message once, even if it is sent to MQTT and SSE subscribers", async () => {

@@ -2,12 +2,10 @@
 
 import assert from "node:assert";
 import type { Identity } from "../../../src/base/access/model.js";
-import { BufferPool } from "../../../src/base/limits/buffer-pool.js";
 import type { Clock } from "../../../src/base/runtime/clock.js";
 import { silentLogger } from "../../../src/base/runtime/logger.js";
 import type { ProtocolMetrics } from "../../../src/base/runtime/metrics.js";
 import type { Random } from "../../../src/base/runtime/random.js";
-import { BufferBudget } from "../../../src/protocols/buffer-budget.js";
 import { createMqttServer, type MqttServer } from "../../../src/protocols/mqtt/server.js";
 import { SocketBudget } from "../../../src/protocols/socket-budget.js";
 import type { NodeBroker } from "../../../src/replica/broker.js";
@@ -15,6 +13,7 @@ import type { PresenceService } from "../../../src/services/presences.js";
 import type { Authenticator } from "../../../src/services/security/credentials.js";
 import { Gate } from "../../../src/services/security/gate.js";
 import { SESSION_NEVER_EXPIRES } from "../../../src/state-machine/command.js";
+import { buffersOf } from "../../support/buffers.js";
 import { simLogin } from "../access/sim-logins.js";
 import type { Host } from "./setting.js";
 
@@ -70,7 +69,7 @@ export function createSimEdge({
     payloadBytesMax: 1 << 20,
     connectionsMax: 1_000,
     autoCreate: true,
-    buffers: new BufferBudget({ monotonicMs: () => 0 }, new BufferPool()),
+    ...buffersOf(clock),
     sockets: new SocketBudget(1_000),
     sessionExpirySecondsMax: SESSION_NEVER_EXPIRES,
     keepAliveSecondsMax: 65_535,

@@ -6,9 +6,7 @@ import fc from "fast-check";
 import type { FastifyRequest } from "fastify";
 import { expect, it } from "vitest";
 import * as z from "zod";
-import { BufferPool } from "../../../src/base/limits/buffer-pool.js";
 import { limits } from "../../../src/base/limits/limits.js";
-import { BodyReader } from "../../../src/protocols/http/request/body.js";
 import { parseJsonBody } from "../../../src/protocols/http/request/json-body.js";
 import { RequestQueue } from "../../../src/protocols/http/request-queue.js";
 import { ResponseText } from "../../../src/protocols/http/response-text.js";
@@ -84,14 +82,4 @@ it("a body too large for the free heap is rejected with an error that names the 
   const text = "x".repeat(2 ** 20);
   expect(() => parsed(text, z.string(), 2 ** 22)).toThrow(/4 MiB to spare.*--max-old-space-size/);
   expect(parsed(text, z.string(), 2 ** 23)).toBe(text);
-});
-
-it("a body's memory stays reserved until the response ends, and one user cannot reserve it all", () => {
-  const half = 1_000_000;
-  const bodies = new BodyReader(new ManualClock(), new BufferPool(4 * half));
-  const first = response();
-  expect(bodies.reserve("a", first, half)).toBe(true);
-  expect([..."abc"].map((user) => bodies.reserve(user, response(), half))).toEqual([false, true, false]);
-  first.emit("close");
-  expect(bodies.reserve("a", response(), half)).toBe(true);
 });

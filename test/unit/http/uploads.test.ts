@@ -1,145 +1,227 @@
-/** Tests that large uploads wait for memory and for commits, instead of being buffered or refused. */
+/** Tests that large uploads wait for memory, instead of being buffered or refused. */
 
+import { randomBytes } from "node:crypto";
 import { IncomingMessage } from "node:http";
 import { Socket } from "node:net";
+import { gzipSync } from "node:zlib";
+import fc from "fast-check";
 import { expect, it } from "vitest";
 import { BufferPool } from "../../../src/base/limits/buffer-pool.js";
 import { BodyReader } from "../../../src/protocols/http/request/body.js";
 import { UploadWatch } from "../../../src/protocols/http/server/connections.js";
+import { Meters } from "../../../src/services/overview/statistics/meters.js";
+import { buffersOf } from "../../support/buffers.js";
 import { ManualClock } from "../../support/manual-clock.js";
 
+const MIB = 1024 * 1024;
 const CHUNK = Buffer.alloc(64 * 1024);
-const BYTES_MAX = 320 * CHUNK.length;
+const POOL_BYTES = 24 * MIB;
+/** The memory beyond the pool for uploads within their shares. */
+const LIGHT_BYTES = 4 * MIB;
 
-function setUp() {
+function setUp(spareBytes = () => Number.POSITIVE_INFINITY) {
   const clock = new ManualClock();
-  const reader = new BodyReader(clock, new BufferPool(BYTES_MAX));
+  const pool = new BufferPool(POOL_BYTES, spareBytes);
+  const { buffers, transfers } = buffersOf(clock, pool);
+  const reader = new BodyReader({ buffers, transfers, meters: new Meters(clock) });
+  /** The chunks of each complete upload, or the code with which it was refused. */
   const outcomes: unknown[] = [];
-  /** Starts an upload. The returned function sends up to `count` chunks, and stops if the upload is paused. */
-  const upload = (chunks: number, user = ""): ((count?: number) => void) => {
+  /** Starts an upload, whose `send` sends up to `count` chunks, and stops if the upload is paused. */
+  const upload = (chunks: number, { user = "", isChunked = false, isKept = false, chunksMax = 128 } = {}) => {
     const request = new IncomingMessage(new Socket());
-    request.headers["content-length"] = String(chunks * CHUNK.length);
+    if (isChunked) request.headers["transfer-encoding"] = "chunked";
+    else request.headers["content-length"] = String(chunks * CHUNK.length);
+    const release = () => reader.release(request);
     reader.read(
       request,
       user,
-      2 * BYTES_MAX,
-      ({ length }) => outcomes.push(length / CHUNK.length),
-      (reason) => outcomes.push(reason),
+      chunksMax * CHUNK.length,
+      ({ length }) => {
+        outcomes.push(length / CHUNK.length);
+        if (!isKept) release();
+      },
+      (reason) => outcomes.push((reason as { code: string }).code),
     );
     let left = chunks;
-    return (count = chunks) => {
+    const send = (count = chunks): void => {
       for (let sent = 0; sent < count && left > 0 && !request.isPaused(); sent += 1) {
         request.emit("data", CHUNK);
         left -= 1;
         if (left === 0) request.emit("end");
       }
     };
+    return { request, send, release };
   };
-  return { clock, reader, outcomes, upload };
+  /** Fills the pool with uploads that lack their last chunk. */
+  const fill = (user = "") =>
+    Array.from({ length: 7 }, () => {
+      const stalled = upload(64, { user });
+      stalled.send(63);
+      clock.advance(1);
+      return stalled;
+    });
+  return { clock, pool, reader, outcomes, upload, fill };
 }
 
-it("forty concurrent uploads of 4 MiB all succeed without exceeding the memory limit", () => {
-  const { clock, reader, outcomes, upload } = setUp();
-  const senders = Array.from({ length: 40 }, () => upload(64));
-  let peakBytes = 0;
-  for (let ms = 0; ms < 3_000; ms += 1) {
-    for (const send of senders) send(1);
-    peakBytes = Math.max(peakBytes, reader.bytesUnderWay);
-    clock.advance(1);
-  }
-  expect(peakBytes).toBeLessThanOrEqual(BYTES_MAX);
-  expect(outcomes).toEqual(new Array(40).fill(64));
-  expect([reader.bytesUnderWay, clock.nextTimerMs]).toEqual([0, null]);
+it("uploads of any size and speed all finish within the pool, and leave nothing behind", () => {
+  const client = fc.record({
+    chunks: fc.integer({ min: 1, max: 48 }),
+    user: fc.constantFrom("", "a", "b"),
+    isChunked: fc.boolean(),
+    startsAt: fc.nat(40),
+    stepsPerChunk: fc.constantFrom(1, 1, 4, 20),
+  });
+  fc.assert(
+    fc.property(fc.array(client, { minLength: 10, maxLength: 40 }), (clients) => {
+      const { clock, pool, outcomes, upload } = setUp();
+      const uploads = clients.map(({ chunks, ...options }) => upload(chunks, { ...options, chunksMax: 48 }));
+      let peakBytes = 0;
+      for (let step = 0; outcomes.length < clients.length && step < 100_000; step += 1) {
+        for (const [at, { startsAt, stepsPerChunk }] of clients.entries())
+          if (step >= startsAt && step % stepsPerChunk === 0) uploads[at]!.send(1);
+        peakBytes = Math.max(peakBytes, pool.usedBytes);
+        clock.advance(100);
+      }
+      expect(outcomes.sort()).toEqual(clients.map(({ chunks }) => chunks).sort());
+      const ofWaiting = clients.length * 2 * CHUNK.length;
+      expect(peakBytes).toBeLessThanOrEqual(POOL_BYTES + LIGHT_BYTES + pool.transferBytesMin + ofWaiting);
+      clock.advance(100);
+      expect([pool.usedBytes, clock.nextTimerMs]).toEqual([0, null]);
+    }),
+    { numRuns: 12 },
+  );
 });
 
-it("200 concurrent uploads of 192 KiB are paused at their first chunk, and all succeed later", () => {
+it("uploads over slow links proceed at the same time, as far as the memory suffices", () => {
   const { clock, outcomes, upload } = setUp();
-  const senders = Array.from({ length: 200 }, () => upload(3));
-  for (let ms = 0; ms < 1_000; ms += 1) {
-    for (const send of senders) send(1);
-    clock.advance(1);
+  const slow = Array.from({ length: 30 }, () => upload(10));
+  for (let second = 0; second < 10; second += 1) {
+    for (const { send } of slow) send(1);
+    clock.advance(1_000);
   }
-  expect(outcomes).toEqual(new Array(200).fill(3));
+  expect(outcomes).toEqual(Array(30).fill(10));
 });
 
-it("a large upload is paused while complete ones wait for their turns, and a small one is not", () => {
-  const { clock, reader, outcomes, upload } = setUp();
-  const release = reader.hold("", 100 * CHUNK.length);
-  const send = upload(8);
-  send();
-  upload(1)();
-  clock.advance(60_000);
-  send();
-  expect(outcomes).toEqual([1]);
-  release?.();
-  clock.advance(1);
-  send();
-  expect(outcomes).toEqual([1, 8]);
-});
-
-it("small bodies that wait for their turns do not keep a large upload waiting", () => {
-  const { clock, reader, outcomes, upload } = setUp();
-  for (let nth = 0; nth < 300; nth += 1) reader.hold("", 20_000);
-  upload(8)();
-  clock.advance(1);
-  expect(outcomes).toEqual([8]);
+it("only about one MiB starts in a turn of the event loop, beyond the uploads within their shares", () => {
+  const { clock, upload } = setUp();
+  const uploads = Array.from({ length: 20 }, () => upload(16));
+  for (const { send } of uploads) send(1);
+  const paused = () => uploads.filter(({ request }) => request.isPaused()).length;
+  expect(paused()).toBe(16);
+  clock.turn();
+  expect(paused()).toBe(15);
 });
 
 it.each([
   ["another user's upload", 16, "other"],
-  ["a smaller upload", 4, ""],
-])("%s does not wait for all of a busy user's", (_, chunks, user) => {
+  ["a small upload of the same user", 4, ""],
+])("%s does not wait while stalled ones fill the pool", (_, chunks, user) => {
+  const { outcomes, upload, fill } = setUp();
+  fill();
+  upload(chunks, { user }).send();
+  expect(outcomes).toEqual([chunks]);
+});
+
+it("another user's large upload does not wait for all of a busy user's", () => {
   const { clock, outcomes, upload } = setUp();
-  const busy = Array.from({ length: 100 }, () => upload(15));
-  for (const send of busy) send(1);
-  const light = upload(chunks, user);
-  while (!outcomes.includes(chunks)) {
-    for (const send of [light, ...busy]) send(1);
+  const busy = Array.from({ length: 100 }, () => upload(47));
+  for (const { send } of busy) send(1);
+  const other = upload(48, { user: "other" });
+  while (!outcomes.includes(48)) {
+    for (const { send } of [other, ...busy]) send(1);
     clock.advance(1);
   }
-  expect(outcomes.length).toBeLessThan(5);
+  expect(outcomes.length).toBeLessThan(8);
 });
 
-it("when the active upload stalls, the next waiting upload continues", () => {
+it("a stalled upload is dropped after ten seconds if another waits, and a slow one is not", () => {
   const { clock, outcomes, upload } = setUp();
-  upload(200)(199);
-  const send = upload(8);
+  const [slow, ...others] = Array.from({ length: 4 }, () => upload(120));
+  const waiting = others.pop()!;
+  for (let second = 0; second < 12; second += 1) {
+    slow!.send(1);
+    if (second === 0) for (const { send } of [...others, waiting]) send(1);
+    expect(outcomes).toEqual(second <= 10 ? [] : ["overloaded"]);
+    clock.advance(1_000);
+  }
+  waiting.send();
+  slow!.send();
+  expect(outcomes.slice(1)).toEqual([120, 120]);
+});
+
+it("a stalled upload stays while nobody waits", () => {
+  const { clock, outcomes, upload } = setUp();
+  const { send } = upload(64);
+  send(1);
+  clock.advance(25_000);
   send();
-  expect(outcomes).toEqual([]);
-  clock.advance(500);
+  expect(outcomes).toEqual([64]);
+});
+
+it("an upload waits, however long, while complete ones fill the pool", () => {
+  const { clock, outcomes, upload } = setUp();
+  const complete = Array.from({ length: 3 }, () => upload(128, { isKept: true }));
+  for (const { send } of complete) {
+    send();
+    clock.advance(1);
+  }
+  const { send } = upload(64);
   send();
-  expect(outcomes).toEqual([8]);
-});
-
-it("thirty uploads over slow links delay a fast one by less than a second", () => {
-  const { clock, outcomes, upload } = setUp();
-  const slow = Array.from({ length: 30 }, () => upload(10));
-  for (let round = 0; round < 4; round += 1) for (const send of slow) send(1);
-  const fast = upload(4);
-  fast();
-  expect(outcomes).toEqual([]);
-  clock.advance(900);
-  fast();
-  expect(outcomes).toEqual([4]);
-});
-
-it("a slow upload keeps its turn if the memory cannot complete the next one too", () => {
-  const { clock, outcomes, upload } = setUp();
-  upload(200)(100);
-  const next = upload(200);
-  next();
-  clock.advance(200);
-  next();
-  expect(outcomes).toEqual([]);
-});
-
-it("a single upload may exceed the shared memory limit if it is within its route's limit", () => {
-  const { clock, outcomes, upload } = setUp();
-  const send = upload(400);
+  clock.advance(60_000);
   send();
+  expect(outcomes).toEqual([128, 128, 128]);
+  complete[0]!.release();
   clock.advance(1);
   send();
+  expect(outcomes).toEqual([128, 128, 128, 64]);
+});
+
+it("an upload that is larger than the pool or the spare memory is read while it is the only load", () => {
+  const { outcomes, upload } = setUp(() => 0);
+  upload(400, { chunksMax: 512 }).send();
   expect(outcomes).toEqual([400]);
+});
+
+it("without spare memory beside another load, a message is read, and a larger batch is refused after ten seconds", () => {
+  const { clock, pool, outcomes, upload } = setUp(() => 0);
+  pool.join(() => 10 * MIB);
+  upload(48).send();
+  upload(128).send();
+  clock.advance(10_000);
+  expect(outcomes).toEqual([48]);
+  clock.advance(100);
+  expect(outcomes).toEqual([48, "overloaded"]);
+});
+
+it("a compressed body whose output does not fit waits for the memory, and holds only its input meanwhile", async () => {
+  const { clock, pool, reader, fill } = setUp();
+  const stalled = fill();
+  const usedBytes = pool.usedBytes;
+  const body = Buffer.concat([randomBytes(100), Buffer.alloc(3 * MIB)]);
+  const compressed = gzipSync(body);
+  const request = new IncomingMessage(new Socket());
+  request.headers = { "content-encoding": "gzip", "content-length": String(compressed.length) };
+  const taken: unknown[] = [];
+  const take = (outcome: unknown) => taken.push(outcome);
+  reader.read(request, "", 8 * MIB, take, take);
+  request.emit("data", compressed);
+  request.emit("end");
+  await expect.poll(() => clock.hasSoon).toBe(true);
+  expect([taken.length, pool.usedBytes - usedBytes]).toEqual([0, compressed.length]);
+  for (const { release } of stalled) release();
+  clock.advance(1);
+  await expect.poll(() => taken[0] instanceof Buffer && taken[0].equals(body)).toBe(true);
+  reader.release(request);
+  expect(pool.usedBytes).toBe(0);
+});
+
+it("an upload whose client disconnects while it waits leaves the queue", () => {
+  const { clock, pool, outcomes, upload, fill } = setUp();
+  const all = [...fill(), upload(64)];
+  all.at(-1)!.send();
+  for (const { request } of all) request.emit("close");
+  clock.advance(100);
+  expect([outcomes, pool.usedBytes, clock.nextTimerMs]).toEqual([[], 0, null]);
 });
 
 it("an upload does not time out while the node has paused it", () => {

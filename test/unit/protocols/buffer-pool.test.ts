@@ -1,60 +1,55 @@
-/** Tests that connections, request bodies and responses share one pool of memory. */
-import { IncomingMessage, ServerResponse } from "node:http";
-import { Socket } from "node:net";
-import { describe, expect, it } from "vitest";
+/** Tests that connections and large transfers share one pool of memory. */
+import { expect, it } from "vitest";
 import { BufferPool, poolBytesOf } from "../../../src/base/limits/buffer-pool.js";
-import { BufferAccount, BufferBudget } from "../../../src/protocols/buffer-budget.js";
-import { BodyReader } from "../../../src/protocols/http/request/body.js";
-import { ResponseBudget } from "../../../src/protocols/http/response-budget.js";
+import { BufferAccount } from "../../../src/protocols/buffer-budget.js";
+import { Transfer } from "../../../src/protocols/transfer-queue.js";
+import { buffersOf } from "../../support/buffers.js";
 import { ManualClock } from "../../support/manual-clock.js";
 
 const MIB = 1024 * 1024;
 
-/** Each returns a function that adds one MiB, and returns whether it was accepted. */
-const KINDS: Record<string, (pool: BufferPool) => () => boolean> = {
-  connections(pool) {
-    const budget = new BufferBudget(new ManualClock(), pool);
-    return () => {
+/** Each returns how many MiB it gets, in steps of one. */
+const KINDS = {
+  connections(pool: BufferPool): number {
+    const { buffers } = buffersOf(new ManualClock(), pool);
+    for (let mib = 0; ; mib += 1) {
       const account = new BufferAccount({ evict: () => undefined });
-      budget.add(account, MIB);
-      budget.enforce();
-      return !account.isClosed;
-    };
+      buffers.add(account, MIB);
+      buffers.enforce();
+      if (account.isClosed) return mib;
+    }
   },
-  "request bodies"(pool) {
-    const reader = new BodyReader(new ManualClock(), pool);
-    return () => reader.hold("", MIB) !== null;
-  },
-  responses(pool) {
-    const budget = new ResponseBudget(new ManualClock(), pool);
-    return () => {
-      try {
-        budget.count(new ServerResponse(new IncomingMessage(new Socket())), MIB);
-        return true;
-      } catch {
-        return false;
-      }
-    };
+  transfers(pool: BufferPool): number {
+    const clock = new ManualClock();
+    const { transfers } = buffersOf(clock, pool);
+    const owner = { start: () => undefined, drop: () => undefined };
+    let mib = 0;
+    for (; transfers.reserve(new Transfer("packet", "", owner), MIB); mib += 1) clock.turn();
+    return mib;
   },
 };
 
-describe.each(Object.entries(KINDS))("the buffers of %s", (_, create) => {
-  it.each([
-    ["the whole pool while the others are empty", 0, 32],
-    ["what the others leave", 20, 12],
-    ["a quarter of the pool however full the others are", 40, 8],
-  ])("take %s", (_, othersMib, expectedMib) => {
-    let growths = 0;
-    const pool = new BufferPool(32 * MIB, () => {
-      growths += 1;
-      return Number.POSITIVE_INFINITY;
-    });
-    pool.join(() => othersMib * MIB);
-    const grow = create(pool);
-    let mib = 0;
-    while (grow()) mib += 1;
-    expect([mib, growths > 0]).toEqual([expectedMib, true]);
-  });
+it.each([
+  ["connections", "the whole pool while it is empty", 0, 32],
+  ["connections", "what the others leave", 12, 20],
+  ["connections", "half of the pool however full it is", 40, 16],
+  ["transfers", "the whole pool while it is empty", 0, 32],
+  ["transfers", "what the others leave", 20, 12],
+  ["transfers", "a sixth of the pool however full it is", 40, 5],
+] as const)("%s take %s", (kind, _, othersMib, expectedMib) => {
+  const pool = new BufferPool(32 * MIB);
+  pool.join(() => othersMib * MIB);
+  expect(KINDS[kind](pool)).toBe(expectedMib);
+});
+
+it("transfers take only a sixth of the pool without spare memory, or while a snapshot needs it", () => {
+  const [short, installing] = [new BufferPool(32 * MIB, () => MIB), new BufferPool(32 * MIB)];
+  installing.shrinkWhile(() => true);
+  expect([short, installing].map(KINDS.transfers)).toEqual([5, 5]);
+});
+
+it("connections are never closed because of the measured memory", () => {
+  expect(KINDS.connections(new BufferPool(32 * MIB, () => 0))).toBe(32);
 });
 
 it.each([
@@ -64,27 +59,4 @@ it.each([
   [4_096, 8, 512],
 ])("with %i MiB and payloads of %i MiB, the pool has %i MiB", (memoryMib, payloadMib, poolMib) => {
   expect(poolBytesOf(memoryMib * MIB, payloadMib * MIB)).toBe(poolMib * MIB);
-});
-
-it("beside another load, a buffer grows only into spare memory, and keeps a sixteenth of the pool", () => {
-  const node = { spareMib: 3, otherMib: 0, isInstalling: false };
-  const pool = new BufferPool(32 * MIB, () => node.spareMib * MIB);
-  pool.shrinkWhile(() => node.isInstalling);
-  pool.join(() => node.otherMib * MIB);
-  const limit = pool.join(() => MIB / 2);
-  const state = () => [
-    limit() / MIB,
-    pool.refusalOf(2 * MIB, MIB / 2)?.code,
-    pool.refusalOf(8 * MIB, MIB / 2)?.code,
-  ];
-  expect(state()).toEqual([32, undefined, undefined]);
-  node.otherMib = 7;
-  expect(state()).toEqual([3.5, undefined, "overloaded"]);
-  node.spareMib = -9;
-  expect(state()).toEqual([2, undefined, "overloaded"]);
-  node.spareMib = 100;
-  expect(state()).toEqual([25, undefined, undefined]);
-  node.isInstalling = true;
-  expect(state()).toEqual([2, undefined, "overloaded"]);
-  expect(pool.join(() => 0, { canRefuse: false })() / MIB).toBe(24.5);
 });

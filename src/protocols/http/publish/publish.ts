@@ -19,6 +19,7 @@ import { submitReply } from "../../../services/requests/replies.js";
 import { type Command, type PublishCommand, replyCommand } from "../../../state-machine/command.js";
 import type { CommandResult } from "../../../state-machine/effects.js";
 import type { OutgoingMessage } from "../../../state-machine/message.js";
+import { SMALL_TRANSFER_BYTES } from "../../transfer-queue.js";
 import { type HttpContext, refuse } from "../context.js";
 import { refuseUnread } from "../linger.js";
 import { countLines } from "../message/ndjson.js";
@@ -249,8 +250,16 @@ export class PublishRoute {
       identity.user,
       bytesMax,
       (body) => {
-        this.#publishInTurn(exchange, identity, body);
-        onDone?.();
+        if (body.length <= SMALL_TRANSFER_BYTES) {
+          this.#publishInTurn(exchange, identity, body);
+          onDone?.();
+          return;
+        }
+        // The connection's next body is read only after this one's turn, so that a backlog stays with the client.
+        this.#publishInTurn(exchange, identity, body, () => {
+          this.#context.bodies.release(request);
+          onDone?.();
+        });
       },
       (reason) => {
         const isTooLarge = reason instanceof JangadaError && reason.code === "payload_too_large";
@@ -293,21 +302,29 @@ export class PublishRoute {
     return this.#lastType.checked;
   }
 
-  #publishInTurn(exchange: Exchange, identity: Identity, body: Buffer): void {
+  /** `release` frees the reservation of a large body. It is called once the publish is submitted or refused. */
+  #publishInTurn(exchange: Exchange, identity: Identity, body: Buffer, release?: () => void): void {
     const { writeTurns } = this.#context;
     const { request, response, head } = exchange;
     const work = writeTurns.isBusy ? workOf(body.length, head.isBatch ? countLines(body) : 1) : 0;
     if (work === 0 || writeTurns.take(request, identity.user, work)) {
       this.#publish(exchange, identity, body);
+      release?.();
       return;
     }
     // A body that is a part of a chunk is copied, because it would keep the whole chunk in memory.
-    const kept = body.length === body.buffer.byteLength ? body : Buffer.from(body);
+    const kept = release !== undefined || body.length === body.buffer.byteLength ? body : Buffer.from(body);
     writeTurns.wait(request, identity.user, {
       work,
-      bytes: kept.length,
-      submit: () => this.#publish(exchange, identity, kept),
-      refuse: (error) => refuse(this.#context, response, problemOfError(error)),
+      bytes: release === undefined ? kept.length : 0,
+      submit: () => {
+        this.#publish(exchange, identity, kept);
+        release?.();
+      },
+      refuse: (error) => {
+        refuse(this.#context, response, problemOfError(error));
+        release?.();
+      },
     });
   }
 

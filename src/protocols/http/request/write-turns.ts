@@ -4,13 +4,13 @@ import { limits } from "../../../base/limits/limits.js";
 import type { Cancel, Clock } from "../../../base/runtime/clock.js";
 import { Sender, type Writes } from "../../../replica/scheduling/write-scheduler.js";
 import type { Meters } from "../../../services/overview/statistics/meters.js";
-import type { BodyReader } from "./body.js";
+import { BufferAccount, type BufferBudget, type BufferOwner } from "../../buffer-budget.js";
 import type { RequestHead } from "./request-head.js";
 
 export interface Write {
   /** Its cost, from `workOf`. */
   readonly work: number;
-  /** The size of its body, which counts against the memory for uploads while it waits. */
+  /** The size of its body, unless that has a reservation. It counts as a buffer of its connection while it waits. */
   readonly bytes: number;
   /** Submits it. This is not called if the connection has been lost meanwhile. */
   submit(): void;
@@ -20,7 +20,7 @@ export interface Write {
 interface Parts {
   readonly clock: Clock;
   readonly writes: Writes;
-  readonly bodies: Pick<BodyReader, "hold">;
+  readonly buffers: BufferBudget;
   readonly meters: Pick<Meters, "ofHttpPublisher">;
 }
 
@@ -32,11 +32,12 @@ const overShare = (cause: string): JangadaError =>
     `this client sends more than its share of a busy node, and ${cause}; nothing of this request was stored: send fewer at once`,
   );
 
-class HttpSender extends Sender {
+class HttpSender extends Sender implements BufferOwner {
   readonly user: string;
   readonly #parts: Parts;
   readonly #socket: Socket;
   readonly #waiting: { readonly write: Write; readonly release: Cancel }[] = [];
+  #account: BufferAccount | null = null;
 
   constructor(parts: Parts, socket: Socket, user: string) {
     super();
@@ -50,21 +51,26 @@ class HttpSender extends Sender {
   }
 
   wait(write: Write): void {
-    const { bodies, clock } = this.#parts;
-    const releaseBody = bodies.hold(this.user, write.bytes);
-    if (releaseBody === null) {
-      this.#refuseAll("its waiting requests have filled the memory for them", write);
-      return;
-    }
+    const { buffers, clock } = this.#parts;
+    const account = this.#account ?? new BufferAccount(this);
+    account.user = this.user;
+    this.#account = account;
     // A write must not be applied long after its client has given up, so it waits no longer than for a commit.
     const cancel = clock.after(limits.submitTimeoutMs, () =>
       this.#refuseAll("has waited too long for its turn"),
     );
     const release = (): void => {
       cancel();
-      releaseBody();
+      buffers.add(account, -write.bytes);
     };
     this.#waiting.push({ write, release });
+    buffers.add(account, write.bytes);
+    buffers.enforce();
+  }
+
+  evict(): void {
+    this.#account = null;
+    this.#refuseAll("its waiting requests have filled the memory for them");
   }
 
   onTurn(waitedMs: number): void {
@@ -81,13 +87,12 @@ class HttpSender extends Sender {
   }
 
   /** Refuses all waiting writes, because a later one must not be stored without an earlier one. */
-  #refuseAll(cause: string, newest?: Write): void {
+  #refuseAll(cause: string): void {
     this.#parts.writes.cancel(this);
     for (const { write, release } of this.#waiting.splice(0)) {
       release();
       write.refuse(overShare(cause));
     }
-    newest?.refuse(overShare(cause));
   }
 }
 

@@ -241,7 +241,7 @@ function assertMemory({ broker }: HttpContext, { user }: Identity): void {
 
 /** Takes the response of an open stream away from Fastify, and releases the memory of the request's body. */
 function hijacked(reply: FastifyReply, { bodies }: HttpContext): FastifyReply {
-  bodies.release(reply.raw);
+  bodies.release(reply.request.raw);
   return reply.hijack();
 }
 

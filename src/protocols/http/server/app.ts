@@ -17,7 +17,7 @@ import { givenBounds } from "../../../base/runtime/given-memory.js";
 import { workOf } from "../../../replica/scheduling/work.js";
 import { SeriesCache } from "../../../store/series/cache.js";
 import { alarmRoutes } from "../alarms/alarms.js";
-import { FORWARDED_REQUESTS, type HttpContext, identityOf, originProblem } from "../context.js";
+import { FORWARDED_REQUESTS, type HttpContext, identityOf, isReading, originProblem } from "../context.js";
 import { HistoryReads } from "../history/history-reads.js";
 import { TimeIndex } from "../history/time-index.js";
 import { importRoutes } from "../imports/imports.js";
@@ -26,7 +26,8 @@ import { type HttpProblem, problemOf, problemOfError } from "../problem.js";
 import { PUBLISH, PUBLISHING } from "../publish/operations.js";
 import { PublishRoute } from "../publish/publish.js";
 import { streamKeyRoute } from "../publish/stream-key.js";
-import { ACCEPTED_CODINGS, sendContinue } from "../request/body.js";
+import { sendContinue } from "../request/body.js";
+import { ACCEPTED_CODINGS } from "../request/body-coding.js";
 import { isLarge } from "../request/json-body.js";
 import type { RequestHead, WholeResponse } from "../request/request-head.js";
 import { assertNoStrayTicket } from "../request/ticket-address.js";
@@ -284,12 +285,12 @@ function readBody(
     done(isTooLarge ? new JangadaError("payload_too_large", detail) : asError(reason));
   };
   try {
-    // Copy the body, because it is valid only during this callback and the route handler runs later.
+    // A small body is copied, because it would keep a whole chunk in memory until the route handler runs.
     bodies.read(
       request.raw,
       guard.knownIdentity(request.raw)?.user ?? "",
       bytesMax,
-      (body) => done(null, Buffer.from(body)),
+      (body) => done(null, isLarge(body) ? body : Buffer.from(body)),
       refused,
     );
   } catch (error) {
@@ -320,19 +321,12 @@ function addRequestHandling(app: FastifyInstance, context: HttpContext): RouteTa
     reply.header("X-Content-Type-Options", "nosniff");
     // Convert a large string to a buffer, so that it does not occupy the heap while the client reads it.
     const sent = typeof payload === "string" ? new ResponseText().add(payload).whole() : payload;
+    context.bodies.release(request.raw);
     const refused = checkResponseBudget(context, reply, sent);
     if (refused === undefined) done(null, sent);
     else done(refused);
   });
-  app.addHook("preValidation", async ({ body, raw, routeOptions }, reply) => {
-    if (
-      isLarge(body) &&
-      !context.bodies.reserve((await identityOf(context, raw)).user, reply.raw, body.length)
-    )
-      throw new JangadaError(
-        "overloaded",
-        "too many large request bodies wait at this node: try again later",
-      );
+  app.addHook("preValidation", async ({ body, raw, routeOptions }) => {
     if (routeOptions.config.operation?.takesTurns && Buffer.isBuffer(body) && context.writeTurns.isBusy)
       await context.writeTurns.turn(
         raw,
@@ -341,6 +335,7 @@ function addRequestHandling(app: FastifyInstance, context: HttpContext): RouteTa
       );
   });
   app.addHook("preParsing", (request, reply, _payload, done) => {
+    if (!isReading(request.method)) reply.raw.once("close", () => context.bodies.release(request.raw));
     sendContinue(request.raw, reply.raw, bodyBytesMax(request));
     done();
   });

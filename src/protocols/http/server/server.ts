@@ -5,10 +5,10 @@
 
 import type { IncomingMessage } from "node:http";
 import type { Socket } from "node:net";
-import type { BufferPool } from "../../../base/limits/buffer-pool.js";
 import { isLoopback } from "../../../config/hosts.js";
 import type { BufferBudget } from "../../buffer-budget.js";
 import type { ProtocolServer } from "../../protocol-server.js";
+import type { TransferQueue } from "../../transfer-queue.js";
 import { ArrivalCheck } from "../access/arrival-check.js";
 import { Audit } from "../access/audit.js";
 import { Guard } from "../access/guard.js";
@@ -37,8 +37,8 @@ export interface HttpServerOptions extends Omit<HttpListenerOptions, "logger" | 
   readonly clusterSecret?: HttpContext["clusterSecret"];
   /** The limit on connection buffer memory that all protocol servers share. */
   readonly buffers: BufferBudget;
-  /** The budget that request bodies and responses share with the other buffers of the process. */
-  readonly pool: BufferPool;
+  /** The reservations for large bodies and responses, which all protocol servers share too. */
+  readonly transfers: TransferQueue;
   /** Passes each new WebSocket connection to the MQTT server. */
   readonly serveMqtt: ServeMqtt;
 }
@@ -74,11 +74,11 @@ export class HttpServer implements ProtocolServer {
 
   constructor(options: HttpServerOptions, listener: HttpListener) {
     const cors = new Cors(options.corsOrigins);
-    const bodies = new BodyReader(options.clock, options.pool);
+    const guard = new Guard({ ...options, cors });
     this.#context = {
       ...options,
       cors,
-      guard: new Guard({ ...options, cors }),
+      guard,
       audit: new Audit(options.logger, options.clock),
       unknownParameters: new UnknownParameters(options.logger, options.clock),
       warnings: new Warnings(options.logger, options.clock),
@@ -86,9 +86,12 @@ export class HttpServer implements ProtocolServer {
       arrivals: new ArrivalCheck(options.gate, options),
       listensBeyondLoopback: !isLoopback(options.host),
       isStopping: () => this.#isStopping,
-      bodies,
-      writeTurns: new WriteTurns({ ...options, writes: options.broker.writes, bodies }),
-      responseBudget: new ResponseBudget(options.clock, options.pool),
+      bodies: new BodyReader(options),
+      writeTurns: new WriteTurns({ ...options, writes: options.broker.writes }),
+      responseBudget: new ResponseBudget({
+        ...options,
+        userOf: (request) => guard.knownIdentity(request)?.user ?? "",
+      }),
     };
     this.#listener = listener;
     this.#proxies = new ProxyWatch({ ...options, ...this.#context });
@@ -100,16 +103,6 @@ export class HttpServer implements ProtocolServer {
   /** The number of open HTTP connections. It includes publishers, which `clients()` does not list. */
   get connectionsOpen(): number {
     return this.#listener.connections.open;
-  }
-
-  /** The size of the request bodies that are still being received. */
-  get uploadBytes(): number {
-    return this.#context.bodies.bytesUnderWay;
-  }
-
-  /** The size of the large responses that are being built, or that clients have not read yet. */
-  get responseBytes(): number {
-    return this.#context.responseBudget.bytes;
   }
 
   /**

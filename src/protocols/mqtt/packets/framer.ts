@@ -1,7 +1,7 @@
 /**
  * Splits a connection's byte stream into packets (MQTT 3.1.1, 2.2). A packet within one chunk is passed on as
  * a range of that chunk, without a copy. A packet that spans chunks is reassembled in a buffer that grows
- * with the bytes received, never with the length that the header claims.
+ * with the bytes received. It takes the length that the header claims only if the handler has reserved that memory.
  */
 import { byteAt } from "./protocol.js";
 import { PacketRefused } from "./refusal.js";
@@ -18,6 +18,8 @@ export interface FrameHandler {
    * again after `resume`.
    */
   admits?(first: number, bodyBytes: number): boolean;
+  /** The memory that is reserved for the packet being reassembled. */
+  readonly reservedBytes?: number;
   /**
    * Handles a packet whose body is `bytes[start, end)`, which is valid only during the call. `skipped` is the
    * number of bytes that were discarded beyond the limit returned by `header`.
@@ -34,6 +36,7 @@ const FIRST_TYPE = 0x10;
  * 2.2.3).
  */
 const HEADER_BYTES_MAX = 5;
+const NOTHING = Buffer.alloc(0);
 
 export class Framer {
   /** The receiver of the packets. It may be replaced between packets. */
@@ -76,7 +79,7 @@ export class Framer {
     let at = this.#gatheredBytes > 0 ? this.#complete(chunk) : 0;
     // A complete packet that was not admitted is unprocessed input, even if nothing follows it.
     if (this.#gatheredBytes > 0 && this.#gatheredBytes === this.#gatheredTotal)
-      this.#rest = chunk.subarray(at);
+      this.#rest = at === chunk.length ? NOTHING : chunk.subarray(at);
     while (at < chunk.length && !this.#isStopped) {
       if (this.#isHeld) {
         this.#rest = chunk.subarray(at);
@@ -108,14 +111,15 @@ export class Framer {
     return Math.max(0, this.#gatheredTotal - this.#gatheredBytes);
   }
 
-  /** The total size of the packet being reassembled, or 0 if there is none. */
-  get gatheredTotal(): number {
-    return this.#gatheredTotal;
+  /** The memory that the packet being reassembled will take, or 0 if there is none. */
+  get packetBytes(): number {
+    return Math.min(this.#gatheredTotal, this.#gatheredKept);
   }
 
-  /** The memory used by the incomplete packet and by the input that was buffered during a pause. */
-  get bufferedBytes(): number {
-    return (this.#gathered?.length ?? 0) + (this.#rest?.buffer.byteLength ?? 0);
+  /** The memory used by the input that was buffered during a pause, and by an incomplete packet without a reservation. */
+  get unreservedBytes(): number {
+    const ofPacket = this.#gathered === null || this.handler.reservedBytes ? 0 : this.#gathered.length;
+    return ofPacket + (this.#rest?.buffer.byteLength ?? 0);
   }
 
   get isHeld(): boolean {
@@ -145,6 +149,7 @@ export class Framer {
     this.#rest = null;
     this.#gathered = null;
     this.#gatheredBytes = 0;
+    this.#gatheredTotal = 0;
   }
 
   /**
@@ -209,7 +214,9 @@ export class Framer {
     let gathered = this.#gathered;
     if (gathered === null || gathered.length < needed) {
       const doubled = Math.min(2 * before, this.#gatheredKept);
-      const larger = Buffer.allocUnsafe(Math.max(needed, GATHER_BYTES, doubled));
+      const larger = Buffer.allocUnsafe(
+        Math.max(needed, GATHER_BYTES, doubled, this.handler.reservedBytes ?? 0),
+      );
       gathered?.copy(larger, 0, 0, before);
       gathered = larger;
       this.#gathered = larger;

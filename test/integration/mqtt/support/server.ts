@@ -1,10 +1,8 @@
 /** Starts the MQTT server on a free port, with a fake broker that the test controls. */
 
-import { BufferPool } from "../../../../src/base/limits/buffer-pool.js";
 import { systemClock } from "../../../../src/base/runtime/clock.js";
 import { silentLogger } from "../../../../src/base/runtime/logger.js";
 import type { ProtocolMetrics, Total } from "../../../../src/base/runtime/metrics.js";
-import { BufferBudget } from "../../../../src/protocols/buffer-budget.js";
 import {
   createMqttServer,
   type MqttServer,
@@ -13,6 +11,7 @@ import {
 import { SocketBudget } from "../../../../src/protocols/socket-budget.js";
 import { PresenceService } from "../../../../src/services/presences.js";
 import { SESSION_NEVER_EXPIRES } from "../../../../src/state-machine/command.js";
+import { buffersOf } from "../../../support/buffers.js";
 import { FakeBroker } from "../../../support/fake-broker.js";
 import { plainGate } from "../../../support/gate.js";
 import { seededRandom } from "../../../support/seeded-random.js";
@@ -85,7 +84,7 @@ export async function startMqtt(
     payloadBytesMax: 1024 * 1024,
     connectionsMax: 1_000,
     autoCreate: true,
-    buffers: new BufferBudget({ monotonicMs: () => 0 }, new BufferPool()),
+    ...buffersOf(systemClock),
     sockets: new SocketBudget(Number.POSITIVE_INFINITY),
     sessionExpirySecondsMax: SESSION_NEVER_EXPIRES,
     keepAliveSecondsMax: 65_535,
