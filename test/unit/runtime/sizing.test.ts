@@ -21,6 +21,12 @@ it.each([
     1_024,
     3,
     24,
+    "--max-semi-space-size=8 --heap-growing-percent=80 --external-memory-accounted-in-global-limit --no-allocation-site-pretenuring --v8-pool-size=2",
+  ],
+  [
+    1_024,
+    3,
+    22,
     "--max-semi-space-size=8 --heap-growing-percent=80 --no-allocation-site-pretenuring --v8-pool-size=2",
   ],
   [8_192, 64, 99, "--max-semi-space-size=16 --v8-pool-size=4"],
