@@ -87,7 +87,7 @@ export class TransferQueue {
    */
   reserve(transfer: Transfer, bytes: number, finalBytes = bytes): boolean {
     this.#remove(transfer);
-    if (this.#waiting.size === 0 && this.#mayStart(bytes)) this.#start(transfer, bytes);
+    if (this.#waiting.size === 0 && this.#mayStart(transfer, bytes)) this.#start(transfer, bytes);
     else if (this.#isLight(transfer, bytes)) this.#add(transfer, "light", bytes);
     else this.#wait(transfer, finalBytes);
     return !transfer.isWaiting;
@@ -97,7 +97,9 @@ export class TransferQueue {
   reserveNow(transfer: Transfer, bytes: number): boolean {
     const ofKind = (): number => this.bytes[transfer.kind];
     const fits = (): boolean =>
-      ofKind() === 0 || ofKind() + bytes <= this.#pool.transferBytesMin || this.#pool.hasRoomFor(bytes);
+      ofKind() === 0 ||
+      ofKind() + bytes <= this.#pool.transferBytesMin ||
+      this.#pool.hasRoomFor(bytes, ofKind());
     const isLight = this.#isLight(transfer, bytes);
     if (!isLight && !fits()) this.#dropStalled();
     if (fits()) this.#add(transfer, "pool", bytes);
@@ -136,11 +138,12 @@ export class TransferQueue {
     return this.#bytesIn.pool + this.#bytesIn.light + this.#bytesIn.waiting;
   }
 
-  #mayStart(bytes: number): boolean {
+  #mayStart({ kind }: Transfer, bytes: number): boolean {
     if (this.#turnBytes >= TURN_BYTES || this.#backlogBytes >= BACKLOG_BYTES_MAX) return false;
     const pool = this.#pool;
-    if (pool.hasRoomFor(bytes) || this.#bytesIn.pool + bytes <= pool.transferBytesMin) return true;
-    // A single load is never refused, or a node with a large state could not accept a large request at all.
+    if (pool.hasRoomFor(bytes, this.bytes[kind]) || this.#bytesIn.pool + bytes <= pool.transferBytesMin)
+      return true;
+    // A transfer that is larger than the pool runs alone. Its route has a limit of its own.
     return this.#bytesIn.pool === 0 && pool.isIdleBesides(this.#totalBytes);
   }
 
@@ -208,7 +211,7 @@ export class TransferQueue {
 
   #advance(): void {
     for (let next = this.#waiting.first; next !== undefined; next = this.#waiting.first) {
-      if (!this.#mayStart(next.wantedBytes)) return;
+      if (!this.#mayStart(next, next.wantedBytes)) return;
       this.#movedMs = this.#clock.monotonicMs();
       this.#remove(next, next.work);
       this.#start(next, next.wantedBytes);

@@ -41,6 +41,7 @@ const STREAM_STALL_MS = 25_000;
 const SNAPSHOT_TIMEOUT_MS = 3 * PATIENCE_MS;
 const RECEIVING = "left by snapshot";
 const INSTALLED = "this node replaced its state with a snapshot from a peer";
+const SERVING = "this node has caught up with its cluster, and serves again";
 const RETRY_MS = 500;
 const PICTURES = "/topics/pictures/messages";
 
@@ -174,12 +175,14 @@ async function run(cluster: Cluster, testbed: LimitedTestbed, role: Role, given:
       () => !lagging.running || hasLogged(INSTALLED),
       SNAPSHOT_TIMEOUT_MS,
     );
+  const untilServing = (): Promise<void> =>
+    until("the follower serves again", () => !lagging.running || hasLogged(SERVING), SNAPSHOT_TIMEOUT_MS);
   const catchUp = async (): Promise<string> => {
     await delay(LEAD_MS);
     await cluster.testbed.heal();
     // A follower needs the most memory when it installs the snapshot. A leader needs the same for each chunk, and may
     // take minutes for all of them while it is overloaded.
-    if (role === "follower") await untilInstalled();
+    if (role === "follower") await untilInstalled().then(untilServing);
     else await until("the follower receives a snapshot", () => hasLogged(RECEIVING) || hasLogged(INSTALLED));
     await delay(1_000 * given.number("seconds", 60));
     return "all at once, with a catch-up by snapshot";

@@ -74,10 +74,14 @@ export class BufferPool {
     return this.#usages.reduce((sum, usage) => sum + usage(), 0);
   }
 
-  /** Returns whether this many more bytes fit into the pool, and into the memory that the state and the garbage leave. */
-  hasRoomFor(bytes: number): boolean {
-    const spareBytes = this.#spareBytes();
-    return this.usedBytes + bytes <= this.bytesMax && COPIES * bytes <= spareBytes && !this.#isMemoryNeeded();
+  /**
+   * Returns whether a kind of transfer that holds `ownBytes` may take `bytes` more. Beside other loads they must also fit
+   * into the measured memory, because the pool's size ignores the state and the garbage. A single load is not
+   * measured, or a node with a large state could not accept a large request at all.
+   */
+  hasRoomFor(bytes: number, ownBytes: number): boolean {
+    const isSpare = COPIES * bytes <= this.#spareBytes() && !this.#isMemoryNeeded();
+    return this.usedBytes + bytes <= this.bytesMax && (isSpare || this.isIdleBesides(ownBytes));
   }
 
   /** Returns whether the pool holds nothing besides `ownBytes` and the commands that one busy client can cause. */

@@ -42,10 +42,15 @@ it.each([
   expect(KINDS[kind](pool)).toBe(expectedMib);
 });
 
-it("transfers take only a sixth of the pool without spare memory, or while a snapshot needs it", () => {
+it("transfers take only a sixth of the pool without spare memory beside another load, or while a snapshot needs it", () => {
   const [short, installing] = [new BufferPool(32 * MIB, () => MIB), new BufferPool(32 * MIB)];
   installing.shrinkWhile(() => true);
+  short.join(() => 7 * MIB);
   expect([short, installing].map(KINDS.transfers)).toEqual([5, 5]);
+});
+
+it("transfers of one kind take the whole pool without spare memory, while they are the only load", () => {
+  expect(KINDS.transfers(new BufferPool(32 * MIB, () => 0))).toBe(32);
 });
 
 it("connections are never closed because of the measured memory", () => {
