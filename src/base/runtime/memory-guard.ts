@@ -38,6 +38,12 @@ const GARBAGE_RATIO_MIN = 1 / 32;
  */
 const GARBAGE_PER_FREE = 1 / 3;
 
+/**
+ * A compaction stops the thread for as long as several collections, and the gaps that it closes grow slowly. So the
+ * next one waits for this many times its duration, or a node near its limit would do little else.
+ */
+const COMPACTION_PAUSE_RATIO = 10;
+
 /** Callers that ask more often get the previous measurement. */
 const MEASURED_EVERY_MS = 5;
 
@@ -71,6 +77,7 @@ export function guardMemory(clock: Clock, limitBytes: number, ports: MemoryPorts
   let measureAtMs = 0;
   let isStopped = false;
   let needsCompaction = false;
+  let compactAtMs = 0;
   const needsCollection = (): boolean => {
     usedBytes = ports.usedBytes();
     const allocatedBytes = ports.allocatedBytes();
@@ -90,13 +97,16 @@ export function guardMemory(clock: Clock, limitBytes: number, ports: MemoryPorts
       usedBytes = ports.usedBytes();
     }
     // The gaps in a heap that is never compacted can take a fifth of it.
-    needsCompaction = ports.collectNow === undefined || usedBytes > (markBytes + limitBytes) / 2;
+    const mayCompact = usedBytes > (markBytes + limitBytes) / 2 && clock.monotonicMs() >= compactAtMs;
+    needsCompaction = ports.collectNow === undefined || mayCompact;
   };
   const safeForMs = (): number => Math.min(PERIOD_MS_MAX, (markBytes - usedBytes) / GROWTH_BYTES_PER_MS);
   const checkByTimer = async (): Promise<void> => {
     measure();
     if (needsCompaction) {
+      const startMs = clock.monotonicMs();
       await ports.collect();
+      compactAtMs = startMs + (1 + COMPACTION_PAUSE_RATIO) * (clock.monotonicMs() - startMs);
       needsCompaction = false;
       leastBytes = ports.allocatedBytes();
     }

@@ -94,6 +94,27 @@ it("live data near the memory limit does not cause repeated garbage collections"
   expect(mib.collections).toBe(1);
 });
 
+it("a busy node near its limit spends at most a tenth of its time on compactions", async () => {
+  const clock = new ManualClock();
+  const state = { garbage: 0, compactingMs: 0 };
+  const allocatedBytes = (): number => (225 + state.garbage) * MIB;
+  guardMemory(clock, 256 * MIB, {
+    allocatedBytes,
+    usedBytes: allocatedBytes,
+    collectNow: () => Object.assign(state, { garbage: 0 }),
+    async collect() {
+      clock.spend(500);
+      state.compactingMs += 500;
+    },
+  });
+  while (clock.monotonicMs() < 55_000) {
+    state.garbage += 4;
+    clock.advance(20);
+    await Promise.resolve().then();
+  }
+  expect(state.compactingMs).toBe(5_000);
+});
+
 /** Guards a process with `--expose-gc` and 256 MiB. Its clock runs no timers, as within one turn of the event loop. */
 function inOneTurn() {
   const state = { nowMs: 0, live: 150, young: 0, old: 0, measurements: 0, collected: [] as string[] };
