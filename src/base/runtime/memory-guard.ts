@@ -6,7 +6,7 @@
  */
 import { readFileSync } from "node:fs";
 import { performance } from "node:perf_hooks";
-import { getHeapStatistics } from "node:v8";
+import { getHeapSpaceStatistics, getHeapStatistics } from "node:v8";
 import type { Cancel, Clock } from "./clock.js";
 
 const MIB = 1024 * 1024;
@@ -54,6 +54,8 @@ export interface MemoryPorts {
   allocatedBytes(): number;
   /** Collects all garbage and compacts the heap, in a later turn of the event loop. */
   collect(): Promise<unknown>;
+  /** Collects the garbage among the young objects, which takes a hundredth of the time of a full collection. */
+  readonly collectYoung?: () => void;
   /** Collects all garbage before it returns. It exists only in a process that was started with `--expose-gc`. */
   readonly collectNow?: (() => void) | undefined;
 }
@@ -92,6 +94,8 @@ export function guardMemory(clock: Clock, limitBytes: number, ports: MemoryPorts
   const measure = (): void => {
     if (!needsCollection()) return;
     if (ports.collectNow !== undefined) {
+      ports.collectYoung?.();
+      if (!needsCollection()) return;
       ports.collectNow();
       leastBytes = ports.allocatedBytes();
       usedBytes = ports.usedBytes();
@@ -172,6 +176,11 @@ export function collectWhenIdle(clock: Clock, ports: IdlePorts = SYSTEM): Cancel
   return clock.every(IDLE.periodMs, () => void check());
 }
 
+/** The slots of each array with which the young generation is filled. A slot has at least four bytes. */
+const FILLER_SLOTS = 1024;
+/** Holds the last such array, so that the compiler cannot leave the allocation out. */
+const filler: { slots: unknown[] } = { slots: [] };
+
 const SYSTEM: MemoryPorts & IdlePorts = {
   busyMs: () => performance.eventLoopUtilization().active,
   heapBytes: () => getHeapStatistics().used_heap_size,
@@ -189,6 +198,15 @@ const SYSTEM: MemoryPorts & IdlePorts = {
   allocatedBytes() {
     const { used_heap_size: heap, external_memory: buffers } = getHeapStatistics();
     return heap + buffers;
+  },
+  /**
+   * Fills the young generation, because Node has no call that collects only that. Chunks from sockets take almost none
+   * of it, so they would otherwise pile up until a full collection.
+   */
+  collectYoung() {
+    const young = getHeapSpaceStatistics().find(({ space_name: name }) => name === "new_space");
+    for (let bytes = 0; bytes <= (young?.space_available_size ?? 0); bytes += 4 * FILLER_SLOTS)
+      filler.slots = new Array(FILLER_SLOTS);
   },
   collectNow: (globalThis as { gc?: () => void }).gc,
   /**

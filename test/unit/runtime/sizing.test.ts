@@ -127,6 +127,10 @@ function inOneTurn() {
       return allocatedBytes();
     },
     collect: () => Promise.reject(new Error("the slow collection is not needed")),
+    collectYoung() {
+      state.collected.push("young");
+      state.young = 0;
+    },
     collectNow() {
       state.collected.push("all");
       Object.assign(state, { young: 0, old: 0 });
@@ -148,11 +152,11 @@ it("the memory is measured again before it could have run out, and not for each 
 });
 
 it.each([
-  [{ live: 150, young: 80, old: 0 }, ["all"], 150],
-  [{ live: 150, young: 30, old: 50 }, ["all"], 150],
+  [{ live: 150, young: 80, old: 0 }, ["young"], 150],
+  [{ live: 150, young: 30, old: 50 }, ["young", "all"], 150],
   [{ live: 150, young: 20, old: 10 }, [], 180],
   [{ live: 180, young: 0, old: 15 }, [], 195],
-  [{ live: 220, young: 0, old: 10 }, ["all"], 220],
+  [{ live: 220, young: 0, old: 10 }, ["young", "all"], 220],
 ])(
   "a burst that ends with %o MiB causes the collections %j, and leaves %i MiB in use",
   (mib, collected, residentMib) => {
