@@ -4,7 +4,7 @@
  */
 
 import { assertInvariant, PAUSED } from "../base/errors.js";
-import { BufferPool, poolBytesOf, spareBytesOf } from "../base/limits/buffer-pool.js";
+import { BufferPool, poolBytesOf } from "../base/limits/buffer-pool.js";
 import { limits, waitingRequestsWithin } from "../base/limits/limits.js";
 import { type Clock, keepAlive, systemClock } from "../base/runtime/clock.js";
 import { givenMemory, processBytes, shareMemory } from "../base/runtime/given-memory.js";
@@ -181,9 +181,10 @@ export class Front {
     shareMemory(workerCount(config) + 1);
     const guard = guardMemory(systemClock, processBytes());
     const checkMemory = guard.check;
-    const pool = new BufferPool(poolBytesOf(ownMemory(config).totalBytes, payloadLimit(config)), () =>
-      spareBytesOf(guard.freeBytes(), processBytes()),
-    );
+    const pool = new BufferPool(poolBytesOf(ownMemory(config).totalBytes, payloadLimit(config)), {
+      totalBytes: processBytes(),
+      freeBytes: guard.freeBytes,
+    });
     this.parts = {
       config,
       logger,

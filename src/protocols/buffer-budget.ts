@@ -165,8 +165,7 @@ export class BufferBudget {
    */
   enforce(): void {
     if (!this.isTight) return;
-    const { connectionBytesMin, bytesMax, usedBytes } = this.#pool;
-    const limitBytes = Math.max(connectionBytesMin, bytesMax - (usedBytes - this.#bytes));
+    const limitBytes = this.#pool.connectionBytesMax(this.#bytes);
     if (this.#bytes <= limitBytes) return;
     const targetBytes = TARGET_RATIO * limitBytes;
     while (this.#bytes > targetBytes && this.#active.size > 0) {

@@ -95,11 +95,10 @@ export class TransferQueue {
 
   /** Reserves memory for data that exists already, and so cannot wait. Returns false if it should be discarded. */
   reserveNow(transfer: Transfer, bytes: number): boolean {
-    const ofKind = (): number => this.bytes[transfer.kind];
-    const fits = (): boolean =>
-      ofKind() === 0 ||
-      ofKind() + bytes <= this.#pool.transferBytesMin ||
-      this.#pool.hasRoomFor(bytes, ofKind());
+    const fits = (): boolean => {
+      const ofKind = this.bytes[transfer.kind];
+      return ofKind === 0 || ofKind + bytes <= this.#pool.transferBytesMin || this.#hasRoom(transfer, bytes);
+    };
     const isLight = this.#isLight(transfer, bytes);
     if (!isLight && !fits()) this.#dropStalled();
     if (fits()) this.#add(transfer, "pool", bytes);
@@ -138,13 +137,21 @@ export class TransferQueue {
     return this.#bytesIn.pool + this.#bytesIn.light + this.#bytesIn.waiting;
   }
 
-  #mayStart({ kind }: Transfer, bytes: number): boolean {
-    if (this.#turnBytes >= TURN_BYTES || this.#backlogBytes >= BACKLOG_BYTES_MAX) return false;
+  /** The backlog counts against the measured memory too, because its copies are still to be made. */
+  #hasRoom({ kind }: Transfer, bytes: number): boolean {
     const pool = this.#pool;
-    if (pool.hasRoomFor(bytes, this.bytes[kind]) || this.#bytesIn.pool + bytes <= pool.transferBytesMin)
+    return (
+      pool.hasMemoryFor(this.#backlogBytes + bytes, this.bytes[kind]) &&
+      pool.usedBytes + bytes <= pool.bytesMax
+    );
+  }
+
+  #mayStart(transfer: Transfer, bytes: number): boolean {
+    if (this.#turnBytes >= TURN_BYTES || this.#backlogBytes >= BACKLOG_BYTES_MAX) return false;
+    if (this.#hasRoom(transfer, bytes) || this.#bytesIn.pool + bytes <= this.#pool.transferBytesMin)
       return true;
-    // A transfer that is larger than the pool runs alone. Its route has a limit of its own.
-    return this.#bytesIn.pool === 0 && pool.isIdleBesides(this.#totalBytes);
+    // A transfer of any size may run alone, or a node with a large state could never accept a large request.
+    return this.#bytesIn.pool === 0 && this.#pool.isIdleBesides(this.#totalBytes);
   }
 
   #isLight({ user }: Transfer, bytes: number): boolean {

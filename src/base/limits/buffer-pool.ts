@@ -15,9 +15,11 @@ const PAYLOADS_MIN = 8;
 /** The fractions of the pool that connections and large transfers may use, however full it is. */
 const CONNECTIONS_RATIO = 1 / 2;
 const TRANSFERS_RATIO = 1 / 6;
-/** The free memory that large transfers leave, as a fraction of all memory and at most. */
+/** The free memory that large transfers leave for garbage and other work, as a fraction of all memory and at most. */
 const MARGIN_RATIO = 1 / 5;
 const MARGIN_BYTES_MAX = 56 * MIB;
+/** The fraction of that margin that suffices while one kind of transfer is the only load. */
+const SINGLE_LOAD_RATIO = 1 / 4;
 /** A large transfer's data exists this many times while it is parsed, built or submitted. */
 const COPIES = 2;
 
@@ -39,25 +41,28 @@ export function poolBytesOf(totalBytes: number, payloadBytesMax: number): number
   return Math.max(POOL_BYTES_MIN, Math.floor(MEMORY_RATIO * totalBytes), PAYLOADS_MIN * payloadBytesMax);
 }
 
-/** Returns how much of a process's free memory large transfers may take. The rest is for garbage and other work. */
-export function spareBytesOf(freeBytes: number, totalBytes: number): number {
-  return freeBytes - Math.min(MARGIN_BYTES_MAX, MARGIN_RATIO * totalBytes);
+/** The memory of the process. */
+export interface MeasuredMemory {
+  readonly totalBytes: number;
+  /** Measures the free memory if that is due, and may collect a burst's garbage first. */
+  freeBytes(): number;
 }
+
+const UNLIMITED: MeasuredMemory = { totalBytes: 0, freeBytes: () => Number.POSITIVE_INFINITY };
 
 export class BufferPool {
   readonly bytesMax: number;
   readonly connectionBytesMin: number;
   readonly transferBytesMin: number;
-  readonly #spareBytes: () => number;
+  readonly #memory: MeasuredMemory;
   readonly #usages: (() => number)[] = [];
   #isMemoryNeeded = (): boolean => false;
 
-  /** `spareBytes` measures the memory (see `spareBytesOf`), and may collect a burst's garbage first. */
-  constructor(bytesMax = Number.POSITIVE_INFINITY, spareBytes = (): number => Number.POSITIVE_INFINITY) {
+  constructor(bytesMax = Number.POSITIVE_INFINITY, memory = UNLIMITED) {
     this.bytesMax = bytesMax;
     this.connectionBytesMin = CONNECTIONS_RATIO * bytesMax;
     this.transferBytesMin = TRANSFERS_RATIO * bytesMax;
-    this.#spareBytes = spareBytes;
+    this.#memory = memory;
   }
 
   /** Adds a kind of buffer, given a function for its size. */
@@ -74,14 +79,21 @@ export class BufferPool {
     return this.#usages.reduce((sum, usage) => sum + usage(), 0);
   }
 
+  /** Returns the limit for the buffers of connections, which hold `ownBytes`. */
+  connectionBytesMax(ownBytes: number): number {
+    // The measurement closes no connection, but collects the garbage of a growing backlog in time.
+    this.#memory.freeBytes();
+    return Math.max(this.connectionBytesMin, this.bytesMax - (this.usedBytes - ownBytes));
+  }
+
   /**
-   * Returns whether a kind of transfer that holds `ownBytes` may take `bytes` more. Beside other loads they must also fit
-   * into the measured memory, because the pool's size ignores the state and the garbage. A single load is not
-   * measured, or a node with a large state could not accept a large request at all.
+   * Returns whether the measured memory suffices to handle this much data, for a kind of transfer that holds `ownBytes`.
+   * The pool's size cannot tell, because it ignores the state and the garbage.
    */
-  hasRoomFor(bytes: number, ownBytes: number): boolean {
-    const isSpare = COPIES * bytes <= this.#spareBytes() && !this.#isMemoryNeeded();
-    return this.usedBytes + bytes <= this.bytesMax && (isSpare || this.isIdleBesides(ownBytes));
+  hasMemoryFor(bytes: number, ownBytes: number): boolean {
+    const marginBytes = Math.min(MARGIN_BYTES_MAX, MARGIN_RATIO * this.#memory.totalBytes);
+    const ratio = this.isIdleBesides(ownBytes) ? SINGLE_LOAD_RATIO : 1;
+    return COPIES * bytes <= this.#memory.freeBytes() - ratio * marginBytes && !this.#isMemoryNeeded();
   }
 
   /** Returns whether the pool holds nothing besides `ownBytes` and the commands that one busy client can cause. */

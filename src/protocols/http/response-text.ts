@@ -1,5 +1,5 @@
 /**
- * Builds a large response body in buffers outside the JavaScript heap. A single string could take twelve
+ * Builds a large response body in a buffer outside the JavaScript heap. A single string could take twelve
  * times the size of its data: JSON escapes a control character as six characters, and one wide character
  * doubles the whole string. Concatenation would also copy it several times.
  */
@@ -10,23 +10,40 @@
  */
 const PIECE_LENGTH = 64 * 1024;
 
+/** The estimated ratio of a message's JSON to its payload. JSON escapes quotes, and binary payloads become base64. */
+export const JSON_GROWTH = 1.5;
+/** The usual size of a message's other fields in JSON. */
+const ENVELOPE_BYTES = 200;
+
+/** Estimates the size of messages in JSON. */
+export function jsonBytesOf(messages: number, payloadBytes: number): number {
+  return messages * ENVELOPE_BYTES + JSON_GROWTH * payloadBytes;
+}
+
 export class ResponseText {
-  readonly #pieces: Buffer[] = [];
-  #piecesBytes = 0;
+  readonly #expectedBytes: number;
+  #buffer: Buffer | null = null;
+  #bytes = 0;
   #rest = "";
+
+  /** A generous `expectedBytes` saves copies, and costs nothing because the unused memory is never touched. */
+  constructor(expectedBytes = 0) {
+    this.#expectedBytes = expectedBytes;
+  }
+
+  static forMessages(messages: readonly { readonly payload: Uint8Array }[]): ResponseText {
+    const payloadBytes = messages.reduce((bytes, { payload }) => bytes + payload.length, 0);
+    return new ResponseText(Math.ceil(jsonBytesOf(messages.length, payloadBytes)));
+  }
 
   /** The approximate number of bytes added so far. */
   get length(): number {
-    return this.#piecesBytes + this.#rest.length;
+    return this.#bytes + this.#rest.length;
   }
 
   add(text: string): this {
     this.#rest += text;
-    if (this.#rest.length <= PIECE_LENGTH) return this;
-    const piece = Buffer.from(this.#rest);
-    this.#pieces.push(piece);
-    this.#piecesBytes += piece.length;
-    this.#rest = "";
+    if (this.#rest.length > PIECE_LENGTH) this.#moveRest();
     return this;
   }
 
@@ -55,7 +72,19 @@ export class ResponseText {
   }
 
   whole(): string | Buffer {
-    return this.#pieces.length === 0 ? this.#rest : Buffer.concat([...this.#pieces, Buffer.from(this.#rest)]);
+    return this.#buffer === null ? this.#rest : this.#moveRest().subarray(0, this.#bytes);
+  }
+
+  #moveRest(): Buffer {
+    const neededBytes = this.#bytes + Buffer.byteLength(this.#rest);
+    if (this.#buffer === null || neededBytes > this.#buffer.length) {
+      const larger = Buffer.allocUnsafeSlow(Math.max(neededBytes, 2 * this.#bytes, this.#expectedBytes));
+      this.#buffer?.copy(larger, 0, 0, this.#bytes);
+      this.#buffer = larger;
+    }
+    this.#bytes += this.#buffer.write(this.#rest, this.#bytes);
+    this.#rest = "";
+    return this.#buffer;
   }
 }
 

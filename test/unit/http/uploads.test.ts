@@ -19,9 +19,9 @@ const POOL_BYTES = 24 * MIB;
 /** The memory beyond the pool for uploads within their shares. */
 const LIGHT_BYTES = 4 * MIB;
 
-function setUp(spareBytes = () => Number.POSITIVE_INFINITY) {
+function setUp(freeBytes = () => Number.POSITIVE_INFINITY) {
   const clock = new ManualClock();
-  const pool = new BufferPool(POOL_BYTES, spareBytes);
+  const pool = new BufferPool(POOL_BYTES, { totalBytes: 128 * MIB, freeBytes });
   const { buffers, transfers } = buffersOf(clock, pool);
   const reader = new BodyReader({ buffers, transfers, meters: new Meters(clock) });
   /** The chunks of each complete upload, or the code with which it was refused. */

@@ -8,6 +8,8 @@ import { ManualClock } from "../../support/manual-clock.js";
 
 const MIB = 1024 * 1024;
 
+const withFree = (mib: number) => ({ totalBytes: 256 * MIB, freeBytes: () => mib * MIB });
+
 /** Each returns how many MiB it gets, in steps of one. */
 const KINDS = {
   connections(pool: BufferPool): number {
@@ -43,18 +45,18 @@ it.each([
 });
 
 it("transfers take only a sixth of the pool without spare memory beside another load, or while a snapshot needs it", () => {
-  const [short, installing] = [new BufferPool(32 * MIB, () => MIB), new BufferPool(32 * MIB)];
+  const [short, installing] = [new BufferPool(32 * MIB, withFree(50)), new BufferPool(32 * MIB)];
   installing.shrinkWhile(() => true);
   short.join(() => 7 * MIB);
   expect([short, installing].map(KINDS.transfers)).toEqual([5, 5]);
 });
 
-it("transfers of one kind take the whole pool without spare memory, while they are the only load", () => {
-  expect(KINDS.transfers(new BufferPool(32 * MIB, () => 0))).toBe(32);
+it("transfers that are the only load leave a smaller margin of free memory", () => {
+  expect(KINDS.transfers(new BufferPool(32 * MIB, withFree(50)))).toBe(18);
 });
 
 it("connections are never closed because of the measured memory", () => {
-  expect(KINDS.connections(new BufferPool(32 * MIB, () => 0))).toBe(32);
+  expect(KINDS.connections(new BufferPool(32 * MIB, withFree(0)))).toBe(32);
 });
 
 it.each([

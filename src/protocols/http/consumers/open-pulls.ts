@@ -10,14 +10,8 @@ import type { JobDelivery, PullRequest } from "../../../services/consumers/consu
 import type { Consumer } from "../../../state-machine/consumers/consumer-view.js";
 import { assertMaySeePublishers } from "../access/publisher-permission.js";
 import type { HttpContext } from "../context.js";
+import { jsonBytesOf } from "../response-text.js";
 import { consumedFilters, consumerOfWorker, isAuthorizedWorker } from "./consumer-access.js";
-
-/**
- * The approximate bytes of JSON that each message adds to a pull response, besides its payload and
- * properties. It is used to estimate how much memory the response needs.
- */
-const RECORD_BYTES = 200;
-const JSON_GROWTH = 1.5;
 
 interface PullOptions extends Pick<PullRequest, "max" | "waitMs"> {
   /** Whether the response will show the publishers, for which the client needs a permission. */
@@ -95,8 +89,7 @@ export class OpenPulls {
       max,
       waitMs,
       identity,
-      reserve: (messages, bytes, read) =>
-        responseBudget.make(response, messages * RECORD_BYTES + JSON_GROWTH * bytes, read),
+      reserve: (messages, bytes, read) => responseBudget.make(response, jsonBytesOf(messages, bytes), read),
     });
     const open: Open = { name: consumer.name, identity, response, cancel };
     const cancelExpiry = gate.atExpiry(identity, cancel);

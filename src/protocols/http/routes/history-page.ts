@@ -25,7 +25,7 @@ import { presenceUserField } from "../message/presence-user.js";
 import { preferredType } from "../request/accept.js";
 import { Query, type ValuesOf } from "../request/query.js";
 import { parseReplayQuery, replayQuery } from "../request/replay.js";
-import { ResponseText } from "../response-text.js";
+import { JSON_GROWTH, ResponseText } from "../response-text.js";
 import { NDJSON_TYPE } from "../stream/stream-formats.js";
 import { topicNamed } from "./topics.js";
 
@@ -82,7 +82,7 @@ export function pageText(
 ): string | Buffer {
   const { messages, gap, nextAfter, previous, withPublisher } = page;
   const isLines = type === NDJSON_TYPE;
-  const text = new ResponseText();
+  const text = ResponseText.forMessages(messages);
   if (!isLines) text.add('{"messages":[');
   else if (gap !== null) text.add(gapLine(gap.after, gap.resumedAt));
   let { next } = page;
@@ -106,12 +106,6 @@ export function pageText(
   reply.type(`${type}; charset=utf-8`);
   return text.whole();
 }
-
-/**
- * The estimated ratio of a page's JSON size to its payload size. JSON escapes quotes, and binary payloads are
- * encoded as base64.
- */
-const JSON_GROWTH = 1.5;
 
 /**
  * Estimates the response size for a page of up to `limit` stored messages, so that memory can be reserved

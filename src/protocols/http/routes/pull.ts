@@ -64,7 +64,7 @@ function pulledJson(
   dates: Dates,
   withPublisher: boolean,
 ): string | Buffer {
-  const text = new ResponseText().add('{"messages":[');
+  const text = ResponseText.forMessages(deliveries.map(({ message }) => message)).add('{"messages":[');
   for (const [at, { message, id, receipt, attempt, isAlone }] of deliveries.entries()) {
     if (at > 0) text.add(",");
     text.add(
