@@ -57,12 +57,13 @@ async function flood(node: Server, topics: number, readings: number): Promise<st
 /** Waits until the store is compressed, except for its newest file. Up to a quarter of a large store may also remain uncompressed. */
 async function awaitPacking({ http }: Server, dataDir: string): Promise<string> {
   const folder = join(dataDir, "groups/0/messages");
-  const newest = readdirSync(folder)
-    .sort()
-    .findLast((name) => name.endsWith(".seg"));
-  const newestMib = Math.ceil(bytesUnder(join(folder, String(newest))) / MIB);
   let [stored, packed] = [0, 0];
   const isPacked = async (): Promise<boolean> => {
+    // The newest file still grows after the last acknowledgement, until the messages in memory are written.
+    const newest = readdirSync(folder)
+      .sort()
+      .findLast((name) => name.endsWith(".seg"));
+    const newestMib = Math.ceil(bytesUnder(join(folder, String(newest))) / MIB);
     const { body } = await askOnce(http, "GET", "/metrics");
     const mib = (name: string): number => Number(new RegExp(`^${name} (.*)`, "m").exec(body)?.[1]) / MIB;
     [stored, packed] = [mib("jangada_store_bytes"), mib("jangada_store_packed_bytes")];
