@@ -103,7 +103,7 @@ export class BufferBudget {
    * tells a slow client from a stalled one, in case connections must be closed to free memory.
    */
   get isTight(): boolean {
-    return this.#bytes > this.#pool.connectionBytesMin / 2;
+    return this.#bytes > this.#pool.leastBytes;
   }
 
   /**

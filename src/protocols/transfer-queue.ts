@@ -97,7 +97,7 @@ export class TransferQueue {
   reserveNow(transfer: Transfer, bytes: number): boolean {
     const fits = (): boolean => {
       const ofKind = this.bytes[transfer.kind];
-      return ofKind === 0 || ofKind + bytes <= this.#pool.transferBytesMin || this.#hasRoom(transfer, bytes);
+      return ofKind === 0 || ofKind + bytes <= this.#pool.leastBytes || this.#hasRoom(transfer, bytes);
     };
     const isLight = this.#isLight(transfer, bytes);
     if (!isLight && !fits()) this.#dropStalled();
@@ -148,8 +148,7 @@ export class TransferQueue {
 
   #mayStart(transfer: Transfer, bytes: number): boolean {
     if (this.#turnBytes >= TURN_BYTES || this.#backlogBytes >= BACKLOG_BYTES_MAX) return false;
-    if (this.#hasRoom(transfer, bytes) || this.#bytesIn.pool + bytes <= this.#pool.transferBytesMin)
-      return true;
+    if (this.#hasRoom(transfer, bytes) || this.#bytesIn.pool + bytes <= this.#pool.leastBytes) return true;
     // A transfer of any size may run alone, or a node with a large state could never accept a large request.
     return this.#bytesIn.pool === 0 && this.#pool.isIdleBesides(this.#totalBytes);
   }

@@ -12,19 +12,20 @@ const MEMORY_RATIO = 1 / 8;
 const POOL_BYTES_MIN = 24 * MIB;
 /** A payload can be seven times as large in an event stream. */
 const PAYLOADS_MIN = 8;
-/** The fractions of the pool that connections and large transfers may use, however full it is. */
+/** The fraction of the pool that connections or large transfers may use, however full the pool and the memory are. */
+const LEAST_RATIO = 1 / 5;
+/** The fraction of the pool that connections may use while there is memory, because they cannot wait for it. */
 const CONNECTIONS_RATIO = 1 / 2;
-const TRANSFERS_RATIO = 1 / 6;
-/** The free memory that large transfers leave for garbage and other work, as a fraction of all memory and at most. */
+/** The free memory that the buffers leave for garbage and other work, as a fraction of all memory and at most. */
 const MARGIN_RATIO = 1 / 5;
 const MARGIN_BYTES_MAX = 56 * MIB;
-/** The fraction of that margin that suffices while one kind of transfer is the only load. */
+/** The fraction of that margin that suffices while one kind of buffer is the only load. */
 const SINGLE_LOAD_RATIO = 1 / 4;
 /** A large transfer's data exists this many times while it is parsed, built or submitted. */
 const COPIES = 2;
 
 assertInvariant(
-  TRANSFERS_RATIO > 1 / PAYLOADS_MIN,
+  LEAST_RATIO > 1 / PAYLOADS_MIN,
   "the largest message must get through however full the pool is",
 );
 assertInvariant(
@@ -52,16 +53,15 @@ const UNLIMITED: MeasuredMemory = { totalBytes: 0, freeBytes: () => Number.POSIT
 
 export class BufferPool {
   readonly bytesMax: number;
-  readonly connectionBytesMin: number;
-  readonly transferBytesMin: number;
+  /** The size up to which a kind of buffer is never limited. */
+  readonly leastBytes: number;
   readonly #memory: MeasuredMemory;
   readonly #usages: (() => number)[] = [];
   #isMemoryNeeded = (): boolean => false;
 
   constructor(bytesMax = Number.POSITIVE_INFINITY, memory = UNLIMITED) {
     this.bytesMax = bytesMax;
-    this.connectionBytesMin = CONNECTIONS_RATIO * bytesMax;
-    this.transferBytesMin = TRANSFERS_RATIO * bytesMax;
+    this.leastBytes = LEAST_RATIO * bytesMax;
     this.#memory = memory;
   }
 
@@ -81,23 +81,25 @@ export class BufferPool {
 
   /** Returns the limit for the buffers of connections, which hold `ownBytes`. */
   connectionBytesMax(ownBytes: number): number {
-    // The measurement closes no connection, but collects the garbage of a growing backlog in time.
-    this.#memory.freeBytes();
-    return Math.max(this.connectionBytesMin, this.bytesMax - (this.usedBytes - ownBytes));
+    const byOthers = Math.max(CONNECTIONS_RATIO * this.bytesMax, this.bytesMax - (this.usedBytes - ownBytes));
+    return Math.min(byOthers, Math.max(this.leastBytes, ownBytes + this.#spareBytes(ownBytes)));
   }
 
-  /**
-   * Returns whether the measured memory suffices to handle this much data, for a kind of transfer that holds `ownBytes`.
-   * The pool's size cannot tell, because it ignores the state and the garbage.
-   */
+  /** Returns whether the measured memory suffices to handle this much data, for a kind that holds `ownBytes`. */
   hasMemoryFor(bytes: number, ownBytes: number): boolean {
-    const marginBytes = Math.min(MARGIN_BYTES_MAX, MARGIN_RATIO * this.#memory.totalBytes);
-    const ratio = this.isIdleBesides(ownBytes) ? SINGLE_LOAD_RATIO : 1;
-    return COPIES * bytes <= this.#memory.freeBytes() - ratio * marginBytes && !this.#isMemoryNeeded();
+    return COPIES * bytes <= this.#spareBytes(ownBytes);
   }
 
   /** Returns whether the pool holds nothing besides `ownBytes` and the commands that one busy client can cause. */
   isIdleBesides(ownBytes: number): boolean {
     return this.usedBytes - ownBytes <= limits.queueWorkMax && !this.#isMemoryNeeded();
+  }
+
+  /** Measures by how much a kind of buffer may grow. The pool's size ignores the state and the garbage. */
+  #spareBytes(ownBytes: number): number {
+    const marginBytes = Math.min(MARGIN_BYTES_MAX, MARGIN_RATIO * this.#memory.totalBytes);
+    const ratio = this.isIdleBesides(ownBytes) ? SINGLE_LOAD_RATIO : 1;
+    const spareBytes = this.#memory.freeBytes() - ratio * marginBytes;
+    return this.#isMemoryNeeded() ? Number.NEGATIVE_INFINITY : spareBytes;
   }
 }

@@ -84,7 +84,7 @@ it("uploads of any size and speed all finish within the pool, and leave nothing 
       }
       expect(outcomes.sort()).toEqual(clients.map(({ chunks }) => chunks).sort());
       const ofWaiting = clients.length * 2 * CHUNK.length;
-      expect(peakBytes).toBeLessThanOrEqual(POOL_BYTES + LIGHT_BYTES + pool.transferBytesMin + ofWaiting);
+      expect(peakBytes).toBeLessThanOrEqual(POOL_BYTES + LIGHT_BYTES + pool.leastBytes + ofWaiting);
       clock.advance(100);
       expect([pool.usedBytes, clock.nextTimerMs]).toEqual([0, null]);
     }),

@@ -37,26 +37,26 @@ it.each([
   ["connections", "half of the pool however full it is", 40, 16],
   ["transfers", "the whole pool while it is empty", 0, 32],
   ["transfers", "what the others leave", 20, 12],
-  ["transfers", "a sixth of the pool however full it is", 40, 5],
+  ["transfers", "a fifth of the pool however full it is", 40, 6],
 ] as const)("%s take %s", (kind, _, othersMib, expectedMib) => {
   const pool = new BufferPool(32 * MIB);
   pool.join(() => othersMib * MIB);
   expect(KINDS[kind](pool)).toBe(expectedMib);
 });
 
-it("transfers take only a sixth of the pool without spare memory beside another load, or while a snapshot needs it", () => {
+it("transfers take only a fifth of the pool without spare memory beside another load, or while a snapshot needs it", () => {
   const [short, installing] = [new BufferPool(32 * MIB, withFree(50)), new BufferPool(32 * MIB)];
   installing.shrinkWhile(() => true);
   short.join(() => 7 * MIB);
-  expect([short, installing].map(KINDS.transfers)).toEqual([5, 5]);
+  expect([short, installing].map(KINDS.transfers)).toEqual([6, 6]);
 });
 
 it("transfers that are the only load leave a smaller margin of free memory", () => {
   expect(KINDS.transfers(new BufferPool(32 * MIB, withFree(50)))).toBe(18);
 });
 
-it("connections are never closed because of the measured memory", () => {
-  expect(KINDS.connections(new BufferPool(32 * MIB, withFree(0)))).toBe(32);
+it("connections keep a fifth of the pool when the process is about to run out of memory", () => {
+  expect([0, 50].map((mib) => KINDS.connections(new BufferPool(32 * MIB, withFree(mib))))).toEqual([6, 32]);
 });
 
 it.each([
