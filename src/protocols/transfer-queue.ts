@@ -87,17 +87,22 @@ export class TransferQueue {
    */
   reserve(transfer: Transfer, bytes: number, finalBytes = bytes): boolean {
     this.#remove(transfer);
-    if (this.#waiting.size === 0 && this.#mayStart(transfer, bytes)) this.#start(transfer, bytes);
+    if (this.isFreeFor(transfer.kind, bytes)) this.#start(transfer, bytes);
     else if (this.#isLight(transfer, bytes)) this.#add(transfer, "light", bytes);
     else this.#wait(transfer, finalBytes);
     return !transfer.isWaiting;
+  }
+
+  /** Returns whether a transfer of this size would start at once, whatever its share is. */
+  isFreeFor(kind: TransferKind, bytes: number): boolean {
+    return this.#waiting.size === 0 && this.#mayStart(kind, bytes);
   }
 
   /** Reserves memory for data that exists already, and so cannot wait. Returns false if it should be discarded. */
   reserveNow(transfer: Transfer, bytes: number): boolean {
     const fits = (): boolean => {
       const ofKind = this.bytes[transfer.kind];
-      return ofKind === 0 || ofKind + bytes <= this.#pool.leastBytes || this.#hasRoom(transfer, bytes);
+      return ofKind === 0 || ofKind + bytes <= this.#pool.leastBytes || this.#hasRoom(transfer.kind, bytes);
     };
     const isLight = this.#isLight(transfer, bytes);
     if (!isLight && !fits()) this.#dropStalled();
@@ -138,7 +143,7 @@ export class TransferQueue {
   }
 
   /** The backlog counts against the measured memory too, because its copies are still to be made. */
-  #hasRoom({ kind }: Transfer, bytes: number): boolean {
+  #hasRoom(kind: TransferKind, bytes: number): boolean {
     const pool = this.#pool;
     return (
       pool.hasMemoryFor(this.#backlogBytes + bytes, this.bytes[kind]) &&
@@ -146,9 +151,9 @@ export class TransferQueue {
     );
   }
 
-  #mayStart(transfer: Transfer, bytes: number): boolean {
+  #mayStart(kind: TransferKind, bytes: number): boolean {
     if (this.#turnBytes >= TURN_BYTES || this.#backlogBytes >= BACKLOG_BYTES_MAX) return false;
-    if (this.#hasRoom(transfer, bytes) || this.#bytesIn.pool + bytes <= this.#pool.leastBytes) return true;
+    if (this.#hasRoom(kind, bytes) || this.#bytesIn.pool + bytes <= this.#pool.leastBytes) return true;
     // A transfer of any size may run alone, or a node with a large state could never accept a large request.
     return this.#bytesIn.pool === 0 && this.#pool.isIdleBesides(this.#totalBytes);
   }
@@ -217,7 +222,7 @@ export class TransferQueue {
 
   #advance(): void {
     for (let next = this.#waiting.first; next !== undefined; next = this.#waiting.first) {
-      if (!this.#mayStart(next, next.wantedBytes)) return;
+      if (!this.#mayStart(next.kind, next.wantedBytes)) return;
       this.#movedMs = this.#clock.monotonicMs();
       this.#remove(next, next.work);
       this.#start(next, next.wantedBytes);

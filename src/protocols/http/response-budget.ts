@@ -4,9 +4,17 @@
  */
 
 import type { IncomingMessage, ServerResponse } from "node:http";
+import { FairQueue } from "../../../common/fair-queue.js";
 import { JangadaError } from "../../base/errors.js";
 import type { Clock } from "../../base/runtime/clock.js";
 import { SMALL_TRANSFER_BYTES, STALLED_MS, Transfer, type TransferQueue } from "../transfer-queue.js";
+
+/** The size up to which a page of messages is read without a reservation, and the number of such reads at once. */
+const SMALL_PAGE_BYTES = 256 * 1024;
+const SMALL_PAGES_MAX = 2;
+
+/** Reports that a response needs its reservation after all. */
+export class NotSmall extends Error {}
 
 interface Parts {
   readonly clock: Clock;
@@ -23,6 +31,7 @@ function budgetExceeded(): JangadaError {
 
 export class ResponseBudget {
   readonly #parts: Parts;
+  readonly #smallPages = new FairQueue(SMALL_PAGES_MAX);
   /** The estimated size of each response that `make` has built. */
   readonly #estimates = new WeakMap<ServerResponse, number>();
 
@@ -34,9 +43,26 @@ export class ResponseBudget {
    * Calls `make` to build a response, and keeps its estimated size, `bytes`, reserved until `make` finishes.
    * A client's disconnect does not release it earlier. Afterwards, call `count` with the actual size. Rejects
    * with `overloaded` if the memory does not become available in time.
+   *
+   * If `bytes` is only an upper bound, give `makeSmall`. It is tried instead of waiting, so that a small response does
+   * not queue behind large transfers. It reads about `bytesMax`, and throws `NotSmall` if that is not enough.
    */
-  async make<T>(response: ServerResponse, bytes: number, make: () => Promise<T>): Promise<T> {
+  async make<T>(
+    response: ServerResponse,
+    bytes: number,
+    make: () => Promise<T>,
+    makeSmall?: (bytesMax: number) => Promise<T>,
+  ): Promise<T> {
     if (bytes <= SMALL_TRANSFER_BYTES) return make();
+    if (makeSmall !== undefined && !this.#parts.transfers.isFreeFor("response", bytes)) {
+      try {
+        return await this.#smallPages.run(this.#parts.userOf(response.req), () =>
+          makeSmall(SMALL_PAGE_BYTES),
+        );
+      } catch (error) {
+        if (!(error instanceof NotSmall)) throw error;
+      }
+    }
     const transfer = await this.#reserve(response, bytes);
     this.#estimates.set(response, bytes);
     try {

@@ -122,7 +122,7 @@ export class MessageReader {
 
   /**
    * Returns a topic's stored messages with positions above `after` and up to `through`, oldest first. Expired
-   * messages are included only with `hasExpired`.
+   * messages are included only with `hasExpired`. The page ends once it has `bytesMax`.
    */
   history(
     topic: TopicRef,
@@ -130,8 +130,9 @@ export class MessageReader {
     limit: number,
     through = this.#options.store.lastPosition,
     hasExpired = false,
+    bytesMax = this.#options.historyBytesMax,
   ): Promise<ReadPage> {
-    const query = { topics: { ids: [topic.id] }, after, through, messagesMax: limit };
+    const query = { topics: { ids: [topic.id] }, after, through, messagesMax: limit, bytesMax };
     return this.#page({ filters: [{ filter: topic.name, qos: 0 }], except: [] }, query, hasExpired);
   }
 
@@ -168,9 +169,10 @@ export class MessageReader {
     limit: number,
     through: number,
     hasExpired = false,
+    bytesMax = this.#options.historyBytesMax,
   ): Promise<ReadPage> {
     const topics = this.#options.brokers.selection(filters);
-    return this.#page(filters, { topics, after, through, messagesMax: limit }, hasExpired);
+    return this.#page(filters, { topics, after, through, messagesMax: limit, bytesMax }, hasExpired);
   }
 
   /**
@@ -233,16 +235,12 @@ export class MessageReader {
 
   async #page(
     filters: Pick<FilterSet, "filters" | "except">,
-    query: Omit<ReadQuery, "bytesMax">,
+    query: ReadQuery,
     hasExpired = false,
   ): Promise<ReadPage> {
-    const { store, historyBytesMax, nowMs, isPaused } = this.#options;
+    const { store, nowMs, isPaused } = this.#options;
     if (isPaused?.()) throw new JangadaError("not_ready", PAUSED);
-    const page = await unexpiredPage(
-      store,
-      { ...query, bytesMax: historyBytesMax },
-      hasExpired ? () => 0 : nowMs,
-    );
+    const page = await unexpiredPage(store, query, hasExpired ? () => 0 : nowMs);
     // Report the newest message that retention removed before the caller could read it. Also check the topics
     // that no longer exist, since a topic may be removed automatically once retention has emptied it.
     const trimmedThrough = Math.max(page.trimmedThrough, this.#endedThrough(filters, query.after));

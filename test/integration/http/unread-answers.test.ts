@@ -7,7 +7,7 @@ import { BufferPool } from "../../../src/base/limits/buffer-pool.js";
 import { limits } from "../../../src/base/limits/limits.js";
 import { systemClock } from "../../../src/base/runtime/clock.js";
 import { ResponseBudget } from "../../../src/protocols/http/response-budget.js";
-import type { TransferQueue } from "../../../src/protocols/transfer-queue.js";
+import { Transfer, type TransferQueue } from "../../../src/protocols/transfer-queue.js";
 import { buffersOf } from "../../support/buffers.js";
 import { HTTP_BUDGET_BYTES, HttpTestBroker, startHttpHost } from "../../support/http-host.js";
 import { ManualClock } from "../../support/manual-clock.js";
@@ -193,10 +193,17 @@ class RoomyBroker extends HttpTestBroker {
       const topic = get(name);
       return topic === undefined || this.topicBytes === null ? topic : { ...topic, bytes: this.topicBytes };
     };
-    this.messages.history = async (topic, after, limit) => {
+    this.messages.history = async (
+      topic,
+      after,
+      limit,
+      _through,
+      _hasExpired,
+      bytesMax = limits.historyBytesMax,
+    ) => {
       await this.gate;
       const query = { topics: { ids: [topic.id] }, after, through: this.head };
-      const page = this.store.readRecent({ ...query, messagesMax: limit, bytesMax: limits.historyBytesMax });
+      const page = this.store.readRecent({ ...query, messagesMax: limit, bytesMax });
       return page ?? { messages: [], next: after, trimmedThrough: 0 };
     };
   }
@@ -291,6 +298,21 @@ it("when unread responses reach the memory limit, a large request waits and gets
   await expect.poll(() => host.httpServer.connectionsOpen, SOON).toBeLessThan(standing);
   const next = await fetch(url);
   expect([next.status, (await next.arrayBuffer()).byteLength > 8_000_000]).toEqual([200, true]);
+  await host.close();
+});
+
+it("a small page of a large topic does not wait for the memory that a full page would need", async () => {
+  const broker = new RoomyBroker();
+  const shared = buffersOf(systemClock, new BufferPool(HTTP_BUDGET_BYTES));
+  const host = await startHttpHost(shared, broker);
+  const url = `${host.url}/topics/door/messages`;
+  for (const body of ["open", "closed"]) await fetch(url, { method: "POST", body });
+  broker.topicBytes = 10 * limits.historyBytesMax;
+  const upload = new Transfer("body", "cameras", { start: () => undefined, drop: () => undefined });
+  shared.transfers.reserve(upload, HTTP_BUDGET_BYTES);
+  expect(await (await fetch(`${url}?limit=50`)).json()).toMatchObject({
+    messages: [{ payload: "open" }, { payload: "closed" }],
+  });
   await host.close();
 });
 

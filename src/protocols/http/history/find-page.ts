@@ -5,6 +5,7 @@ import { bodyBytes, type StoredMessage } from "../../../state-machine/message.js
 import type { ReadPage } from "../../../store/message-store.js";
 import { findReplayStart, type ReplayWindow, timeMsOf } from "../../replay-rules.js";
 import type { HttpContext } from "../context.js";
+import { NotSmall } from "../response-budget.js";
 import { type RangeEnd, resolveRangeEnd } from "./before.js";
 import { GUESSED_MIN, guessLast } from "./guess-last.js";
 import { assertClientConnected } from "./history-reads.js";
@@ -46,6 +47,8 @@ export interface FoundPage extends ReadPage {
  */
 const BACKWARD_BYTES_MAX = limits.historyTextBytesMax / 6;
 
+type Read = HistorySource["read"];
+
 export function findPage(
   context: HttpContext,
   response: ServerResponse,
@@ -78,12 +81,19 @@ async function pageOf(
   const last = history?.last ?? Number.POSITIVE_INFINITY;
   const search = (last: number, upTo: number): Promise<number> =>
     findReplayStart(context, response, filters, { since, last }, upTo);
-  const read: HistorySource["read"] = (...range) => {
-    assertClientConnected(response);
-    return source.read(...range);
-  };
+  /** Returns a function that reads pages. With `bytesMax`, it throws if a page is larger. */
+  const readerOf =
+    (bytesMax?: number): Read =>
+    async (from, count, upTo) => {
+      assertClientConnected(response);
+      const page = await source.read(from, count, upTo, bytesMax);
+      if (bytesMax === undefined) return page;
+      const isCut = page.next < upTo && page.messages.length < count;
+      if (isCut || page.messages.some((message) => bodyBytes(message) > bytesMax)) throw new NotSmall();
+      return page;
+    };
   const isWhole = (page: ReadPage): boolean => page.next >= top || page.messages.length === last;
-  const found = async (first: ReadPage): Promise<FoundPage> => {
+  const found = async (first: ReadPage, read: Read): Promise<FoundPage> => {
     let page = first;
     let messages = isBackward ? newestThatFit(page.messages) : page.messages;
     while (isBackward && !isWhole(page)) {
@@ -97,24 +107,29 @@ async function pageOf(
   };
   // Reserve memory for each page of messages before reading it, so that many concurrent reads cannot exhaust
   // the process's memory.
-  const withReservedMemory = <Page>(make: () => Promise<Page>): Promise<Page> =>
-    context.responseBudget.make(response, source.pageBytes, make);
+  const withReservedMemory = <Page>(make: (read: Read) => Promise<Page>): Promise<Page> =>
+    context.responseBudget.make(
+      response,
+      source.pageBytes,
+      () => make(readerOf()),
+      (bytesMax) => make(readerOf(bytesMax)),
+    );
 
   const isByCount = since.atMs === 0 && last >= GUESSED_MIN && last <= limit;
   if (isByCount && filters.exactTopic !== null) {
-    const page = await withReservedMemory(() =>
-      guessLast({ search, read }, last, top).then((it) => it && found(it)),
+    const page = await withReservedMemory((read) =>
+      guessLast({ search, read }, last, top).then((it) => it && found(it, read)),
     );
     if (page !== null) return page;
   }
   const cursor = Math.min(after, through);
   const start =
     history === null && notBeforeMs === 0 ? cursor : Math.max(cursor, await search(last, through));
-  return withReservedMemory(async () => {
+  return withReservedMemory(async (read) => {
     // The search for `notBeforeMs` may also skip messages that retention has removed. Report those as a gap.
     const skippedGap = cursor > 0 && start > cursor ? (await read(cursor, 1, start)).trimmedThrough : 0;
     const page = await read(start, limit, through);
-    return found({ ...page, trimmedThrough: Math.max(page.trimmedThrough, skippedGap) });
+    return found({ ...page, trimmedThrough: Math.max(page.trimmedThrough, skippedGap) }, read);
   });
 }
 

@@ -35,9 +35,9 @@ export async function lineSourceOf(
     ...range,
     index,
     page: (after, through, use) => {
-      const read = () =>
-        broker.messages.history(topic, after, limits.historyLimitMax, through, true).then(use);
-      return inTurn(() => responseBudget.make(response, source.pageBytes, read));
+      const read = (bytesMax?: number) =>
+        broker.messages.history(topic, after, limits.historyLimitMax, through, true, bytesMax).then(use);
+      return inTurn(() => responseBudget.make(response, source.pageBytes, read, read));
     },
     // Scans the topic's stored messages without waiting. Other reads are queued (`inTurn`) to keep the main
     // thread free for publishers, but a scan does almost all of its work on another thread.

@@ -13,7 +13,7 @@ export interface HistorySource {
    * read.
    */
   readonly pageBytes: number;
-  read(after: number, limit: number, through: number): Promise<ReadPage>;
+  read(after: number, limit: number, through: number, bytesMax?: number): Promise<ReadPage>;
   /**
    * Returns a new `HistorySource` for the same topics, which also covers the messages published since this
    * one was created. Throws `topic_not_found` if the topic was deleted.

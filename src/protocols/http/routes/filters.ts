@@ -96,7 +96,8 @@ async function messages(
     head: broker.head,
     newest: broker.head,
     pageBytes: pageBytes(context, asked.limit),
-    read: (...range) => broker.messages.matching(readable, ...range),
+    read: (after, limit, through, bytesMax) =>
+      broker.messages.matching(readable, after, limit, through, false, bytesMax),
     renewed: () => sourceOf(readable),
   });
   return context.historyReads.run(user, reply.raw, asked.limit, async () => {

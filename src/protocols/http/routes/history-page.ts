@@ -135,7 +135,8 @@ export function topicSource(context: HttpContext, topic: TopicView, limit: numbe
     head: broker.head,
     newest: topic.newestPosition,
     pageBytes: pageBytes(context, limit, storedBytes),
-    read: (...range) => broker.messages.history(topic, ...range),
+    read: (after, count, through, bytesMax) =>
+      broker.messages.history(topic, after, count, through, false, bytesMax),
     renewed: () => topicSource(context, topicNamed(broker, topic.name), limit),
   };
 }
