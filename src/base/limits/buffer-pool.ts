@@ -79,6 +79,11 @@ export class BufferPool {
     return this.#usages.reduce((sum, usage) => sum + usage(), 0);
   }
 
+  /** Whether a load has used up the spare memory, so that background work should not take more. */
+  get isMemoryShort(): boolean {
+    return !this.isIdleBesides(0) && this.#spareBytes(0) < 0;
+  }
+
   /** Returns the limit for the buffers of connections, which hold `ownBytes`. */
   connectionBytesMax(ownBytes: number): number {
     const byOthers = Math.max(CONNECTIONS_RATIO * this.bytesMax, this.bytesMax - (this.usedBytes - ownBytes));

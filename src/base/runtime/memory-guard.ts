@@ -31,7 +31,7 @@ const PERIOD_MS_MAX = 30_000;
  * The minimum amount of garbage, as a fraction of the memory limit, that justifies pausing the thread for a
  * collection.
  */
-const GARBAGE_RATIO_MIN = 1 / 32;
+const GARBAGE_RATIO_MIN = 1 / 64;
 /**
  * More garbage is tolerated while it is below this fraction of the free memory. A busy node would otherwise spend most
  * of its time in collections as soon as it enters the margin.

@@ -80,6 +80,8 @@ export interface ReplicaMaintenanceOptions {
    * `checkpointPeriodMs`, so that each one stays small.
    */
   readonly isTight?: () => boolean;
+  /** Returns whether clients need the memory that compression and summaries would take in the maintenance thread. */
+  readonly isMemoryShort?: () => boolean;
   /** Called each time retention has run, whether or not it removed messages. */
   readonly onRetained?: () => void;
   /** Called on a disk error, after which the node must stop. */
@@ -296,6 +298,7 @@ export class ReplicaMaintenance {
       await this.#rewrite(
         freeSpaceBytes?.() ?? Number.POSITIVE_INFINITY,
         isEager?.() ? 0 : sizeLimit.filesBytesMax(gracePeriod.terms()),
+        () => this.#mayUseMemory || isEager?.() === true || sizeLimit.isExceeded,
       );
       this.#retainedBytes = store.bytes();
       await sizeLimit.record(gracePeriod.terms());
@@ -309,7 +312,7 @@ export class ReplicaMaintenance {
     const { store, freeSpaceBytes = () => Number.POSITIVE_INFINITY } = this.#options;
     await store.summaries?.maintain({
       isBusy: () => this.#messagesPerSecond() > BUSY_MESSAGES_PER_SECOND,
-      isWanted: () => !this.#isStopped && freeSpaceBytes() >= SUMMARY_FREE_BYTES_MIN,
+      isWanted: () => !this.#isStopped && this.#mayUseMemory && freeSpaceBytes() >= SUMMARY_FREE_BYTES_MIN,
     });
   }
 
@@ -323,8 +326,16 @@ export class ReplicaMaintenance {
     return this.#rate.perSecond;
   }
 
-  #rewrite(freeSpaceBytes: number, bytesMax: number): Promise<RewriteOutcome> {
-    return asJob("rewrite", this.#options.store.rewrite(this.#policy(freeSpaceBytes, bytesMax)));
+  #rewrite(freeSpaceBytes: number, bytesMax: number, mayGoOn = (): boolean => true): Promise<RewriteOutcome> {
+    const isWanted = (): boolean => !this.#isStopped && mayGoOn();
+    return asJob(
+      "rewrite",
+      this.#options.store.rewrite({ ...this.#policy(freeSpaceBytes, bytesMax), isWanted }),
+    );
+  }
+
+  get #mayUseMemory(): boolean {
+    return this.#options.isMemoryShort?.() !== true;
   }
 
   #policy(freeSpaceBytes: number, bytesMax: number): RewritePolicy {

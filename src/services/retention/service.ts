@@ -36,6 +36,7 @@ export interface RetentionParts extends Pick<ReplicaMaintenanceOptions, "onFaile
     ReplicaMaintenanceOptions,
     "checkpointPeriodMs" | "checkpointAt" | "retentionPeriodMs"
   > & { readonly messageSegmentBytes: number; readonly retentionBytesMin: number };
+  readonly pool?: { readonly isMemoryShort: boolean };
   readonly storage: Storage;
   readonly raft: RaftNode;
   readonly replica: Replica;
@@ -208,6 +209,7 @@ function createMaintenance(
     replica,
     clock,
     feeds,
+    pool,
   }: RetentionParts,
   tasks: Pick<ReplicaMaintenanceOptions, "rules" | "gracePeriod" | "sizeLimit" | "forecast" | "backlogs">,
 ): ReplicaMaintenance {
@@ -227,6 +229,7 @@ function createMaintenance(
     // of this node's messages to catch up, so they must shrink enough to fit on its disk.
     isEager: () => [...raft.diskPressure.disks().values()].some(({ state }) => state !== "ok"),
     isTight: () => space.leftBytes() !== null,
+    isMemoryShort: () => pool?.isMemoryShort === true,
     onSessionLoss: (loss) => {
       metrics.sessionMessagesLost.inc(loss.messages);
       logger.warn(

@@ -3,7 +3,7 @@ import { expect, it, vi } from "vitest";
 import { ReplicaMaintenance, type SessionLoss } from "../../../src/services/retention/maintenance.js";
 import { RuleKeeper } from "../../../src/services/retention/rule-keeper.js";
 import type { MemberStore } from "../../../src/store/member-store.js";
-import type { RetentionPolicy } from "../../../src/store/retention-store.js";
+import type { RetentionPolicy, RewritePolicy } from "../../../src/store/retention-store.js";
 import type { SummaryIndex } from "../../../src/store/series-store.js";
 import { ManualClock } from "../../support/manual-clock.js";
 import { MemoryMessageStore } from "../../support/memory-store.js";
@@ -26,6 +26,8 @@ class Home {
   readonly maintenance: ReplicaMaintenance;
   checkpoints = 0;
   replayBytes = 0;
+  isMemoryShort = false;
+  readonly rewrites: RewritePolicy[] = [];
 
   constructor(summaries?: SummaryIndex) {
     const { driver } = this;
@@ -34,6 +36,10 @@ class Home {
     store.retain = (policy) => {
       this.rounds.push(policy);
       return this.round(policy);
+    };
+    store.rewrite = async (policy?: RewritePolicy) => {
+      this.rewrites.push(policy!);
+      return { freedBytes: 0, writtenBytes: 0 };
     };
     const services = {
       ...fixedTerms({ ageMs: 60_000, bytes: 1_000 }, () => this.clock.nowMs(), 2_000),
@@ -59,6 +65,7 @@ class Home {
       checkpointPeriodMs: 500,
       checkpointAt: { logBytes: 1_000, records: 3, ageMs: 30_000 },
       retentionPeriodMs: 10_000,
+      isMemoryShort: () => this.isMemoryShort,
       rules: new RuleKeeper({
         machine: () => driver.machine,
         store,
@@ -225,4 +232,17 @@ it("the retention report totals the messages removed before their age limit, sep
     early: { node: { messages: 6, bytes: 60 }, topic: { messages: 2, bytes: 10 } },
     latest: [{ topic: "b" }, { topic: "a" }],
   });
+});
+
+it("compression gives way while clients need the memory, unless it has to free disk space", async () => {
+  const home = new Home();
+  await home.maintenance.start();
+  home.clock.advance(10_000);
+  await expect.poll(() => home.rewrites.length).toBe(1);
+  await home.maintenance.reclaim(1_000);
+  const wanted = () => home.rewrites.map(({ isWanted }) => isWanted?.());
+  expect(wanted()).toEqual([true, true]);
+  home.isMemoryShort = true;
+  expect(wanted()).toEqual([false, true]);
+  await home.maintenance.stop();
 });
