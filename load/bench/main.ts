@@ -47,6 +47,7 @@ await launch("bench", {
   publishers: comparison("publishers", "the disk space and CPU time that recording publishers costs a fleet"),
   series: comparison("series", "charts of five years of readings, beside InfluxDB 1"),
   demo: comparison("live-app", "one live app, built in three ways"),
+  costs: here("costs/main", "the CPU time of every feature through each interface, at two sizes"),
   edges: here("edges/main", "100,000 clients on the edges of three members, while an edge is killed"),
   workers: here("edges/workers", "a node with workers beside one without, and the cost of a message"),
   path: here("message-path", "the function calls for one QoS 1 message, beside --old BUILT_CHECKOUT"),

@@ -70,6 +70,25 @@ export function threadMeter(pid: number): () => { core: number } {
   };
 }
 
+/** The most by which the difference of two readings of `cpuSeconds` can be too high, because each rounds two counts down. */
+const TICK_ERROR_MS = 2_000 / TICKS_PER_SECOND;
+
+/**
+ * Returns a function that gives the CPU milliseconds that some processes have used since this call. A process that has
+ * started since then counts from its start. The counters of threads are exact, but they vanish when a thread ends, so
+ * the coarse ticks of the whole process serve as a lower bound.
+ */
+export function cpuTimer(pids: () => readonly number[]): () => number {
+  const read = (pid: number) => ({ threads: readThreads(pid), ms: 1_000 * cpuSeconds(pid) });
+  const start = new Map(pids().map((pid) => [pid, read(pid)]));
+  const usedBy = (pid: number): number => {
+    const [before, now] = [start.get(pid), read(pid)];
+    const grown = [...now.threads].reduce((sum, [id, ns]) => sum + ns - (before?.threads.get(id) ?? 0), 0);
+    return Math.max(grown / 1e6, now.ms - (before?.ms ?? 0) - TICK_ERROR_MS);
+  };
+  return () => pids().reduce((sum, pid) => sum + usedBy(pid), 0);
+}
+
 /** The standard output of a program, whatever its exit code; "" when it cannot run. */
 export function output(command: string, args: readonly string[], cwd = repositoryRoot()): string {
   const options = { cwd, encoding: "utf8", timeout: 10_000 } as const;

@@ -109,6 +109,8 @@ export async function openMqttDrain({
 
 /** The timeout for a silent broker. It is long, because the machine may be busy with other work. */
 const SILENCE_MS_MAX = 180_000;
+/** The bit of a PUBLISH packet's first byte that makes the message retained (3.3.1.3). */
+const RETAIN_FLAG = 1;
 
 export interface BatchPublisher {
   /** Adds a publish at QoS 1 to the batch, and returns the batch's length. */
@@ -120,7 +122,7 @@ export interface BatchPublisher {
 
 /** Connects a batch publisher. If `properties` are given for its CONNECT, it uses MQTT 5.0, and each publish needs properties too. */
 export async function openBatchPublisher(
-  address: Address & Pick<MqttOptions, "properties">,
+  address: Address & Pick<MqttOptions, "properties"> & { readonly retain?: boolean },
   clientId: string,
 ): Promise<BatchPublisher> {
   const batch: Buffer[] = [];
@@ -137,8 +139,11 @@ export async function openBatchPublisher(
   });
   socket.on("timeout", () => socket.destroy());
   return {
-    add: (topic, payload, properties) =>
-      batch.push(publishPacket(topic, payload, 1 + (added++ % PACKET_IDS), properties)),
+    add(topic, payload, properties) {
+      const packet = publishPacket(topic, payload, 1 + (added++ % PACKET_IDS), properties);
+      if (address.retain) packet.writeUInt8(packet.readUInt8() | RETAIN_FLAG);
+      return batch.push(packet);
+    },
     async flush(unacknowledgedMax = 0) {
       socket.setTimeout(SILENCE_MS_MAX).write(Buffer.concat(batch.splice(0)));
       while (added - acknowledged > unacknowledgedMax) {

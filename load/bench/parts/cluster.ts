@@ -24,7 +24,7 @@ let runs = 0;
 
 const workOf = (bytes: number, window: number): string => `${bytes} B, window ${window}`;
 
-function publishing(settings: Settings, payloadBytes: number, window: number): Measure<Store> {
+export function publishing(settings: Settings, payloadBytes: number, window: number): Measure<Store> {
   return async ({ protocol, route, prove }, group) => {
     const channel = `run-${runs++}`;
     const load = { protocol, channels: [channel], payloadBytes, window };
@@ -38,7 +38,7 @@ function publishing(settings: Settings, payloadBytes: number, window: number): M
 }
 
 /** Warms a cluster up, mostly with one message in flight. That makes many small commits, and V8 needs thousands to optimise their code. */
-const warmingUp =
+export const warmingUp =
   (settings: Settings): Measure<Store> =>
   async (store, group) => {
     await publishing({ ...settings, seconds: 0.5 }, PAYLOAD_BYTES, 1000)(store, group);

@@ -58,7 +58,7 @@ async function drainFor(
   };
 }
 
-function working({ seconds }: Settings, workers: number, readsAhead: boolean): Measure<Queue> {
+export function working({ seconds }: Settings, workers: number, readsAhead: boolean): Measure<Queue> {
   return (queue, group) =>
     withLoader("jobs", undefined, async (loader) => {
       const drain = async (jobs: number): Promise<WorkReport> => {

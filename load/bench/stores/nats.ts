@@ -154,7 +154,7 @@ function contestantOf<Ends>(
  * Returns a single NATS server with its MQTT listener. That server stores sessions, and it stores a QoS 1 message if
  * the message has a QoS 1 subscriber. It does not store QoS 0 messages.
  */
-export function natsMqtt({ pinned = true }: Setup = {}): Contestant<Broker> {
+export function natsMqtt({ pinned = true }: Setup = {}): Contestant<Broker & { readonly nats: Address }> {
   return natsContestant(async (group) => {
     const directory = group.directory(0);
     const file = join(directory, "nats.conf");
@@ -170,7 +170,7 @@ export function natsMqtt({ pinned = true }: Setup = {}): Contestant<Broker> {
       socket.destroy();
       return true;
     });
-    return { mqtt };
+    return { mqtt, nats: { host: HOST, port: at(ports, 0) } };
   });
 }
 

@@ -1,0 +1,25 @@
+/**
+ * Measures the CPU time of every feature through each interface, at a usual size and at ten times that. The run fails
+ * if an operation fails or gives a wrong result.
+ *
+ *   npm run bench costs -- [--only GROUP,FEATURE,FEATURE/INTERFACE] [--seed N] [--seconds 0.3] [--old BUILT_CHECKOUT]
+ */
+import { describeMachine } from "../../lib/machine.js";
+import { Options } from "../../lib/options.js";
+import { runMain } from "../../lib/support.js";
+import { renderText } from "../../lib/table.js";
+import { measureCosts, ROW_SECONDS, SELECTORS } from "./run.js";
+import { tableOf } from "./table.js";
+
+runMain(async () => {
+  const given = new Options(["only", "seed", "seconds", "old"]);
+  const seed = given.seed();
+  const lines = await measureCosts({
+    seed,
+    only: given.words("only", SELECTORS),
+    seconds: given.number("seconds", ROW_SECONDS, 0.01),
+    old: given.oldProgram(),
+  });
+  console.log(`${renderText(tableOf(lines))}\nMeasured with --seed ${seed} on ${describeMachine()}.`);
+  return lines.some(({ failure }) => failure !== undefined) ? 1 : 0;
+});

@@ -1,0 +1,77 @@
+/** Measures one row's operation on several servers, which take turns so that noise on the machine affects all of them. */
+import { cpuTimer } from "../../lib/machine.js";
+import type { Context } from "./context.js";
+import type { Task } from "./feature.js";
+
+export interface Side {
+  readonly context: Context;
+  readonly task: Task;
+  /** The processes whose CPU time counts. */
+  readonly pids: () => readonly number[];
+}
+
+/** The CPU milliseconds of one operation. */
+export interface Cost {
+  readonly server: number;
+  readonly command: number;
+}
+
+interface Total {
+  operations: number;
+  server: number;
+  command: number;
+}
+
+const TURNS = 4;
+/** A turn ends after this many calls, so that a fast operation does not change the server's size by much. */
+const CALLS_MAX = 1_000;
+/** A slow operation gets no further turn once all turns together have taken this many times as long as planned. */
+const OVERRUN = 1.5;
+/** A first call that takes longer than this is measured, because a warm-up would change little and cost much. */
+const SLOW_MS = 1_000;
+/** After a turn, the server's time counts until it has been idle for one period. */
+const SETTLE = [2, 30] as const;
+
+const newTotal = (): Total => ({ operations: 0, server: 0, command: 0 });
+
+async function takeTurn({ context, task, pids }: Side, ms: number, total: Total): Promise<void> {
+  const end = performance.now() + ms;
+  let calls = 0;
+  const goesOn = (): boolean => calls < CALLS_MAX && performance.now() < end;
+  do {
+    if (task.before !== undefined) {
+      await task.before();
+      await context.host.settle(...SETTLE);
+    }
+    const [used, commandMs] = [cpuTimer(pids), context.commandMs];
+    do {
+      if (!(await task.run())) throw new Error("the result is wrong");
+      calls += 1;
+    } while (task.before === undefined && goesOn());
+    await context.host.settle(...SETTLE);
+    total.server += used();
+    total.command += context.commandMs - commandMs;
+  } while (goesOn());
+  total.operations += calls * (task.count ?? 1);
+}
+
+/** Warms each side up for half of `ms`, measures it for about `ms`, and returns the mean costs. */
+export async function sample(sides: readonly Side[], ms: number): Promise<Cost[]> {
+  const measured = sides.map((side) => ({ side, total: newTotal() }));
+  const round = async (turnMs: number): Promise<void> => {
+    for (const { side, total } of measured) await takeTurn(side, turnMs, total);
+  };
+  const warmUpAt = performance.now();
+  await round(ms / 2);
+  if (performance.now() - warmUpAt < sides.length * (ms / 2 + SLOW_MS)) {
+    for (const one of measured) one.total = newTotal();
+    const end = performance.now() + OVERRUN * sides.length * ms;
+    for (let turn = 0; turn < TURNS && performance.now() < end; turn += 1) await round(ms / TURNS);
+  }
+  for (const { task } of sides)
+    if ((await task.after?.()) === false) throw new Error("the stored result is wrong");
+  return measured.map(({ total }) => ({
+    server: total.server / total.operations,
+    command: total.command / total.operations,
+  }));
+}
