@@ -5,15 +5,27 @@ import { describeCommit, describeMachine } from "../lib/machine.js";
 import { Options } from "../lib/options.js";
 import { builtFile, findProgram, repositoryRoot } from "../lib/paths.js";
 import { runMain } from "../lib/support.js";
+import { measureCosts, ROW_SECONDS, SELECTORS } from "./costs/run.js";
+import { PEERS } from "./costs/servers.js";
+import { hasFailed } from "./costs/table.js";
 import { STORE_MIB } from "./full-store.js";
 import { PART_NAMES, PARTS, type PartName, runPart } from "./parts/catalogue.js";
 import { isProved, OURS, proofOf, type Row } from "./report.js";
 import { PAGE_FILE, pageFiles } from "./results/page.js";
-import { type Conditions, isCurrent, readMeasurements, saveMeasurement } from "./results/samples.js";
+import {
+  type Conditions,
+  isCurrent,
+  readCosts,
+  readMeasurements,
+  saveCosts,
+  saveMeasurement,
+} from "./results/samples.js";
 
 const ROUNDS = 3;
 const SECONDS = 20;
 const WORKLOADS = PART_NAMES.filter((name) => PARTS[name].page !== undefined);
+/** The name by which `--only` selects the table of the benchmark `costs`. */
+const COSTS = "costs";
 /** The options that make a workload smaller, for a trial. */
 const SIZES = ["duration", "clients", "connections", "subs", "days", "devices"];
 const PROGRAMS = [
@@ -60,6 +72,23 @@ async function compareWithOld(given: Options): Promise<Row[]> {
   return rows;
 }
 
+const today = (): string => new Date().toISOString().slice(0, 10);
+
+async function measureAndSaveCosts(
+  root: string,
+  { commit, machine }: Conditions,
+  seed: number,
+): Promise<void> {
+  const lines = await measureCosts({ only: SELECTORS, seed, seconds: ROW_SECONDS, old: undefined });
+  const versions = Object.values(PEERS).flatMap(({ version }) => version ?? []);
+  saveCosts(root, { commit, machine, date: today(), seed, versions, lines });
+}
+
+function areCostsDue(root: string, { commit, machine }: Conditions): boolean {
+  const saved = readCosts(root);
+  return saved?.commit !== commit || saved.machine !== machine || hasFailed(saved.lines);
+}
+
 async function measureAll(root: string, given: Options): Promise<void> {
   if (process.env["NODE_OPTIONS"])
     throw new Error("the page measures Jangada without options for Node: unset NODE_OPTIONS");
@@ -72,25 +101,32 @@ async function measureAll(root: string, given: Options): Promise<void> {
   };
   const buildTime = (): number => statSync(builtFile("jangada.js")).mtimeMs;
   const builtAt = buildTime();
-  for (const name of given.has("only") ? given.words("only", WORKLOADS) : WORKLOADS.filter(isDue)) {
+  const only = given.has("only") ? given.words("only", [...WORKLOADS, COSTS]) : undefined;
+  for (const name of only?.filter((word) => word !== COSTS) ?? WORKLOADS.filter(isDue)) {
     const startedAt = performance.now();
     const rows = await measure(name, conditions, given);
     if (buildTime() !== builtAt && describeCommit() !== conditions.commit)
       throw new Error(`other code was built during ${name}: do not build while measuring`);
-    saveMeasurement(root, name, { ...conditions, date: new Date().toISOString().slice(0, 10), rows });
+    saveMeasurement(root, name, { ...conditions, date: today(), rows });
     console.log(`${name} took ${Math.round((performance.now() - startedAt) / 1000)} s`);
   }
+  if (only?.includes(COSTS) ?? areCostsDue(root, conditions))
+    await measureAndSaveCosts(root, conditions, given.seed());
 }
 
 runMain(async () => {
-  const given = new Options(["only", "rounds", "seconds", "store", "out", "old", ...SIZES], ["redraw"]);
+  const given = new Options(
+    ["only", "rounds", "seconds", "store", "out", "old", "seed", ...SIZES],
+    ["redraw"],
+  );
   if (given.has("old")) return isProved(await compareWithOld(given)) ? 0 : 1;
   const root = resolve(given.text("out", repositoryRoot()));
   if (!given.has("redraw")) await measureAll(root, given);
   const measurements = readMeasurements(root);
-  if (Object.keys(measurements).length === 0)
+  const costs = readCosts(root);
+  if (Object.keys(measurements).length === 0 && costs === undefined)
     throw new Error("there are no samples to draw: run without --redraw first");
-  for (const [file, text] of pageFiles(PARTS, measurements)) {
+  for (const [file, text] of pageFiles(PARTS, measurements, costs)) {
     mkdirSync(dirname(join(root, file)), { recursive: true });
     writeFileSync(join(root, file), text);
   }
@@ -99,5 +135,6 @@ runMain(async () => {
     for (const row of rows.filter((one) => proofOf(one) !== "ok"))
       console.error(`${name}, ${row.work}, ${row.name}: ${proofOf(row)}`);
   }
-  return Object.values(measurements).every(({ rows }) => isProved(rows)) ? 0 : 1;
+  const isRight = Object.values(measurements).every(({ rows }) => isProved(rows));
+  return isRight && !hasFailed(costs?.lines ?? []) ? 0 : 1;
 });

@@ -9,7 +9,7 @@ import { Options } from "../../lib/options.js";
 import { runMain } from "../../lib/support.js";
 import { renderText } from "../../lib/table.js";
 import { measureCosts, ROW_SECONDS, SELECTORS } from "./run.js";
-import { tableOf } from "./table.js";
+import { hasFailed, tableOf } from "./table.js";
 
 runMain(async () => {
   const given = new Options(["only", "seed", "seconds", "old"]);
@@ -21,5 +21,5 @@ runMain(async () => {
     old: given.oldProgram(),
   });
   console.log(`${renderText(tableOf(lines))}\nMeasured with --seed ${seed} on ${describeMachine()}.`);
-  return lines.some(({ failure }) => failure !== undefined) ? 1 : 0;
+  return hasFailed(lines) ? 1 : 0;
 });

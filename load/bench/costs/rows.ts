@@ -1,5 +1,6 @@
 /** Measures the rows of one feature: it sets them up on each server, samples them, and cleans up. */
 import * as crypto from "node:crypto";
+import { at } from "../stores/store.js";
 import { type Build, Context } from "./context.js";
 import type { Feature, Interface, Setup } from "./feature.js";
 import { type Cost, type Side, sample } from "./sampling.js";
@@ -25,7 +26,7 @@ interface Peer {
 
 /** A row with a target is measured this many times as long as the others. */
 const TARGET_FACTOR = 4;
-/** A row that grows too fast is measured again, this many times as long, because background work may have hit it. */
+/** A row that grows too fast is measured again, this many times as long, because background work may have hit it. The lower times count. */
 const REPEAT_FACTOR = 2;
 
 const EMPTY_NODE: Peer = {
@@ -67,6 +68,12 @@ function linesOf(
   const command = { ...compared("command"), name: `${name} command` };
   return isLocal ? [command] : [lineOf("server"), { ...command, work: "" }];
 }
+
+const lowerOf = (first: readonly Cost[], second: readonly Cost[]): Cost[] =>
+  first.map(({ server, command }, side) => ({
+    server: Math.min(server, at(second, side).server),
+    command: Math.min(command, at(second, side).command),
+  }));
 
 export function failedLine(name: string, work: string, error: unknown): Line {
   const text = error instanceof Error ? error.message : String(error);
@@ -114,16 +121,17 @@ class FeatureRun {
       const context = await this.#contextOn(peer.host ?? (feature.size ? "tenfold" : "empty"));
       sides.push(await sideOf(context, peer.setup, peer.host ? undefined : () => [process.pid]));
     }
-    const measure = async (ms: number): Promise<Line[]> => {
+    const measure = async (ms: number): Promise<Cost[]> => {
       await Promise.all(this.#nodes.map(({ host }) => host.settle(20, 1_000)));
-      const costs = await sample(sides, ms);
-      return linesOf(feature, way, costs.slice(0, this.#nodes.length), peer, costs[this.#nodes.length]);
+      return sample(sides, ms);
     };
+    const nodes = this.#nodes.length;
+    const judge = (costs: Cost[]): Line[] => linesOf(feature, way, costs.slice(0, nodes), peer, costs[nodes]);
     const ms = this.#run.ms * (feature.targets?.[way] === undefined ? 1 : TARGET_FACTOR);
-    const first = await measure(ms);
-    const lines = first.some(growsTooFast) ? await measure(REPEAT_FACTOR * ms) : first;
+    let costs = await measure(ms);
+    if (judge(costs).some(growsTooFast)) costs = lowerOf(costs, await measure(REPEAT_FACTOR * ms));
     for (const context of this.#contexts.values()) await context.endRow();
-    return lines;
+    return judge(costs);
   }
 
   /** Removes the feature's state. After a failure, this also stops what is left of its row. */

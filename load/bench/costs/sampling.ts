@@ -25,10 +25,8 @@ interface Total {
 const TURNS = 4;
 /** A turn ends after this many calls, so that a fast operation does not change the server's size by much. */
 const CALLS_MAX = 1_000;
-/** A slow operation gets no further turn once all turns together have taken this many times as long as planned. */
-const OVERRUN = 1.5;
-/** A first call that takes longer than this is measured, because a warm-up would change little and cost much. */
-const SLOW_MS = 1_000;
+/** No further turn begins once the row has taken this multiple of its measuring time, including the warm-up. */
+const TIME_LIMIT = 1.6;
 /** After a turn, the server's time counts until it has been idle for one period. */
 const SETTLE = [2, 30] as const;
 
@@ -55,18 +53,20 @@ async function takeTurn({ context, task, pids }: Side, ms: number, total: Total)
   total.operations += calls * (task.count ?? 1);
 }
 
-/** Warms each side up for half of `ms`, measures it for about `ms`, and returns the mean costs. */
+/**
+ * Warms each side up for half of `ms`, measures it for about `ms`, and returns the mean costs. If an operation is so
+ * slow that the warm-up uses all the time, the warm-up is the measurement.
+ */
 export async function sample(sides: readonly Side[], ms: number): Promise<Cost[]> {
   const measured = sides.map((side) => ({ side, total: newTotal() }));
   const round = async (turnMs: number): Promise<void> => {
     for (const { side, total } of measured) await takeTurn(side, turnMs, total);
   };
-  const warmUpAt = performance.now();
+  const end = performance.now() + TIME_LIMIT * sides.length * ms;
   await round(ms / 2);
-  if (performance.now() - warmUpAt < sides.length * (ms / 2 + SLOW_MS)) {
-    for (const one of measured) one.total = newTotal();
-    const end = performance.now() + OVERRUN * sides.length * ms;
-    for (let turn = 0; turn < TURNS && performance.now() < end; turn += 1) await round(ms / TURNS);
+  for (let turn = 0; turn < TURNS && performance.now() < end; turn += 1) {
+    if (turn === 0) for (const one of measured) one.total = newTotal();
+    await round(ms / TURNS);
   }
   for (const { task } of sides)
     if ((await task.after?.()) === false) throw new Error("the stored result is wrong");

@@ -27,6 +27,9 @@ export function growsTooFast(line: Line): boolean {
   return growthOf(line) > (line.grows ? GROWTH_MAX.proportional : GROWTH_MAX.constant);
 }
 
+export const hasFailed = (lines: readonly Line[]): boolean =>
+  lines.some(({ failure }) => failure !== undefined);
+
 function verdictOf(line: Line): string {
   if (line.failure !== undefined) return "FAILED";
   const missesTarget = line.target !== undefined && timesPeerOf(line) > line.target;

@@ -1,9 +1,17 @@
 /** Builds the results page and its charts from saved samples. The output does not depend on the machine. */
 import { groupBy } from "../../lib/support.js";
 import { formatNumber, markdownTable } from "../../lib/table.js";
+import { tableOf } from "../costs/table.js";
 import { NO_DIFFERENCE } from "../report.js";
 import type { Part, Section } from "../rounds.js";
-import { type Measurement, type Measurements, RESULTS_DIRECTORY, SAMPLES_FILE } from "./samples.js";
+import {
+  COSTS_FILE,
+  type Costs,
+  type Measurement,
+  type Measurements,
+  RESULTS_DIRECTORY,
+  SAMPLES_FILE,
+} from "./samples.js";
 import { remarksOf, sectionChart, sectionTable, summaryRows } from "./section.js";
 
 export const PAGE_FILE = "load/RESULTS.md";
@@ -24,6 +32,11 @@ const LEGEND = `- Each figure is the median of the runs. The tables below add th
 - "sync always" is a setting of NATS. By default it syncs every two minutes, which is much less work.
 - An *overloaded* server fell behind or disconnected clients, and gets no ratio.
 - CPU usage is a percentage of one core. p50 is the median latency, and p99 the 99th percentile.`;
+
+const COSTS_TEXT = `Each row is one feature through one interface: MQTT, HTTP, the JavaScript client (\`js\`) or the command line. It is
+measured on a used node at a usual size, and on a node that holds ten times as much. One client waits for each result,
+which costs more than the same work in a batch. mosquitto works in memory, and NATS syncs every write.
+[The method](../docs/internals/benchmarks.md#the-cost-of-each-operation) says what the nodes hold.`;
 
 const METHOD = `## How this was measured
 
@@ -58,6 +71,19 @@ function blocksOf(workload: Workload): string[] {
   ];
 }
 
+function costBlocks({ commit, date, machine, seed, versions, lines }: Costs): string[] {
+  const { title, columns, rows, notes = [] } = tableOf(lines);
+  const peers = versions.length === 0 ? "" : ` The other servers are ${versions.join(" and ")}.`;
+  return [
+    `## ${title}`,
+    COSTS_TEXT,
+    markdownTable(columns, rows),
+    ...notes,
+    `[These figures](../${COSTS_FILE}) come from one run of commit ${commit} with the seed ${seed}, on ${date} with
+${machine}.${peers}`,
+  ];
+}
+
 function conditionsOf(workloads: readonly Workload[], unmeasured: readonly string[]): string {
   const groups = groupBy(workloads, describeConditions);
   const lines = [...groups].map(([conditions, group]) => {
@@ -79,12 +105,13 @@ function summaryOf(workloads: readonly Workload[]): string {
   );
 }
 
-function pageOf(workloads: readonly Workload[], unmeasured: readonly string[]): string {
+function pageOf(workloads: readonly Workload[], unmeasured: readonly string[], costs?: Costs): string {
   const blocks = [
     INTRODUCTION,
     summaryOf(workloads),
     LEGEND,
     ...workloads.flatMap(blocksOf),
+    ...(costs === undefined ? [] : costBlocks(costs)),
     METHOD,
     conditionsOf(workloads, unmeasured),
     `\`npm run results\` generates this page from [the raw samples](../${SAMPLES_FILE}). Do not edit it.`,
@@ -96,6 +123,7 @@ function pageOf(workloads: readonly Workload[], unmeasured: readonly string[]): 
 export function pageFiles(
   parts: Readonly<Record<string, Pick<Part, "page">>>,
   measurements: Measurements,
+  costs?: Costs,
 ): Map<string, string> {
   const workloads: Workload[] = [];
   const unmeasured: string[] = [];
@@ -105,7 +133,7 @@ export function pageFiles(
     if (measurement === undefined) unmeasured.push(section.title);
     else workloads.push({ ...measurement, name, section });
   }
-  const files = new Map([[PAGE_FILE, pageOf(workloads, unmeasured)]]);
+  const files = new Map([[PAGE_FILE, pageOf(workloads, unmeasured, costs)]]);
   for (const { name, section, rows } of workloads) files.set(chartFile(name), sectionChart(section, rows));
   return files;
 }

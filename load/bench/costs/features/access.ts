@@ -76,6 +76,7 @@ async function ownArgon2(c: Context): Promise<() => Promise<boolean>> {
 async function addIssuer(c: Context): Promise<void> {
   await addUsers(c);
   const keys = [{ kty: "oct", k: ISSUER_SECRET.toString("base64url") }];
+  c.atFeatureEnd(() => c.ask("DELETE", "/access/issuers?name=shop"));
   await c.ask("PUT", "/access/issuers?name=shop", { audience: "jangada", algorithms: ["HS256"], keys });
   await c.times(() => c.ask("POST", "/access/revocations", { issuer: "shop", id: c.id() }));
 }
@@ -172,7 +173,7 @@ const features: readonly Feature[] = [
       const { name } = await addGrants(c);
       return async () => {
         const { grants } = await grant(c, name, c.topic);
-        await c.ask("DELETE", `/access/grants?to=${name}&rights=read&rights=write&filter=${c.topic}`);
+        await c.ask("DELETE", `/access/grants?to=${name}&rights=read,write&filter=${c.topic}`);
         return grants.length > 0;
       };
     },
