@@ -23,7 +23,8 @@ export async function runNode(
   signal.throwIfAborted();
   // The caller's own settings must not send a command to another node.
   const inherited = Object.entries(process.env).filter(([name]) => !name.startsWith("JANGADA_"));
-  const shell = spawn("bash", ["-c", TIMED, "bash", process.execPath, ...args], {
+  // Bash reads ~/.bashrc if its input is a socket, as here, and would count the programs that it starts.
+  const shell = spawn("bash", ["--norc", "-c", TIMED, "bash", process.execPath, ...args], {
     ...{ cwd, env: { ...Object.fromEntries(inherited), ...env }, detached: true },
     stdio: ["pipe", "pipe", "pipe", "pipe"],
   });
