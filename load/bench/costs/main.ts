@@ -2,7 +2,7 @@
  * Measures the CPU time of every feature through each interface, at a usual size and at ten times that. The run fails
  * if an operation fails or gives a wrong result.
  *
- *   npm run bench costs -- [--only GROUP,FEATURE,FEATURE/INTERFACE] [--seed N] [--seconds 0.3] [--old BUILT_CHECKOUT]
+ *   npm run bench costs -- [--only GROUP,FEATURE,FEATURE/INTERFACE] [--seed N] [--seconds 0.2] [--old BUILT_CHECKOUT]
  */
 import { describeMachine } from "../../lib/machine.js";
 import { Options } from "../../lib/options.js";

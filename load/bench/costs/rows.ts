@@ -25,7 +25,7 @@ interface Peer {
 }
 
 /** A row with a target is measured this many times as long as the others. */
-const TARGET_FACTOR = 4;
+const TARGET_FACTOR = 5;
 /** A row that grows too fast is measured again, this many times as long, because background work may have hit it. The lower times count. */
 const REPEAT_FACTOR = 2;
 

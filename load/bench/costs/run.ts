@@ -22,9 +22,9 @@ const GROUPS = { storage, publishing, sessions, streams, readings, jobs, inspect
 const RATES_GROUP = "three-nodes";
 
 /** The default time for which a row is measured on each server. */
-export const ROW_SECONDS = 0.3;
+export const ROW_SECONDS = 0.2;
 /** A rate is measured this many times as long as a row. */
-const RATE_FACTOR = 8;
+const RATE_FACTOR = 10;
 /** The time limits at the default `ROW_SECONDS`: of a row or a feature's set-up, and of the whole run. */
 const LIMITS_MS = { step: 60_000, run: 580_000 } as const;
 
