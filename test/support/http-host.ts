@@ -46,6 +46,7 @@ export interface HttpHost {
   readonly broker: HttpTestBroker;
   readonly cluster: FakeCluster;
   readonly httpServer: HttpServer;
+  readonly transfers: HttpServerOptions["transfers"];
   /** The errors that the server logged. */
   readonly errors: readonly object[];
   metrics(): Promise<string>;
@@ -101,6 +102,7 @@ export async function startHttpHost(
     sessionOf: (clientId) => broker.state.sessions.byClientId(clientId),
     dateOf: (timeMs) => broker.state.calendar.dateOf(timeMs),
   });
+  const shared = buffersOf(systemClock, new BufferPool(HTTP_BUDGET_BYTES));
   const httpServer: HttpServer = createHttpServer({
     clientEvents,
     meters,
@@ -155,7 +157,7 @@ export async function startHttpHost(
     payloadBytesMax: 1024 * 1024,
     connectionsMax: 20_000,
     autoCreate: true,
-    ...buffersOf(systemClock, new BufferPool(HTTP_BUDGET_BYTES)),
+    ...shared,
     sockets: new SocketBudget(Number.POSITIVE_INFINITY),
     corsOrigins: [],
     // Tests may send any Host header, and those of a proxy.
@@ -171,6 +173,7 @@ export async function startHttpHost(
     broker,
     cluster,
     httpServer,
+    transfers: overrides.transfers ?? shared.transfers,
     errors,
     metrics: async () => (await metrics.expose()).text,
     close: () => httpServer.stop(),

@@ -328,7 +328,7 @@ describe("an oversized body", () => {
   });
 });
 
-it("when unfinished bodies fill the shared memory budget, the next gets a 503 until they are closed", async () => {
+it("when unfinished bodies fill the shared memory budget, the next waits until they are closed, and a small one does not", async () => {
   const head = [
     "POST /topics/a/messages HTTP/1.1",
     "Host: x",
@@ -337,18 +337,21 @@ it("when unfinished bodies fill the shared memory budget, the next gets a 503 un
   ];
   const part = Buffer.alloc(limits.batchBytesMax - 1, "x");
   const senders: RawConnection[] = [];
-  const isOver = () => senders.some(({ text }) => text.includes("503"));
   for (let i = 0; i <= HTTP_BUDGET_BYTES / part.length; i += 1) {
     const raw = await RawConnection.open(host.port);
     senders.push(raw.sendHead(...head).send(part));
   }
-  await expect.poll(isOver, { timeout: 10_000 }).toBe(true);
-  const refused = senders.find(({ text }) => text.includes("503"));
-  expect(problemCodeIn(refused?.text ?? "")).toBe("overloaded");
-  for (const raw of senders) raw.close();
+  await expect.poll(() => host.transfers.bytes.body).toBeGreaterThan(HTTP_BUDGET_BYTES - part.length);
   const body = `"${"x".repeat(90_000)}"\n`.repeat(80);
-  const batch = () => post("budget", body, "", { "content-type": "application/x-ndjson" });
-  await expect.poll(async () => (await batch()).status, { timeout: 10_000 }).toBe(201);
+  let status = 0;
+  const batch = post("budget", body, "", { "content-type": "application/x-ndjson" }).then((response) => {
+    status = response.status;
+  });
+  expect((await post("budget", "x".repeat(100_000))).status).toBe(201);
+  expect([status, senders.map(({ text }) => text).join("")]).toEqual([0, ""]);
+  for (const raw of senders) raw.close();
+  await batch;
+  expect(status).toBe(201);
 });
 
 it("a compressed publish and a plain one pipelined after it are submitted in order", async () => {
