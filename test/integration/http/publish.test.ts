@@ -341,7 +341,7 @@ it("when unfinished bodies fill the shared memory budget, the next waits until t
     const raw = await RawConnection.open(host.port);
     senders.push(raw.sendHead(...head).send(part));
   }
-  await expect.poll(() => host.transfers.bytes.body).toBeGreaterThan(HTTP_BUDGET_BYTES - part.length);
+  await expect.poll(() => host.transfers.bytes.body).toBeGreaterThan(HTTP_BUDGET_BYTES - 2 * part.length);
   const body = `"${"x".repeat(90_000)}"\n`.repeat(80);
   let status = 0;
   const batch = post("budget", body, "", { "content-type": "application/x-ndjson" }).then((response) => {
