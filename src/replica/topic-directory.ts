@@ -17,6 +17,7 @@ export function topicsOf(machine: () => Machine): TopicDirectory {
     byName: (name) => machine().topics.byName(name)?.ref,
     byId: (id) => machine().topics.byId(id)?.ref,
     all: (): Iterable<TopicRef> => machine().topics.all(),
+    matching: (filter, looksMax) => machine().topics.matching(filter, looksMax),
     *changedAfter(position) {
       for (const topic of machine().topics.all()) if (topic.newestPosition > position) yield topic;
     },

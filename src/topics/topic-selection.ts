@@ -2,6 +2,7 @@
 
 import { isWildcard } from "../base/topic-names/topic-name.js";
 import type { StoredMessage, TopicRef } from "../state-machine/message.js";
+import { hasLevelAfterWildcard } from "../state-machine/topics/level-index.js";
 import type { TopicSelection } from "../store/message-store.js";
 import type { FilterSet } from "./filter-set.js";
 import type { CachedBatch } from "./recent-batches.js";
@@ -12,6 +13,8 @@ export interface TopicDirectory {
   byName(name: string): TopicRef | undefined;
   byId(id: number): TopicRef | undefined;
   all(): Iterable<TopicRef>;
+  /** Returns the topics that match a filter with a `+`, or `null`. See `LevelIndex.matching`. */
+  matching(filter: string, looksMax: number): readonly TopicRef[] | null;
   /** Returns the topics whose newest message has a position above `position`. */
   changedAfter(position: number): Iterable<TopicRef>;
   /** Returns the position of the newest message ever published to a topic, or 0 if there is none. */
@@ -32,6 +35,8 @@ export interface TopicDirectory {
  * store then tests each topic that it encounters against the filters instead.
  */
 const LOOKS_MAX = 4_096;
+/** A filter such as `dev/17/+` needs no index of levels if the sorted names answer it in this many steps. */
+const FEW_LOOKS = 256;
 
 /**
  * Returns the topics that the filters match: a list of ids that is valid until a topic is created, or a
@@ -40,21 +45,43 @@ const LOOKS_MAX = 4_096;
 export function selectTopics(filters: FilterSet, topics: PresentTopics): TopicSelection | null {
   const { directory } = topics;
   const ids = new Set<number>();
-  const add = (name: string): void => {
-    const topic = directory.byName(name);
-    if (topic !== undefined && !filters.excludes(name)) ids.add(topic.id);
+  const add = (topic: TopicRef | undefined): void => {
+    if (topic !== undefined && !filters.excludes(topic.name)) ids.add(topic.id);
   };
   for (const { filter } of filters.filters) {
-    if (!isWildcard(filter)) {
-      add(filter);
-      continue;
-    }
-    const names = topics.inOrder()?.matching(filter, LOOKS_MAX - ids.size);
-    if (names === undefined) return null;
-    if (names === null) return testedTopics(filters, directory);
-    for (const name of names) add(name);
+    const matches = isWildcard(filter)
+      ? matchesOf(filter, topics, LOOKS_MAX - ids.size)
+      : [directory.byName(filter)];
+    if (matches === "sorting") return null;
+    if (matches === null) return testedTopics(filters, directory);
+    for (const topic of matches) add(topic);
   }
   return { ids: [...ids] };
+}
+
+/**
+ * Returns the topics that match a wildcard filter, or `null` if that takes more than `looksMax` steps. The
+ * sorted names serve a filter whose matches share a prefix, and the index of levels serves one whose matches
+ * are scattered. Each is also the fallback for the other.
+ */
+function matchesOf(
+  filter: string,
+  topics: PresentTopics,
+  looksMax: number,
+): readonly (TopicRef | undefined)[] | "sorting" | null {
+  const { directory } = topics;
+  const isScattered = hasLevelAfterWildcard(filter);
+  const indexed = isScattered ? directory.matching(filter, looksMax) : null;
+  if (indexed !== null) return indexed;
+  const order = topics.inOrder();
+  if (order === null) return "sorting";
+  const mayUseIndex = !isScattered && filter.includes("+");
+  const byName = (looks: number): (TopicRef | undefined)[] | null =>
+    order.matching(filter, looks)?.map((name) => directory.byName(name)) ?? null;
+  const few = mayUseIndex
+    ? (byName(Math.min(looksMax, FEW_LOOKS)) ?? directory.matching(filter, looksMax))
+    : null;
+  return few ?? byName(looksMax);
 }
 
 /**

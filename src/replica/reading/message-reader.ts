@@ -3,10 +3,10 @@
 import type { Scheduler } from "../../../common/scheduler.js";
 import { JangadaError, PAUSED } from "../../base/errors.js";
 import { limits } from "../../base/limits/limits.js";
-import { stemsOf } from "../../base/topic-names/topic-name.js";
 import type { Machine } from "../../state-machine/machine.js";
 import { bodyBytes, type StoredMessage, type TopicRef } from "../../state-machine/message.js";
 import { isAlive } from "../../state-machine/topics/retained.js";
+import { topicSteps } from "../../state-machine/topics/topic-steps.js";
 import type { HistoryStartQuery, ReadableStore, ReadPage, ReadQuery } from "../../store/message-store.js";
 import { type MessagePlace, readFirstPositions } from "../../store/read-positions.js";
 import type { Expiry, TopicIndex } from "../../store/series/source.js";
@@ -49,8 +49,6 @@ export interface RetainedPage {
 type Scan = NonNullable<SeriesStore["scan"]>;
 type HistoryRange = Pick<HistoryStartQuery, "last" | "sinceMs" | "through" | "isWanted"> &
   Partial<Pick<HistoryStartQuery, "nowMs">>;
-
-const TOPICS_PER_STEP = 256;
 
 export class MessageReader {
   readonly #options: MessageReaderOptions;
@@ -99,8 +97,9 @@ export class MessageReader {
         found.set(name, gone);
     });
     const hasCapacity = pageLimiter(limit, bytesMax);
+    const range = { filters: filters.filters.map(({ filter }) => filter), prefix: "", after, limit };
     try {
-      for (const step of topicSteps(machine, query)) {
+      for (const step of topicSteps(machine.topics, range)) {
         const needsMore = step.every(({ name }) => {
           const message = filters.matches(name) ? machine.retainedOf(name, nowMs) : undefined;
           if (message === undefined || message.position > head) return true;
@@ -260,24 +259,6 @@ export class MessageReader {
       except,
     );
     return through > after ? through : 0;
-  }
-}
-
-/**
- * Yields the topics whose names start with a filter's literal prefix, and so may match it, in batches ordered
- * by name.
- */
-function* topicSteps(
-  { topics }: Machine,
-  { filters, after }: RetainedQuery,
-): Iterable<readonly { name: string }[]> {
-  const names = filters.filters.map(({ filter }) => filter);
-  for (const stem of stemsOf(names, "")) {
-    for (let last: string | null | undefined = after; last !== undefined;) {
-      const step = topics.page(stem, last, TOPICS_PER_STEP);
-      yield step;
-      last = step.at(TOPICS_PER_STEP - 1)?.name;
-    }
   }
 }
 

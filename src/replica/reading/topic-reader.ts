@@ -4,6 +4,7 @@ import type { Scheduler } from "../../../common/scheduler.js";
 import type { Retention } from "../../state-machine/command.js";
 import type { Machine, Topic } from "../../state-machine/machine.js";
 import type { TopicRef } from "../../state-machine/message.js";
+import { type TopicRange, topicSteps } from "../../state-machine/topics/topic-steps.js";
 import type { ReadableStore } from "../../store/message-store.js";
 
 /** A topic as GET /topics shows it. */
@@ -71,6 +72,11 @@ export class TopicReader {
   /** Returns up to `limit` topics whose names start with `prefix` and sort after `after`, ordered by name. */
   page(prefix: string, after: string | null, limit: number): readonly TopicView[] {
     return this.#options.replica.machine.topics.page(prefix, after, limit).map((topic) => this.#view(topic));
+  }
+
+  /** Yields the topics that may match some filters, in batches ordered by name. See `topicSteps`. */
+  steps(range: TopicRange): Iterable<readonly TopicRef[]> {
+    return topicSteps(this.#options.replica.machine.topics, range);
   }
 
   /**

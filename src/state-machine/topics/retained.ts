@@ -258,7 +258,7 @@ export class RetainedMessages {
 
   /**
    * Returns the ids of the topics that have a retained message and match any of the filters. It starts by
-   * searching the topic tree once per filter. That can be slow: `+/+/x` visits the whole tree, and there may
+   * searching the topic tree once per filter. That can be slow: a filter may visit the whole tree, and there may
    * be 50,000 such filters. After too many steps, it instead tests each topic once against all remaining
    * filters.
    */

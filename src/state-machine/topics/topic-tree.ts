@@ -1,11 +1,17 @@
 /**
  * Indexes topics by the levels of their names, so that a filter visits only its matches. Otherwise each
  * subscription to one device would scan all retained messages. Branches exist only for levels that several
- * names share, because a branch uses four times the memory of a leaf.
+ * names share, because a branch uses four times the memory of a leaf. A `+` has to try every child of a
+ * branch, so a filter for which that finds little uses a `LevelIndex` instead.
  */
 import { filterMatches } from "../../base/topic-names/topic-name.js";
 import { COSTS } from "../footprint.js";
 import type { TopicRef } from "../message.js";
+import { LevelIndex } from "./level-index.js";
+
+/** A walk of the tree is abandoned once it has taken this many steps, plus `STEPS_PER_FIND` for each match. */
+const STEPS_BASE = 128;
+const STEPS_PER_FIND = 8;
 
 /** An inner node of the topic tree. Except for the root, it has at least two topics at or below it. */
 class Branch {
@@ -17,11 +23,22 @@ class Branch {
 
 export class TopicTree {
   readonly #root = new Branch();
-  #bytes = 0;
+  readonly #levels = new LevelIndex({
+    size: () => this.#size,
+    forEach: (visit) => {
+      visitAll(this.#root, visit);
+      this.#indexSteps += this.#size;
+    },
+    has: (topic) => this.#get(topic.name) === topic,
+  });
+  #size = 0;
+  #branches = 0;
+  /** The number of topics that the index has visited to build its tables. */
+  #indexSteps = 0;
 
   /** The estimated memory use of the tree, in bytes. See footprint.ts. */
   get memoryBytes(): number {
-    return this.#bytes;
+    return this.#size * COSTS.leaf + this.#branches * COSTS.branch;
   }
 
   /** Adds a topic, replacing any topic with the same name. */
@@ -31,17 +48,17 @@ export class TopicTree {
       const child = branch.children.get(level);
       if (child instanceof Branch) branch = child;
       else if (child === undefined || child.name === topic.name) {
-        if (child === undefined) this.#bytes += COSTS.leaf;
+        this.#replaced(child ?? null, topic);
         branch.children.set(level, topic);
         return;
       } else {
         const fork = forkAbove(child, depth + 1);
-        this.#bytes += COSTS.branch;
+        this.#branches += 1;
         branch.children.set(level, fork);
         branch = fork;
       }
     }
-    if (branch.here === null) this.#bytes += COSTS.leaf;
+    this.#replaced(branch.here, topic);
     branch.here = topic;
   }
 
@@ -51,18 +68,38 @@ export class TopicTree {
 
   /**
    * Adds the ids of the topics that match a valid filter (MQTT 3.1.1, 4.7) to `found`. Returns the number of
-   * tree nodes visited.
+   * tree nodes and topics visited.
    */
   find(filter: string, found: Set<number>): number {
-    const search: Search = { filter, levels: filter.split("/"), found, steps: 0 };
-    collect(this.#root, search, 0);
-    return search.steps;
+    const levels = filter.split("/");
+    const search: Search = { filter, levels, found, steps: 0, stepsMax: STEPS_BASE };
+    if (collect(this.#root, search, 0)) return search.steps;
+    const indexStepsBefore = this.#indexSteps;
+    const matches = this.#levels.matching(filter);
+    if (matches === null) {
+      search.stepsMax = Number.POSITIVE_INFINITY;
+      collect(this.#root, search, 0);
+    } else for (const topic of matches) take(topic, search);
+    return search.steps + (matches?.length ?? 0) + this.#indexSteps - indexStepsBefore;
+  }
+
+  #get(name: string): TopicRef | null {
+    let slot: Branch | TopicRef | undefined = this.#root;
+    for (const level of name.split("/")) if (slot instanceof Branch) slot = slot.children.get(level);
+    const topic = slot instanceof Branch ? slot.here : slot;
+    return topic?.name === name ? topic : null;
+  }
+
+  #replaced(before: TopicRef | null, now: TopicRef | null): void {
+    this.#size += Number(now !== null) - Number(before !== null);
+    if (before !== null) this.#levels.changed(before, -1);
+    if (now !== null) this.#levels.changed(now, 1);
   }
 
   #remove(branch: Branch, name: string, levels: readonly string[], depth: number): void {
     const level = levels[depth];
     if (level === undefined) {
-      if (branch.here !== null) this.#bytes -= COSTS.leaf;
+      this.#replaced(branch.here, null);
       branch.here = null;
       return;
     }
@@ -72,10 +109,10 @@ export class TopicTree {
       const last = onlyTopicOf(child);
       if (last === null) return;
       branch.children.set(level, last);
-      this.#bytes -= COSTS.branch;
+      this.#branches -= 1;
     } else if (child?.name === name) {
       branch.children.delete(level);
-      this.#bytes -= COSTS.leaf;
+      this.#replaced(child, null);
     }
   }
 }
@@ -104,39 +141,48 @@ interface Search {
   readonly levels: readonly string[];
   readonly found: Set<number>;
   steps: number;
+  stepsMax: number;
 }
 
-function collect(slot: Branch | TopicRef, search: Search, depth: number): void {
-  const { filter, levels, found } = search;
+function take({ id }: TopicRef, search: Search): void {
+  search.found.add(id);
+  search.stepsMax += STEPS_PER_FIND;
+}
+
+/** Adds the matches at or below `slot` to the search. Returns false if it ran out of steps. */
+function collect(slot: Branch | TopicRef, search: Search, depth: number): boolean {
+  const { filter, levels } = search;
   search.steps += 1;
   if (!(slot instanceof Branch)) {
-    if (filterMatches(filter, slot.name)) found.add(slot.id);
-    return;
+    if (filterMatches(filter, slot.name)) take(slot, search);
+    return true;
   }
   const level = levels[depth];
   // A `#` also matches its parent level: "sport/#" matches "sport" (MQTT 3.1.1, 4.7.1.2).
-  if ((level === undefined || level === "#") && slot.here !== null) found.add(slot.here.id);
-  if (level === undefined) return;
+  if ((level === undefined || level === "#") && slot.here !== null) take(slot.here, search);
+  if (level === undefined) return true;
   if (level !== "#" && level !== "+") {
     const child = slot.children.get(level);
-    if (child !== undefined) collect(child, search, depth + 1);
-    return;
+    return child === undefined || collect(child, search, depth + 1);
   }
+  const visit = (topic: TopicRef): void => take(topic, search);
   for (const [name, child] of slot.children) {
     // A wildcard in the first level does not match topics that start with `$` (MQTT-4.7.2-1).
     if (depth === 0 && name.startsWith("$")) continue;
-    if (level === "#") collectAll(child, search);
-    else collect(child, search, depth + 1);
+    if (level === "#") search.steps += visitAll(child, visit);
+    else if (search.steps > search.stepsMax || !collect(child, search, depth + 1)) return false;
   }
+  return true;
 }
 
-function collectAll(slot: Branch | TopicRef, search: Search): void {
-  const { found } = search;
-  search.steps += 1;
+/** Calls `visit` with every topic at or below `slot`. Returns the number of tree nodes visited. */
+function visitAll(slot: Branch | TopicRef, visit: (topic: TopicRef) => void): number {
   if (!(slot instanceof Branch)) {
-    found.add(slot.id);
-    return;
+    visit(slot);
+    return 1;
   }
-  if (slot.here !== null) found.add(slot.here.id);
-  for (const child of slot.children.values()) collectAll(child, search);
+  let steps = 1;
+  if (slot.here !== null) visit(slot.here);
+  for (const child of slot.children.values()) steps += visitAll(child, visit);
+  return steps;
 }

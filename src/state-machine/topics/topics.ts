@@ -12,6 +12,7 @@ import type { RecordBatch } from "../records/record-batch.js";
 import { corruptStateError, recordKey, recordNumberOf, type StateRecord } from "../records/records.js";
 import type { RuledTopic } from "../retention/rule-set.js";
 import type { Retention } from "./commands.js";
+import { LevelIndex } from "./level-index.js";
 import { decodeTopic, encodeTopic, type TopicRecord } from "./topic-records.js";
 
 /** A read-only view of a topic. It is valid only until the next log entry is applied. */
@@ -65,6 +66,13 @@ export class Topics {
   readonly #byName = new Map<string, MutableTopic>();
   readonly #byId = new Map<number, MutableTopic>();
   readonly #list = new TopicList();
+  readonly #levels = new LevelIndex({
+    size: () => this.#byId.size,
+    forEach: (visit) => {
+      for (const { ref } of this.#byId.values()) visit(ref);
+    },
+    has: ({ id }) => this.#byId.has(id),
+  });
   readonly #counts: Record<TopicPool, number> = { topics: 0, systemTopics: 0 };
   #nextId = 1;
   #memoryBytes = 0;
@@ -171,6 +179,11 @@ export class Topics {
     return this.#list.page(prefix, after, limit);
   }
 
+  /** Returns the topics that match a filter with a `+`, or `null`. See `LevelIndex.matching`. */
+  matching(filter: string, looksMax: number): readonly TopicRef[] | null {
+    return this.#levels.matching(filter, looksMax);
+  }
+
   /**
    * Returns all topics in name order. Each call sorts at most `newMax` newly created topics into the list. If
    * more remain, it returns `null` and must be called again.
@@ -256,7 +269,8 @@ export class Topics {
     this.#endExpectation(topic.name);
   }
 
-  #count({ name, user }: MutableTopic, sign: 1 | -1): void {
+  #count({ name, user, ref }: MutableTopic, sign: 1 | -1): void {
+    this.#levels.changed(ref, sign);
     this.#memoryBytes += sign * topicCost(name);
     const holding = this.#holdings.count(user, sign);
     const pool = topicPoolOf(name);

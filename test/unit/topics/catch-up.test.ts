@@ -190,8 +190,10 @@ describe("a subscriber that catches up from the store", () => {
     expect(ids("a/7/#", "a/8/+", "a/9/1", "a/7/1", "b")).toEqual({
       ids: [topics[7]?.id, topics[8]?.id, topics[9]?.id],
     });
-    const most = ids("a/+/0", "b");
-    expect("accepts" in most && topics.filter(({ id }) => most.accepts(id))).toHaveLength(2_500);
+    const half = ids("a/+/0", "b");
+    expect("ids" in half && half.ids).toHaveLength(2_500);
+    const all = ids("a/+/+", "b");
+    expect("accepts" in all && topics.filter(({ id }) => all.accepts(id))).toHaveLength(5_000);
   });
 
   test("is failed by a read error only if it was waiting for that read", async () => {

@@ -1,5 +1,6 @@
 /** A node's fan-out for tests: the real topic brokers on top of fake topics, a fake store and a manual clock. */
 
+import { filterMatches } from "../../../src/base/topic-names/topic-name.js";
 import type { StoredMessage, TopicRef } from "../../../src/state-machine/message.js";
 import { FilterSet } from "../../../src/topics/filter-set.js";
 import { type FanoutLimits, TopicBrokers } from "../../../src/topics/registry.js";
@@ -52,6 +53,10 @@ export class Bench {
         byName: (name) => this.topics.get(name),
         byId: (id) => this.byId.get(id),
         all: () => this.topics.values(),
+        matching: (filter, looksMax) => {
+          const found = [...this.topics.values()].filter(({ name }) => filterMatches(filter, name));
+          return found.length > looksMax ? null : found;
+        },
         changedAfter: (position) => {
           this.topicScans += 1;
           return [...this.topics.values()].filter(({ id }) => (this.newest.get(id) ?? 0) > position);

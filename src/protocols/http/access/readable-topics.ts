@@ -3,10 +3,8 @@
  * their cursors reveal other topics.
  */
 import type { Permissions } from "../../../base/access/permissions.js";
-import { stemsOf } from "../../../base/topic-names/topic-name.js";
 import type { NodeBroker, TopicView } from "../../../replica/broker.js";
 
-const TOPICS_PER_STEP = 256;
 const SHARED_SUBSCRIPTION_PREFIX = /^\$share\/[^/]*\//;
 
 /**
@@ -27,7 +25,7 @@ export function maySeeGroup(permissions: Permissions, filter: string): boolean {
 }
 
 /**
- * Returns one page of the topics that a client may read. It scans only the prefixes of the client's read
+ * Returns one page of the topics that a client may read. It searches by the filters of the client's read
  * permissions, so a device that reads its own topics does not scan those of the whole fleet.
  */
 export function readableTopics(
@@ -41,13 +39,11 @@ export function readableTopics(
 ): readonly TopicView[] {
   if (permissions.isAdmin) return broker.topics.page(prefix, after, limit);
   const found: TopicView[] = [];
-  for (const stem of stemsOf(permissions.read, prefix)) {
-    let last: string | null | undefined = after;
-    while (last !== undefined && found.length < limit) {
-      const step = broker.topics.page(stem, last, TOPICS_PER_STEP);
-      found.push(...step.filter(({ name }) => permissions.mayRead(name)));
-      last = step.at(TOPICS_PER_STEP - 1)?.name;
+  for (const step of broker.topics.steps({ filters: permissions.read, prefix, after, limit })) {
+    for (const { name } of step) {
+      const topic = permissions.mayRead(name) ? broker.topics.get(name) : undefined;
+      if (topic !== undefined && found.push(topic) >= limit) return found;
     }
   }
-  return found.slice(0, limit);
+  return found;
 }

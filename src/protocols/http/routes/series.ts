@@ -13,7 +13,7 @@ import { FIELD_RULE, type FieldPath } from "../../../base/fields/syntax.js";
 import { limits } from "../../../base/limits/limits.js";
 import { givenBounds } from "../../../base/runtime/given-memory.js";
 import { importedTopicOf } from "../../../base/topic-names/imported-topic.js";
-import { isWildcard, stemsOf } from "../../../base/topic-names/topic-name.js";
+import { isWildcard } from "../../../base/topic-names/topic-name.js";
 import { EVENTS_MAX } from "../../../store/series/counter.js";
 import { METERS } from "../../../store/series/counter-rules.js";
 import { cellsOf, seriesColumnsOf } from "../../../store/series/csv.js";
@@ -52,7 +52,6 @@ import { topicNamed } from "./topics.js";
 const CSV_TYPE = "text/csv";
 const SKIPPED_HEADER = "Jangada-Skipped";
 const LINES_MAX = 1_000;
-const TOPICS_PER_STEP = 256;
 
 const skippedSchema = countSchema.describe(
   "The number of messages in the range that have no numeric value in the field.",
@@ -269,13 +268,11 @@ async function topicsOf({ context, user }: SeriesCall, readable: FilterSet, most
   const filters = readable.filters.map(({ filter }) => filter);
   const names = new Set(readable.asked.map(({ filter }) => filter).filter((filter) => !isWildcard(filter)));
   for (const name of filters) if (!isWildcard(name) && context.broker.topics.get(name)) names.add(name);
-  for (const stem of stemsOf(filters.filter(isWildcard), "")) {
-    for (let last: string | null | undefined = null; last !== undefined && names.size <= most;) {
-      const step = context.broker.topics.page(stem, last, TOPICS_PER_STEP);
-      for (const { name } of step) if (readable.matches(name)) names.add(name);
-      last = step.at(TOPICS_PER_STEP - 1)?.name;
-      if (systemScheduler.isDue()) await systemScheduler.nextTurn({ user });
-    }
+  const range = { filters: filters.filter(isWildcard), prefix: "", after: null, limit: most };
+  for (const step of context.broker.topics.steps(range)) {
+    for (const { name } of step) if (readable.matches(name)) names.add(name);
+    if (names.size > most) break;
+    if (systemScheduler.isDue()) await systemScheduler.nextTurn({ user });
   }
   if (names.size <= most) return [...names].sort();
   throw invalid(

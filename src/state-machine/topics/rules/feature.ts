@@ -30,7 +30,15 @@ import { applyCreate, applyDelete, applyEndTopics, applyUpdate, mayEnd } from ".
 interface TopicQueries {
   readonly topics: Pick<
     Topics,
-    "size" | "countIn" | "expectedCount" | "all" | "page" | "inOrder" | "noteWrittenAt" | "nextId"
+    | "size"
+    | "countIn"
+    | "expectedCount"
+    | "all"
+    | "page"
+    | "matching"
+    | "inOrder"
+    | "noteWrittenAt"
+    | "nextId"
   > & {
     byName(name: string): Topic | undefined;
     byId(id: number): Topic | undefined;
