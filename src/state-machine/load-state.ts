@@ -9,6 +9,11 @@ import { State } from "./state.js";
 
 /** The number of records loaded at a time to measure the size of a state that is too large for memory. */
 const COUNTED_AT_ONCE = 1_000;
+/**
+ * The memory is checked after every so many bytes of records. Adding up the estimates of all features takes
+ * longer than loading a small record.
+ */
+const BYTES_PER_CHECK = 4_096;
 
 /**
  * Loads records, in any order, into an empty state, and returns the applied log index. Keys that do not
@@ -18,11 +23,18 @@ const COUNTED_AT_ONCE = 1_000;
 export function loadState(state: State, records: Iterable<StateRecord>, memory?: GivenMemory): number {
   const loader = new StateLoader(state, memory);
   const rest = records[Symbol.iterator]();
-  for (const record of { [Symbol.iterator]: () => rest }) {
-    loader.take(record);
+  let uncheckedBytes = 0;
+  const check = (): void => {
+    uncheckedBytes = 0;
     if (memory !== undefined && !canHold(memory, loader.size))
       throw tooLittleMemory(memory, sizeWith(loader.size, rest));
+  };
+  for (const record of { [Symbol.iterator]: () => rest }) {
+    loader.take(record);
+    uncheckedBytes += record.key.length + record.value.byteLength;
+    if (uncheckedBytes >= BYTES_PER_CHECK) check();
   }
+  check();
   return loader.count === 0 ? 0 : loader.finish();
 }
 

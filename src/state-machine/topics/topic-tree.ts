@@ -44,10 +44,14 @@ export class TopicTree {
   /** Adds a topic, replacing any topic with the same name. */
   add(topic: TopicRef): void {
     let branch = this.#root;
-    for (const [depth, level] of topic.name.split("/").entries()) {
+    const { name } = topic;
+    for (let depth = 0, start = 0; start <= name.length; depth += 1) {
+      const slash = name.indexOf("/", start);
+      const level = name.slice(start, slash === -1 ? name.length : slash);
+      start += level.length + 1;
       const child = branch.children.get(level);
       if (child instanceof Branch) branch = child;
-      else if (child === undefined || child.name === topic.name) {
+      else if (child === undefined || child.name === name) {
         this.#replaced(child ?? null, topic);
         branch.children.set(level, topic);
         return;

@@ -120,14 +120,15 @@ function damageOfTrees(file: number, meta: Buffer, pageBytes: number, pages: Lmd
     root: wordAt(meta, ENTRIES_ROOT_AT),
     childrenMin: 2,
     isKeyBytes: (bytes: number) => bytes > 0,
-    compareKeys: (a: Buffer, b: Buffer) => a.compare(b),
+    compareKeys: compareBytes,
     onValue: null,
   };
   const lists: Buffer[] = [];
   const onValue = (list: Buffer): number => lists.push(Buffer.from(list));
   const root = wordAt(meta, FREE_ROOT_AT);
   const isKeyBytes = (bytes: number): boolean => bytes === WORD_BYTES;
-  const compareKeys = (a: Buffer, b: Buffer): number => Number(wordAt(a, 0) - wordAt(b, 0));
+  const compareKeys = (a: PageKey, b: PageKey): number =>
+    Number(wordAt(a.page, a.start) - wordAt(b.page, b.start));
   const free = { ...whole, root, childrenMin: 1, isKeyBytes, compareKeys, onValue };
   const damage = damageOf(entries) ?? damageOf(free);
   if (damage !== null) return damage;
@@ -193,7 +194,7 @@ interface LmdbTree {
    */
   readonly isKeyBytes: (bytes: number) => boolean;
   /** Compares two keys in the tree's sort order. Called only with keys of a valid length. */
-  readonly compareKeys: (a: Buffer, b: Buffer) => number;
+  readonly compareKeys: (a: PageKey, b: PageKey) => number;
   /**
    * Called with each value stored in the B-tree while the tree is validated. The buffer is valid only during
    * the call.
@@ -217,8 +218,23 @@ function damageOf(tree: LmdbTree): string | null {
  */
 interface PageBounds {
   readonly depth: number;
-  readonly low: Buffer | null;
-  readonly high: Buffer | null;
+  readonly low: PageKey | null;
+  readonly high: PageKey | null;
+}
+
+/** The place of a key in its page. Creating a `Buffer` for each key would take most of the check's time. */
+interface PageKey {
+  readonly page: Buffer;
+  readonly start: number;
+  readonly length: number;
+}
+
+function compareBytes(a: PageKey, b: PageKey): number {
+  for (let i = 0; i < a.length && i < b.length; i += 1) {
+    const order = (a.page[a.start + i] ?? 0) - (b.page[b.start + i] ?? 0);
+    if (order !== 0) return order;
+  }
+  return a.length - b.length;
 }
 
 function damageAt(tree: LmdbTree, number: number, place: PageBounds): string | null {
@@ -285,18 +301,22 @@ function keysOf(
   page: Buffer,
   nodes: readonly number[],
   kind: number,
-): readonly (Buffer | null)[] | null {
-  const keys: (Buffer | null)[] = [];
+): readonly (PageKey | null)[] | null {
+  const keys: (PageKey | null)[] = [];
   for (const [i, node] of nodes.entries()) {
     const bytes = page.readUInt16LE(node + 6);
     const isFree = kind === BRANCH && i === 0;
     if (!isFree && !tree.isKeyBytes(bytes)) return null;
-    keys.push(isFree ? null : page.subarray(node + NODE_BYTES, node + NODE_BYTES + bytes));
+    keys.push(isFree ? null : { page, start: node + NODE_BYTES, length: bytes });
   }
   return keys;
 }
 
-function areOrdered({ compareKeys }: LmdbTree, keys: readonly (Buffer | null)[], place: PageBounds): boolean {
+function areOrdered(
+  { compareKeys }: LmdbTree,
+  keys: readonly (PageKey | null)[],
+  place: PageBounds,
+): boolean {
   let { low } = place;
   let isFirst = true;
   for (const key of keys) {

@@ -12,6 +12,12 @@ import { KeyEntry } from "../key-lists.js";
 import { RetainedMessage } from "../retained-message.js";
 import { decodeIdempotency, decodeRetained, idempotencyRecordKey } from "../topic-records.js";
 
+/**
+ * The memory is checked again after every so many retained messages, because each also adds its topic to the
+ * tree that wildcard subscriptions search.
+ */
+const RETAINED_PER_CHECK = 64;
+
 export function topicLoader(state: State, loading: Loading): Loader {
   const past: StateRecord[] = [];
   const retained: RetainedMessage[] = [];
@@ -51,6 +57,7 @@ export function topicLoader(state: State, loading: Loading): Loader {
 
 function loadRetained(state: State, messages: RetainedMessage[], loading: Loading): void {
   messages.sort((a, b) => a.position - b.position);
+  let count = 0;
   for (const message of messages) {
     const { id } = message.topic;
     const topic = state.topics.byId(id);
@@ -60,9 +67,8 @@ function loadRetained(state: State, messages: RetainedMessage[], loading: Loadin
       throw corruptStateError("a retained message is newer than the state");
     message.topic = topic.ref;
     state.retained.load(message);
-    // Check the node's memory limit again. Loading the retained message has also added its topic to the tree
-    // that wildcard subscriptions search, which takes more memory.
-    loading.checkMemory();
+    count += 1;
+    if (count % RETAINED_PER_CHECK === 0 || count === messages.length) loading.checkMemory();
   }
 }
 
