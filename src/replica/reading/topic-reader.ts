@@ -74,6 +74,11 @@ export class TopicReader {
     return this.#options.replica.machine.topics.page(prefix, after, limit).map((topic) => this.#view(topic));
   }
 
+  /** Returns the topics that match a filter with a `+`, or `null`. See `LevelIndex.matching`. */
+  matching(filter: string, looksMax: number): readonly TopicRef[] | null {
+    return this.#options.replica.machine.topics.matching(filter, looksMax);
+  }
+
   /** Yields the topics that may match some filters, in batches ordered by name. See `topicSteps`. */
   steps(range: TopicRange): Iterable<readonly TopicRef[]> {
     return topicSteps(this.#options.replica.machine.topics, range);

@@ -6,7 +6,8 @@ import { outlineOf } from "../../../src/protocols/http/tree/outline.js";
 import { TreeSelection } from "../../../src/protocols/http/tree/selection.js";
 import { Selections } from "../../../src/protocols/http/tree/selections.js";
 import type { ListedTopic } from "../../../src/replica/broker.js";
-import { type Topic, TopicList } from "../../../src/state-machine/topics/topics.js";
+import { Holdings } from "../../../src/state-machine/holdings.js";
+import { type Topic, TopicList, Topics } from "../../../src/state-machine/topics/topics.js";
 import { ManualClock } from "../../support/manual-clock.js";
 
 const listed = (names: readonly string[]): ListedTopic[] =>
@@ -100,20 +101,39 @@ it("a search over many topics yields to the event loop", async () => {
     turns += 1;
     ticker = setImmediate(tick);
   });
-  const { topics } = await new Selections({ inOrder: async () => all }, new ManualClock()).of(
-    ALL_PERMISSIONS,
-    "29999",
-    false,
-  );
+  const { topics } = await new Selections(
+    { inOrder: async () => all, matching: () => null },
+    new ManualClock(),
+  ).of(ALL_PERMISSIONS, "29999", false);
   clearImmediate(ticker);
   expect(topics.map(({ name }) => name)).toEqual(["fleet/29999"]);
   expect(turns).toBeGreaterThanOrEqual(5);
 });
 
+it("a search by filter examines only the matching topics", async () => {
+  const topics = new Topics(new Holdings(), () => undefined);
+  const fields = { user: "", retention: {}, createdAtMs: 0, nextOffset: 0, isNamed: false };
+  for (let device = 0; device < 3_000; device += 1) topics.create(`tele/${device}/state`, fields);
+  const alarms = ["tele/17/alarm", "tele/2/alarm", "tele/900/alarm"];
+  for (const name of alarms) topics.create(name, fields);
+  const selections = new Selections(
+    {
+      inOrder: async () => topics.inOrder(Infinity) ?? [],
+      matching: (...asked) => topics.matching(...asked),
+    },
+    new ManualClock(),
+  );
+  const found = await selections.of(ALL_PERMISSIONS, "tele/+/alarm", false);
+  expect(found.topics.map(({ name }) => name)).toEqual(alarms);
+  expect(found.steps).toBe(3);
+  const own = await selections.of(new Permissions(["tele/2/#"], []), "tele/+/alarm", false);
+  expect(own.topics.map(({ name }) => name)).toEqual(["tele/2/alarm"]);
+});
+
 it("a large topic search result is cached briefly for requests that have the same permissions and accept stale data", async () => {
   const clock = new ManualClock();
   let all = fleet(20_000);
-  const selections = new Selections({ inOrder: async () => all }, clock);
+  const selections = new Selections({ inOrder: async () => all, matching: () => null }, clock);
   const count = async (rights: Permissions, mayBeStale: boolean): Promise<number> =>
     (await selections.of(rights, "fleet", mayBeStale)).topics.length;
   expect(await count(ALL_PERMISSIONS, true)).toBe(20_000);

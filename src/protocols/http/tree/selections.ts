@@ -3,8 +3,10 @@
  * later requests.
  */
 import { systemScheduler } from "../../../../common/scheduler.js";
+import { firstIndex } from "../../../../common/search.js";
 import type { Permissions } from "../../../base/access/permissions.js";
 import type { Cancel, Clock } from "../../../base/runtime/clock.js";
+import { prefixRange } from "../../../base/topic-names/prefix-range.js";
 import {
   filterMatches,
   isTopicFilter,
@@ -32,6 +34,12 @@ const CHEAP_STEPS = 10_000;
  * Repeating the search that often takes about 1% of a CPU core.
  */
 const STEPS_PER_STALE_MS = 50;
+/**
+ * The matches of a filter are looked up if more than `LISTED_FROM` names have its prefix, and at most
+ * `LISTED_MAX` match.
+ */
+const LISTED_FROM = 256;
+const LISTED_MAX = 2_048;
 
 interface CachedSelection {
   readonly all: readonly ListedTopic[];
@@ -39,12 +47,41 @@ interface CachedSelection {
   readonly madeAtMs: number;
 }
 
+type TopicSource = Pick<NodeBroker["topics"], "inOrder" | "matching">;
+
+function isFilter(search: string): boolean {
+  return isWildcard(search) && isTopicFilter(search);
+}
+
+/**
+ * Returns the part of `all` that can match a search, without visiting the rest. That is all of it, unless the
+ * search is a filter.
+ */
+function candidatesOf(
+  all: readonly ListedTopic[],
+  search: string,
+  source: TopicSource,
+): readonly ListedTopic[] {
+  if (!isFilter(search)) return all;
+  const range = prefixRange(all, search);
+  const isWide = range.length > LISTED_FROM && search.includes("+");
+  const matches = isWide ? source.matching(search, LISTED_MAX) : null;
+  if (matches === null) return range;
+  return matches
+    .map(({ name }) => name)
+    .sort()
+    .flatMap((name) => {
+      const topic = range[firstIndex(range, (other) => other.name >= name)];
+      return topic?.name === name ? topic : [];
+    });
+}
+
 /**
  * Returns a predicate that matches topic names against a search. A wildcard filter matches as in a
  * subscription. Otherwise the name must contain every word of the search, ignoring case.
  */
 function matcherOf(search: string): (name: string) => boolean {
-  if (isWildcard(search) && isTopicFilter(search)) return (name) => filterMatches(search, name);
+  if (isFilter(search)) return (name) => filterMatches(search, name);
   const words = [...new Set(search.toLowerCase().split(" "))].filter((word) => word !== "");
   if (words.length === 0) return () => true;
   return (name) => {
@@ -82,7 +119,7 @@ async function select(
 }
 
 export class Selections {
-  readonly #topics: Pick<NodeBroker["topics"], "inOrder">;
+  readonly #topics: TopicSource;
   readonly #clock: Clock;
   /**
    * The cached results of topic searches, keyed by the client's read permissions and the search text. The
@@ -91,7 +128,7 @@ export class Selections {
   readonly #cache = new Map<string, CachedSelection>();
   #cancelExpiry: Cancel = () => undefined;
 
-  constructor(topics: Pick<NodeBroker["topics"], "inOrder">, clock: Clock) {
+  constructor(topics: TopicSource, clock: Clock) {
     this.#topics = topics;
     this.#clock = clock;
   }
@@ -112,12 +149,11 @@ export class Selections {
     if (cached === undefined || !(mayBeStale && this.#isRecent(cached))) {
       const madeAtMs = this.#clock.monotonicMs();
       const all = await this.#topics.inOrder();
-      if (cached?.all !== all)
-        cached = {
-          all,
-          madeAtMs,
-          selection: await select(hasPins ? all : withoutPins(all), permissions, search),
-        };
+      if (cached?.all !== all) {
+        const candidates = candidatesOf(all, search, this.#topics);
+        const selection = await select(hasPins ? candidates : withoutPins(candidates), permissions, search);
+        cached = { all, madeAtMs, selection };
+      }
     }
     this.#store(key, cached);
     return cached.selection;
