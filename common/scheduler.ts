@@ -134,10 +134,16 @@ export class Scheduler {
     this.#atOnceMs += ms;
   }
 
-  async each<Item>(items: Iterable<Item>, visit: (item: Item) => unknown): Promise<void> {
+  /**
+   * Calls `visit` for each item, and yields when that is due. Raise `itemsPerCheck` if a visit costs less than
+   * reading the clock.
+   */
+  async each<Item>(items: Iterable<Item>, visit: (item: Item) => unknown, itemsPerCheck = 1): Promise<void> {
+    let count = 0;
     for (const item of items) {
       visit(item);
-      if (this.isDue()) await this.nextTurn();
+      count += 1;
+      if (count % itemsPerCheck === 0 && this.isDue()) await this.nextTurn();
     }
   }
 

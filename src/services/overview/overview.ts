@@ -20,7 +20,7 @@ import {
   type OverviewReport,
   type OverviewSection,
 } from "./base/report.js";
-import { highest, TopN } from "./base/top-n.js";
+import { highest, RANKED_PER_CHECK, TopN } from "./base/top-n.js";
 import { clusterVersionProblems } from "./health/cluster-version.js";
 import { consumerProblems, consumerRows } from "./health/consumers.js";
 import { catchUpProblems, type Diagnosis, diagnose } from "./health/diagnosis.js";
@@ -293,21 +293,34 @@ export class Overview {
   measureTopics(figure: TopicFigure, visit: (name: string, value: number) => void): Promise<void> {
     const { machine, meters, store } = this.#sources;
     const isStored = figure === "messages" || figure === "bytes";
-    return systemScheduler.each(machine().topics.all(), ({ id, name }) => {
-      if (!isImportedTopic(name))
-        visit(name, isStored ? store.stats(id)[figure] : (meters.topics.get(id)?.[figure] ?? 0));
-    });
+    return systemScheduler.each(
+      machine().topics.all(),
+      ({ id, name }) => {
+        if (!isImportedTopic(name))
+          visit(name, isStored ? store.stats(id)[figure] : (meters.topics.get(id)?.[figure] ?? 0));
+      },
+      RANKED_PER_CHECK,
+    );
   }
 
   async #busiestTopics(mayRead: (topic: string) => boolean): Promise<OverviewReport["topics"]> {
     const { machine, meters } = this.#sources;
-    type Row = { id: number; name: string; count: number };
+    type Row = { id: number; count: number };
     const top = new TopN<Row>(ROWS, (one, other) => other.count - one.count);
-    await systemScheduler.each(meters.topics, ([id, { messagesIn: count }]) => {
-      const name = machine().topics.byId(id)?.name;
-      if (name !== undefined && !isImportedTopic(name) && mayRead(name)) top.offer({ id, name, count });
+    const nameOf = (id: number): string | undefined => machine().topics.byId(id)?.name;
+    const isShown = ({ id }: Row): boolean => {
+      const name = nameOf(id);
+      return name !== undefined && !isImportedTopic(name) && mayRead(name);
+    };
+    await systemScheduler.each(
+      meters.topics,
+      ([id, { messagesIn: count }]) => top.offer({ id, count }, isShown),
+      RANKED_PER_CHECK,
+    );
+    return top.sorted().flatMap(({ id }) => {
+      const name = nameOf(id);
+      return name === undefined ? [] : { name, rates: meters.topicRates(id) };
     });
-    return top.sorted().map(({ id, name }) => ({ name, rates: meters.topicRates(id) }));
   }
 }
 

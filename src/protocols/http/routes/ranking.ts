@@ -8,7 +8,7 @@ import { randomUUID } from "node:crypto";
 import * as z from "zod";
 import { systemScheduler } from "../../../../common/scheduler.js";
 import type { Clock } from "../../../base/runtime/clock.js";
-import { TopN } from "../../../services/overview/base/top-n.js";
+import { RANKED_PER_CHECK, TopN } from "../../../services/overview/base/top-n.js";
 import { keyOfCursor, type ListPage, type PageRequest, pageOf } from "../request/query.js";
 
 /** A function that calls `visit` with each row's key and the integer value to sort it by. */
@@ -27,7 +27,7 @@ const CACHE_MS = 60_000;
 const CACHED_MAX = 8;
 
 function inOrder(one: RankedRow, other: RankedRow): number {
-  return other.value - one.value || Number(one.key > other.key) - Number(one.key < other.key);
+  return other.value - one.value || (one.key > other.key ? 1 : -Number(one.key < other.key));
 }
 
 // Response schemas for message rates and subscriber lag, which several list routes return and can sort by.
@@ -81,10 +81,14 @@ export class Ranking {
     const last = { key, value: Number(value) };
     const sortValues = this.#cache.get(tag) ?? (await sortValuesOf(measure));
     const top = new TopN(limit + 1, inOrder);
-    await systemScheduler.each(sortValues.keys.keys(), (at) => {
-      const place = { key: sortValues.keys[at] ?? "", value: sortValues.values[at] ?? 0 };
-      if (inOrder(last, place) < 0 && shown(place.key)) top.offer(place);
-    });
+    const isOnPage = (row: RankedRow): boolean => inOrder(last, row) < 0 && shown(row.key);
+    await systemScheduler.each(
+      sortValues.keys.keys(),
+      (at) => {
+        top.offer({ key: sortValues.keys[at] ?? "", value: sortValues.values[at] ?? 0 }, isOnPage);
+      },
+      RANKED_PER_CHECK,
+    );
     const { rows, next } = pageOf(top.sorted(), limit, (row) => `${tag} ${row.value} ${row.key}`);
     if (next !== null) this.#store(tag, sortValues);
     return { rows: rows.map((row) => row.key), next };

@@ -1,5 +1,8 @@
 /** Selects the top N items from a large collection. */
 
+/** The number of items to rank between two reads of the clock, each of which costs more than an item. */
+export const RANKED_PER_CHECK = 64;
+
 /**
  * Keeps the first `count` items in sort order from all items passed to `offer`, without sorting all of them.
  */
@@ -14,8 +17,10 @@ export class TopN<Item> {
     this.#order = order;
   }
 
-  offer(item: Item): void {
+  /** Offers an item. `isEligible` may be expensive, because it is called only for an item that ranks high enough. */
+  offer(item: Item, isEligible?: (item: Item) => boolean): void {
     if (this.#last !== undefined && this.#order(item, this.#last) >= 0) return;
+    if (isEligible?.(item) === false) return;
     if (this.#items.push(item) < 2 * this.#count) return;
     this.#items = this.sorted();
     this.#last = this.#items.at(-1);
