@@ -23,3 +23,10 @@ export function dropFirst<Item>(list: readonly Item[], count = 1): readonly Item
   (list as Item[]).shift();
   return list;
 }
+
+/** Removes the item at `index` from `list`, and returns the list. */
+export function dropAt<Item>(list: readonly Item[], index: number): readonly Item[] {
+  if (list.length === 1) return EMPTY;
+  (list as Item[]).splice(index, 1);
+  return list;
+}

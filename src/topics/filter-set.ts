@@ -1,27 +1,22 @@
 /**
  * Represents a subscriber's topic filters and their options as an immutable set. Equal sets have the same
  * `key`, which lets their subscribers share one message queue and the same encoded bytes.
+ *
+ * `with` derives one set from another. A large derived set is a version in a log of changes (filter-log.ts), so
+ * that deriving it takes the same time however many filters it has.
  */
 
 import { firstIndex } from "../../common/search.js";
-import type { Narrowed } from "../base/access/filters.js";
-import { limits } from "../base/limits/limits.js";
+import { type FilterFootprint, limits } from "../base/limits/limits.js";
 import { givenBounds } from "../base/runtime/given-memory.js";
 import { filterMatches, isWildcard } from "../base/topic-names/topic-name.js";
 import { TopicTrie } from "../base/topic-names/topic-trie.js";
 import { BoundedCaches } from "./bounded-caches.js";
 import { fanoutShares } from "./fanout-memory.js";
+import { deliverAlike, type Filter, FilterTally, footprintOf, optionsKey, partsOf } from "./filter.js";
+import { type FilterEdit, FilterLog, wideParts } from "./filter-log.js";
 
-/** A topic filter with its subscription options. Protocols without QoS use 0 and omit the other options. */
-export interface Filter extends Narrowed {
-  readonly qos: 0 | 1 | 2;
-  /** The No Local option: whether the subscriber's own messages are excluded (MQTT 5.0, 3.8.3.1). */
-  readonly noLocal?: boolean;
-  /** Whether the RETAIN flag is forwarded as it was published (MQTT 5.0, 3.8.3.1). */
-  readonly retainAsPublished?: boolean;
-  /** The Subscription Identifier, which is 0 or absent if there is none (MQTT 5.0, 3.8.2.1.2). */
-  readonly subscriptionId?: number;
-}
+export type { Filter };
 
 /** The options with which a message is delivered to a subscriber, combined from all matching filters. */
 export interface Match {
@@ -64,9 +59,11 @@ let cachedMatches: BoundedCaches<FilterSet, Map<string, Match | null>> | undefin
 /** The number of filters from which an indexed lookup is faster than testing each filter. */
 const SEARCHED_MIN = 16;
 
-/** Digits of a 28-bit subscription identifier (MQTT 5.0, 3.8.2.1.2) in base 36. */
-const ID_DIGITS = 6;
-const BASE_36 = "0123456789abcdefghijklmnopqrstuvwxyz";
+/**
+ * The number of unchanged filters from which `with` logs a change. A smaller set is built again, so that it shares
+ * its queue with equal sets.
+ */
+const DERIVED_MIN = 32;
 
 /**
  * Preallocated delivery options for the common case without Retain As Published or Subscription Identifiers,
@@ -76,17 +73,16 @@ const PLAIN_MATCHES = ([0, 1, 2] as const).map(
   (qos): Match => ({ qos, retainAsPublished: false, subscriptionIds: [] }),
 );
 
-const NO_EXCEPTIONS: readonly string[] = [];
+/** The place of a derived set in its log. */
+interface Derivation {
+  readonly log: FilterLog;
+  readonly version: number;
+  readonly footprint: FilterFootprint;
+}
 
 export class FilterSet {
-  /** The filters as the client subscribed to them, sorted and without duplicates. */
-  readonly asked: readonly Filter[];
-  /**
-   * The filters against which messages are matched. If the subscriber may read only part of a subscribed
-   * filter, that filter is replaced by narrower ones, such as `a/#` for `#`. This can produce duplicates.
-   * A topic that matches one of them can still be denied, so check `excludes` too, or use `matches`.
-   */
-  readonly filters: readonly Filter[];
+  /** The number of filters in `asked`. */
+  readonly size: number;
   /** The filters of the topics that deny rules keep from the subscriber. */
   readonly except: readonly string[];
   /**
@@ -95,8 +91,8 @@ export class FilterSet {
    */
   readonly excluding: number;
   /**
-   * A string that is equal for two filter sets exactly if the sets are equal. Its separator is NUL, which no
-   * filter contains.
+   * A string that is equal for two filter sets only if the sets are equal. Equal sets have the same key unless
+   * one of them `isDerived`. Its separator is NUL, which no filter contains.
    */
   readonly key: string;
   /** The only topic this set can match, or `null` when it has several filters, none, or a wildcard. */
@@ -115,37 +111,101 @@ export class FilterSet {
    */
   #wide: TopicTrie<number> | null = null;
 
+  readonly #derivation: Derivation | null;
+  /** The values of `asked` and `filters`. A derived set computes them on first use. */
+  #asked: readonly Filter[] | null = null;
+  #filters: readonly Filter[] | null = null;
+
   /**
-   * Creates a set from valid filters. If a filter is repeated, the last occurrence wins (MQTT-3.8.4-3). An
-   * empty set matches nothing. `excluding` is the subscriber's own `publisher` number, used for No Local.
+   * Creates a set from valid filters, or from the newest version in a log. If a filter is repeated, the last
+   * occurrence wins (MQTT-3.8.4-3). An empty set matches nothing. `excluding` is the subscriber's own `publisher`
+   * number, used for No Local.
    */
-  constructor(filters: Iterable<Filter>, excluding = 0) {
-    this.asked = sortedUnique([...filters]);
-    const isNarrowed = this.asked.some(({ within }) => within !== undefined);
-    this.filters = isNarrowed ? this.asked.flatMap(partsOf) : this.asked;
-    this.excluding = this.filters.some(({ noLocal }) => noLocal === true) ? excluding : 0;
-    const names = this.asked.map((it) => optionsKey(it) + (it.within?.join("\0\0") ?? it.filter)).join("\0");
-    this.except = isNarrowed ? [...new Set(this.asked.flatMap(({ except = [] }) => except))] : NO_EXCEPTIONS;
-    const ownKey = this.excluding === 0 ? names : `!${this.excluding}\0${names}`;
-    const key =
-      this.except.length === 0 ? ownKey : `-${this.except.length}\0${this.except.join("\0")}\0${ownKey}`;
-    // Mark the key if permissions have narrowed a filter, because subscribers with equal keys share a queue
-    // and are treated alike. For example, a subscriber of `#` who may read only `a` must not share with a
-    // subscriber of `a`. Deleting topic `a` closes only the latter's subscription.
-    this.key = isNarrowed ? `~${key}` : key;
-    const only = this.filters[0];
-    const isExact =
-      !isNarrowed && only !== undefined && this.filters.length === 1 && !isWildcard(only.filter);
-    this.exactTopic = isExact ? only.filter : null;
-    this.#uniform = uniformMatch(this.filters);
-    this.#isUniformlyNoLocal = only?.noLocal === true;
+  constructor(filters: Iterable<Filter> | FilterLog, excluding = 0) {
+    const log = filters instanceof FilterLog ? filters : null;
+    this.#derivation = log && { log, version: log.version, footprint: log.footprint };
+    if (!(filters instanceof FilterLog)) this.#asked = sortedUnique([...filters]);
+    const tally = log?.tally ?? new FilterTally(this.asked);
+    const { uniform } = tally;
+    this.size = tally.size;
+    this.except = tally.except;
+    this.excluding = tally.noLocal > 0 ? excluding : 0;
+    // No other key starts with `@`.
+    this.key = log === null ? this.#textKey(tally.narrowed > 0) : `@${log.id}.${log.version}`;
+    const only = tally.size === 1 && tally.narrowed === 0 ? this.asked[0]?.filter : undefined;
+    this.exactTopic = only === undefined || isWildcard(only) ? null : only;
+    this.#uniform = uniform === undefined ? null : joined([uniform]);
+    this.#isUniformlyNoLocal = uniform?.noLocal === true;
+  }
+
+  /** The filters as the client subscribed to them, sorted and without duplicates. */
+  get asked(): readonly Filter[] {
+    this.#asked ??= sortedUnique(this.#derivation?.log.all(this.#derivation.version) ?? []);
+    return this.#asked;
+  }
+
+  /**
+   * The filters against which messages are matched. If the subscriber may read only part of a subscribed
+   * filter, that filter is replaced by narrower ones, such as `a/#` for `#`. This can produce duplicates.
+   * A topic that matches one of them can still be denied, so check `excludes` too, or use `matches`.
+   */
+  get filters(): readonly Filter[] {
+    this.#filters ??= this.asked.some(({ within }) => within) ? this.asked.flatMap(narrowed) : this.asked;
+    return this.#filters;
+  }
+
+  /**
+   * Whether the set is a version in a log of changes. Its key is then unique, and reading `asked` or `filters`
+   * takes time for every filter.
+   */
+  get isDerived(): boolean {
+    return this.#derivation !== null;
+  }
+
+  get footprint(): FilterFootprint {
+    return this.#derivation?.footprint ?? footprintOf(this.asked, this.key.length);
+  }
+
+  /** Returns the filter with the text `name`, as the client subscribed to it. */
+  get(name: string): Filter | undefined {
+    if (this.#derivation !== null) return this.#derivation.log.get(name, this.#derivation.version);
+    const found = this.asked[this.#placeOf(name)];
+    return found?.filter === name ? found : undefined;
+  }
+
+  /**
+   * Returns a set in which each filter named in `changes` has the given options, or is absent if those are
+   * `undefined`. Returns this set if nothing differs. Deriving twice from one derived set copies it.
+   */
+  with(changes: ReadonlyMap<string, Filter | undefined>, excluding: number): FilterSet {
+    const edits = [...changes].filter(([name, filter]) => !deliverAlike(this.get(name), filter));
+    if (edits.length === 0) return this;
+    const { log, version } = this.#derivation ?? {};
+    if (this.size - edits.length < DERIVED_MIN || log?.version !== version || log?.isWasteful) {
+      const kept = this.asked.filter(({ filter }) => !changes.has(filter));
+      return new FilterSet([...kept, ...[...changes.values()].flatMap((it) => it ?? [])], excluding);
+    }
+    const next = log ?? new FilterLog(this);
+    for (const [name, filter] of edits) next.append(name, filter);
+    return new FilterSet(next, excluding);
+  }
+
+  /** Returns the edits that lead from `earlier` to this set, or `null` if this set was not derived from it. */
+  editsSince(earlier: FilterSet): readonly FilterEdit[] | null {
+    if (this.#derivation === null) return null;
+    const { log, version } = this.#derivation;
+    const from = earlier.#derivation;
+    if (from === null) return earlier.key === log.base.key ? log.between(0, version) : null;
+    return from.log === log && from.version <= version ? log.between(from.version, version) : null;
   }
 
   /** Whether any filter matches the topic, ignoring No Local. */
   matches(topic: string): boolean {
     if (this.except.length > 0 && this.excludes(topic)) return false;
-    if (this.filters.length >= SEARCHED_MIN) return this.#placesMatching(topic).size > 0;
-    return this.filters.some(({ filter }) => filterMatches(filter, topic));
+    if (this.#derivation !== null) return this.matching(topic).length > 0;
+    const { filters } = this;
+    if (filters.length >= SEARCHED_MIN) return this.#placesMatching(topic).size > 0;
+    return filters.some(({ filter }) => filterMatches(filter, topic));
   }
 
   /** Whether a deny rule keeps the topic from the subscriber. */
@@ -153,14 +213,13 @@ export class FilterSet {
     return this.except.some((filter) => filterMatches(filter, topic));
   }
 
-  /** Returns the subscriber's filters that match `topic`, sorted by their text. */
-  #matching(topic: string): Filter[] {
+  /** Returns the subscriber's filters that match `topic`, sorted by their text. Deny rules are ignored. */
+  matching(topic: string): Filter[] {
+    const isMatch = (it: Filter): boolean => partsOf(it).some((part) => filterMatches(part, topic));
+    if (this.#derivation !== null)
+      return this.#derivation.log.candidates(topic, this.#derivation.version).filter(isMatch);
     const { asked } = this;
-    if (this.excludes(topic)) return [];
-    if (this.filters.length < SEARCHED_MIN)
-      return asked.filter(({ filter, within = [filter] }) =>
-        within.some((part) => filterMatches(part, topic)),
-      );
+    if (this.filters.length < SEARCHED_MIN) return asked.filter(isMatch);
     return [...this.#placesMatching(topic)].sort((a, b) => a - b).flatMap((at) => asked[at] ?? []);
   }
 
@@ -168,13 +227,28 @@ export class FilterSet {
     const { asked } = this;
     if (this.#wide === null) {
       this.#wide = new TopicTrie();
-      for (const [at, { filter, within }] of asked.entries())
-        for (const part of within ?? (isWildcard(filter) ? [filter] : [])) this.#wide.add(part, at);
+      for (const [at, filter] of asked.entries())
+        for (const part of wideParts(filter)) this.#wide.add(part, at);
     }
     const places = this.#wide.match(topic);
-    const named = firstIndex(asked, ({ filter }) => filter >= topic);
+    const named = this.#placeOf(topic);
     if (asked[named]?.filter === topic && asked[named].within === undefined) places.add(named);
     return places;
+  }
+
+  #placeOf(name: string): number {
+    return firstIndex(this.asked, ({ filter }) => filter >= name);
+  }
+
+  #textKey(isNarrowed: boolean): string {
+    const { asked, except, excluding } = this;
+    const names = asked.map((it) => optionsKey(it) + (it.within?.join("\0\0") ?? it.filter)).join("\0");
+    const ownKey = excluding === 0 ? names : `!${excluding}\0${names}`;
+    const key = except.length === 0 ? ownKey : `-${except.length}\0${except.join("\0")}\0${ownKey}`;
+    // Mark the key if permissions have narrowed a filter, because subscribers with equal keys share a queue
+    // and are treated alike. For example, a subscriber of `#` who may read only `a` must not share with a
+    // subscriber of `a`. Deleting topic `a` closes only the latter's subscription.
+    return isNarrowed ? `~${key}` : key;
   }
 
   /**
@@ -188,7 +262,8 @@ export class FilterSet {
     const byTopic = cachedMatches.get(this) ?? new Map<string, Match | null>();
     let match = byTopic.get(key);
     if (match === undefined) {
-      match = combined(this.#matching(topic).filter(({ noLocal }) => !(isOwn && noLocal === true)));
+      const matching = this.excludes(topic) ? [] : this.matching(topic);
+      match = combined(matching.filter(({ noLocal }) => !(isOwn && noLocal === true)));
       if (byTopic.size === CACHED_MATCHES_MAX) byTopic.clear();
       cachedMatches.set(this, byTopic.set(key, match), CACHED_MATCH_BYTES);
     }
@@ -224,29 +299,10 @@ function sortedUnique(filters: Filter[]): Filter[] {
   return [...byName.values()].sort((a, b) => (a.filter < b.filter ? -1 : 1));
 }
 
-function partsOf(it: Filter): Filter[] {
+/** Returns a filter for each permitted part of a filter, with the same options. */
+function narrowed(it: Filter): Filter[] {
   const { qos, noLocal = false, retainAsPublished = false, subscriptionId = 0, within = [it.filter] } = it;
   return within.map((filter) => ({ filter, qos, noLocal, retainAsPublished, subscriptionId }));
-}
-
-/**
- * Encodes a filter's options as a string: one character for the QoS and flags, followed by the Subscription
- * Identifier if there is one.
- */
-function optionsKey({ qos, noLocal, retainAsPublished, subscriptionId = 0 }: Filter): string {
-  const bits =
-    qos + (noLocal === true ? 4 : 0) + (retainAsPublished === true ? 8 : 0) + (subscriptionId === 0 ? 0 : 16);
-  const id = subscriptionId === 0 ? "" : subscriptionId.toString(36).padStart(ID_DIGITS, "0");
-  return BASE_36.charAt(bits) + id;
-}
-
-function uniformMatch(filters: readonly Filter[]): Match | null {
-  const first = filters[0];
-  if (first === undefined) return null;
-  const isUniform =
-    filters.length === 1 ||
-    (!first.subscriptionId && filters.every((filter) => optionsKey(filter) === optionsKey(first)));
-  return isUniform ? joined([first]) : null;
 }
 
 function combined(filters: readonly Filter[]): Match | null {

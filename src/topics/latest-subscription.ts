@@ -50,7 +50,7 @@ export class LatestSubscription implements Subscription, LatestMember, LaggingSu
     this.#filters = filters;
     this.#changes = [...changes];
     this.#group = groups.join(this, changes.at(-1)?.filters ?? filters, intervalMs);
-    groups.fanout.filterBytes += extraBytesOf(this.#group.filters);
+    groups.fanout.filterBytes += extraBytesOf(this.#group.filters.footprint);
     this.#group.schedule(this);
   }
 
@@ -94,7 +94,8 @@ export class LatestSubscription implements Subscription, LatestMember, LaggingSu
     const before = this.#group;
     this.#group = this.#groups.join(this, changes.at(-1)?.filters ?? filters, before.intervalMs);
     if (this.#group !== before) this.#groups.leave(this, before);
-    this.#groups.fanout.filterBytes += extraBytesOf(this.#group.filters) - extraBytesOf(before.filters);
+    this.#groups.fanout.filterBytes +=
+      extraBytesOf(this.#group.filters.footprint) - extraBytesOf(before.filters.footprint);
     this.#group.schedule(this);
   }
 
@@ -103,7 +104,7 @@ export class LatestSubscription implements Subscription, LatestMember, LaggingSu
     this.#isClosed = true;
     this.#setRound(null);
     this.#groups.fanout.catchUp.remove(this);
-    this.#groups.fanout.filterBytes -= extraBytesOf(this.#group.filters);
+    this.#groups.fanout.filterBytes -= extraBytesOf(this.#group.filters.footprint);
     this.#groups.leave(this, this.#group);
   }
 

@@ -46,6 +46,11 @@ export interface Fanout {
    */
   brokerFor(filters: FilterSet): TopicBroker;
   /**
+   * Makes `broker` serve `filters` instead of its own, at a cost that depends only on their difference. Returns
+   * false if that is not possible: it must have a single member, and `filters` must be derived from its own.
+   */
+  refilter(broker: TopicBroker, filters: FilterSet): boolean;
+  /**
    * Called when the last subscriber has left `broker`, the message queue for one set of topic filters, so
    * that it can be discarded.
    */
@@ -109,7 +114,7 @@ export class LiveSubscription implements Subscription, BrokerMember, LaggingSubs
     this.#cursor = cursor;
     this.#changes = changes.length === 0 ? EMPTY : [...changes];
     this.#broker = fanout.brokerFor(filters);
-    this.#count(extraBytesOf(filters));
+    this.#count(extraBytesOf(filters.footprint));
     this.#enter();
   }
 
@@ -199,8 +204,7 @@ export class LiveSubscription implements Subscription, BrokerMember, LaggingSubs
     if (this.#state === "closed") return;
     const change = this.#changes[0];
     if (change !== undefined) {
-      this.#changes = dropFirst(this.#changes);
-      this.#switchTo(change.filters, change.at);
+      this.#reach(change);
       this.moved();
       return;
     }
@@ -272,8 +276,7 @@ export class LiveSubscription implements Subscription, BrokerMember, LaggingSubs
   #join(): boolean {
     for (let change = this.#changes[0]; change !== undefined; change = this.#changes[0]) {
       if (!this.#isAt(change.at)) return !this.#isOpen();
-      this.#changes = dropFirst(this.#changes);
-      this.#switchTo(change.filters, change.at);
+      this.#reach(change);
       if (this.#state === "live") return true;
     }
     if (this.#cursor < this.#broker.flushedThrough) return false;
@@ -380,6 +383,13 @@ export class LiveSubscription implements Subscription, BrokerMember, LaggingSubs
     return false;
   }
 
+  /** Applies the oldest pending change of filters. */
+  #reach(change: FilterChange): void {
+    const following = change.following?.();
+    this.#changes = following === undefined ? dropFirst(this.#changes) : this.#changes.with(0, following);
+    this.#switchTo(change.filters, change.at);
+  }
+
   #switchLater(change: FilterChange): void {
     if (this.#changes.at(-1)?.at === change.at) this.#changes = this.#changes.slice(0, -1);
     if (this.#lastFilters.key === change.filters.key) return;
@@ -411,12 +421,14 @@ export class LiveSubscription implements Subscription, BrokerMember, LaggingSubs
    * that all subscribers with those filters share.
    */
   #switchTo(filters: FilterSet, at: number): void {
-    const broker = this.#fanout.brokerFor(filters);
+    const isKept = this.#fanout.refilter(this.#broker, filters);
+    const broker = isKept ? this.#broker : this.#fanout.brokerFor(filters);
     broker.members.add(this);
-    if (broker !== this.#broker) this.#leave();
+    if (isKept) this.#stopReading();
+    else if (broker !== this.#broker) this.#leave();
     this.#cursor = Math.max(this.#cursor, at);
     this.#broker = broker;
-    this.#count(extraBytesOf(filters));
+    this.#count(extraBytesOf(filters.footprint));
     this.#enter();
   }
 
@@ -442,11 +454,15 @@ export class LiveSubscription implements Subscription, BrokerMember, LaggingSubs
     this.#fanout.catchUp.remove(this);
   }
 
-  #leave(): void {
+  #stopReading(): void {
     this.#waitingFor = null;
     this.#landed = null;
     this.#fanout.catchUp.remove(this);
     this.#broker.live.delete(this);
+  }
+
+  #leave(): void {
+    this.#stopReading();
     this.#broker.members.delete(this);
     if (this.#broker.members.size === 0) this.#fanout.emptied(this.#broker);
   }

@@ -36,6 +36,8 @@ export interface PageSource {
    */
   readonly budget: RecentBatches;
   readonly selections: BoundedCaches<PageReader, CachedSelection>;
+  /** A position that no message of a removed topic is above. */
+  readonly endedAtMost: number;
   /** Whether another store read may start. It is false while too many are in flight. */
   readonly canRead: boolean;
   readBegan(bytes: number): void;
@@ -109,16 +111,18 @@ export class PageReader {
       return "reading";
     }
     const { store, limits } = this.#source;
-    const topics = this.#select((isBacklog ? this.#backlogFilters : null) ?? this.#filters);
-    if (topics === null) return "full";
-    const query: ReadQuery = {
-      topics,
+    const range = {
       after: cursor,
       through: Math.min(through, this.#cache.nextStart(cursor)),
       messagesMax: limits.catchUpPageMessagesMax,
       bytesMax: limits.catchUpPageBytesMax,
       isBacklog,
     };
+    const short = this.#readShort(range);
+    if (short !== null) return short;
+    const topics = this.#select((isBacklog ? this.#backlogFilters : null) ?? this.#filters);
+    if (topics === null) return "full";
+    const query: ReadQuery = { topics, ...range };
     if ("ids" in query.topics && query.topics.ids.length === 0) {
       const batch = new DeliveryBatch(this.#filters, [], cursor, query.through);
       return { batch, trimmedThrough: this.#trimmedThrough(query, 0) };
@@ -132,6 +136,24 @@ export class PageReader {
 
   dropCached(): void {
     this.#cache.removeAllOf(this.#source.budget);
+  }
+
+  /**
+   * Reads a range that has fewer messages than there are filters by testing each message, if all are in memory.
+   * A client that changes its filters while others publish needs such a read for each change, and listing the
+   * topics of all its filters would take far longer.
+   */
+  #readShort(range: Omit<ReadQuery, "topics">): CatchUpPage | null {
+    const filters = this.#filters;
+    if (!filters.isDerived || range.through - range.after > filters.size) return null;
+    const { store, topics } = this.#source;
+    const accepts = (id: number): boolean => {
+      const topic = topics.directory.byId(id);
+      return topic !== undefined && filters.matches(topic.name);
+    };
+    const query = { topics: { accepts }, ...range };
+    const page = store.readRecent(query);
+    return page === null ? null : this.#keep(query, page);
   }
 
   /**
@@ -161,6 +183,8 @@ export class PageReader {
    */
   #trimmedThrough({ after, through }: ReadQuery, ofPresent: number): number {
     const { directory, departures } = this.#source.topics;
+    // Looking for removed topics takes time for every filter, so avoid repeating it for each version of a set.
+    if (this.#filters.isDerived && after >= this.#source.endedAtMost) return Math.min(ofPresent, through);
     if (this.#endedAt !== departures) {
       this.#endedThrough = directory.endedThrough(this.#filters);
       this.#endedAt = departures;

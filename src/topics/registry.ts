@@ -16,6 +16,7 @@ import type { StoredMessage, TopicRef } from "../state-machine/message.js";
 import type { PageStore, TopicSelection } from "../store/message-store.js";
 import { type CatchUpOptions, SubscriberCatchUp } from "./catch-up.js";
 import { REFERENCE_BYTES } from "./fanout-memory.js";
+import { partsOf } from "./filter.js";
 import type { FilterSet } from "./filter-set.js";
 import { LatestGroups } from "./latest-groups.js";
 import { LatestSubscription } from "./latest-subscription.js";
@@ -110,6 +111,7 @@ export class TopicBrokers {
       slices,
       filterBytes: 0,
       brokerFor: (filters) => this.#byKey.get(filters.key) ?? this.#add(filters),
+      refilter: (broker, filters) => this.#refilter(broker, filters),
       emptied: (broker) => this.#remove(broker),
       onError: options.onError,
     };
@@ -352,6 +354,28 @@ export class TopicBrokers {
       this.#uncache(filter);
     }
     return broker;
+  }
+
+  #refilter(broker: TopicBroker, filters: FilterSet): boolean {
+    const before = broker.filters;
+    const isFree = broker.members.size === 1 && !broker.isFlushing && !this.#byKey.has(filters.key);
+    const edits = isFree ? filters.editsSince(before) : null;
+    if (edits === null) return false;
+    this.#byKey.delete(before.key);
+    this.#byKey.set(filters.key, broker);
+    for (const { filter, goneParts } of edits) {
+      for (const part of goneParts) {
+        this.#trie.remove(part, broker);
+        this.#uncache(part);
+      }
+      for (const part of filter === undefined ? [] : partsOf(filter)) {
+        this.#trie.add(part, broker);
+        this.#uncache(part);
+      }
+    }
+    if (filters.except !== before.except) this.#clearMatches();
+    broker.restart(filters);
+    return true;
   }
 
   #remove(broker: TopicBroker): void {

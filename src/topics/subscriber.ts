@@ -237,6 +237,11 @@ export interface FilterChange {
   readonly at: number;
   /** The new filters. They are read only when the subscriber reaches `at`, so this may be a lazy getter. */
   readonly filters: FilterSet;
+  /**
+   * Returns the change after this one, which is then left out of the list of changes. That saves copying a long
+   * list. Only the last change of a list may have this method, and latest-value delivery ignores it.
+   */
+  following?(): FilterChange | undefined;
 }
 
 /**

@@ -58,8 +58,8 @@ export interface BrokerMember {
 }
 
 export class TopicBroker implements FlushedBroker {
-  readonly filters: FilterSet;
-  readonly cache = new BatchCache();
+  filters: FilterSet;
+  cache = new BatchCache();
   /**
    * All subscriptions that share this message queue. `live` has those that are up to date, and so receive
    * their messages directly from the queue.
@@ -236,6 +236,23 @@ export class TopicBroker implements FlushedBroker {
   close(): void {
     this.#emptyQueue();
     this.cache.close();
+  }
+
+  /** Whether queued messages are being delivered, or their delivery is paused. */
+  get isFlushing(): boolean {
+    return this.#flushingAbove !== null;
+  }
+
+  /**
+   * Starts afresh with other filters, as if it were a new topic broker. Its member must then join it again. No
+   * flush may be in progress.
+   */
+  restart(filters: FilterSet): void {
+    this.close();
+    this.filters = filters;
+    this.cache = new BatchCache();
+    this.pages = null;
+    this.flushedThrough = this.#flusher.publishedThrough;
   }
 
   /** Frees the queue, and has the subscribers read its messages from the store instead. */

@@ -220,17 +220,16 @@ export function waitingRequestsWithin(memory: GivenMemory): number {
   return Math.floor((WAITING_REQUESTS_RATIO * memoryLimitOf(memory)) / bytes);
 }
 
-/**
- * One subscriber's topic filters, as input for estimating their memory use.
- *
- * - `asked`: the filters that the client subscribed to, such as `a/#`.
- * - `filters`: those filters restricted to what the client may read, such as `a/b` and `a/c`.
- * - `key`: all the filters encoded as one string, whose length stands for their total size.
- */
-interface Filters {
-  readonly asked: readonly unknown[];
-  readonly filters: readonly { readonly filter: string }[];
-  readonly key: string;
+/** The size of a subscriber's topic filters, from which their memory is estimated. */
+export interface FilterFootprint {
+  /** The number of filters that the client subscribed to, such as `a/#`. */
+  readonly filters: number;
+  /** The number of filters after restricting them to what the client may read, such as `a/b` and `a/c`. */
+  readonly parts: number;
+  /** The number of those parts that have wildcards. */
+  readonly wildcards: number;
+  /** The total length of the filters. */
+  readonly characters: number;
 }
 
 /**
@@ -255,12 +254,11 @@ const FILTER_COSTS = Object.freeze({ character: 4, wildcard: 500, part: 150 });
  * counts unusually long filters and unusually many wildcards. It also counts filters added because of
  * permissions: `a/#` becomes two filters if the client may read only `a/b` and `a/c`.
  */
-export function extraBytesOf({ asked, filters, key }: Filters): number {
-  const wildcards = filters.reduce((sum, { filter }) => sum + Number(/[+#]/.test(filter)), 0);
+export function extraBytesOf({ filters, parts, wildcards, characters }: FilterFootprint): number {
   return (
-    FILTER_COSTS.character * Math.max(0, key.length - USUAL_FILTER_LENGTH * asked.length) +
+    FILTER_COSTS.character * Math.max(0, characters - USUAL_FILTER_LENGTH * filters) +
     FILTER_COSTS.wildcard * Math.max(0, wildcards - USUAL_WILDCARDS) +
-    FILTER_COSTS.part * Math.max(0, filters.length - asked.length)
+    FILTER_COSTS.part * Math.max(0, parts - filters)
   );
 }
 
@@ -269,8 +267,8 @@ export function extraBytesOf({ asked, filters, key }: Filters): number {
  * messages are sent. It is counted separately from the subscription, because the filters are kept until the
  * sending ends, even if the client unsubscribes.
  */
-export function passBytesOf({ filters, key }: Filters): number {
-  return FILTER_COSTS.part * filters.length + FILTER_COSTS.character * key.length;
+export function passBytesOf({ parts, characters }: FilterFootprint): number {
+  return FILTER_COSTS.part * parts + FILTER_COSTS.character * characters;
 }
 
 /**

@@ -23,7 +23,7 @@ import { isTransient, isUnanswerable, reasonFor } from "./packets/refusal.js";
 import { decodeSubscribe, encodeSuback } from "./packets/subscribe.js";
 import { SubscribePublisherRequest } from "./publisher-request.js";
 import { clientWarningLogger, logRefused } from "./refusal-notices.js";
-import { fullFilterOf, type SubscribingClient, wantsRetained } from "./subscriptions.js";
+import { fullFilterOf, type SubscribingClient, type Subscriptions, wantsRetained } from "./subscriptions.js";
 import { isSysFilter } from "./sys/sys-board.js";
 
 const LIMIT_MESSAGES = {
@@ -122,8 +122,7 @@ function filtersToSearch(
     // permission. Stop once these exceed the size limit for one client.
     if (bytes > limits.narrowedBytesMax) return filters;
   }
-  const known = new Set(subscriptions.isIdle ? subscriptions.all().map(fullFilterOf) : []);
-  return filters.every(({ filter }) => known.has(filter)) ? [] : filters;
+  return subscriptions.isIdle && filters.every((it) => subscriptions.includes(it)) ? [] : filters;
 }
 
 function subscribeWithinQuota(client: SubscribingClient, request: Request): void {
@@ -150,7 +149,7 @@ function subscribeTo(client: SubscribingClient, request: Request): void {
   const extension = latest ?? history;
   const replicated: Replicated[] = [];
   const added: SubscriptionOptions[] = [];
-  const quota = new Quota(client, subscriptions.length);
+  const quota = new Quota(client);
   const sys = new SysPart();
   const codes = subscriptions.map((wanted, at): Reason => {
     if (wanted === null) return refused(client, request, "invalid_filter", "");
@@ -200,10 +199,7 @@ function mayJoinGroup(
   { share, filter }: SubscriptionOptions,
 ): boolean {
   if (mayJoin(access.permissions, filter, false)) return true;
-  return (
-    mayJoin(access.permissions, filter, true) &&
-    subscriptions.all().some((it) => it.share === share && it.filter === filter)
-  );
+  return mayJoin(access.permissions, filter, true) && subscriptions.includes({ share, filter });
 }
 
 function isWorkerOf({ access, context }: SubscribingClient, { share, filter }: SubscriptionOptions): boolean {
@@ -259,26 +255,20 @@ class SysPart {
 
 /**
  * Enforces the limits on a client's subscriptions while one SUBSCRIBE is handled. A topic filter that the
- * client already has does not count again. Collecting the session's existing filters for that comparison is
- * slow, so it is skipped when no limit could be reached anyway.
+ * client already has does not count again.
  */
 class Quota {
-  readonly #replicated: Set<string> | null = null;
+  readonly #subscriptions: Subscriptions;
   readonly #account: UserAccount;
-  #left: number;
+  readonly #left: number;
   #taken = 0;
   #narrowedBytes: number;
 
-  constructor({ context, session, subscriptions, access }: SubscribingClient, filters: number) {
+  constructor({ context, subscriptions, access }: SubscribingClient) {
+    this.#subscriptions = subscriptions;
     this.#account = access.account;
-    this.#narrowedBytes = access.permissions.isAdmin ? 0 : narrowedBytes(subscriptions.local());
-    const max = context.subscriptionsMax ?? limits.subscriptionsMax;
-    const records = context.broker.state.sessions.byNumber(session.number)?.subscriptions ?? [];
-    this.#left = max - subscriptions.localCount - subscriptions.filtersAsked - records.length;
-    if (this.#left >= filters && access.permissions.limits.subscriptions === 0) return;
-    const standing = records.filter(({ until }) => until === Number.POSITIVE_INFINITY);
-    this.#replicated = new Set(standing.map(fullFilterOf));
-    this.#left += records.length - standing.length;
+    this.#narrowedBytes = access.permissions.isAdmin ? 0 : subscriptions.narrowedBytes;
+    this.#left = (context.subscriptionsMax ?? limits.subscriptionsMax) - subscriptions.size;
   }
 
   /**
@@ -286,7 +276,7 @@ class Quota {
    * limit.
    */
   take(options: SubscriptionOptions): keyof typeof LIMIT_MESSAGES | null {
-    if (this.#replicated?.has(fullFilterOf(options)) === true) return null;
+    if (this.#subscriptions.includes(options)) return null;
     this.#narrowedBytes += narrowedBytes([options]);
     if (this.#taken >= this.#left || this.#narrowedBytes > limits.narrowedBytesMax)
       return "too_many_subscriptions";

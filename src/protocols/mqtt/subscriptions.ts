@@ -6,11 +6,13 @@
  * replicated subscriptions, the acknowledgement waits for the commit. Local subscriptions take effect once
  * the current chunk of input is handled.
  */
-import type { Permissions } from "../../base/access/permissions.js";
+import { narrowedBytes, type Permissions } from "../../base/access/permissions.js";
 import { limits } from "../../base/limits/limits.js";
 import type { Cancel } from "../../base/runtime/clock.js";
 import type { SubscriptionOptions } from "../../state-machine/command.js";
 import { LATE } from "../../state-machine/effects.js";
+import type { Session } from "../../state-machine/sessions/session-view.js";
+import { addCount } from "../../topics/filter.js";
 import type { ClientAccess } from "./authentication.js";
 import { type Connection, Pause } from "./connection.js";
 import type { ServerContext } from "./context.js";
@@ -80,13 +82,15 @@ type Handler = (client: SubscribingClient, bytes: Buffer, start: number, end: nu
 interface PublisherState {
   /** The stamps, or `null` if they must be built again because a local subscription has changed. */
   stamps: PublisherStamps | null;
-  /** The session's list of subscriptions, which the state machine replaces with every change. */
-  replicated: readonly SubscriptionOptions[] | undefined;
+  /** The session's `subscriptionsVersion` when the stamps were built. */
+  version: object | undefined;
 }
 
 export class Subscriptions {
   /** The number of filters in SUBSCRIBE packets that are waiting for commit. */
   filtersAsked = 0;
+  /** The size of the `within` and `except` lists of the local subscriptions. */
+  narrowedBytes = 0;
   readonly #client: SubscribingClient;
   /** The number of SUBSCRIBE and UNSUBSCRIBE packets that are waiting for commit. */
   #pendingCommands = 0;
@@ -98,7 +102,8 @@ export class Subscriptions {
    * `applyChanges` starts sending those messages and clears this map.
    */
   #wanted: Map<string, SubscriptionOptions> | null = null;
-  #isChanged = false;
+  /** The filters of the local subscriptions that have changed since `applyChanges` was last called. */
+  #changed: Set<string> | null = null;
   #cancelWait: Cancel | null = null;
   /**
    * What `publisherStamps` was last built from. It is `null` if the client has never asked for publishers, and
@@ -118,6 +123,18 @@ export class Subscriptions {
     return this.#byFilter?.size ?? 0;
   }
 
+  /** The number of subscriptions that are active or waiting for commit. */
+  get size(): number {
+    return this.localCount + (this.#session?.activeCount ?? 0) + this.filtersAsked;
+  }
+
+  /** Returns whether the client has a local or a committed subscription to a filter. */
+  includes({ filter, share }: FilterName): boolean {
+    return (
+      (share === "" && this.has(filter)) || this.#session?.activeSubscription(filter, share) !== undefined
+    );
+  }
+
   all(): readonly SubscriptionOptions[] {
     return [...this.local(), ...this.#replicated()];
   }
@@ -129,24 +146,26 @@ export class Subscriptions {
   /** Adds publishers to the client's messages. It is `undefined` unless the client has asked for them. */
   get publisherStamps(): PublisherStamps | undefined {
     if (this.#publishers === null) return undefined;
-    const { context, level, session } = this.#client;
-    const replicated = context.broker.state.sessions.byNumber(session.number)?.subscriptions;
+    const session = this.#session;
+    const version = session?.subscriptionsVersion;
     if (this.#publishers === undefined) {
-      const hasAsked = level !== LEVEL_3_1_1 && replicated?.some(({ withPublisher }) => withPublisher);
-      this.#publishers = hasAsked ? { stamps: null, replicated } : null;
+      const hasAsked =
+        this.#client.level !== LEVEL_3_1_1 &&
+        session?.subscriptions.some(({ withPublisher }) => withPublisher);
+      this.#publishers = hasAsked ? { stamps: null, version } : null;
       return this.publisherStamps;
     }
     const state = this.#publishers;
-    if (state.stamps === null || state.replicated !== replicated) {
+    if (state.stamps === null || state.version !== version) {
       state.stamps = new PublisherStamps(this.all());
-      state.replicated = replicated;
+      state.version = version;
     }
     return state.stamps;
   }
 
   /** Records that the client asks for publishers. Call it before the subscription takes effect. */
   askForPublishers(): void {
-    this.#publishers ??= { stamps: null, replicated: undefined };
+    this.#publishers ??= { stamps: null, version: undefined };
   }
 
   /** Returns how many different latest-value intervals the client would have if it also used `latestMs`. */
@@ -165,13 +184,8 @@ export class Subscriptions {
    */
   add(options: LocalSubscription, hasHistory: boolean): void {
     const { filter } = options;
-    this.#byFilter ??= new Map();
-    const isWanted = !hasHistory && wantsRetained(options, this.#byFilter.has(filter));
-    this.#countInterval(this.#byFilter.get(filter)?.latestMs, -1);
-    this.#countInterval(options.latestMs, 1);
-    this.#byFilter.set(filter, options);
-    this.#isChanged = true;
-    if (this.#publishers) this.#publishers.stamps = null;
+    const isWanted = !hasHistory && wantsRetained(options, this.has(filter));
+    this.#put(filter, options);
     if (!isWanted) return;
     this.#wanted ??= new Map();
     this.#wanted.set(filter, options);
@@ -179,10 +193,8 @@ export class Subscriptions {
 
   /** Removes this connection's non-replicated subscription to `filter`, and returns whether it existed. */
   remove(filter: string): boolean {
-    this.#countInterval(this.#byFilter?.get(filter)?.latestMs, -1);
-    if (this.#byFilter?.delete(filter) !== true) return false;
-    this.#isChanged = true;
-    if (this.#publishers) this.#publishers.stamps = null;
+    if (!this.has(filter)) return false;
+    this.#put(filter, undefined);
     this.#wanted?.delete(filter);
     return true;
   }
@@ -191,8 +203,7 @@ export class Subscriptions {
   narrow(permissions: Permissions): void {
     for (const before of this.local()) {
       const narrowed = permissions.narrow(before);
-      this.#byFilter?.set(before.filter, narrowed);
-      this.#isChanged ||= narrowed !== before;
+      if (narrowed !== before) this.#put(before.filter, narrowed);
     }
   }
 
@@ -200,17 +211,18 @@ export class Subscriptions {
    * Passes the client's changed non-replicated subscriptions on to message delivery. `history` describes the
    * past messages that a SUBSCRIBE asked for, if any.
    *
-   * This is slow for a client with many topic filters. After a slow call, the server stops reading from that
-   * client for a while. A client that adds thousands of filters one by one thus cannot starve the others.
+   * This is slow if very many filters have changed, or if the client has many latest-value subscriptions. After a
+   * slow call, the server stops reading from that client for a while, so that it cannot starve the others.
    */
   applyChanges(history?: RequestedHistory): void {
-    if (!this.#isChanged) return;
-    this.#isChanged = false;
+    if (this.#changed === null || this.#byFilter === null) return;
+    const changed = [...this.#changed];
+    this.#changed = null;
     const { connection, context, delivery } = this.#client;
     const startMs = context.clock.monotonicMs();
     const wanted = [...(this.#wanted?.values() ?? [])];
     this.#wanted = null;
-    delivery.setFilters(this.local(), wanted, history);
+    delivery.setFilters(this.#byFilter, changed, wanted, history);
     const tookMs = context.clock.monotonicMs() - startMs;
     if (tookMs < CHANGE_MS) return;
     connection.pause(Pause.Cooldown);
@@ -269,7 +281,7 @@ export class Subscriptions {
   /** Updates the user's quota usage with the number of this client's active and pending subscriptions. */
   count(): void {
     const { access, isEnded } = this.#client;
-    if (!isEnded) access.countSubscriptions(this.localCount + this.#replicated().length + this.filtersAsked);
+    if (!isEnded) access.countSubscriptions(this.size);
   }
 
   /** Registers the client's `$SYS` filters, and immediately sends the current values that match `wanted`. */
@@ -286,17 +298,32 @@ export class Subscriptions {
     if (this.#client.isWatchingSys) this.watchSys([]);
   }
 
-  #countInterval(latestMs: number | undefined, sign: 1 | -1): void {
-    if (latestMs === undefined) return;
+  /** Sets the local subscription to `filter`, or removes it if `options` is `undefined`. */
+  #put(filter: string, options: LocalSubscription | undefined): void {
+    this.#byFilter ??= new Map();
+    this.#countLocal(this.#byFilter.get(filter), -1);
+    this.#countLocal(options, 1);
+    if (options === undefined) this.#byFilter.delete(filter);
+    else this.#byFilter.set(filter, options);
+    this.#changed = (this.#changed ?? new Set<string>()).add(filter);
+    if (this.#publishers) this.#publishers.stamps = null;
+  }
+
+  #countLocal(options: LocalSubscription | undefined, sign: 1 | -1): void {
+    if (options === undefined) return;
+    this.narrowedBytes += sign * narrowedBytes([options]);
+    if (options.latestMs === undefined) return;
     this.#byInterval ??= new Map();
-    const count = (this.#byInterval.get(latestMs) ?? 0) + sign;
-    if (count === 0) this.#byInterval.delete(latestMs);
-    else this.#byInterval.set(latestMs, count);
+    addCount(this.#byInterval, options.latestMs, sign);
+  }
+
+  get #session(): Session | undefined {
+    const { context, session } = this.#client;
+    return context.broker.state.sessions.byNumber(session.number);
   }
 
   #replicated(): readonly SubscriptionOptions[] {
-    const { context, session } = this.#client;
-    const all = context.broker.state.sessions.byNumber(session.number)?.subscriptions ?? [];
+    const all = this.#session?.subscriptions ?? [];
     return all.filter(({ until }) => until === Number.POSITIVE_INFINITY);
   }
 }
@@ -329,7 +356,7 @@ export function handleUnsubscribe(
     return removalReason(client.subscriptions.remove(name.filter));
   });
   client.subscriptions.count();
-  client.subscriptions.refreshSys();
+  if (filters.some((name) => name !== null && isSysFilter(name))) client.subscriptions.refreshSys();
   if (replicated.length === 0) client.respond(encodeUnsuback(client.level, packetId, codes));
   else unsubscribe(client, packetId, codes, replicated);
 }
@@ -362,7 +389,7 @@ function unsubscribe(
     }
     client.respond(encodeUnsuback(level, packetId, codes));
     if (result.kind === "unsubscribed") connection.attempt(() => client.delivery.subscriptionsChanged());
-    client.subscriptions.refreshSys();
+    if (filters.some(isSysFilter)) client.subscriptions.refreshSys();
   });
 }
 

@@ -79,6 +79,12 @@ function filterPositions(
   return kept.length === 0 ? NONE : Object.freeze(kept);
 }
 
+/** Finds one of a session's unfinished deliveries of retained messages, which are sorted by `source`. */
+export function passOf<Pass extends RetainedPass>(passes: readonly Pass[], source: number): Pass | undefined {
+  const pass = passes[firstIndex(passes, (it) => it.source >= source)];
+  return pass?.source === source ? pass : undefined;
+}
+
 export class PassProgress extends DeliveryProgress implements RetainedPass {
   readonly source: number;
   readonly asOf: number;

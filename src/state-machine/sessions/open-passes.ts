@@ -4,8 +4,10 @@
  * its QoS 2 handshake must then still be completed.
  */
 
+import { append, dropAt } from "../../../common/lists.js";
 import { firstIndex } from "../../../common/search.js";
 import { deliversTopic } from "../../base/access/filters.js";
+import { narrowedBytes } from "../../base/access/permissions.js";
 import { limits } from "../../base/limits/limits.js";
 import { clientNumberOf } from "../effects.js";
 import type { StoredMessage } from "../message.js";
@@ -19,6 +21,18 @@ interface OpenPass {
   readonly pass: PassProgress;
 }
 
+/** The totals of one session's unfinished deliveries. */
+interface PassTotals {
+  /** The number of their subscriptions. A delivery counts as 1 even if it has none left. */
+  subscriptions: number;
+  /** The size of their `within` and `except` lists. */
+  narrowedBytes: number;
+  /** The number of deliveries that replay stored messages. */
+  replays: number;
+}
+
+const NO_TOTALS: Readonly<PassTotals> = { subscriptions: 0, narrowedBytes: 0, replays: 0 };
+
 export class OpenPasses {
   readonly #sessions: Sessions;
   /**
@@ -26,6 +40,7 @@ export class OpenPasses {
    * are thus sorted both by id (`source`) and by the stream position at which the client subscribed (`asOf`).
    */
   #oldestFirst: OpenPass[] = [];
+  readonly #totals = new Map<SessionState, PassTotals>();
   #memoryBytes = 0;
 
   constructor(sessions: Sessions) {
@@ -39,18 +54,22 @@ export class OpenPasses {
     return this.#memoryBytes;
   }
 
+  totalsOf(session: SessionState): Readonly<PassTotals> {
+    return this.#totals.get(session) ?? NO_TOTALS;
+  }
+
   /**
    * Registers `pass`, the delivery of retained messages that follows a session's SUBSCRIBE. Deliveries must
    * be registered in the order in which they were created.
    */
   begin(session: SessionState, pass: PassProgress): void {
-    session.passes = [...session.passes, pass];
+    session.passes = append(session.passes, pass);
     this.#add(session, pass);
     this.#sessions.touch(session, CHANGED_PROGRESS);
   }
 
   finish(session: SessionState, pass: PassProgress): void {
-    session.passes = session.passes.filter((it) => it !== pass);
+    session.passes = dropAt(session.passes, session.passes.indexOf(pass));
     this.#forget(pass);
   }
 
@@ -59,6 +78,7 @@ export class OpenPasses {
    * Otherwise the old replay would continue if the client subscribed to the same filter again.
    */
   unsubscribe(session: SessionState, filters: ReadonlySet<string>): void {
+    if (this.totalsOf(session).replays === 0) return;
     for (const pass of session.passes) {
       if (pass.historyAfter === undefined || !pass.subscriptions.some(({ filter }) => filters.has(filter)))
         continue;
@@ -116,6 +136,12 @@ export class OpenPasses {
   #charge(session: SessionState, pass: PassProgress, sign: 1 | -1): void {
     this.#memoryBytes += sign * passCost(pass);
     this.#sessions.chargePass(session, pass, sign);
+    const totals = this.#totals.get(session) ?? { ...NO_TOTALS };
+    totals.subscriptions += sign * Math.max(1, pass.subscriptions.length);
+    totals.narrowedBytes += sign * narrowedBytes(pass.subscriptions);
+    if (pass.historyAfter !== undefined) totals.replays += sign;
+    if (totals.subscriptions === 0) this.#totals.delete(session);
+    else this.#totals.set(session, totals);
   }
 
   #forget(pass: PassProgress): void {

@@ -13,6 +13,7 @@ import type { OpenExchange, Will } from "./commands.js";
 import { DeliveryProgress, type PassProgress } from "./delivery-progress.js";
 import type { Session, SharedMembership } from "./session-view.js";
 import type { StoredSubscription } from "./subscription.js";
+import { SubscriptionTable } from "./subscription-table.js";
 
 const NONE: readonly never[] = Object.freeze([]);
 const NO_IDS: ReadonlySet<number> = new Set();
@@ -37,19 +38,22 @@ export function ownedWill(will: Will): Will {
 }
 
 /**
- * A session's membership in a shared subscription, with its assigned messages. It refers to the subscription
- * only by id, so that the session code does not depend on the shared subscription code.
+ * The number of subscriptions up to which a session keeps them only in an array, which is much smaller than a
+ * `SubscriptionTable`.
  */
-export interface HoldingMembership extends SharedMembership {
-  /** Returns the unacknowledged messages that the shared subscription has assigned to the session. */
-  items(): Iterable<SharedItem>;
-}
+const FEW_SUBSCRIPTIONS = 64;
 
 /**
  * The number of shared subscription memberships up to which a session uses an array, which is smaller than a
- * `Set`.
+ * `Map`.
  */
-const FEW_MEMBERSHIPS = 16;
+const FEW_MEMBERSHIPS = 64;
+
+/**
+ * A session with more memberships than this is treated as a separate worker in each of them. Otherwise, looking
+ * at the others for each one would take quadratic time.
+ */
+const SIBLINGS_MAX = 64;
 
 export class SessionState implements Session {
   readonly number: number;
@@ -68,7 +72,7 @@ export class SessionState implements Session {
    * 0 while the client is connected or has no will.
    */
   willAtMs = 0;
-  subscriptions: readonly StoredSubscription[] = NONE;
+  subscriptionsVersion: object = NONE;
   /**
    * The bytes of memory that this session's subscriptions currently contribute to the usage totals. Exactly
    * this amount must be subtracted later. Recomputing it then could give another number, because a
@@ -90,11 +94,9 @@ export class SessionState implements Session {
   marks = 0;
   #incoming: Set<number> | null = null;
   #publisher: Publisher | null = null;
-  /**
-   * The session's shared subscription memberships. A long list becomes a `Set` while it is changed, because
-   * copying it for each of 50,000 filters in one SUBSCRIBE would block every node for a long time.
-   */
-  #memberships: readonly HoldingMembership[] | Set<HoldingMembership> = NONE;
+  #subscriptions: readonly StoredSubscription[] | SubscriptionTable = NONE;
+  /** The session's shared subscription memberships. A long list is keyed by the id of the shared subscription. */
+  #memberships: readonly SharedMembership[] | Map<number, SharedMembership> = NONE;
 
   constructor(number: number, clientId: string, isPersistent: boolean, createdAtMs: number, through: number) {
     this.number = number;
@@ -104,20 +106,92 @@ export class SessionState implements Session {
     this.live = new DeliveryProgress(through);
   }
 
+  get subscriptions(): readonly StoredSubscription[] {
+    return this.#subscriptions instanceof SubscriptionTable ? this.#subscriptions.list : this.#subscriptions;
+  }
+
+  set subscriptions(subscriptions: readonly StoredSubscription[]) {
+    this.#subscriptions = subscriptions;
+    this.subscriptionsVersion = subscriptions;
+  }
+
+  get subscriptionCount(): number {
+    const all = this.#subscriptions;
+    return all instanceof SubscriptionTable ? all.size : all.length;
+  }
+
+  get activeCount(): number {
+    const all = this.#subscriptions;
+    if (all instanceof SubscriptionTable) return all.activeCount;
+    let count = 0;
+    for (const { end } of all) if (end === 0) count += 1;
+    return count;
+  }
+
+  subscriptionsTo(filter: string, share: string): readonly StoredSubscription[] {
+    if (this.#keepsTable(this.subscriptionCount)) return this.subscriptionTable().named(filter, share);
+    return this.subscriptions.filter((it) => it.filter === filter && it.share === share);
+  }
+
+  activeSubscription(filter: string, share: string): StoredSubscription | undefined {
+    return this.subscriptionsTo(filter, share).findLast(({ stands }) => stands);
+  }
+
+  /** Returns the subscriptions as a table. After changing it, call `Sessions.setSubscriptions`. */
+  subscriptionTable(): SubscriptionTable {
+    const all = this.#subscriptions;
+    if (all instanceof SubscriptionTable) return all;
+    const table = new SubscriptionTable(all);
+    if (this.#keepsTable(table.size)) this.#subscriptions = table;
+    return table;
+  }
+
+  /** Takes over the subscriptions of a table that has changed. */
+  takeSubscriptions(table: SubscriptionTable): void {
+    this.subscriptionsBytes = table.bytes;
+    if (!this.#keepsTable(table.size)) this.subscriptions = table.list;
+    else {
+      this.#subscriptions = table;
+      this.subscriptionsVersion = table.lastEdit ?? table;
+    }
+  }
+
+  /** Frees the table of subscriptions, which an offline session does not need. */
+  dropSubscriptionTable(): void {
+    if (this.#subscriptions instanceof SubscriptionTable) this.subscriptions = this.#subscriptions.list;
+  }
+
+  #keepsTable(subscriptions: number): boolean {
+    return subscriptions > FEW_SUBSCRIPTIONS && this.owner !== null;
+  }
+
   /**
    * A snapshot of the session's shared subscription memberships. After an unsubscribe, a membership stays in
    * the list until its messages are acknowledged.
    */
-  get memberships(): readonly HoldingMembership[] {
-    if (this.#memberships instanceof Set) this.#memberships = [...this.#memberships];
-    return this.#memberships;
+  get memberships(): readonly SharedMembership[] {
+    return this.#memberships instanceof Map ? [...this.#memberships.values()] : this.#memberships;
   }
 
-  setMembership(member: HoldingMembership, isMember: boolean): void {
-    const all = this.#memberships instanceof Set ? this.#memberships : new Set(this.#memberships);
-    if (isMember) all.add(member);
-    else all.delete(member);
-    this.#memberships = all.size > FEW_MEMBERSHIPS ? all : [...all];
+  get membershipCount(): number {
+    return this.#memberships instanceof Map ? this.#memberships.size : this.#memberships.length;
+  }
+
+  membershipOf(source: number): SharedMembership | undefined {
+    const all = this.#memberships;
+    return all instanceof Map ? all.get(source) : all.find((it) => it.source === source);
+  }
+
+  siblingsOf(member: SharedMembership): readonly SharedMembership[] {
+    return this.membershipCount > SIBLINGS_MAX ? [member] : this.memberships;
+  }
+
+  setMembership(member: SharedMembership, isMember: boolean): void {
+    const before = this.#memberships;
+    const all = before instanceof Map ? before : new Map(before.map((it) => [it.source, it]));
+    if (isMember) all.set(member.source, member);
+    else if (all.get(member.source) === member) all.delete(member.source);
+    this.#memberships = all.size > FEW_MEMBERSHIPS ? all : [...all.values()];
   }
 
   get shared(): readonly SharedItem[] {

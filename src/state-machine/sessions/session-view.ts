@@ -92,6 +92,8 @@ export interface SharedMembership {
   readonly count: number;
   /** Whether the session gets only messages that may crash it, each after it has acknowledged everything else. */
   readonly isOnTrial: boolean;
+  /** Returns the unacknowledged messages that the shared subscription has assigned to the session. */
+  items(): Iterable<SharedItem>;
 }
 
 /**
@@ -157,10 +159,19 @@ export interface Session extends SessionHistory {
    */
   readonly lacksExpiry: boolean;
   /**
-   * The session's replicated subscriptions. Every change replaces the array, so comparing by identity detects
-   * a change.
+   * The session's replicated subscriptions, including ended ones. A long list is built again after each change,
+   * so code that runs for every SUBSCRIBE must use the counts and `subscriptionsTo` instead.
    */
   readonly subscriptions: readonly SessionSubscription[];
+  /** An object that is replaced whenever the subscriptions change. Pass it to `editsSince` to learn how. */
+  readonly subscriptionsVersion: object;
+  /** The length of `subscriptions`. */
+  readonly subscriptionCount: number;
+  /** The number of subscriptions that were neither removed nor replaced. */
+  readonly activeCount: number;
+  /** Returns the active and ended subscriptions to one filter, oldest first. */
+  subscriptionsTo(filter: string, share: string): readonly SessionSubscription[];
+  activeSubscription(filter: string, share: string): SessionSubscription | undefined;
   readonly live: DeliveryState;
   /**
    * The deliveries of retained messages that the client's SUBSCRIBE packets started and that are not
@@ -172,7 +183,15 @@ export interface Session extends SessionHistory {
    * PUBREC come first, in PUBREC order, and the rest follow in order of assignment.
    */
   readonly shared: readonly SharedItem[];
+  /** Like `subscriptions`, a long list is built again after each change. */
   readonly memberships: readonly SharedMembership[];
+  readonly membershipCount: number;
+  membershipOf(source: number): SharedMembership | undefined;
+  /**
+   * Returns the memberships that count as one worker together with `member`, including itself. A crash affects
+   * them all.
+   */
+  siblingsOf(member: SharedMembership): readonly SharedMembership[];
   /**
    * The QoS 1 and 2 messages that were sent to the client and are not fully acknowledged, with their packet
    * identifiers. For a session from before cluster version 3, it is `null` until the client's node first

@@ -17,7 +17,7 @@ import type { Will } from "./commands.js";
 import { identityCost, passCost, sessionCost, subscriptionsCost, willCost } from "./costs.js";
 import { encodeProgress, encodeSession } from "./session-records.js";
 import { CHANGED_PROGRESS, CHANGED_SESSION, IS_OVER, IS_STORED, SessionState } from "./session-state.js";
-import type { StoredSubscription } from "./subscription.js";
+import type { SubscriptionTable } from "./subscription-table.js";
 
 export class Sessions {
   readonly #byNumber = new Map<number, SessionState>();
@@ -127,7 +127,7 @@ export class Sessions {
     this.#memoryBytes -= costOf(session);
     this.#drops -= session.drops.length;
     this.#charge(session, -1);
-    this.countSubscriptions(-standing(session));
+    this.countSubscriptions(-session.activeCount);
     if (session.owner !== null) this.#connected -= 1;
     this.#countAway(session, -1);
     session.endsAtMs = 0;
@@ -143,6 +143,7 @@ export class Sessions {
     this.#connected += Number(owner !== null) - Number(session.owner !== null);
     this.#countAway(session, -1);
     session.owner = owner;
+    if (owner === null) session.dropSubscriptionTable();
     this.#countAway(session, 1);
   }
 
@@ -166,15 +167,13 @@ export class Sessions {
     this.#charge(session, 1);
   }
 
-  setSubscriptions(session: SessionState, subscriptions: readonly StoredSubscription[]): void {
-    const bytes = subscriptionsCost(subscriptions);
-    this.#memoryBytes += bytes - session.subscriptionsBytes;
-    this.#charge(session, -1);
-    session.subscriptionsBytes = bytes;
-    // Copy the array to trim it. V8 gives the result of `filter` capacity for 17 elements, whereas a copy has
-    // no spare capacity.
-    session.subscriptions = subscriptions.slice();
+  /** Completes a change to a session's `subscriptionTable`, which had `sizeBefore` subscriptions. */
+  setSubscriptions(session: SessionState, table: SubscriptionTable, sizeBefore: number): void {
+    this.#memoryBytes += table.bytes - session.subscriptionsBytes;
+    this.#charge(session, -1, sizeBefore);
+    session.takeSubscriptions(table);
     this.#charge(session, 1);
+    this.touch(session, CHANGED_SESSION);
   }
 
   /** Adds an entry to a session's list of dropped messages. */
@@ -259,7 +258,7 @@ export class Sessions {
     session.subscriptionsBytes = subscriptionsCost(session.subscriptions);
     this.#add(session);
     if (session.owner !== null) this.#connected += 1;
-    this.#subscriptions += standing(session);
+    this.#subscriptions += session.activeCount;
     this.#willBytes += willBytesOf(session.will);
     this.#due.changed(session);
   }
@@ -275,12 +274,12 @@ export class Sessions {
   }
 
   /** Adds the session to its user's resource usage (`sign` is 1), or subtracts it (`sign` is -1). */
-  #charge(session: SessionState, sign: 1 | -1): void {
-    const { identity, will, subscriptions } = session;
+  #charge(session: SessionState, sign: 1 | -1, subscriptions = session.subscriptionCount): void {
+    const { identity, will } = session;
     if (will !== null) this.#topics.expect(will.topic, identity.user, sign);
     const holding = this.#holdings.count(identity.user, sign);
     holding.sessions += sign;
-    holding.subscriptions += sign * subscriptions.length;
+    holding.subscriptions += sign * subscriptions;
     holding.willBytes += sign * willBytesOf(will);
     holding.outsideBytes += sign * willBytesOf(will);
     holding.sessionMemory += sign * costOf(session);
@@ -301,12 +300,6 @@ export function willBytesOf(will: Will | null): number {
 
 function costOf({ clientId, identity, subscriptionsBytes, will }: SessionState): number {
   return sessionCost(clientId) + identityCost(identity) + subscriptionsBytes + willCost(will);
-}
-
-function standing(session: SessionState): number {
-  let count = 0;
-  for (const { stands } of session.subscriptions) if (stands) count += 1;
-  return count;
 }
 
 function writeSession(out: RecordBatch, session: SessionState): void {

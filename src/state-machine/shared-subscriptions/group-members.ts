@@ -5,18 +5,11 @@ import { SharedMember, SharedRing } from "./shared-member.js";
 import { memberKey, NO_TRIAL, NO_WINDOW, type Trial } from "./shared-records.js";
 import type { SharedTally } from "./shared-tally.js";
 
-/**
- * A session with more memberships than this is treated as a separate worker in each of them. Otherwise, looking
- * at the others for each one would take quadratic time.
- */
-const SIBLINGS_MAX = 64;
-
 /** Returns all memberships of a member's session, including the member itself. A crash affects them all. */
 export function siblingsOf(
   member: SharedMember,
 ): readonly Pick<SharedMember, "source" | "count" | "isOnTrial">[] {
-  const { memberships } = member.session;
-  return memberships.length > SIBLINGS_MAX ? [member] : memberships;
+  return member.session.siblingsOf(member);
 }
 
 export class GroupMembers {

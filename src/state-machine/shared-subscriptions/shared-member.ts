@@ -5,10 +5,11 @@
 import { firstIndex } from "../../../common/search.js";
 import type { Permissions } from "../../base/access/permissions.js";
 import type { RecordBatch } from "../records/record-batch.js";
-import type { HoldingMembership, SessionState } from "../sessions/session-state.js";
+import type { SessionState } from "../sessions/session-state.js";
+import type { SharedMembership } from "../sessions/session-view.js";
 import { encodeMember, type HeldItem, memberKey, NO_TRIAL, NO_WINDOW, type Trial } from "./shared-records.js";
 
-export class SharedMember implements HoldingMembership {
+export class SharedMember implements SharedMembership {
   readonly session: SessionState;
   /** The id of the shared subscription. */
   readonly source: number;

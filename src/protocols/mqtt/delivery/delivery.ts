@@ -3,7 +3,8 @@
  *
  * - delivery.ts chooses which kind of message to send next.
  * - live-source.ts finds the next message for the client's non-shared subscriptions.
- * - latest-source.ts does the same for subscriptions that want only the latest values.
+ * - filter-cursor.ts supplies the filters that the client had at each position.
+ * - latest-source.ts finds the next message for subscriptions that want only the latest values.
  * - retained-source.ts finds the next retained message for a new subscription.
  * - shared-source.ts finds the next message for the client's shared subscriptions.
  * - replay-reader.ts and stamp.ts supply past messages, if a SUBSCRIBE asks for them.
@@ -34,6 +35,7 @@ import type { SubscriptionOptions } from "../../../state-machine/command.js";
 import type { SharedItem } from "../../../state-machine/effects.js";
 import type { StoredMessage } from "../../../state-machine/message.js";
 import type { Session } from "../../../state-machine/sessions/session-view.js";
+import { editsSince } from "../../../state-machine/sessions/subscription-table.js";
 import type { FilterSet } from "../../../topics/filter-set.js";
 import { currentSession, type DeliveryOptions } from "./context.js";
 import { Exchanges } from "./exchanges.js";
@@ -72,11 +74,8 @@ export class MqttDelivery implements OutboxOwner, LiveOwner, RetainedOwner {
   #retained: RetainedSource | null = null;
   #shared: SharedSource | null = null;
   #latest: LatestSource | null = null;
-  /**
-   * The session's subscription list as it was last read from the replicated state. The state replaces the
-   * array on each change, so comparing references detects changes.
-   */
-  #subscriptions: Session["subscriptions"] | null = null;
+  /** The session's `subscriptionsVersion` when its subscriptions were last read from the replicated state. */
+  #version: object | null = null;
   #isRunning = true;
   #isPumpAsked = false;
   /**
@@ -117,13 +116,13 @@ export class MqttDelivery implements OutboxOwner, LiveOwner, RetainedOwner {
    * SUBSCRIBE is submitted.
    */
   resume(session: Session): void {
-    this.#subscriptions = session.subscriptions;
+    this.#version = session.subscriptionsVersion;
     if (session.isPersistent) {
       this.exchanges.reporter.track(this.#live.resume(session));
       this.#addPasses(session, true);
       this.exchanges.resume(session);
     }
-    if (session.memberships.length > 0) this.#ensureShared().resume(session);
+    if (session.membershipCount > 0) this.#ensureShared().resume(session);
     this.pump();
   }
 
@@ -198,24 +197,25 @@ export class MqttDelivery implements OutboxOwner, LiveOwner, RetainedOwner {
    */
   knowsSubscriptions(): boolean {
     const options = this.#options;
-    return !options.session.isPersistent || currentSession(options)?.subscriptions === this.#subscriptions;
+    return !options.session.isPersistent || currentSession(options)?.subscriptionsVersion === this.#version;
   }
 
   /**
-   * Replaces the subscriptions of a non-persistent session with `filters`. `wanted` lists the subscriptions
-   * that asked for retained messages, and `history` any request for past messages. Both kinds are sent before
-   * messages published from now on.
+   * Updates the subscriptions of a non-persistent session. `all` has its subscriptions by filter, and `changed`
+   * names those that were added, replaced or removed. `wanted` lists the subscriptions that asked for retained
+   * messages, and `history` any request for past messages. Both kinds are sent before messages published from now on.
    */
   setFilters(
-    filters: readonly LocalSubscription[],
+    all: ReadonlyMap<string, LocalSubscription>,
+    changed: readonly string[],
     wanted: readonly SubscriptionOptions[],
     history?: RequestedHistory,
   ): void {
-    const ordinary = filters.filter(({ latestMs }) => latestMs === undefined);
-    if (this.#isRunning && (this.#latest !== null || ordinary.length < filters.length))
-      this.#ensureLatest().set(filters, this.#live);
-    this.#live.set(ordinary);
-    this.#retained?.keepHistoryOf(filters);
+    const isLatest = (name: string): boolean => all.get(name)?.latestMs !== undefined;
+    if (this.#isRunning && changed.some((name) => isLatest(name) || this.#latest?.has(name)))
+      this.#ensureLatest().set([...all.values()], this.#live);
+    this.#live.set(new Map(changed.map((name) => [name, isLatest(name) ? undefined : all.get(name)])));
+    if (changed.some((name) => !all.has(name))) this.#retained?.keepHistoryOf(all);
     if (wanted.length > 0) this.#ensureRetained().requestRetained(wanted);
     if (history !== undefined) this.#ensureRetained().requestHistory(history);
     this.pump();
@@ -228,15 +228,16 @@ export class MqttDelivery implements OutboxOwner, LiveOwner, RetainedOwner {
   subscriptionsChanged(): void {
     const session = currentSession(this.#options);
     if (session === undefined || !this.#isRunning) return;
-    if (session.subscriptions !== this.#subscriptions) {
-      this.#subscriptions = session.subscriptions;
-      if (session.memberships.length > 0 || this.#shared !== null) this.#ensureShared().changed(session);
+    if (session.subscriptionsVersion !== this.#version) {
+      const edits = editsSince(session, this.#version);
+      this.#version = session.subscriptionsVersion;
+      if (session.membershipCount > 0 || this.#shared !== null) this.#ensureShared().changed(session, edits);
       this.#addPasses(session, false);
-      if (session.isPersistent) this.#live.changed(session);
+      if (session.isPersistent) this.#live.changed(session, edits?.map(({ filter }) => filter) ?? null);
       // A removed subscription stays in the replicated session until the cluster knows that none of its
       // messages remain to be delivered. A session can hold only a limited number of those. Report the
       // client's delivery progress, so that the cluster can delete them.
-      if (session.subscriptions.some(({ until }) => until !== NEVER)) this.exchanges.reporter.later();
+      if (session.activeCount < session.subscriptionCount) this.exchanges.reporter.later();
     }
     this.pump();
   }

@@ -43,6 +43,11 @@ export class LatestSource {
     return [...this.#byInterval.values()].some(({ filters }) => filters.matches(topic));
   }
 
+  /** Returns whether the filter `name` is a latest-value subscription, or has values left from one. */
+  has(name: string): boolean {
+    return this.#sinks().some(({ filters }) => filters.get(name) !== undefined);
+  }
+
   /**
    * Replaces the latest-value subscriptions with those among `subscriptions`. A filter that the client
    * already had, with any interval or in `live`, continues from its cursor (MQTT-3.8.4-4).

@@ -6,6 +6,7 @@
 import { gapBetween } from "../../../state-machine/drops.js";
 import type { StoredMessage } from "../../../state-machine/message.js";
 import type { Session } from "../../../state-machine/sessions/session-view.js";
+import { deliverAlike } from "../../../topics/filter.js";
 import { type Filter, FilterSet } from "../../../topics/filter-set.js";
 import type {
   DeliveryBatch,
@@ -16,15 +17,17 @@ import type {
 } from "../../../topics/subscriber.js";
 import type { DeliveryOptions } from "./context.js";
 import { LIVE } from "./exchange-table.js";
+import { FilterCursor, type RangeSource } from "./filter-cursor.js";
 import { reportGap } from "./lost.js";
 import { SourceProgress } from "./progress.js";
 import type { DeliveryOffer, Sender } from "./sender.js";
 import {
   boundaries,
-  filterSequenceOf,
   filtersAbove,
   NO_FILTERS,
   pendingRanges,
+  rangeAbove,
+  rangeOf,
   removedThrough,
   type SubscriptionRange,
 } from "./subscription-ranges.js";
@@ -40,9 +43,13 @@ export interface LiveOwner {
   knowsSubscriptions(): boolean;
 }
 
-const NONE_ADDED: ReadonlyMap<string, number> = new Map();
+/**
+ * A derived set of filters has a queue of its own. After this many messages for each filter without a change, it is
+ * built again, so that clients with equal filters share their queue and encoded packets.
+ */
+const SETTLED_MESSAGES = 4;
 
-export class LiveSource implements SubscriberSink {
+export class LiveSource implements SubscriberSink, RangeSource {
   /**
    * Counts the batches of messages sent for the client's non-shared subscriptions. Its shared subscriptions
    * watch this count, so that the two kinds take turns.
@@ -91,12 +98,19 @@ export class LiveSource implements SubscriberSink {
    * For each topic filter added while the client had a backlog, the stream position at which it was added.
    * The filter must not match older messages in the backlog. Only non-persistent sessions use this map.
    */
-  #addedAt = NONE_ADDED;
+  #addedAt: Map<string, number> | null = null;
   /**
    * The client's current topic filters apply to the messages after this stream position. If its persistent
    * session records a SUBSCRIBE or UNSUBSCRIBE at a later position, the filters are out of date.
    */
   #changedAt = 0;
+  /**
+   * Supplies the filters for each part of the stream. It is `null` while `#filters` will do, because they are not
+   * derived and apply to all messages that are still to be sent.
+   */
+  #filterCursor: FilterCursor | null = null;
+  /** The number of messages sent with derived filters since they last changed. */
+  #sentSinceChange = 0;
 
   constructor(options: DeliveryOptions, sender: Sender, owner: LiveOwner) {
     this.#options = options;
@@ -168,6 +182,7 @@ export class LiveSource implements SubscriberSink {
     }
     this.#isResumed = false;
     if (taken > 0) this.turns += 1;
+    if (this.#filterCursor !== null && filters.isDerived) this.#countTowardsRebuild(taken);
     if (this.#progress !== null && taken > 0) this.#progress.sentThrough = messages[taken - 1]?.position ?? 0;
     // Remember whether sending stopped because the client has too many unacknowledged messages. If so, there
     // is no point in retrying until there is room again. Being at that limit does not always stop sending,
@@ -259,49 +274,56 @@ export class LiveSource implements SubscriberSink {
     });
     this.#skippedThrough = removedThrough(subscriptions, sent);
     this.#stoppedAt = Math.max(state.through, this.#skippedThrough);
-    this.#noteChanges(subscriptions);
+    this.#changedAt = boundaries(subscriptions, 0).at(-1) ?? 0;
+    this.#filters = filtersAbove(subscriptions, this.#changedAt, this.#options.session.number);
     const way = this.#filterSequenceFrom(state.through);
-    // `way.filters` are the topic filters that applied at `way.after`, the position where the client resumes.
-    // If the subscriptions have not changed since, they are the current filters.
-    if (way.after >= this.#changedAt) this.#filters = way.filters;
-    if (way.filters.asked.length > 0) this.#subscribe(way);
+    if (way.filters.size > 0) this.#subscribe(way);
     return this.#progress;
   }
 
   /**
    * Switches to a persistent session's new topic filters, after its SUBSCRIBE or UNSUBSCRIBE was committed.
+   * `edited` names the filters that may have changed, or is `null` if any may have.
    */
-  changed({ subscriptions, live, sentThrough }: Session): void {
-    const first = this.#noteChanges(subscriptions);
-    if (first === undefined) return;
-    const running = this.#running;
-    if (running?.behind === false && first === this.#options.context.broker.head) {
-      running.change(this.#filters);
-      if (!running.behind) return;
-    }
-    const cursor = Math.max(live.through, this.sentThrough, Math.min(this.cursor, first));
-    this.#skippedThrough = Math.max(
-      this.#skippedThrough,
-      removedThrough(subscriptions, Math.max(cursor, sentThrough)),
+  changed(session: Session, edited: readonly string[] | null): void {
+    const names = new Set(
+      edited ?? [...this.#filters.asked, ...session.subscriptions].map((it) => it.filter),
     );
-    if (running !== null) this.#follow(running, cursor);
+    const byFilter = new Map(Array.from(names, (name) => [name, session.subscriptionsTo(name, "")]));
+    const first = this.#noteChanges(byFilter);
+    if (first === undefined) return;
+    if (first === this.#options.context.broker.head && this.#changeLive()) return;
+    const cursor = Math.max(session.live.through, this.sentThrough, Math.min(this.cursor, first));
+    const sent = Math.max(cursor, session.sentThrough);
+    for (const ranges of byFilter.values())
+      this.#skippedThrough = Math.max(this.#skippedThrough, removedThrough(ranges, sent));
+    if (this.#running !== null) this.#follow(this.#running, cursor);
     else if (!this.#isEnded) this.#subscribe(this.#filterSequenceFrom(cursor));
   }
 
   /**
-   * Replaces the topic filters of a non-persistent session. An added filter matches only messages published
-   * from now on. Unsent messages for a removed filter are dropped (MQTT 5.0, 3.10.4).
+   * Changes the topic filters of a non-persistent session. A filter without options in `changes` is removed. An
+   * added filter matches only messages published from now on. Unsent messages for a removed filter are dropped
+   * (MQTT 5.0, 3.10.4).
    */
-  set(filters: readonly Filter[]): void {
-    const before = this.#filters;
-    const running = this.#running;
-    this.#filters = new FilterSet(filters, this.#options.session.number);
-    if (filters.length === 0) this.close();
-    else if (running !== null) {
-      if (!running.behind) running.change(this.#filters);
-      this.#addedAt = running.behind ? this.#addedSince(before) : NONE_ADDED;
-      if (running.behind) this.#follow(running, running.cursor);
-    } else if (!this.#isEnded) this.#subscribe({ after: null, filters: this.#filters });
+  set(changes: ReadonlyMap<string, Filter | undefined>): void {
+    const { head } = this.#options.context.broker;
+    this.#addedAt ??= new Map();
+    for (const [name, filter] of changes) {
+      if (filter === undefined) this.#addedAt.delete(name);
+      else if (this.#filters.get(name) === undefined) this.#addedAt.set(name, head);
+    }
+    this.#applyChanges(changes);
+    if (this.#filters.size === 0) this.close();
+    else if (this.#running === null) {
+      if (this.#isEnded) return;
+      this.#subscribe({ after: null, filters: this.#filters });
+    } else {
+      if (!this.#changeLive() && this.#running !== null) this.#follow(this.#running, this.#running.cursor);
+      return;
+    }
+    this.#addedAt = null;
+    this.#filterCursor = null;
   }
 
   close(): void {
@@ -363,53 +385,103 @@ export class LiveSource implements SubscriberSink {
     this.#running = null;
   }
 
-  #filterSequenceFrom(after: number): FilterTimeline {
-    const timeline = filterSequenceOf(() => this.subscriptionRanges(), after, this.#options.session.number);
-    // The timeline usually starts with the current filters. If so, keep one object instead of two.
-    return timeline.filters.key === this.#filters.key ? { ...timeline, filters: this.#filters } : timeline;
+  /**
+   * Switches to the current filters for the messages published from now on. Returns false if the client is behind,
+   * or has just fallen behind, so that the change must be applied to its backlog too.
+   */
+  #changeLive(): boolean {
+    const running = this.#running;
+    if (running === null || running.behind) return false;
+    const head = Math.max(this.#changedAt, this.#options.context.broker.head);
+    const isDerived = this.#filters.isDerived;
+    // The topic broker can follow only one log of changes, and a backlog needs that of the cursor.
+    running.change(isDerived ? this.#ensureFilterCursor().above(head) : this.#filters);
+    if (running.behind) return false;
+    this.#addedAt = null;
+    if (isDerived) this.#filterCursor?.timelineFrom(head);
+    else this.#filterCursor = null;
+    return true;
   }
 
-  subscriptionRanges(): readonly SubscriptionRange[] {
-    const { session, context } = this.#options;
-    if (session.isPersistent) {
-      const { subscriptions = [], sentThrough = 0 } =
-        context.broker.state.sessions.byNumber(session.number) ?? {};
-      return pendingRanges(subscriptions, Math.max(sentThrough, this.sentThrough));
-    }
-    return this.#filters.asked.map((filter) => {
-      const since = this.#addedAt.get(filter.filter) ?? 0;
-      return { ...filter, share: "", since, until: Number.POSITIVE_INFINITY };
+  #countTowardsRebuild(messages: number): void {
+    this.#sentSinceChange += messages;
+    if (this.#sentSinceChange <= SETTLED_MESSAGES * this.#filters.size) return;
+    this.#sentSinceChange = 0;
+    this.#options.context.clock.soon(() => {
+      if (this.#running?.behind !== false || !this.#owner.knowsSubscriptions()) return;
+      this.#filters = new FilterSet(this.#filters.asked, this.#options.session.number);
+      this.#filterCursor = null;
+      this.#running.change(this.#filters);
     });
   }
 
-  /**
-   * Returns, for each of the client's topic filters, the stream position after which it matches messages. A
-   * filter that is not in the previous set, `before`, matches only messages published from now on.
-   */
-  #addedSince(before: FilterSet): ReadonlyMap<string, number> {
-    const { head } = this.#options.context.broker;
-    const known = new Set(before.asked.map(({ filter }) => filter));
-    const sinceOf = (filter: string): number => (known.has(filter) ? (this.#addedAt.get(filter) ?? 0) : head);
-    return new Map(this.#filters.asked.map(({ filter }) => [filter, sinceOf(filter)]));
+  #ensureFilterCursor(): FilterCursor {
+    this.#filterCursor ??= new FilterCursor(
+      this,
+      this.#options.session.number,
+      this.#filters,
+      this.#changedAt,
+    );
+    return this.#filterCursor;
+  }
+
+  #filterSequenceFrom(after: number): FilterTimeline {
+    const timeline = this.#ensureFilterCursor().timelineFrom(after);
+    if (timeline.filters.key !== this.#filters.key) return timeline;
+    if (timeline.changes.length === 0 && !this.#filters.isDerived) this.#filterCursor = null;
+    // The timeline usually starts with the current filters. If so, keep one object instead of two.
+    return { ...timeline, filters: this.#filters };
+  }
+
+  subscriptionRanges(): readonly SubscriptionRange[] {
+    if (this.#options.session.isPersistent) return this.#pending(({ subscriptions }) => subscriptions);
+    return this.#filters.asked.map((filter) => this.#localRange(filter));
+  }
+
+  rangesOf(name: string): readonly SubscriptionRange[] {
+    if (this.#options.session.isPersistent) return this.#pending((it) => it.subscriptionsTo(name, ""));
+    const filter = this.#filters.get(name);
+    return filter === undefined ? [] : [this.#localRange(filter)];
+  }
+
+  #pending(select: (session: Session) => readonly SubscriptionRange[]): readonly SubscriptionRange[] {
+    const session = this.#options.context.broker.state.sessions.byNumber(this.#options.session.number);
+    if (session === undefined) return [];
+    return pendingRanges(select(session), Math.max(session.sentThrough, this.sentThrough));
+  }
+
+  #localRange(options: Filter): SubscriptionRange {
+    return rangeOf(options, this.#addedAt?.get(options.filter) ?? 0, Number.POSITIVE_INFINITY);
+  }
+
+  #applyChanges(changes: ReadonlyMap<string, Filter | undefined>): void {
+    const filterCursor = this.#ensureFilterCursor();
+    this.#filters = this.#filters.with(changes, this.#options.session.number);
+    this.#sentSinceChange = 0;
+    for (const name of changes.keys()) filterCursor.changed(name);
   }
 
   /**
-   * Updates the client's topic filters to match the `subscriptions` of its persistent session. Returns the
-   * stream position after which the old filters no longer apply, or `undefined` if nothing has changed.
+   * Updates the client's topic filters, given its persistent session's subscriptions to those that may have
+   * changed. Returns the stream position after which the old filters no longer apply, or `undefined` if nothing
+   * has changed.
    *
    * Positions alone cannot reveal every change: two SUBSCRIBEs with no publish in between take effect at the
    * same position. So the filters are compared too.
    */
-  #noteChanges(subscriptions: Session["subscriptions"]): number | undefined {
-    const above = (position: number): FilterSet =>
-      filtersAbove(subscriptions, position, this.#options.session.number);
+  #noteChanges(byFilter: ReadonlyMap<string, readonly SubscriptionRange[]>): number | undefined {
     const knownAt = this.#changedAt;
-    const known = above(this.#changedAt);
-    const later = boundaries(subscriptions, knownAt);
-    const first = known.key === this.#filters.key ? later[0] : knownAt;
-    if (first === undefined) return undefined;
-    this.#changedAt = later.at(-1) ?? knownAt;
-    this.#filters = later.length === 0 ? known : above(this.#changedAt);
+    const later = boundaries([...byFilter.values()].flat(), knownAt);
+    const changedAt = later.at(-1) ?? knownAt;
+    const changes = new Map<string, Filter | undefined>();
+    let first = later[0];
+    for (const [name, ranges] of byFilter) {
+      if (!deliverAlike(rangeAbove(ranges, knownAt), this.#filters.get(name))) first = knownAt;
+      changes.set(name, rangeAbove(ranges, changedAt));
+    }
+    if (first === undefined && this.#filterCursor === null) return undefined;
+    this.#applyChanges(changes);
+    this.#changedAt = changedAt;
     return first;
   }
 }

@@ -17,6 +17,7 @@ import { isWildcard } from "../../../base/topic-names/topic-name.js";
 import type { SubscriptionOptions } from "../../../state-machine/command.js";
 import { clientNumberOf } from "../../../state-machine/effects.js";
 import type { StoredMessage } from "../../../state-machine/message.js";
+import { passOf } from "../../../state-machine/sessions/delivery-progress.js";
 import type { RetainedPass } from "../../../state-machine/sessions/session-view.js";
 import { type Filter, FilterSet, type Match } from "../../../topics/filter-set.js";
 import { currentSession, type DeliveryOptions, type Pump } from "./context.js";
@@ -27,6 +28,7 @@ import { deliveryQosOf } from "./publish-packet.js";
 import { ReplayReader } from "./replay-reader.js";
 import type { DeliveryOffer, Sender } from "./sender.js";
 import { stamped } from "./stamp.js";
+import { NO_FILTERS } from "./subscription-ranges.js";
 
 /**
  * The history that one SUBSCRIBE requested: the stored messages above the position `after` that match
@@ -98,6 +100,8 @@ export class RetainedSource {
   /** One entry for each SUBSCRIBE whose retained or past messages are not all sent yet, oldest first. */
   #passes: readonly Pass[] = EMPTY;
   #passBytes = 0;
+  /** The number of entries in `#passes` that asked for past messages. */
+  #replays = 0;
   #isClosed = false;
   #newestSource = 0;
   /** Whether sending is scheduled to continue in a later event loop turn. */
@@ -169,11 +173,14 @@ export class RetainedSource {
       this.#passes.length >= PASSES_MAX ? this.#passes.findLastIndex(({ history }) => history === null) : 0;
     const joined = newest > 0 ? this.#passes[newest] : undefined;
     if (joined !== undefined) this.#passes = this.#passes.toSpliced(newest, 1);
-    const filters = new FilterSet([...(joined?.filters.asked ?? []), ...wanted], this.#clientNumber);
+    const changes = new Map(wanted.map((it) => [it.filter, it]));
+    const filters = (joined?.filters ?? NO_FILTERS).with(changes, this.#clientNumber);
     const asOf = this.#options.context.broker.head;
     const pass: Pass = { asOf, filters, history: null, progress: null, plan: null, next: 0, cursor: 0 };
     this.#passes = append(this.#passes, pass);
-    this.#count(passBytesOf(filters) - (joined === undefined ? 0 : passBytesOf(joined.filters)));
+    this.#count(
+      passBytesOf(filters.footprint) - (joined === undefined ? 0 : passBytesOf(joined.filters.footprint)),
+    );
   }
 
   /**
@@ -184,16 +191,15 @@ export class RetainedSource {
     const asOf = this.#options.context.broker.head;
     const pass: Pass = { asOf, ...this.#partsOf(history), progress: null, plan: null, next: 0, cursor: 0 };
     this.#passes = append(this.#passes, pass);
-    this.#count(bytesOf(pass));
+    this.#countPass(pass, 1);
   }
 
   /**
-   * Cancels the history replay of every filter that is not in `filters`, after a non-persistent session has
+   * Cancels the history replay of every filter that is not in `names`, after a non-persistent session has
    * unsubscribed.
    */
-  keepHistoryOf(filters: readonly Filter[]): void {
-    if (this.#passes.every(({ history }) => history === null)) return;
-    const names = new Set(filters.map(({ filter }) => filter));
+  keepHistoryOf(names: ReadonlyMap<string, unknown>): void {
+    if (this.#replays === 0) return;
     this.#passes = this.#passes.filter((pass, index) => {
       this.#limitHistory(
         pass,
@@ -203,7 +209,7 @@ export class RetainedSource {
       // The exception is the request at the front of the queue, because work on it may already be scheduled.
       // It is removed later, when `pump` finds that it has nothing to send.
       const stays = index === 0 || pass.history?.subscriptions.length !== 0;
-      if (!stays) this.#count(-bytesOf(pass));
+      if (!stays) this.#countPass(pass, -1);
       return stays;
     });
   }
@@ -214,15 +220,12 @@ export class RetainedSource {
    * have sent some of the messages.
    */
   add(passes: readonly RetainedPass[], isResumed: boolean): void {
-    for (const pass of this.#passes) {
-      if (pass.history === null) continue;
-      const own = pass.progress?.source ?? 0;
-      const state = passes[firstIndex(passes, ({ source }) => source >= own)];
-      if (state?.source === own) this.#limitHistory(pass, state.subscriptions);
+    for (const pass of this.#replays === 0 ? EMPTY : this.#passes) {
+      const state = pass.history === null ? undefined : passOf(passes, pass.progress?.source ?? 0);
+      if (state !== undefined) this.#limitHistory(pass, state.subscriptions);
     }
-    for (const state of passes) {
+    for (const state of passes.slice(firstIndex(passes, ({ source }) => source > this.#newestSource))) {
       const { source, asOf, subscriptions, through, historyAfter } = state;
-      if (source <= this.#newestSource) continue;
       this.#newestSource = source;
       const resendsThrough = isResumed && historyAfter === undefined ? asOf : 0;
       const ordered = {
@@ -233,14 +236,16 @@ export class RetainedSource {
         quietThrough: resendsThrough,
         offlineAbove: asOf,
       };
-      const progress = this.#sender.exchanges.reporter.track(new SourceProgress(source, ordered));
+      const progress = new SourceProgress(source, ordered);
+      // A new pass is tracked only once it begins, because each report looks at every tracked pass.
+      if (isResumed) this.#sender.exchanges.reporter.track(progress);
       const parts =
         historyAfter === undefined
           ? { filters: new FilterSet(subscriptions, this.#clientNumber), history: null }
           : this.#partsOf({ after: historyAfter, subscriptions });
       const pass: Pass = { asOf, ...parts, progress, plan: null, next: 0, cursor: through };
       this.#passes = append(this.#passes, pass);
-      this.#count(bytesOf(pass));
+      this.#countPass(pass, 1);
     }
   }
 
@@ -271,6 +276,11 @@ export class RetainedSource {
     this.#releasePlan();
     this.#count(-this.#passBytes);
     this.#isClosed = true;
+  }
+
+  #countPass(pass: Pass, sign: 1 | -1): void {
+    if (pass.history !== null) this.#replays += sign;
+    this.#count(sign * bytesOf(pass));
   }
 
   #count(bytes: number): void {
@@ -422,7 +432,7 @@ export class RetainedSource {
 
   #finish(pass: Pass): void {
     this.#releasePlan();
-    this.#count(-bytesOf(pass));
+    this.#countPass(pass, -1);
     pass.cursor = pass.asOf;
     this.#passes = dropFirst(this.#passes);
     if (pass.progress === null) return;
@@ -454,12 +464,13 @@ export class RetainedSource {
         return;
       }
       pass.plan = plan;
+      if (pass.progress !== null) this.#sender.exchanges.reporter.track(pass.progress);
       if (!isAtOnce) this.#delivery.pump();
     };
     const { scheduler } = this.#options.context.clock;
     // If the SUBSCRIBE had many filters, look up its retained messages in a later event loop turn. Handling
     // the packet has already taken a long time.
-    if (pass.filters.asked.length > STEPS_MIN) scheduler.later(make, this.#options.access.identity);
+    if (pass.filters.size > STEPS_MIN) scheduler.later(make, this.#options.access.identity);
     else scheduler.run(make, this.#options.access.identity);
     isAtOnce = false;
   }
@@ -477,7 +488,7 @@ export class RetainedSource {
     const inOrder = messages
       .filter(({ position }) => isAhead(position))
       .sort((a, b) => a.position - b.position);
-    const state = currentSession(this.#options)?.passes.find(({ source }) => source === progress?.source);
+    const state = passOf(currentSession(this.#options)?.passes ?? EMPTY, progress?.source ?? 0);
     return new PassPlan(filters, inOrder, state?.gone.filter(isAhead) ?? []);
   }
 
@@ -496,7 +507,7 @@ export class RetainedSource {
 }
 
 function bytesOf({ filters, history }: Pass): number {
-  return passBytesOf(filters) + (history === null ? 0 : passBytesOf(history.filters));
+  return passBytesOf(filters.footprint) + (history === null ? 0 : passBytesOf(history.filters.footprint));
 }
 
 function nothingAt(qos: Match["qos"]): Pick<DeliveryOffer, "message" | "match"> {

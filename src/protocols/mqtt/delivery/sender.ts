@@ -12,6 +12,7 @@ import { RECORDED_EXPIRING_SINCE } from "../../../state-machine/cluster-version.
 import type { OpenExchange } from "../../../state-machine/command.js";
 import type { DropReason } from "../../../state-machine/drops.js";
 import type { StoredMessage } from "../../../state-machine/message.js";
+import { partsOf } from "../../../topics/filter.js";
 import type { FilterSet, Match } from "../../../topics/filter-set.js";
 import type { DeliveryBatch } from "../../../topics/subscriber.js";
 import type { DeliveryOptions } from "./context.js";
@@ -265,15 +266,17 @@ export class Sender {
       (this.#readable?.filters === filters && this.#readable.permissions === permissions)
     )
       return true;
-    if (
-      !permissions.mayReadAll(
-        filters.filters.map(({ filter }) => filter),
-        filters.except,
-      )
-    )
-      return false;
+    if (!permissions.mayReadAll(this.#unchecked(filters, permissions), filters.except)) return false;
     this.#readable = { filters, permissions };
     return true;
+  }
+
+  /** Returns the filters that the last successful check of permissions did not cover. */
+  #unchecked(filters: FilterSet, permissions: Permissions): readonly string[] {
+    const checked = this.#readable?.permissions === permissions ? this.#readable.filters : null;
+    const edits = checked?.except === filters.except ? filters.editsSince(checked) : null;
+    if (edits === null) return filters.filters.map(({ filter }) => filter);
+    return edits.flatMap(({ filter }) => (filter === undefined ? [] : partsOf(filter)));
   }
 
   /** Returns why a message must not be sent, or `null` if it may be. */

@@ -10,7 +10,8 @@ import { STORED_GROUPS_SINCE } from "../../../state-machine/cluster-version.js";
 import { originalOf } from "../../../state-machine/dead-letters/letter-format.js";
 import { itemsBeyond, type SharedItem } from "../../../state-machine/effects.js";
 import type { StoredMessage } from "../../../state-machine/message.js";
-import type { Session } from "../../../state-machine/sessions/session-view.js";
+import type { Session, SessionSubscription } from "../../../state-machine/sessions/session-view.js";
+import type { SubscriptionEdit } from "../../../state-machine/sessions/subscription-table.js";
 import type { Match } from "../../../topics/filter-set.js";
 import { currentSession, type DeliveryOptions, type Pump } from "./context.js";
 import type { LiveSource } from "./live-source.js";
@@ -55,6 +56,8 @@ export class SharedSource {
   readonly #delivery: Pump;
   readonly #windows: SharedSubscriptionWindows;
   readonly #subscriptions = new Map<number, SharedSubscriptionState>();
+  /** The ids of the shared subscriptions that the client has left, until their state here is discarded. */
+  readonly #left = new Set<number>();
   /** The shared subscriptions that have waiting messages, in round-robin order. */
   #queue: SharedSubscriptionState[] = [];
   /** The total number of waiting messages in all of the client's shared subscriptions. */
@@ -98,7 +101,7 @@ export class SharedSource {
       this.#sender.exchanges.reporter.progressOf(source).persistedAt(position) !== undefined;
     const early = this.#queue.flatMap(({ waiting }) => waiting);
     for (const share of this.#queue) this.#keep(share, []);
-    this.changed(session);
+    this.changed(session, null);
     for (const { source } of shared.filter(({ received }) => received)) {
       this.#windows.of(source).given();
       this.#windows.of(source).sent();
@@ -112,19 +115,29 @@ export class SharedSource {
    * Updates the client's shared subscriptions after SUBSCRIBE or UNSUBSCRIBE. If the client left one, that
    * subscription's unsent QoS 0 messages are dropped. From cluster version 6 on, its other unsent messages
    * are handed back to the cluster for another subscriber.
+   *
+   * `edits` names the subscriptions that may have changed, or is `null` if any may have.
    */
-  changed(session: Session): void {
+  changed(session: Session, edits: readonly SubscriptionEdit[] | null): void {
     const { reporter } = this.#sender.exchanges;
-    this.#learnTerms(session);
-    const sources = new Set(session.subscriptions.map(({ source }) => source));
-    for (const share of this.#queue) if (!sources.has(share.source)) this.#leave(share);
-    for (const { source } of [...this.#queue, ...session.memberships]) sources.add(source);
-    for (const source of this.#subscriptions.keys())
-      if (!sources.has(source)) this.#subscriptions.delete(source);
-    this.#windows.keepOnly(sources);
+    for (const { source } of edits ?? [...this.#subscriptions.values(), ...session.memberships]) {
+      if (source === 0) continue;
+      this.#left.add(source);
+      this.#windows.activate(source);
+    }
+    const current = edits?.map(({ filter, share }) => session.activeSubscription(filter, share));
+    for (const subscription of current ?? session.subscriptions) this.#learnTerms(subscription);
+    for (const source of this.#left) {
+      const share = this.#subscriptions.get(source);
+      if (share !== undefined && share.waiting.length > 0) this.#leave(share);
+      if (share?.waiting.length || session.membershipOf(source) !== undefined) continue;
+      this.#left.delete(source);
+      this.#subscriptions.delete(source);
+      this.#windows.forget(source);
+    }
     // Tell the cluster promptly how many shared-subscription messages this client can take. Until then, a new
     // subscriber is assigned only one.
-    if (this.#windows.areInForce && session.memberships.length > 0) reporter.soon();
+    if (this.#windows.areInForce && session.membershipCount > 0) reporter.soon();
   }
 
   add(items: readonly SharedItem[], ownTurns: number): void {
@@ -135,10 +148,11 @@ export class SharedSource {
       }
       // A message can be committed together with the SUBSCRIBE, and so arrive before this object knows the
       // subscription. Load the subscription's options from the replicated session in that case.
-      if (!this.#subscriptions.has(item.source)) this.#learnTerms(currentSession(this.#options));
+      if (!this.#subscriptions.has(item.source)) this.#lookUpTerms(item.source);
       const share = this.#subscriptionOf(item.source);
       if (share.waiting.length === 0) this.#enqueue(share, ownTurns);
       if (isTracked(item)) share.window.given();
+      this.#windows.activate(item.source);
       share.waiting.push(item);
       this.#count += 1;
     }
@@ -312,8 +326,8 @@ export class SharedSource {
    */
   #returned(share: SharedSubscriptionState): void {
     const { source, waiting } = share;
-    const shared = currentSession(this.#options)?.shared ?? [];
-    const held = new Set(shared.filter((item) => item.source === source).map(({ position }) => position));
+    const items = currentSession(this.#options)?.membershipOf(source)?.items() ?? [];
+    const held = new Set(Array.from(items, ({ position }) => position));
     const lastOf = new Map(waiting.map((item) => [item.position, item]));
     const stays = (item: SharedItem): boolean =>
       held.has(item.position) && lastOf.get(item.position) === item;
@@ -373,12 +387,20 @@ export class SharedSource {
     return share;
   }
 
-  #learnTerms(session: Session | undefined): void {
-    for (const { share, source, retainAsPublished, subscriptionId } of session?.subscriptions ?? []) {
-      if (share === "") continue;
-      const subscriptionIds = subscriptionId === 0 ? [] : [subscriptionId];
-      this.#subscriptionOf(source).terms = { retainAsPublished, subscriptionIds };
-    }
+  #learnTerms(subscription: SessionSubscription | undefined): void {
+    if (subscription === undefined || subscription.source === 0) return;
+    const { source, retainAsPublished, subscriptionId } = subscription;
+    const subscriptionIds = subscriptionId === 0 ? [] : [subscriptionId];
+    this.#subscriptionOf(source).terms = { retainAsPublished, subscriptionIds };
+    this.#left.delete(source);
+    this.#windows.activate(source);
+  }
+
+  #lookUpTerms(source: number): void {
+    const group = this.#options.context.broker.state.shares.byNumber.get(source);
+    this.#left.add(source);
+    if (group !== undefined)
+      this.#learnTerms(currentSession(this.#options)?.activeSubscription(group.filter, group.share));
   }
 
   /**

@@ -154,6 +154,11 @@ export class SharedSubscriptionWindows {
    * cluster has taken them back.
    */
   readonly #returning = new Map<number, () => void>();
+  /**
+   * The shared subscriptions whose window may have to be adjusted or reported. The others are idle and known to
+   * the cluster, and a client may have so many of those that a report must not look at them.
+   */
+  readonly #active = new Set<number>();
   #reported = NONE;
   #isClosed = false;
 
@@ -179,25 +184,30 @@ export class SharedSubscriptionWindows {
     return window;
   }
 
+  /** Has the next report check the window of the shared subscription `source`. */
+  activate(source: number): void {
+    this.#active.add(source);
+  }
+
   /**
    * Records that the client has finished a message of the shared subscription `source`. Returns true if the
    * cluster should be told at once. That includes a client on trial, which gets nothing until it is known to be idle.
    */
   done(source: number): boolean {
     const window = this.of(source);
-    return window.done() || (window.isIdle && this.#isOnTrial);
+    this.activate(source);
+    return window.done() || (window.isIdle && this.#isOnTrial(source));
   }
 
-  get #isOnTrial(): boolean {
-    return currentSession(this.#options)?.memberships.some(({ isOnTrial }) => isOnTrial) === true;
+  #isOnTrial(source: number): boolean {
+    const session = currentSession(this.#options);
+    const member = session?.membershipOf(source);
+    return member !== undefined && session?.siblingsOf(member).some(({ isOnTrial }) => isOnTrial) === true;
   }
 
-  /**
-   * Discards the flow control state of the shared subscriptions that the client has left. `sources` holds the
-   * ids of those to keep.
-   */
-  keepOnly(sources: ReadonlySet<number>): void {
-    for (const source of this.#bySource.keys()) if (!sources.has(source)) this.#bySource.delete(source);
+  /** Discards the flow control state of a shared subscription that the client has left. */
+  forget(source: number): void {
+    this.#bySource.delete(source);
   }
 
   /**
@@ -227,20 +237,28 @@ export class SharedSubscriptionWindows {
    */
   report(open: ReadonlyMap<number, readonly OpenExchange[]>): SessionProgress[] {
     const entries: SessionProgress[] = [];
-    const memberships = currentSession(this.#options)?.memberships ?? [];
+    const session = currentSession(this.#options);
     this.#reported = this.#returning.size === 0 ? NONE : [...this.#returning.keys()];
     const leaving =
-      this.#isClosed && this.areInForce ? memberships.map(({ source }) => source) : this.#reported;
+      this.#isClosed && this.areInForce
+        ? (session?.memberships ?? []).map(({ source }) => source)
+        : this.#reported;
     for (const source of leaving) {
       const begun = (open.get(source) ?? []).map(({ position }) => position);
       entries.push({ ...this.#entry(source, 0), begun });
     }
     if (this.#isClosed) return entries;
-    for (const membership of memberships) {
-      const { source } = membership;
+    for (const source of this.#active) {
+      const membership = session?.membershipOf(source);
+      if (membership === undefined) {
+        this.#active.delete(source);
+        continue;
+      }
       const window = this.of(source);
       window.beforeReport(this.#sizeMaxOf(source));
-      if (this.areInForce && !this.#returning.has(source) && differs(membership, window))
+      if (!differs(membership, window)) {
+        if (window.isIdle && window.size <= SIZE_MAX) this.#active.delete(source);
+      } else if (this.areInForce && !this.#returning.has(source))
         entries.push(this.#entry(source, window.size));
     }
     return entries;
@@ -259,6 +277,7 @@ export class SharedSubscriptionWindows {
     for (const source of reported) {
       const then = this.#returning.get(source);
       this.#returning.delete(source);
+      this.activate(source);
       then?.();
     }
     return reported.length > 0;

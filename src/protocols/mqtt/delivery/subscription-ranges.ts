@@ -40,7 +40,7 @@ export function pendingRanges(
       goesOnAt.set(filter, since);
       return [it];
     }
-    return since < sentThrough ? [cutAt(it, Math.min(until, sentThrough))] : [];
+    return since < sentThrough ? [rangeOf(it, since, Math.min(until, sentThrough))] : [];
   });
 }
 
@@ -85,6 +85,14 @@ export function filtersAbove(
   return inForce.length === 0 ? NO_FILTERS : new FilterSet(inForce, session);
 }
 
+/** Returns the subscription that covers the message at `position + 1`, among those to one filter. */
+export function rangeAbove(
+  subscriptions: readonly SubscriptionRange[],
+  position: number,
+): SubscriptionRange | undefined {
+  return subscriptions.findLast((it) => isInForce(it, position));
+}
+
 function isActive({ until }: SubscriptionRange): boolean {
   return until === Number.POSITIVE_INFINITY;
 }
@@ -98,7 +106,8 @@ function isInForce({ share, since, until }: SubscriptionRange, position: number)
  * against the filters in effect when it was published. The timeline starts after message number `after`, or
  * at the next SUBSCRIBE if the session had no subscription then.
  *
- * The later sets of filters are built on demand, because together they could hold millions of entries.
+ * The later sets of filters are built on demand, because together they could hold millions of entries. Unlike
+ * `FilterCursor`, this lists every change and gives sets that subscribers can share, as latest-value delivery needs.
  */
 export function filterSequenceOf(
   subscriptions: () => readonly SubscriptionRange[],
@@ -135,20 +144,18 @@ class LaterChange implements FilterChange {
 }
 
 /**
- * Returns a copy of a subscription that covers only the messages up to sequence number `until`. The fields
- * are copied by name, because in the replicated state they are getters, which a spread would miss.
+ * Returns a non-shared subscription that covers the messages after `since` and up to `until`. The options are
+ * copied by name, because in the replicated state they are getters, which a spread would miss.
  */
-function cutAt(it: SubscriptionRange, until: number): SubscriptionRange {
+export function rangeOf(options: Filter, since: number, until: number): SubscriptionRange {
   const {
     filter,
-    share,
     qos,
     noLocal = false,
     retainAsPublished = false,
     subscriptionId = 0,
-    since,
     within,
     except,
-  } = it;
-  return { filter, share, qos, noLocal, retainAsPublished, subscriptionId, since, until, within, except };
+  } = options;
+  return { filter, share: "", qos, noLocal, retainAsPublished, subscriptionId, since, until, within, except };
 }

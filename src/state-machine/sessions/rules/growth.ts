@@ -16,7 +16,6 @@ import type { SessionState } from "../session-state.js";
 import { willBytesOf } from "../sessions.js";
 import { areSameTerms } from "../subscription.js";
 import { willPublishOf } from "./session-lifecycle.js";
-import { subscriptionKeyOf } from "./subscription-commands.js";
 
 /**
  * A client may repeat its existing subscriptions even on a node that is out of memory, as long as that takes
@@ -131,15 +130,12 @@ function checkSubscribe(state: State, command: SubscribeCommand, needs: Needs): 
   // Restrict the topic filters to what the user may read before estimating their memory. Even a filter as
   // short as `#` is stored with a copy of every permitted filter that it covers.
   const asked = command.subscriptions.map((options) => permissions.narrow(options));
-  const standing = new Map(
-    session.subscriptions.filter((it) => it.stands).map((it) => [subscriptionKeyOf(it.filter, it.share), it]),
-  );
   // Count memory only for new and changed subscriptions, because many clients repeat the same ones on every
   // connection. Changing a subscription's options takes memory too: the old options are kept until the
   // messages published before the change have been delivered.
-  const added = asked.filter(({ filter, share }) => !standing.has(subscriptionKeyOf(filter, share)));
+  const added = asked.filter(({ filter, share }) => session.activeSubscription(filter, share) === undefined);
   const changed = asked.filter((options) => {
-    const present = standing.get(subscriptionKeyOf(options.filter, options.share));
+    const present = session.activeSubscription(options.filter, options.share);
     return present !== undefined && !areSameTerms(present, options);
   });
   const shares = added.filter(

@@ -22,6 +22,7 @@ import type {
   ReleaseCommand,
   SessionProgress,
 } from "../commands.js";
+import { passOf } from "../delivery-progress.js";
 import { CHANGED_PROGRESS, CHANGED_SESSION, ownedWill, type SessionState } from "../session-state.js";
 import { willBytesOf } from "../sessions.js";
 import { ensureNode } from "./node-commands.js";
@@ -297,7 +298,7 @@ function takeLive(state: State, session: SessionState, entry: SessionProgress): 
  * false if `entry` does not belong to any such unfinished delivery of the session.
  */
 function takePass(state: State, session: SessionState, entry: SessionProgress): boolean {
-  const pass = session.passes.find(({ source }) => source === entry.source);
+  const pass = passOf(session.passes, entry.source);
   if (pass === undefined) return false;
   pass.take({ ...entry, inflightThrough: entry.inflight?.through ?? 0 });
   if (pass.through >= pass.asOf) state.passes.finish(session, pass);

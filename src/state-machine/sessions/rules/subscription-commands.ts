@@ -19,8 +19,9 @@ import { type CommandResult, DISPLACED, type EffectList, UPGRADE_PENDING } from 
 import { connectedSession, type State } from "../../state.js";
 import type { SubscribeCommand, SubscriptionOptions, UnsubscribeCommand } from "../commands.js";
 import { PassProgress } from "../delivery-progress.js";
-import { CHANGED_PROGRESS, CHANGED_SESSION, type SessionState } from "../session-state.js";
+import { CHANGED_PROGRESS, type SessionState } from "../session-state.js";
 import { areSameTerms, StoredSubscription, termsOf } from "../subscription.js";
+import type { SubscriptionTable } from "../subscription-table.js";
 
 type Subscribed = Extract<CommandResult, { kind: "subscribed" }>["subscriptions"][number];
 
@@ -80,7 +81,7 @@ export function applyUnsubscribe(
  * read now. Returns whether any subscription lost access to a topic.
  */
 export function restrictToPermissions(state: State, session: SessionState): boolean {
-  if (session.subscriptions.length + session.memberships.length === 0) return false;
+  if (session.subscriptionCount + session.membershipCount === 0) return false;
   const permissions = state.access.permissionsOf(session.identity, session.clientId);
   const unfit = session.subscriptions.filter((it) => it.stands && !fits(state, session, it, permissions));
   const hadShare =
@@ -116,20 +117,10 @@ function fits(
  * kept until the messages published before its removal have been delivered.
  */
 export function forgetPassed(state: State, session: SessionState): void {
-  if (!session.subscriptions.some(hasEnded)) return;
-  const kept = neededAfter(session.live.through, session.subscriptions);
-  if (kept.length === session.subscriptions.length) return;
-  state.sessions.setSubscriptions(session, kept);
-  state.sessions.touch(session, CHANGED_SESSION);
-}
-
-function hasEnded({ end }: StoredSubscription): boolean {
-  return end !== 0;
-}
-
-/** Returns the subscriptions that can match a message after the position `through`. */
-function neededAfter(through: number, subscriptions: readonly StoredSubscription[]): StoredSubscription[] {
-  return subscriptions.filter(({ end }) => end === 0 || end > through);
+  const size = session.subscriptionCount;
+  if (session.activeCount === size) return;
+  const table = session.subscriptionTable();
+  if (table.forgetThrough(session.live.through)) state.sessions.setSubscriptions(session, table, size);
 }
 
 /** Collects and applies the changes that one command makes to a session's subscriptions. */
@@ -138,25 +129,17 @@ class SubscriptionChange {
   readonly #session: SessionState;
   readonly #head: number;
   readonly #pastAfter: number | undefined;
-  readonly #records: StoredSubscription[];
-  /**
-   * The subscriptions to remove from the session's list (`#records`), all at once when the command finishes.
-   * Removing them one by one would take seconds for an UNSUBSCRIBE with very many filters.
-   */
-  readonly #dropped = new Set<StoredSubscription>();
-  /**
-   * Where in the session's subscription list (`#records`) to continue looking for an entry to drop when the
-   * list is full. Only leftover entries of cancelled QoS 0 subscriptions can be dropped. One SUBSCRIBE may
-   * need to drop many, and this index avoids rescanning the list each time.
-   */
-  #droppableFrom = 0;
-  readonly #standing = new Map<string, StoredSubscription>();
+  readonly #table: SubscriptionTable;
+  readonly #sizeBefore: number;
   readonly #stoodBefore: number;
   /**
-   * The number of QoS 0 subscriptions that the client has removed or replaced, and that are kept only to
-   * deliver earlier messages. QoS 0 guarantees no delivery, so they can be dropped when space is needed.
+   * Yields the QoS 0 subscriptions that the client has removed or replaced, and that are kept only to deliver
+   * earlier messages. QoS 0 guarantees no delivery, so they are dropped when the session is full. One SUBSCRIBE
+   * may need to drop many, and keeping the iterator avoids rescanning the table each time.
    */
-  #droppable = 0;
+  #droppable: Iterator<StoredSubscription, undefined> | null = null;
+  /** The subscriptions that `narrow` restricts for earlier messages too, each with its replacement. */
+  readonly #restricted = new Map<StoredSubscription, StoredSubscription>();
   #isChanged = false;
   /**
    * The bytes that the session uses to store which parts of its topic filters the client may read. For
@@ -196,22 +179,16 @@ class SubscriptionChange {
     this.#max = isFirst ? limits.subscriptionsPerConnectionMax : limits.subscriptionsPerSessionMax;
     this.#recordsMax = 2 * this.#max;
     this.#head = state.head;
-    this.#records = [...session.subscriptions];
-    for (const record of this.#records) {
-      if (record.stands) this.#standing.set(subscriptionKeyOf(record.filter, record.share), record);
-      else if (record.qos === 0) this.#droppable += 1;
-    }
-    this.#narrowedBytes =
-      narrowedBytes(this.#records) + narrowedBytes(session.passes.flatMap((it) => it.subscriptions));
-    this.#stoodBefore = this.#standing.size;
-    this.#waiting = session.passes.reduce(
-      (sum, { subscriptions }) => sum + Math.max(1, subscriptions.length),
-      0,
-    );
+    this.#table = session.subscriptionTable();
+    this.#sizeBefore = this.#table.size;
+    this.#stoodBefore = this.#table.activeCount;
+    const passes = state.passes.totalsOf(session);
+    this.#narrowedBytes = this.#table.narrowedBytes + passes.narrowedBytes;
+    this.#waiting = passes.subscriptions;
   }
 
   subscribe(options: SubscriptionOptions): Subscribed {
-    const present = this.#standing.get(subscriptionKeyOf(options.filter, options.share));
+    const present = this.#table.active(options.filter, options.share);
     const existed = present !== undefined;
     const refused = this.#whyNot(options, present);
     if (refused !== null) return { existed, refused };
@@ -223,12 +200,11 @@ class SubscriptionChange {
   }
 
   unsubscribe(filter: string, share: string): boolean {
-    const present = this.#standing.get(subscriptionKeyOf(filter, share));
+    const present = this.#table.active(filter, share);
     if (present === undefined) return false;
-    this.#standing.delete(subscriptionKeyOf(filter, share));
     if (share !== "") {
       this.#state.shares.leave(this.#session, filter, share);
-      this.#dropped.add(present);
+      this.#table.delete(present);
       this.#isChanged = true;
       this.#noteHistory("changedThrough");
     } else this.#end(present);
@@ -250,7 +226,8 @@ class SubscriptionChange {
     else {
       const { except } = present;
       const within = present.within?.filter((part) => permissions.mayReadAll([part], except)) ?? [];
-      present.terms = termsOf({ ...options, within, except }, 0);
+      const terms = termsOf({ ...options, within, except }, 0);
+      this.#restricted.set(present, new StoredSubscription(present.filter, terms, present.since));
       this.#noteHistory("changedThrough");
     }
   }
@@ -265,7 +242,7 @@ class SubscriptionChange {
     this.#isChanged = true;
     if (present.within === undefined) {
       this.#state.shares.leave(this.#session, filter, share);
-      present.terms = termsOf({ ...terms, within: [] }, 0);
+      this.#table.setTerms(present, termsOf({ ...terms, within: [] }, 0));
     } else this.#share({ ...terms, filter, within: undefined }, present);
   }
 
@@ -275,19 +252,18 @@ class SubscriptionChange {
     const { live } = session;
     if (this.#asking.size > 0) this.#addPass();
     if (!this.#isChanged) return;
-    const isFirst = session.subscriptions.length === 0 && live.received.length === 0;
+    const isFirst = this.#sizeBefore === 0 && live.received.length === 0;
     if (isFirst && session.isPersistent) {
       // Mark all messages published so far as delivered to this session. It had no subscriptions until now,
       // so none of them is meant for it.
       live.take({ through: this.#head, received: [], done: [] });
       sessions.touch(session, CHANGED_PROGRESS);
     }
-    sessions.countSubscriptions(this.#standing.size - this.#stoodBefore);
-    sessions.setSubscriptions(
-      session,
-      this.#records.filter((it) => it.until > live.through && !this.#dropped.has(it)),
-    );
-    sessions.touch(session, CHANGED_SESSION);
+    const table = this.#table;
+    if (this.#restricted.size > 0) table.replace(this.#restricted);
+    table.forgetThrough(live.through);
+    sessions.countSubscriptions(table.activeCount - this.#stoodBefore);
+    sessions.setSubscriptions(session, table, this.#sizeBefore);
   }
 
   #whyNot(options: SubscriptionOptions, present: StoredSubscription | undefined): ErrorCode | null {
@@ -339,26 +315,19 @@ class SubscriptionChange {
     return true;
   }
 
-  get #size(): number {
-    return this.#records.length - this.#dropped.size;
-  }
-
   get #hasPlace(): boolean {
-    return this.#size - this.#droppable < this.#recordsMax;
+    return this.#table.size - this.#table.endedAtQos0 < this.#recordsMax;
   }
 
   #isFull(): boolean {
     const { sessions, subscriptionsMax } = this.#state;
-    const all = sessions.subscriptions + this.#standing.size - this.#stoodBefore;
-    return this.#standing.size >= this.#max || !this.#hasPlace || all >= subscriptionsMax;
+    const all = sessions.subscriptions + this.#table.activeCount - this.#stoodBefore;
+    return this.#table.activeCount >= this.#max || !this.#hasPlace || all >= subscriptionsMax;
   }
 
   #add(options: SubscriptionOptions, source: number): void {
-    const { filter, share } = options;
-    if (this.#size >= this.#recordsMax) this.#dropOldestEnded();
-    const record = new StoredSubscription(filter, termsOf(options, source), this.#head);
-    this.#records.push(record);
-    this.#standing.set(subscriptionKeyOf(filter, share), record);
+    if (this.#table.size >= this.#recordsMax) this.#dropOldestEnded();
+    this.#table.add(new StoredSubscription(options.filter, termsOf(options, source), this.#head));
     this.#isChanged = true;
   }
 
@@ -368,7 +337,7 @@ class SubscriptionChange {
   #replace(present: StoredSubscription, options: SubscriptionOptions): void {
     this.#isChanged = true;
     if (areSameTerms(present, options)) {
-      present.terms = termsOf(options, 0);
+      this.#table.setTerms(present, termsOf(options, 0));
       return;
     }
     this.#end(present);
@@ -378,10 +347,10 @@ class SubscriptionChange {
   #end(present: StoredSubscription): void {
     this.#isChanged = true;
     this.#noteHistory("changedThrough");
-    if (present.since >= this.#head) this.#dropped.add(present);
+    if (present.since >= this.#head) this.#table.delete(present);
     else {
-      present.end = this.#head;
-      if (present.qos === 0) [this.#droppable, this.#droppableFrom] = [this.#droppable + 1, 0];
+      this.#table.end(present, this.#head);
+      if (present.qos === 0) this.#droppable = null;
     }
   }
 
@@ -390,19 +359,15 @@ class SubscriptionChange {
    * or replaced. It was kept only to deliver earlier messages.
    */
   #dropOldestEnded(): void {
-    for (; this.#droppableFrom < this.#records.length; this.#droppableFrom += 1) {
-      const record = this.#records[this.#droppableFrom];
-      if (record === undefined || record.stands || record.qos !== 0 || this.#dropped.has(record)) continue;
-      this.#dropped.add(record);
-      this.#droppable -= 1;
-      return;
-    }
+    this.#droppable ??= this.#table.droppable();
+    const { value: oldest } = this.#droppable.next();
+    if (oldest !== undefined) this.#table.delete(oldest);
   }
 
   #share(options: SubscriptionOptions, present: StoredSubscription | undefined): void {
     const source = this.#state.shares.join(this.#session, options);
     if (present === undefined) this.#add(options, source);
-    else present.terms = termsOf(options, source);
+    else this.#table.setTerms(present, termsOf(options, source));
     this.#isChanged = true;
   }
 
@@ -439,8 +404,4 @@ class SubscriptionChange {
     this.#session[field] = this.#head;
     this.#state.sessions.touch(this.#session, CHANGED_PROGRESS);
   }
-}
-
-export function subscriptionKeyOf(filter: string, share: string): string {
-  return `${share}/${filter}`;
 }

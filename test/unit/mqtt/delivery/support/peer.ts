@@ -156,7 +156,8 @@ export class Peer {
     }
     for (const each of own) this.#filters.set(each.filter, each);
     this.delivery.setFilters(
-      [...this.#filters.values()],
+      this.#filters,
+      own.map(({ filter }) => filter),
       own.filter((each) => each.retainHandling !== 2),
     );
   }
@@ -169,7 +170,7 @@ export class Peer {
       return;
     }
     this.#filters.delete(filter);
-    this.delivery.setFilters([...this.#filters.values()], []);
+    this.delivery.setFilters(this.#filters, [filter], []);
   }
 
   /** Runs deferred tasks so that pending packets are sent, and returns the received packets as text. */

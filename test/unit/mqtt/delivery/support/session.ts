@@ -1,6 +1,6 @@
 /** Hand-built sessions and subscriptions, in the form that the state machine exposes. */
-import { OPEN_IDENTITY } from "../../../../../src/base/access/model.js";
 import type { SubscriptionOptions } from "../../../../../src/state-machine/command.js";
+import { SessionState } from "../../../../../src/state-machine/sessions/session-state.js";
 import type { Session, SessionSubscription } from "../../../../../src/state-machine/sessions/session-view.js";
 
 /** A subscription with the options that matter to a test. */
@@ -20,34 +20,6 @@ export function standing(
 
 /** A persistent session that has just been opened on this node. */
 export function keptSession(more: Partial<Session> = {}): Session {
-  return {
-    number: 7,
-    identity: OPEN_IDENTITY,
-    clientId: "c",
-    epoch: 1,
-    owner: { node: "1", incarnation: 1 },
-    expirySeconds: 3600,
-    endsAtMs: 0,
-    createdAtMs: 0,
-    sinceMs: 0,
-    will: null,
-    isPersistent: true,
-    subscriptions: [],
-    live: { through: 0, inflightThrough: 0, done: [], received: [] },
-    passes: [],
-    shared: [],
-    memberships: [],
-    inflight: [],
-    openedAt: 0,
-    closedAt: 0,
-    sentThrough: 0,
-    lacksExpiry: false,
-    startedAt: 0,
-    changedThrough: 0,
-    retainedThrough: 0,
-    replayedThrough: 0,
-    drops: [],
-    incoming: new Set(),
-    ...more,
-  };
+  const opened = { epoch: 1, owner: { node: "1", incarnation: 1 }, expirySeconds: 3600, inflight: [] };
+  return Object.assign(new SessionState(7, "c", true, 0, 0), opened, more);
 }
