@@ -60,16 +60,13 @@ export class SubscriberCatchUp implements PageSource {
    * subscribers never wait for replays.
    */
   readonly timer: FlushTimer;
+  endedAtMost = 0;
   readonly #clock: Clock;
   readonly #runnable = new Set<LaggingSubscriber>();
   /** The subscribers that are waiting because too many reads are in flight. */
   readonly #blocked = new Set<LaggingSubscriber>();
   /** Whether the next round of deliveries to lagging subscribers is already queued in the scheduler. */
   #isQueued = false;
-  readonly #flusher: Flusher;
-  /** The value of `topics.departures` for which `#endedAtMost` was taken. */
-  #departures = -1;
-  #endedAtMost = 0;
   #readsInFlight = 0;
   #bytesInFlight = 0;
   /** The size of the pages that have been read, and that wait for their subscribers' turn. */
@@ -80,7 +77,6 @@ export class SubscriberCatchUp implements PageSource {
     this.topics = topics;
     this.limits = limits;
     this.#clock = clock;
-    this.#flusher = flusher;
     this.budget = new RecentBatches(limits.recentBatchBytesMax * PAGES_RATIO);
     this.selections = new BoundedCaches(flusher.shares.cacheBytes);
     const turn = (): void => {
@@ -130,14 +126,6 @@ export class SubscriberCatchUp implements PageSource {
   readerOf(broker: TopicBroker): PageReader {
     broker.pages ??= new PageReader(this, broker.filters, broker.cache);
     return broker.pages;
-  }
-
-  get endedAtMost(): number {
-    if (this.#departures !== this.topics.departures) {
-      this.#departures = this.topics.departures;
-      this.#endedAtMost = this.#flusher.publishedThrough;
-    }
-    return this.#endedAtMost;
   }
 
   get canRead(): boolean {

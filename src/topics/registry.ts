@@ -188,6 +188,7 @@ export class TopicBrokers {
    */
   topicDeleted(topic: TopicRef): void {
     this.#topics.deleted(topic);
+    this.#noteRemoval();
     this.#latest.topicDeleted(topic.name);
     const about = this.#matching(topic.name).filter((broker) => broker.filters.exactTopic !== null);
     this.#byTopic.delete(topic.name);
@@ -203,6 +204,7 @@ export class TopicBrokers {
    */
   topicEnded(topic: TopicRef): void {
     this.#topics.deleted(topic);
+    this.#noteRemoval();
     this.#byTopic.delete(topic.name);
   }
 
@@ -305,8 +307,14 @@ export class TopicBrokers {
     }
   }
 
-  #forgetTopics(): void {
+  /** Records that topics may have been removed, whose messages are at most at `position` or already stored. */
+  #noteRemoval(position = 0): void {
+    this.#catchUp.endedAtMost = Math.max(this.#catchUp.endedAtMost, this.#flusher.options.head(), position);
+  }
+
+  #forgetTopics(position = 0): void {
     this.#topics.replaced();
+    this.#noteRemoval(position);
     this.#clearMatches();
   }
 
@@ -317,7 +325,7 @@ export class TopicBrokers {
   }
 
   #skipTo(position: number): void {
-    this.#forgetTopics();
+    this.#forgetTopics(position);
     for (const group of this.#latest.all()) group.skip(position);
     if (this.#byKey.size === 0) return;
     this.#flusher.now(() => {

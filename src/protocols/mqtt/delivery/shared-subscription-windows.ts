@@ -184,7 +184,7 @@ export class SharedSubscriptionWindows {
     return window;
   }
 
-  /** Has the next report check the window of the shared subscription `source`. */
+  /** Has reports check the window of the shared subscription `source`, until it is idle and known to the cluster. */
   activate(source: number): void {
     this.#active.add(source);
   }
@@ -195,7 +195,6 @@ export class SharedSubscriptionWindows {
    */
   done(source: number): boolean {
     const window = this.of(source);
-    this.activate(source);
     return window.done() || (window.isIdle && this.#isOnTrial(source));
   }
 
