@@ -21,7 +21,8 @@ it.each([
   "a %s session makes, repeats and removes 50,000 subscriptions %s, while another client is served",
   { timeout: 1_800_000 },
   async (kind, pace) => {
-    const node = await startTestNode();
+    // A sync for each of 150,000 commits would take most of the time, and is not what this tests.
+    const node = await startTestNode({ durability: "os" });
     const options = kind === "persistent" ? KEPT : {};
     const prober = await RawClient.connected(node.mqttPort, "prober");
     const other = await RawClient.connected(node.mqttPort, "other");
