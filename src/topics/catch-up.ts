@@ -60,6 +60,7 @@ export class SubscriberCatchUp implements PageSource {
    * subscribers never wait for replays.
    */
   readonly timer: FlushTimer;
+  endedAtMost = 0;
   readonly #clock: Clock;
   readonly #runnable = new Set<LaggingSubscriber>();
   /** The subscribers that are waiting because too many reads are in flight. */
