@@ -9,6 +9,8 @@ updates:
       # The bundled lmdb and its binary packages must have the same version.
       lmdb:
         patterns: [lmdb, "@lmdb/*"]
+      argon2:
+        patterns: ["@node-rs/argon2*"]
       vitest:
         patterns: [vitest, "@vitest/*"]
       patches:

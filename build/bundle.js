@@ -73,8 +73,6 @@ async function bundleThreads(stage, program) {
     outdir: ".",
     outExtension: { ".js": ".cjs" },
     format: "cjs",
-    // hash-wasm's ES module, from which unused algorithms can be left out.
-    mainFields: ["module", "main"],
   });
   for (const file of Object.keys(metafile.outputs)) cpSync(join(stage, file), join(program, "dist", file));
   return bundledFiles(stage, metafile);

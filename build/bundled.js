@@ -4,6 +4,8 @@ import { MODULES } from "./files.js";
 
 /** The packages that clients/assemble.ts copies files from. */
 const IN_PAGES = ["preact", "uplot", "eventsource-parser", "@fastify/swagger-ui"];
+/** The program loads this package's binary without its JavaScript. The binary's own package has no licence file. */
+const AS_BINARY = "@node-rs/argon2";
 const PACKAGE_DIRECTORY = /^.*node_modules[\\/](@[^\\/]+[\\/])?[^\\/]+/;
 
 /**
@@ -19,10 +21,10 @@ export function bundledFiles(directory, { outputs }) {
 }
 
 /**
- * Returns the directories of the packages that the bundled `files` come from, and of those that the pages use.
+ * Returns the directories of the packages that the bundled `files` come from, of those that the pages use, and of Argon2.
  * @type {(files: readonly string[]) => string[]}
  */
 export function bundledPackages(files) {
   const inProgram = files.flatMap((file) => PACKAGE_DIRECTORY.exec(file)?.[0] ?? []);
-  return [...new Set([...inProgram, ...IN_PAGES.map((name) => join(MODULES, name))])];
+  return [...new Set([...inProgram, ...[...IN_PAGES, AS_BINARY].map((name) => join(MODULES, name))])];
 }

@@ -1,6 +1,7 @@
 /** Collects the files that the container image adds to its base image. The Dockerfile and the release script both use it. */
-import { cpSync, mkdirSync, readdirSync, symlinkSync } from "node:fs";
+import { cpSync, mkdirSync, symlinkSync } from "node:fs";
 import { join } from "node:path";
+import { installedBinaries } from "./binaries.js";
 import { writeText } from "./files.js";
 import { SBOM_FILE, sbomWithRuntime } from "./sbom.js";
 
@@ -14,15 +15,15 @@ const PROGRAM_FILES = [
 
 /**
  * Writes the program to `target/image`, and the empty data directory to `target/volume`. `program` is a built checkout
- * or an unpacked npm package. `modules` is a node_modules with LMDB's binary for the image's architecture.
+ * or an unpacked npm package. `modules` is a node_modules with the native binaries for the image's architecture.
  * @type {(target: string, sources: { program: string, modules: string, nodeVersion: string }) => void}
  */
 export function writeImageFiles(target, { program, modules, nodeVersion }) {
   const app = join(target, "image");
   for (const file of PROGRAM_FILES) cpSync(join(program, file), join(app, file), { recursive: true });
-  const lmdb = join(app, "node_modules", "@lmdb");
-  cpSync(join(modules, "@lmdb"), lmdb, { recursive: true });
-  const binaries = readdirSync(lmdb).map((name) => join(lmdb, name));
+  const names = installedBinaries(modules);
+  for (const name of names) cpSync(join(modules, name), join(app, "node_modules", name), { recursive: true });
+  const binaries = names.map((name) => join(modules, name));
   writeText(
     join(app, "dist", SBOM_FILE),
     sbomWithRuntime(join(program, "dist", SBOM_FILE), nodeVersion, binaries),

@@ -31,6 +31,8 @@ export function licencesOf(directories) {
     (library) =>
       `${library}, in the binary of lmdb\n\n${textsIn(join(MODULES, "lmdb", "dependencies", library))}`,
   );
+  // The package of Argon2's binary has no notices, so these are copied from the crate argon2-rust.
+  const argon2 = readFileSync(join(import.meta.dirname, "argon2-notices.txt"), "utf8").trim();
   const notices = [...new Set(directories.map(noticeOf))].sort();
-  return `${["Jangada contains the following software.", ...notices, ...native, SWAGGER_UI].join(`\n\n${"=".repeat(80)}\n`)}\n`;
+  return `${["Jangada contains the following software.", ...notices, ...native, argon2, SWAGGER_UI].join(`\n\n${"=".repeat(80)}\n`)}\n`;
 }

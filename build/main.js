@@ -20,7 +20,7 @@ const SETTINGS = [
   "package-lock.json",
   "node_modules/.package-lock.json",
 ];
-const SOURCE = /\.(tsx?|js|html|css)$|\/(tsconfig|package)\.json$/;
+const SOURCE = /\.(tsx?|js|html|css)$|\/(tsconfig|package)\.json$|^build\/.*\.txt$/;
 const NOT_BUILT = /\.test\.ts$|^clients\/js\/(dist|node_modules)\//;
 const TSC = join(ROOT, "node_modules", "typescript", "bin", "tsc");
 /** A stage lies beside dist/, so that the relative paths in source maps hold for both. */

@@ -5,7 +5,8 @@
  */
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
-import { MODULES, manifestOf } from "./files.js";
+import { installedBinaries } from "./binaries.js";
+import { filesIn, MODULES, manifestOf } from "./files.js";
 
 /** Scanners look for files that end in .cdx.json. */
 export const SBOM_FILE = "sbom.cdx.json";
@@ -52,6 +53,20 @@ function versionIn(file, pattern) {
 }
 
 /**
+ * Describes the crate that computes Argon2. Only the paths of its sources, in the binary, give its version.
+ * @type {() => Component}
+ */
+function argon2Crate() {
+  const binary = installedBinaries(MODULES).find((name) => name.startsWith("@node-rs/argon2-"));
+  if (binary === undefined)
+    throw new Error(`Argon2's binary is missing: run "npm ci" without --omit=optional`);
+  const file = filesIn(MODULES, binary).find((path) => path.endsWith(".node")) ?? binary;
+  const version = versionIn(file, /^.*?argon2-rust-(\d+\.\d+\.\d+)/gs);
+  const purl = `pkg:cargo/argon2-rust@${version}`;
+  return { type: "library", "bom-ref": purl, name: "argon2-rust", version, purl };
+}
+
+/**
  * Returns the libraries that other packages contain copies of, and that no package.json names.
  * @type {() => Component[]}
  */
@@ -66,6 +81,7 @@ function copiedLibraries() {
     npmComponent({ name: "swagger-ui-dist", version: swaggerUi, license: "Apache-2.0" }),
     otherComponent("liblmdb", lmdb),
     otherComponent("lz4", lz4, "lz4_project:lz4"),
+    argon2Crate(),
   ];
 }
 
@@ -99,7 +115,7 @@ export function programSbom(directory, bundled) {
 }
 
 /**
- * Returns the SBOM of the .deb or the image: the program's SBOM in `file`, with Node.js and the packages of LMDB's binary.
+ * Returns the SBOM of the .deb or the image: the program's SBOM in `file`, with Node.js and the packages of the native binaries.
  * @type {(file: string, nodeVersion: string, binaryDirectories: readonly string[]) => string}
  */
 export function sbomWithRuntime(file, nodeVersion, binaryDirectories) {

@@ -1,19 +1,21 @@
 /**
  * A standalone build of Next.js has only the files that a tracer finds by reading the code. It follows imports and literal paths, and so
- * misses the files whose names a node computes: the threads' scripts, the pages and LMDB's binary.
+ * misses the files whose names a node computes: the threads' scripts, the pages and the native binaries.
  */
-import { manifestOf, ROOT } from "./files.js";
+import { BINARY_PACKAGES } from "./binaries.js";
 
-/** A package of binaries is found by its index. Of its other files, these serve every version of Node; each system has one or two. */
-const BINARY_FILES = ["", "/node.napi.node", "/node.napi.glibc.node", "/node.napi.musl.node"];
+/** The main file of Argon2's packages is the binary, and that of LMDB's is an index. These binaries of LMDB serve every version of Node. */
+const LMDB_FILES = ["/node.napi.node", "/node.napi.glibc.node", "/node.napi.musl.node"];
 
 /**
  * The code of a function that names those files, and that nobody calls. `program` is the path from its file to the program's directory.
  * @type {(program: string) => string}
  */
 export function traceHints(program) {
-  const binaries = Object.keys(manifestOf(ROOT).optionalDependencies ?? {}).flatMap((name) =>
-    BINARY_FILES.map((file) => `  try { require("${name}${file}"); } catch {}`),
+  const binaries = BINARY_PACKAGES.flatMap((name) =>
+    ["", ...(name.startsWith("@lmdb/") ? LMDB_FILES : [])].map(
+      (file) => `  try { require("${name}${file}"); } catch {}`,
+    ),
   );
   return `
 import { readdirSync } from "node:fs";

@@ -3,7 +3,7 @@ import { existsSync, readFileSync, realpathSync } from "node:fs";
 import { basename, dirname, join, relative } from "node:path";
 import { filesIn, outputOf } from "../files.js";
 
-/** Debian's names of the architectures for which LMDB has a binary. */
+/** Debian's names of the architectures for which LMDB and Argon2 have binaries. */
 const ARCHITECTURES = new Map([
   ["x64", "amd64"],
   ["arm64", "arm64"],

@@ -13,13 +13,16 @@ import {
 import { dirname, join } from "node:path";
 import { pathToFileURL } from "node:url";
 import { gzipSync } from "node:zlib";
-import { DIST, filesIn, outputOf, ROOT } from "../files.js";
+import { glibcBinaries } from "../binaries.js";
+import { DIST, filesIn, MODULES, outputOf, ROOT } from "../files.js";
 import { SBOM_FILE, sbomWithRuntime } from "../sbom.js";
 import { debFile, debVersion, sbomFile } from "./release-files.js";
 
 const LIB = "usr/lib/jangada";
 const DOC = "usr/share/doc/jangada";
 const SHARE = "usr/share/jangada";
+/** The files of the binaries' packages that are left out: READMEs, and LMDB's builds for musl or one version of Node. */
+const UNUSED = /\.md$|\.musl\.node$|\.abi\d+\./;
 const LINE_WIDTH = 100;
 /** Unlike the program's default: a server is there for other machines. On this address, clients must log in. */
 const CHOSEN = new Map([["host", "0.0.0.0"]]);
@@ -91,14 +94,19 @@ export async function buildDeb(work, packed, { node, maintainer }) {
   // Their first line would ask for a Node on the PATH.
   for (const path of filesIn(tree, LIB).filter((file) => file.endsWith("/dist/jangada.js")))
     write(path, readFileSync(join(tree, path), "utf8").replace(/^#!.*\n/, ""));
-  const lmdb = `node_modules/@lmdb/lmdb-linux-${node.arch}`;
-  const binary = `${lmdb}/node.napi.glibc.node`;
-  if (!existsSync(join(ROOT, binary)))
-    throw new Error(`${binary} is missing: run "npm ci" with ${node.program}`);
-  for (const path of [binary, `${lmdb}/package.json`, `${lmdb}/index.js`])
-    copy(join(ROOT, path), `${LIB}/${path}`);
+  const packages = glibcBinaries(node.arch);
+  const missing = packages.find((name) => !existsSync(join(MODULES, name)));
+  if (missing !== undefined)
+    throw new Error(`node_modules/${missing} is missing: run "npm ci" with ${node.program}`);
+  const ofPackages = packages.flatMap((name) => filesIn(MODULES, name)).filter((file) => !UNUSED.test(file));
+  for (const file of ofPackages) copy(join(MODULES, file), `${LIB}/node_modules/${file}`);
+  const binaries = ofPackages.filter((file) => file.endsWith(".node")).map((file) => join(MODULES, file));
   for (const [path, from] of node.files) copy(from, `${LIB}/node/${path}`);
-  const sbom = sbomWithRuntime(join(packed, "dist", SBOM_FILE), node.version, [join(ROOT, lmdb)]);
+  const sbom = sbomWithRuntime(
+    join(packed, "dist", SBOM_FILE),
+    node.version,
+    packages.map((name) => join(MODULES, name)),
+  );
   write(`${LIB}/dist/${SBOM_FILE}`, sbom);
   write("usr/bin/jangada", source("jangada"));
 
@@ -142,7 +150,7 @@ export async function buildDeb(work, packed, { node, maintainer }) {
       .digest("hex");
   write("DEBIAN/md5sums", files.map((path) => `${md5Of(path)}  ${path}\n`).join(""));
   const depends = [
-    `libc6 (>= ${glibcOf([join(ROOT, binary), ...node.files.values()])})`,
+    `libc6 (>= ${glibcOf([...binaries, ...node.files.values()])})`,
     "libgcc-s1",
     "libstdc++6 (>= 11)",
     ...(node.needsAtomic ? ["libatomic1"] : []),

@@ -53,10 +53,10 @@ function inspectBase(architecture) {
 }
 
 /**
- * Installs LMDB's binary for `cpu` as the lock file pins it, and returns the node_modules that has it.
+ * Installs the native binaries for `cpu` as the lock file pins them, and returns the node_modules that has them.
  * @type {(work: string, cpu: string) => string}
  */
-function installBinary(work, cpu) {
+function installBinaries(work, cpu) {
   const project = mkdtempSync(join(work, "modules-"));
   for (const file of ["package.json", "package-lock.json", ".npmrc", "stubs"])
     cpSync(join(ROOT, file), join(project, file), { recursive: true });
@@ -104,7 +104,7 @@ export function buildImage(work, program, names) {
     for (const [architecture, cpu] of ARCHITECTURES) {
       const { reference, nodeVersion } = inspectBase(architecture);
       const stage = mkdtempSync(join(work, "stage-"));
-      writeImageFiles(join(stage, "app"), { program, modules: installBinary(work, cpu), nodeVersion });
+      writeImageFiles(join(stage, "app"), { program, modules: installBinaries(work, cpu), nodeVersion });
       outputOf(
         "buildah",
         ...["build", "--quiet", "--format=docker", `--platform=linux/${architecture}`, `--manifest=${list}`],

@@ -11,6 +11,7 @@ import { Worker } from "node:worker_threads";
 import { systemCode } from "../../common/errors.js";
 import { limits, memoryBounds } from "../base/limits/limits.js";
 import { nodeFlags, SEMI_SPACES } from "../base/runtime/given-memory.js";
+import { ARGON2_PATH_VARIABLE, installedArgon2 } from "../services/security/argon2-binary.js";
 import { AuthenticationHandler } from "./authentication.js";
 import { BrokerError, type Role } from "./broker.js";
 import { log } from "./log.js";
@@ -167,13 +168,14 @@ function threadEnv(script: string): NodeJS.ProcessEnv {
   const { NODE_OPTIONS: _flags, WATCH_REPORT_DEPENDENCIES: _watch, ...env } = process.env;
   if (process.versions["pnp"] === undefined) return env;
   // Under Yarn Plug'n'Play, packages can be found only through Yarn's module loader, which the broker's
-  // thread does not run. So locate the native binary of the LMDB database here, and pass its directory to the
-  // thread in LMDB_PREBUILD.
+  // thread does not run. So locate the native binaries of LMDB and Argon2 here, and name them in the thread's
+  // environment.
   try {
     const binary = createRequire(script).resolve(`@lmdb/lmdb-${process.platform}-${process.arch}`);
-    return { LMDB_PREBUILD: dirname(binary), ...env };
+    const [argon2 = ""] = installedArgon2(script);
+    return { LMDB_PREBUILD: dirname(binary), [ARGON2_PATH_VARIABLE]: argon2, ...env };
   } catch {
-    // LMDB's native package was not found. Continue without it, because the broker reports the missing
+    // A native package was not found. Continue without it, because the broker reports the missing
     // package when it starts.
     return env;
   }

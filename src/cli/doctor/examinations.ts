@@ -12,6 +12,7 @@ import { givenMemory } from "../../base/runtime/given-memory.js";
 import { openFilesMax, socketsWithin } from "../../base/runtime/open-files.js";
 import type { ServeConfig } from "../../config/config.js";
 import { openDataDirectory } from "../../replica/directory/data-directory.js";
+import { loadArgon2 } from "../../services/security/argon2-binary.js";
 import { diskSpace } from "../../store/file-system.js";
 import { loadLmdb } from "../../store/state/lmdb-binary.js";
 import { checkPorts } from "../serve/port-check.js";
@@ -53,14 +54,19 @@ export function zoneDataFinding(version: string | undefined, nowMs: number): Fin
     : good(text);
 }
 
-const stateStore: Examination = async () => {
+const binaries: Examination = async () => [
+  binaryFinding("LMDB, the state store", loadLmdb),
+  binaryFinding("Argon2, the password hash", loadArgon2),
+];
+
+function binaryFinding(name: string, load: () => unknown): Finding {
   try {
-    loadLmdb();
-    return [good("LMDB, the state store, loads")];
+    load();
+    return good(`${name}, loads`);
   } catch (error) {
-    return [bad(asError(error).message)];
+    return bad(asError(error).message);
   }
-};
+}
 
 const memory: Examination = async () => [memoryFinding(givenMemory())];
 
@@ -202,7 +208,7 @@ const clock: Examination = async ({ dataDir }) => {
 /** All checks of the local machine, in the order in which their findings are printed. */
 export const EXAMINATIONS: readonly Examination[] = [
   program,
-  stateStore,
+  binaries,
   memory,
   clock,
   ports,

@@ -10,6 +10,7 @@ import { authenticationLimits } from "../../base/limits/limits.js";
 import type { Cancel, Clock } from "../../base/runtime/clock.js";
 import type { Logger } from "../../base/runtime/logger.js";
 import { threadProgram } from "../../base/runtime/package.js";
+import { loadArgon2 } from "./argon2-binary.js";
 import type { HashJob } from "./hash-worker.js";
 
 interface Caller {
@@ -19,6 +20,7 @@ interface Caller {
 
 export class HashThread {
   readonly #program = threadProgram("hash");
+  readonly #argon2Path = loadArgon2();
   readonly #clock: Clock;
   readonly #log: RateLimitedLog;
   readonly #callers: Caller[] = [];
@@ -57,7 +59,12 @@ export class HashThread {
   #start(): Worker {
     // Do not inherit the process's options, so that modules preloaded for the node do not also run in this
     // thread.
-    const worker = new Worker(this.#program, { eval: true, execArgv: [], env: {} });
+    const worker = new Worker(this.#program, {
+      eval: true,
+      execArgv: [],
+      env: {},
+      workerData: this.#argon2Path,
+    });
     worker.on("message", (digest: Uint8Array) => {
       if (worker !== this.#worker) return;
       this.#callers.shift()?.resolve(digest);

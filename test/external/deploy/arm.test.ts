@@ -1,5 +1,5 @@
 /**
- * Tests the built program on Arm, using qemu-user, Debian 13's Node and LMDB's real binaries. The test needs Debian,
+ * Tests the built program on Arm, using qemu-user, Debian 13's Node and the real native binaries. The test needs Debian,
  * qemu-user-static and access to the package registries. It installs nothing on this machine.
  */
 import { execFile } from "node:child_process";
@@ -10,6 +10,7 @@ import { expect, it, onTestFinished } from "vitest";
 import { builtFile } from "../../../load/lib/paths.js";
 import { type Server, type ServerOptions, startServer } from "../../../load/lib/server.js";
 import { inParallel, removeDirectory, temporaryDirectory } from "../../../load/lib/support.js";
+import { addChosenPassword, expectChosenPassword } from "../../support/chosen-password.js";
 import { readText } from "../../tidy/source.js";
 import { unpackNode } from "./debian-node.js";
 
@@ -18,14 +19,16 @@ const TOPICS = 300;
 const run = (program: string, ...args: string[]) =>
   promisify(execFile)(program, args, { maxBuffer: 2 ** 24 });
 
-/** Copies the program to `folder`, with LMDB's binary for `cpu`. */
+/** Copies the program to `folder`, with the binaries of LMDB and Argon2 for `cpu`. */
 async function installProgram(folder: string, cpu: string): Promise<void> {
   const { version, optionalDependencies } = JSON.parse(readText("package.json"));
-  const binary = `@lmdb/lmdb-linux-${cpu}`;
+  const binaries = Object.entries(optionalDependencies)
+    .filter(([name]) => new RegExp(`-linux-${cpu}(-gnu\\w*)?$`).test(name))
+    .map((entry) => entry.join("@"));
   for (const name of ["jangada.js", "program"])
     cpSync(builtFile(name), join(folder, "dist", name), { recursive: true, dereference: true });
   writeFileSync(join(folder, "package.json"), JSON.stringify({ type: "module", version }));
-  await run("npm", "install", "--force", `--prefix=${folder}`, `${binary}@${optionalDependencies[binary]}`);
+  await run("npm", "install", "--force", `--prefix=${folder}`, ...binaries);
 }
 
 async function started(options: ServerOptions): Promise<Server> {
@@ -61,7 +64,7 @@ it.each([
   { cpu: "arm", debian: "armhf", qemu: "qemu-arm-static" },
   { cpu: "arm64", debian: "arm64", qemu: "qemu-aarch64-static" },
 ])(
-  "on $cpu, a node keeps its data through a stop and a kill, and its backup is restored on this machine",
+  "on $cpu, a node keeps its data through a stop and a kill, its backup is restored on this machine, and it verifies passwords",
   async ({ cpu, debian, qemu }) => {
     const root = temporaryDirectory(cpu);
     onTestFinished(() => removeDirectory(root));
@@ -90,5 +93,26 @@ it.each([
     if (cpu === "arm") await expect(started({ dataDir })).rejects.toThrow(/written on a system of 32 bits/);
     await jangada("restore", join(root, "backup"), "--data-dir", join(root, "restored"));
     await expectRounds(await started({ dataDir: join(root, "restored") }), [1, 2, 3]);
+
+    // This machine computes the hash, so that the test also compares the results of the two binaries.
+    server = await started({ dataDir: join(root, "users") });
+    await addChosenPassword(server.http);
+    await jangada(
+      "backup",
+      join(root, "users-backup"),
+      "--url",
+      urlOf(server),
+      "--data-dir",
+      join(root, "users"),
+    );
+    const restore = [
+      emulated.program,
+      "restore",
+      join(root, "users-backup"),
+      "--data-dir",
+      join(root, "arm-users"),
+    ];
+    await run(qemu, "-L", root, join(root, "usr/bin/node"), ...restore);
+    await expectChosenPassword((await started({ ...emulated, dataDir: join(root, "arm-users") })).http);
   },
 );

@@ -40,7 +40,7 @@ describe("the server", () => {
         join(project, "node_modules/jangada/dist/THIRD-PARTY-LICENSES.txt"),
         "utf8",
       );
-      for (const name of ["fastify", "lmdb", "preact"])
+      for (const name of ["fastify", "lmdb", "@node-rs/argon2", "preact"])
         expect(licences).toContain(readText(`node_modules/${name}/LICENSE`).trim());
     },
   );
@@ -91,9 +91,19 @@ describe("the server", () => {
     );
   });
 
-  it("declares the same optional native binaries as the bundled lmdb", () => {
-    const binariesOf = (file: string): unknown => JSON.parse(readText(file)).optionalDependencies;
-    expect(binariesOf("package.json")).toEqual(binariesOf("node_modules/lmdb/package.json"));
+  it("declares the native binaries of the bundled lmdb, and those of Argon2 for the same platforms", () => {
+    const binariesOf = (folder: string): Record<string, string> =>
+      JSON.parse(readText(`${folder}package.json`)).optionalDependencies;
+    const lmdb = binariesOf("node_modules/lmdb/");
+    const argon2 = Object.keys(lmdb).flatMap((name) => {
+      const platform = new RegExp(`^${name.replace("@lmdb/lmdb", "@node-rs/argon2")}(-|$)`);
+      const found = Object.entries(binariesOf("node_modules/@node-rs/argon2/")).filter(([one]) =>
+        platform.test(one),
+      );
+      expect(found, name).not.toEqual([]);
+      return found;
+    });
+    expect(binariesOf("")).toEqual({ ...lmdb, ...Object.fromEntries(argon2) });
   });
 });
 

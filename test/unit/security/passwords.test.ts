@@ -13,7 +13,7 @@ import { newLocalSecret } from "../../../src/services/security/local-secret.js";
 import { PasswordChecker } from "../../../src/services/security/password-checker.js";
 import { generatePassword, isPasswordHash, parseHash } from "../../../src/services/security/passwords.js";
 import { ManualClock } from "../../support/manual-clock.js";
-import { HASHES, outcome, PASSWORD, Stage, user } from "./support.js";
+import { HASHES, outcome, PASSWORD, STORED_HASHES, Stage, user } from "./support.js";
 
 const WRONG = "login_failed: the name or the password is wrong";
 const THROTTLED = "rate_limited: too many wrong passwords for this name from this address; try again in 6 s";
@@ -32,6 +32,15 @@ describe("password hashes", () => {
       const login = await stage.password(name, PASSWORD);
       expect(stage.rules.admits(login)).toBe(true);
       expect(stage.password(name, PASSWORD)).toEqual(login);
+    }
+  });
+
+  it("that an earlier release stored match only their password", async () => {
+    const { passwords } = new Stage().authenticator;
+    for (const [password, hash] of STORED_HASHES) {
+      const right = Buffer.from(password);
+      expect(await passwords.fits(hash, hash, Buffer.concat([right, Buffer.of(0)]), "::1"), hash).toBe(false);
+      expect(await passwords.fits(hash, hash, right, "::1"), hash).toBe(true);
     }
   });
 

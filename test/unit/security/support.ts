@@ -23,6 +23,44 @@ export const HASHES = {
     "$argon2id$v=19$m=47104,t=1,p=1$jg0uqvdlpKHXPbYt4iziVUfGbyN59UdQx9lE/pdwTu4zsN1HNS8h2OcuRV63eCSkQZY8PybhGCC/kG/YvhYv6Q$qCmdHzjTRLjMpX2G225+xSuQ5GB3AkKlo6rPo1FzyClRDVryUCZdLD1cVkowGonPXXR8CAjAYKyKLbm+XAViqw",
 };
 
+/**
+ * Passwords with the hashes that release 1.3.0 computed, in another implementation of Argon2. The last three have
+ * unusual parameters, as imported hashes may.
+ */
+export const STORED_HASHES: readonly (readonly [string | Buffer, string])[] = [
+  [
+    "correct horse",
+    "$argon2id$v=19$m=19456,t=2,p=1$Krsr+qDz0yhVZktbIplCIQ$gObvZ1Mkq139NBH4gzuZ9sv+uRWj+XqXHeHhv/btUN0",
+  ],
+  [
+    "pão de açúcar 密码 🔑",
+    "$argon2id$v=19$m=19456,t=2,p=1$tIRJfMRaLYurqdv4YT869g$GpsH8dfFSEv3utLBEUvTBrs0ibAoi2rP9vwAtqxdoO0",
+  ],
+  [" ", "$argon2id$v=19$m=19456,t=2,p=1$wdckIk9GDKHnJedhRYyACg$G7jDLi5PCmb2xrjSs1Z7KDcGQK5NndxIc9yAN3wqWBc"],
+  ["\0", "$argon2id$v=19$m=19456,t=2,p=1$rsATs8DmBwteVvDE7cRtjQ$tzvHml67lIlJNvUacYdXayjjPXkK8Jq+hCkv/Hp1Oe4"],
+  [
+    "a\0b",
+    "$argon2id$v=19$m=19456,t=2,p=1$9S29GILJzGDvJ+OXhr7sPQ$E5lFe727b4gkYyaGrIb2iiusf0ND5nEyclXzE0vxxls",
+  ],
+  [
+    Buffer.of(255, 254, 128),
+    "$argon2id$v=19$m=19456,t=2,p=1$EpVo15J3z8O1Xr8TtGoYNQ$FHqg5pBonpLvNuUglC6W18DBtz9NGSMEUp64u/VQppA",
+  ],
+  [
+    "x".repeat(4_096),
+    "$argon2id$v=19$m=19456,t=2,p=1$rQxjH9tuMBuxOqpi7bGFlw$n4Yo6Iy7XFsmCOHBC3FdJTxP1aDwvPP5/3g8LBHjW4c",
+  ],
+  ["imported", "$argon2id$v=19$m=8,t=1,p=1$BwcHBwcHBwc$yrPGOpfFIUlZM/xWGbRFiw"],
+  [
+    "imported",
+    "$argon2id$v=19$m=37,t=3,p=4$BwcHBwcHBwcHBwcHBwcHBwcHBwcHBwcHBwcHBwcHBwcHBwcHBwcHBwcHBwcHBwcHBwcHBwcHBwcHBwcHBwcHBw$wFHB7G+o6qNu6TMImOssQ50m57enAYRzLG95ObI7RBijfoOnrI3O6k/XM2FzlPnUM6OQk4JxQSuiW1T1vNCwSg",
+  ],
+  [
+    "imported",
+    "$argon2id$v=19$m=2048,t=1,p=256$BwcHBwcHBwcHBwcHBwcHBw$2DsHDx2Q4mCD1ygtWyoe6zjhtaUtyv8qV7lpMYrTA0w",
+  ],
+];
+
 export class Stage {
   readonly rules = new AccessRules();
   readonly clock = new ManualClock();

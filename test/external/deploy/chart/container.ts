@@ -12,7 +12,14 @@ import { text } from "node:stream/consumers";
 import { delay } from "../../../../load/lib/support.js";
 
 export const ENTRYPOINT = ["node", "/app/dist/jangada.js"];
-const IMAGE_FILES = ["package.json", "dist/jangada.js", "dist/program", "node_modules/@lmdb"];
+/** The checkout of release 1.3 or earlier has no binary of Argon2. */
+const IMAGE_FILES = [
+  "package.json",
+  "dist/jangada.js",
+  "dist/program",
+  "node_modules/@lmdb",
+  "node_modules/@node-rs",
+];
 const IMAGE_ENV = {
   NODE_ENV: "production",
   PATH: "/app/bin:/node/bin:/usr/bin:/bin",
@@ -62,7 +69,7 @@ function sandboxFlags({ checkout, hostname, mounts }: ContainerOptions): string[
     ].map((path) => ["--dir", path]),
     ...["/usr", "/bin", "/lib", "/lib64"].map((path) => ["--ro-bind-try", path, path]),
     ["--ro-bind", join(process.execPath, "../.."), "/node"],
-    ...IMAGE_FILES.map((path) => ["--ro-bind", join(checkout, path), `/app/${path}`]),
+    ...IMAGE_FILES.map((path) => ["--ro-bind-try", join(checkout, path), `/app/${path}`]),
     ["--symlink", "../dist/jangada.js", "/app/bin/jangada"],
     ...mounts.map(({ source, target, readOnly }) => [readOnly ? "--ro-bind" : "--bind", source, target]),
     ["--remount-ro", "/", "--chdir", "/app"],

@@ -224,8 +224,10 @@ describe("from the registries", () => {
     expect(config.Labels["org.opencontainers.image.source"]).toBe(`https://github.com/${REPOSITORY}`);
     const purls = purlsIn(read(root, "app/dist/sbom.cdx.json"));
     expect(purls).toContain(`pkg:generic/node@${baseNode}`);
-    expect(purls.filter((purl) => purl.includes("lmdb-linux"))).toEqual([
-      expect.stringContaining(architecture.replace("amd", "x")),
+    const cpu = architecture.replace("amd", "x");
+    expect(purls.filter((purl) => purl.includes("-linux-"))).toEqual([
+      expect.stringContaining(`lmdb-linux-${cpu}@`),
+      expect.stringContaining(`argon2-linux-${cpu}-gnu@`),
     ]);
 
     const port = await freePort();
