@@ -1,5 +1,6 @@
 /** Bundles the program with its libraries: it starts in half the time that a thousand modules take, and users install none of them. */
 import { cpSync, readFileSync } from "node:fs";
+import { createRequire } from "node:module";
 import { join } from "node:path";
 import { build } from "esbuild";
 import { bundledFiles } from "./bundled.js";
@@ -17,6 +18,44 @@ const withoutUnused = {
   setup({ onResolve, onLoad }) {
     onResolve({ filter: UNUSED }, ({ path }) => ({ path, namespace: "unused" }));
     onLoad({ filter: /.*/, namespace: "unused" }, () => ({ contents: "" }));
+  },
+};
+
+/**
+ * Loads Node's own modules with `require`. An `import` reads all of a module's exports, including those that load more
+ * code on first use. For node:http that is Node's WebSocket client, which takes as long to load as Node takes to start.
+ * @type {import("esbuild").Plugin}
+ */
+const requiringBuiltins = {
+  name: "requiring Node's modules",
+  setup({ onResolve, onLoad }) {
+    onResolve({ filter: /^node:/ }, ({ path, kind }) =>
+      kind === "import-statement" ? { path, namespace: "builtin" } : undefined,
+    );
+    onLoad({ filter: /.*/, namespace: "builtin" }, ({ path }) => ({ contents: builtinAsModule(path) }));
+  },
+};
+
+/**
+ * Returns an ES module with the exports of Node's module `name`. The bundler drops those that are not used.
+ * @type {(name: string) => string}
+ */
+function builtinAsModule(name) {
+  const keys = Object.keys(createRequire(import.meta.url)(name)).filter((key) => key !== "default");
+  const lines = keys.map(
+    (key, at) => `const _${at} = /* @__PURE__ */ (() => builtin["${key}"])(); export { _${at} as "${key}" };`,
+  );
+  return [`const builtin = require("${name}"); export default builtin;`, ...lines].join("\n");
+}
+
+/**
+ * Leaves the import of the client commands' own bundle as it is.
+ * @type {import("esbuild").Plugin}
+ */
+const clientProgramApart = {
+  name: "client program apart",
+  setup({ onResolve }) {
+    onResolve({ filter: /^\.\/client-program\.js$/ }, ({ path }) => ({ path, external: true }));
   },
 };
 
@@ -128,33 +167,43 @@ export async function bundleFollowStream(stage) {
 }
 
 /**
- * Makes the directory `program` from the compiled modules and pages in `stage`, and returns the files that were bundled. The directory is laid out
- * as a package, so that `packageRoot()` leads a process to the pages and the version of its own build.
- * @type {(stage: string, program: string) => Promise<string[]>}
+ * Bundles entry points, which share the code that they have in common, and returns the files that were bundled.
+ * @type {(stage: string, program: string, entryPoints: Record<string, string>) => Promise<string[]>}
  */
-export async function bundle(stage, program) {
+async function bundleEntries(stage, program, entryPoints) {
   const { metafile } = await build({
     ...OPTIONS,
     absWorkingDir: stage,
-    entryPoints: {
-      jangada: "src/cli/jangada.js",
-      worker: "src/node/worker.js",
-      thread: "src/embed/jangada-thread.js",
-    },
+    entryPoints,
     outdir: join(program, "dist"),
     splitting: true,
     format: "esm",
-    plugins: [withoutUnused],
+    plugins: [withoutUnused, requiringBuiltins, clientProgramApart],
     external: ["lmdb"],
     // CommonJS packages load Node's own modules with `require`.
     banner: {
       js: 'import { createRequire as requireFrom } from "node:module"; const require = requireFrom(import.meta.url);',
     },
   });
+  return bundledFiles(stage, metafile);
+}
+
+/**
+ * Makes the directory `program` from the compiled modules and pages in `stage`, and returns the files that were bundled. The directory is laid out
+ * as a package, so that `packageRoot()` leads a process to the pages and the version of its own build.
+ * @type {(stage: string, program: string) => Promise<string[]>}
+ */
+export async function bundle(stage, program) {
+  const ofProgram = await bundleEntries(stage, program, {
+    jangada: "src/cli/jangada.js",
+    worker: "src/node/worker.js",
+    thread: "src/embed/jangada-thread.js",
+  });
+  const ofClient = await bundleEntries(stage, program, { "client-program": "src/cli/client-program.js" });
   const { name, version } = manifestOf(ROOT);
   writeText(join(program, "package.json"), JSON.stringify({ name, version, type: "module" }));
   cpSync(join(stage, "pages"), join(program, "dist", "pages"), { recursive: true });
   const ofLmdb = await bundleLmdb(join(program, "node_modules", "lmdb"));
   const ofThreads = await bundleThreads(stage, program);
-  return [...ofLmdb, ...ofThreads, ...bundledFiles(stage, metafile)];
+  return [...ofLmdb, ...ofThreads, ...ofProgram, ...ofClient];
 }

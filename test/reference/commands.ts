@@ -1,6 +1,6 @@
 /** Generates the reference for the settings and the `--help` texts. Columns become lists, which fit a narrow screen. */
-import { vi } from "vitest";
-import { help } from "../../src/cli/program.js";
+import { commandHelp } from "../../src/cli/base/run-command.js";
+import { loadCommands } from "../../src/cli/commands.js";
 import { settingSections, settingsHelp } from "../../src/config/help.js";
 import { blocks, code, fenced, list, prose, sentence } from "./markdown.js";
 
@@ -20,15 +20,10 @@ export const configuration = (): string =>
     ]),
   );
 
-function helpOf(...words: string[]): string {
-  const write = vi.spyOn(process.stdout, "write").mockReturnValue(true);
-  try {
-    help(words);
-    return String(write.mock.lastCall?.[0]).trimEnd();
-  } finally {
-    write.mockRestore();
-  }
-}
+const HELPS = new Map(
+  (await loadCommands()).map((command) => [command.name, commandHelp(command).trimEnd()]),
+);
+const helpOf = (name: string): string => HELPS.get(name)!;
 
 /** A paragraph is prose, an indented example, or a title above indented rows. */
 function paragraphOf(text: string): string {
@@ -54,9 +49,8 @@ export function commands(): string {
       name === "serve" && "[Configuration](configuration.md) lists its flags.",
     );
   };
-  const names = helpOf().match(/(?<=^ {2}jangada )\w+/gm)!;
   return blocks(
-    ...names.map(sectionOf),
+    ...[...HELPS.keys()].map(sectionOf),
     "## Connection and authentication",
     paragraphOf(shared.replace(/.*/, "")),
   );

@@ -4,8 +4,9 @@
  */
 import { readdirSync, readlinkSync } from "node:fs";
 import { usableCores } from "../../base/runtime/cores.js";
-import { givenMemory } from "../../base/runtime/given-memory.js";
+import { chooseMemory, givenMemory } from "../../base/runtime/given-memory.js";
 import { tuneStartupOptions } from "../../base/runtime/startup-options.js";
+import { memorySetting } from "./memory-setting.js";
 
 /**
  * The type of `process.execve`, available since Node 22.15. The call keeps the process id, and closes all
@@ -20,6 +21,12 @@ type Execve = (file: string, argv: readonly string[], env: NodeJS.ProcessEnv) =>
  */
 const TIES = /--inspect|--(?:experimental-)?permission|AUTHBIND_LIB|\/(?:dev|proc\/self)\/fd\//;
 
+/** Applies the `memory` setting of the command line `argv`, and restarts the process if that needs other options. */
+export async function sizeProcess(argv: string[]): Promise<void> {
+  chooseMemory(await memorySetting(argv, process.env));
+  restartSized();
+}
+
 /**
  * Replaces this process with a new run of the same command, using Node.js options that suit the machine's
  * memory and CPUs. Does nothing if those options are already set, or if the process cannot be replaced
@@ -28,7 +35,7 @@ const TIES = /--inspect|--(?:experimental-)?permission|AUTHBIND_LIB|\/(?:dev|pro
  * Call this before using stdin, stdout or stderr. Node changes a stream's file descriptor mode on first use,
  * and the new process would inherit the changed mode.
  */
-export function restartSized(): void {
+function restartSized(): void {
   const { execve } = process as { execve?: Execve };
   const { execPath, execArgv, argv, env } = process;
   const start = tuneStartupOptions(

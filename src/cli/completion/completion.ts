@@ -79,10 +79,14 @@ function forBash(candidates: readonly string[], line: string, replaced: string):
   return candidates.map((word) => escapedForBash(word.slice(kept.last.length), kept.quote));
 }
 
-/**
- * Creates the `completion` command. `commands` is a function because the list of commands includes this one.
- */
-export function completionOf(commands: () => readonly CliCommand[]): CliCommand {
+/** The names of all commands, and a function that loads one of them. */
+export interface Commands {
+  readonly names: readonly string[];
+  load(name: string): Promise<CliCommand>;
+}
+
+/** Creates the `completion` command. It is given the list of commands, because that list includes this one. */
+export function completionOf(commands: Commands): CliCommand {
   const names = [...SCRIPTS.keys()];
   return {
     name: "completion",
@@ -104,7 +108,7 @@ export function completionOf(commands: () => readonly CliCommand[]): CliCommand 
         await print(script);
         return 0;
       }
-      const found = await candidatesFor(commands(), splitLine(line, shell === "fish"));
+      const found = await candidatesFor(commands, splitLine(line, shell === "fish"));
       if (found === "files") return FILES;
       // Drop candidates with characters such as bidirectional overrides, which could disguise the command
       // line.
@@ -176,18 +180,16 @@ const LISTINGS: Readonly<Record<string, Listing>> = {
  * names.
  */
 export async function candidatesFor(
-  commands: readonly CliCommand[],
+  { names, load }: Commands,
   line: TypedLine,
 ): Promise<readonly string[] | "files"> {
   const { last } = line;
   const typed = line.words.slice(1);
   const [name, ...args] = (typed[0] ?? last).startsWith("-") ? ["serve", ...typed] : typed;
-  const names = commands.map((command) => command.name);
-  const command = commands.find((one) => one.name === name);
   let all: readonly string[] | "files" = [];
   if (name === undefined) all = [...names, "help", "version"];
   else if (name === "help" && args.length === 0) all = names;
-  else if (command !== undefined) all = await within(command, args, last);
+  else if (names.includes(name)) all = await within(await load(name), args, last);
   return all === "files" ? all : all.filter((word) => word.startsWith(last) && !/\p{Cc}/u.test(word));
 }
 

@@ -3,19 +3,16 @@
  * the flags name, and sends their contents to the node.
  */
 
-import { readFile } from "node:fs/promises";
 import * as z from "zod";
 import type { ConsumerSettings } from "../../../clients/js/src/administration/consumer-types.js";
 import { ConfigError } from "../../base/errors.js";
 import { yamlText } from "../../config/encoding.js";
 import { oneOf, path, printable, type SettingKind, seconds, text, toggle } from "../../config/kinds.js";
-import {
-  certificatesIn,
-  keyIn,
-  readTlsFile,
-  type TlsFile,
-} from "../../services/security/certificate-files.js";
+import type { TlsFile } from "../../services/security/certificate-files.js";
 import { type Given, repeatable } from "../base/command.js";
+
+/** Imports the readers of certificates on demand, because loading TLS would slow the start of every client command. */
+const certificateFiles = () => import("../../services/security/certificate-files.js");
 
 export function isBridgeAddress(address: string | undefined): boolean {
   return address !== undefined && /^\s*(?!https?:)[a-z][a-z\d+.-]*:\/\//i.test(address);
@@ -162,6 +159,7 @@ export async function bridgeBodyOf(given: Flags): Promise<ConsumerSettings> {
     given[flag as keyof Flags],
   ]);
   const { "remote-password-file": passwordFile } = given;
+  const { certificatesIn, keyIn } = await certificateFiles();
   const ca = await fileOf(given, "remote-ca");
   const cert = await fileOf(given, "remote-cert");
   const ownKey = await fileOf(given, "remote-key");
@@ -187,6 +185,7 @@ function negated(flag: boolean | undefined): boolean | undefined {
 async function fileOf(given: Flags, flag: `remote-${"ca" | "cert" | "key"}`): Promise<TlsFile | undefined> {
   const named = given[flag];
   if (named === undefined) return undefined;
+  const { readTlsFile } = await certificateFiles();
   return { ...(await readTlsFile(`--${flag}`, named)), keySetting: "--remote-key" };
 }
 
@@ -195,6 +194,7 @@ async function fileOf(given: Flags, flag: `remote-${"ca" | "cert" | "key"}`): Pr
  * `echo` adds.
  */
 async function passwordIn(file: string): Promise<string> {
+  const { readFile } = await import("node:fs/promises");
   const bytes = await readFile(file).catch(({ code }: NodeJS.ErrnoException) => {
     // Omit the file name from the error, because the user may have passed the password itself.
     throw new ConfigError(

@@ -2,7 +2,6 @@
  * Parses the flags for a webhook's HTTP headers. Error messages never quote a header line, because it may
  * contain a secret.
  */
-import { readFile } from "node:fs/promises";
 import { ConfigError } from "../../base/errors.js";
 import { yamlText } from "../../config/encoding.js";
 import { path, text } from "../../config/kinds.js";
@@ -46,6 +45,7 @@ function split(line: string, subject: string): [string, string] {
 
 /** Reads one `NAME: VALUE` header per line from a file or a pipe, such as /dev/stdin. */
 async function headersIn(file: string): Promise<[string, string][]> {
+  const { readFile } = await import("node:fs/promises");
   const bytes = await readFile(file).catch(({ code }: NodeJS.ErrnoException) => {
     throw new ConfigError(
       `flag --header-file: the file cannot be read (${code}); name a file with one header a line`,

@@ -3,7 +3,6 @@
  * terminal, and `--yes` elsewhere.
  */
 
-import { createInterface } from "node:readline/promises";
 import { hasCode } from "../../../clients/js/src/base/errors.js";
 import { shaped } from "../../../clients/js/src/base/shape.js";
 import { json } from "../../../clients/js/src/requests/managing.js";
@@ -39,6 +38,7 @@ export function hasTerminal(): boolean {
 
 /** Asks a yes/no question on the terminal, and throws `ClientFailure` unless the user confirms. */
 export async function ask(question: string): Promise<void> {
+  const { createInterface } = await import("node:readline/promises");
   const terminal = createInterface({ input: process.stdin, output: process.stderr, terminal: false });
   const ended = new Promise<string>((resolve) => terminal.once("close", () => resolve("")));
   const response = await Promise.race([terminal.question(`${question} [y/N] `), ended]);

@@ -11,7 +11,6 @@ import { asError } from "../../../common/errors.js";
 import { ConfigError } from "../../base/errors.js";
 import { isLoopback } from "../../config/hosts.js";
 import { readUpTo } from "../../config/paths.js";
-import { SETTINGS } from "../../config/settings.js";
 import {
   LOCAL_SECRET_FILE,
   type LocalSecret,
@@ -19,7 +18,8 @@ import {
 } from "../../services/security/local-secret.js";
 import { pathIn } from "../tls/client-tls.js";
 
-export const DEFAULT_DIRECTORY: string = SETTINGS.dataDir.defaultValue;
+/** The default of `--data-dir`. A test compares it with the table of settings, which is slow to load. */
+export const DEFAULT_DIRECTORY = "data";
 
 /**
  * Returns the data directory set by a flag, an environment variable or the settings file, with the same

@@ -3,7 +3,6 @@
  * administrator access to this node until the node stops.
  */
 import { randomBytes } from "node:crypto";
-import { rename, rm, stat, writeFile } from "node:fs/promises";
 import { join } from "node:path";
 import { asError } from "../../../common/errors.js";
 import type { Logger } from "../../base/runtime/logger.js";
@@ -65,6 +64,8 @@ export class LocalSecretFile {
     if (text === this.#written) return;
     const file = this.#file;
     const aside = `${file}.tmp`;
+    // Every CLI command loads this file, and only a node needs these functions.
+    const { rename, rm, stat, writeFile } = await import("node:fs/promises");
     try {
       // Remove any leftover temporary file first, because an existing file would keep its old permissions.
       await rm(aside, { force: true });
@@ -90,6 +91,7 @@ export class LocalSecretFile {
    * process.
    */
   async remove(): Promise<void> {
+    const { rm } = await import("node:fs/promises");
     await rm(this.#file).catch(() => undefined);
   }
 }

@@ -7,8 +7,8 @@ import { afterAll, beforeAll, expect, it, onTestFinished } from "vitest";
 import { quoted } from "../../../common/format.js";
 import { candidatesFor } from "../../../src/cli/completion/completion.js";
 import { splitLine } from "../../../src/cli/completion/shell-words.js";
-import { commandNamed } from "../../../src/cli/program.js";
 import { startTestNode, type TestNode } from "../../support/test-node.js";
+import { ALL_COMMANDS } from "./commands.js";
 import { jangada, type Said } from "./in-process.js";
 import { emptyFolder } from "./pseudo-terminal.js";
 import { json, node } from "./support.js";
@@ -174,7 +174,7 @@ it.each([
   ["access", "apply ", "files"],
 ])("completion offers the right candidates for %s %s", async (name, rest, expected) => {
   const line = splitLine(`jangada ${name} --url ${broker.url} --data-dir ${quoted(broker.dataDir)} ${rest}`);
-  expect(await candidatesFor([commandNamed(name)], line)).toEqual(expected);
+  expect(await candidatesFor(ALL_COMMANDS, line)).toEqual(expected);
 });
 
 it("grant and access apply warn about an unknown placeholder", async () => {

@@ -5,9 +5,9 @@ import { afterAll, beforeAll, expect, it } from "vitest";
 import { quoted } from "../../../common/format.js";
 import { candidatesFor } from "../../../src/cli/completion/completion.js";
 import { splitLine } from "../../../src/cli/completion/shell-words.js";
-import { commandNamed } from "../../../src/cli/program.js";
 import { startTestNode, type TestNode } from "../../support/test-node.js";
 import { addConsumer } from "../clients/consumer-admin.js";
+import { ALL_COMMANDS } from "./commands.js";
 import { emptyFolder, inTerminal, needs } from "./pseudo-terminal.js";
 import { json, node, PROGRAM, run } from "./support.js";
 
@@ -24,7 +24,7 @@ const COMMANDS = [
   "consumer",
   "doctor",
   "completion",
-].map(commandNamed);
+];
 
 let broker: TestNode;
 beforeAll(async () => {
@@ -36,7 +36,10 @@ beforeAll(async () => {
 afterAll(() => broker.close());
 
 function offered(line: string, url = broker.url): Promise<unknown> {
-  return candidatesFor(COMMANDS, splitLine(`jangada ${line.replace("URL", `--url ${url}`)}`));
+  return candidatesFor(
+    { ...ALL_COMMANDS, names: COMMANDS },
+    splitLine(`jangada ${line.replace("URL", `--url ${url}`)}`),
+  );
 }
 
 it.each([

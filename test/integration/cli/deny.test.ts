@@ -6,9 +6,9 @@ import { afterAll, beforeAll, expect, it, onTestFinished } from "vitest";
 import { quoted } from "../../../common/format.js";
 import { candidatesFor } from "../../../src/cli/completion/completion.js";
 import { splitLine } from "../../../src/cli/completion/shell-words.js";
-import { commandNamed } from "../../../src/cli/program.js";
 import { startTestNode, type TestNode } from "../../support/test-node.js";
 import { ask } from "../http/access/closed-host.js";
+import { ALL_COMMANDS } from "./commands.js";
 import { jangada, type Said } from "./in-process.js";
 import { emptyFolder } from "./pseudo-terminal.js";
 import { json, node } from "./support.js";
@@ -124,7 +124,7 @@ it.each([
   ["ls @g", ["@guests"]],
 ])("completion offers the right candidates for deny %s", async (rest, expected) => {
   const line = splitLine(`jangada deny --url ${broker.url} --data-dir ${quoted(broker.dataDir)} ${rest}`);
-  expect(await candidatesFor([commandNamed("deny")], line)).toEqual(expected);
+  expect(await candidatesFor(ALL_COMMANDS, line)).toEqual(expected);
 });
 
 it("an access file holds deny rules, and a key deny without entries removes them", async () => {

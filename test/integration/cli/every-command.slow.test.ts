@@ -8,8 +8,8 @@ import { join } from "node:path";
 import { connectAsync } from "mqtt";
 import { expect, it, onTestFinished } from "vitest";
 import { freePort } from "../../../load/lib/support.js";
-import { commandNamed } from "../../../src/cli/program.js";
 import { testDirectory } from "../../support/cleanup.js";
+import { commandNamed } from "./commands.js";
 import { node as httpServer, outcomeOf, PROGRAM, saying } from "./support.js";
 
 const TIMEOUT_MS = 900_000;

@@ -4,9 +4,9 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { afterAll, beforeAll, expect, it } from "vitest";
 import { Jangada } from "../../../clients/js/src/index.js";
-import { commandNamed } from "../../../src/cli/program.js";
 import { nodeOptions } from "../../../src/cli/remote/select-node.js";
 import { startTestNode, type TestNode } from "../../support/test-node.js";
+import { commandNamed } from "./commands.js";
 import { run } from "./in-process.js";
 import { problem, type StandIn, standIn } from "./support.js";
 

@@ -1,7 +1,8 @@
 /** Runs a CLI command inside the test's process, which avoids the cost of spawning one. */
 import { vi } from "vitest";
 import { splitLine } from "../../../src/cli/completion/shell-words.js";
-import { commandNamed, runProgram } from "../../../src/cli/program.js";
+import { runProgram } from "../../../src/cli/program.js";
+import { commandNamed } from "./commands.js";
 import { type Outcome, type RunOptions, run as runProcess } from "./support.js";
 
 export interface Said {

@@ -3,9 +3,9 @@ import { connectAsync } from "mqtt";
 import { expect, it, onTestFinished } from "vitest";
 import { candidatesFor } from "../../../src/cli/completion/completion.js";
 import { splitLine } from "../../../src/cli/completion/shell-words.js";
-import { commandNamed } from "../../../src/cli/program.js";
 import { startTestNode } from "../../support/test-node.js";
 import { startTlsNode } from "../tls/support.js";
+import { ALL_COMMANDS } from "./commands.js";
 import { emptyFolder, inTerminal, needs } from "./pseudo-terminal.js";
 import { PROGRAM, run } from "./support.js";
 
@@ -48,7 +48,6 @@ it("a node on a terminal escapes its log", async (context) => {
 it("completion sends no parameter that the node would log as unknown", async () => {
   const { node, lines, close } = await startTlsNode();
   onTestFinished(close);
-  const commands = ["sub", "sessions", "cluster", "user", "grant", "issuer"].map(commandNamed);
   for (const typed of [
     "sub URL a",
     "sessions URL rm a",
@@ -57,6 +56,9 @@ it("completion sends no parameter that the node would log as unknown", async () 
     "grant URL @",
     "issuer URL rm a",
   ])
-    await candidatesFor(commands, splitLine(`jangada ${typed.replace("URL", `--url http://${node.http}`)}`));
+    await candidatesFor(
+      ALL_COMMANDS,
+      splitLine(`jangada ${typed.replace("URL", `--url http://${node.http}`)}`),
+    );
   expect(lines.filter((line) => "parameter" in line)).toEqual([]);
 });

@@ -1,6 +1,7 @@
 /** Tests the help, and that a usage error exits with code 2 and prints only one line, to standard error. */
 import { describe, expect, it, test } from "vitest";
-import { commandNamed } from "../../../src/cli/program.js";
+import { loadCommand } from "../../../src/cli/commands.js";
+import { commandNamed } from "./commands.js";
 import { run } from "./in-process.js";
 import { run as runBuilt } from "./support.js";
 
@@ -123,7 +124,7 @@ test.each([
   ["doctor --url x --node-id 2", "not both"],
 ])("jangada %s fails with the hint %s", async (line, expected) => {
   const [word = "", ...rest] = line.split(" ");
-  await expect(async () => commandNamed(word).run(rest)).rejects.toThrow(expected);
+  await expect(async () => (await loadCommand(word)).run(rest)).rejects.toThrow(expected);
 });
 
 describe("help", () => {

@@ -5,7 +5,7 @@
  */
 import { readFileSync, renameSync, writeFileSync } from "node:fs";
 import { isDeepStrictEqual } from "node:util";
-import { z } from "zod";
+import * as z from "zod";
 import { asError, systemCode } from "../../../../common/errors.js";
 import { noteWarning } from "../../base/output.js";
 
