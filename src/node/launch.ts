@@ -8,6 +8,7 @@ import { containerBytes } from "../base/runtime/given-memory.js";
 import type { Logger } from "../base/runtime/logger.js";
 import type { ServeConfig } from "../config/config.js";
 import { loadClusterSecret } from "../config/secret-file.js";
+import { loadArgon2 } from "../services/security/argon2-binary.js";
 import { loadLmdb } from "../store/state/lmdb-binary.js";
 import type { dryRunNode } from "./check.js";
 import type { RunningNode, StartOptions } from "./node.js";
@@ -54,6 +55,7 @@ async function prepare({ edgeOf }: ServeConfig): Promise<void> {
       `a node needs ${formatExactBytes(MEMORY_BYTES_MIN)} of memory, and has ${Math.floor(containerBytes() / 2 ** 20)} MiB: raise the limit of its container or service`,
     );
   loadLmdb();
+  loadArgon2();
   // Load the modules in stages, because opening them all at once can exceed a low file descriptor limit.
   await import("../base/runtime/metrics.js");
   await import("../protocols/mqtt/server.js");

@@ -1,4 +1,4 @@
-import { z } from "zod";
+import * as z from "zod";
 import type { RaftNode } from "../../../cluster/node.js";
 import { DAY_MS } from "../../../common/units.js";
 import { FatalError } from "../../base/errors.js";
