@@ -2,11 +2,13 @@
  * Implements `Disk` with node:fs. It uses the callback API instead of `FileHandle`, so that an append takes a
  * single round trip to the thread pool.
  */
+
 import { randomBytes } from "node:crypto";
 import fs from "node:fs";
 import { dirname, resolve } from "node:path";
 import type { Disk, DiskFile, DiskMode } from "./disk.js";
 import { systemCode } from "./errors.js";
+import { checkMemory } from "./memory-check.js";
 
 /** The permissions of data files. Only the operating system user that runs the node may access them. */
 const FILE_MODE = 0o600;
@@ -56,6 +58,8 @@ class NodeFile implements DiskFile {
   read(target: Uint8Array, position: number): Promise<number> {
     return new Promise((resolveCall, reject) => {
       fs.read(this.#fd, target, 0, target.byteLength, position, (error, bytes) => {
+        // Many reads can end in one turn of the event loop, and each is then decoded and copied.
+        checkMemory();
         if (error === null) resolveCall(bytes);
         else reject(error);
       });

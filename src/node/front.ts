@@ -3,6 +3,7 @@
  * MQTT and HTTP servers. Every process that serves clients uses them, whether or not it runs Raft.
  */
 
+import { onMemoryCheck } from "../../common/memory-check.js";
 import { assertInvariant, PAUSED } from "../base/errors.js";
 import { BufferPool, poolBytesOf } from "../base/limits/buffer-pool.js";
 import { limits, waitingRequestsWithin } from "../base/limits/limits.js";
@@ -180,7 +181,7 @@ export class Front {
     const stalls = new StallSensor(systemClock, { meter: systemThreadMeter, logger, metrics });
     shareMemory(workerCount(config) + 1);
     const guard = guardMemory(systemClock, processBytes());
-    const checkMemory = guard.check;
+    onMemoryCheck(guard.check);
     const pool = new BufferPool(poolBytesOf(ownMemory(config).totalBytes, payloadLimit(config)), {
       totalBytes: processBytes(),
       freeBytes: guard.freeBytes,
@@ -192,7 +193,6 @@ export class Front {
       lifecycle,
       sockets,
       pool,
-      checkMemory,
       clientEvents,
       stalls,
     };

@@ -60,8 +60,6 @@ export interface ServingPorts {
   readonly memory: GivenMemory;
   /** The budget that uncommitted commands share with the buffers of the protocol servers. */
   readonly pool?: BufferPool;
-  /** Collects garbage if the process is close to its memory limit. See `MemoryGuard`. */
-  readonly checkMemory?: () => void;
   readonly logger: Logger;
   readonly metrics: Pick<Metrics, "publishSeconds" | "deliverySeconds" | "wallClockJumps">;
   readonly sender: PushSender;
@@ -174,7 +172,6 @@ export interface FrontParts {
   readonly metrics: Metrics;
   readonly sockets: SocketBudget;
   readonly pool: BufferPool;
-  readonly checkMemory: () => void;
   readonly clientEvents: ClientEvents;
   readonly stalls: StallSensor;
   readonly lifecycle: Lifecycle;

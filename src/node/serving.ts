@@ -4,6 +4,7 @@
  * or the disk, so it also works on a node that only copies another node's state.
  */
 
+import { checkMemory } from "../../common/memory-check.js";
 import { memoryLimitOf } from "../base/limits/limits.js";
 import { LogClock } from "../commands/log-clock.js";
 import { AdmissionControl } from "../replica/admission/admission.js";
@@ -336,7 +337,7 @@ function createConsumers(
 }
 
 function listenerOf(
-  { config, lifecycle, checkMemory }: ServingPorts,
+  { config, lifecycle }: ServingPorts,
   { replica }: Upstream,
   { brokers, submitter, sessions, clock }: Parts,
   {
@@ -369,7 +370,7 @@ function listenerOf(
       checkExpiries();
       submitter.applied(applied);
       // A backlog of entries is applied in one turn of the event loop, and can leave tens of megabytes of garbage.
-      checkMemory?.();
+      checkMemory();
     },
     watched: () => ({ owner: sessions.owner, topics: brokers.exactTopics() }),
     onRestored: (before) => {

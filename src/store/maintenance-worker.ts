@@ -6,6 +6,7 @@
 import { getPriority, setPriority } from "node:os";
 import { parentPort } from "node:worker_threads";
 import { asError, FatalError } from "../../common/errors.js";
+import { onMemoryCheck } from "../../common/memory-check.js";
 import { nodeDisk } from "../../common/node-disk.js";
 import { systemScheduler } from "../../common/scheduler.js";
 import { systemClock } from "../base/runtime/clock.js";
@@ -89,7 +90,7 @@ try {
   // Ignore the error: a sandbox may forbid changing the priority, and the tasks work without it.
 }
 tuneThread();
-guardMemory(systemClock, processBytes());
+onMemoryCheck(guardMemory(systemClock, processBytes()).check);
 parentPort?.on("message", (order: MaintenanceRequest) => {
   if ("job" in order) void work(order.id, order.kind, order.job);
   else paused.get(order.id)?.(order.goesOn);

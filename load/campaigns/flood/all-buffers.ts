@@ -41,7 +41,8 @@ const STREAM_STALL_MS = 25_000;
 const SNAPSHOT_TIMEOUT_MS = 3 * PATIENCE_MS;
 const RECEIVING = "left by snapshot";
 const INSTALLED = "this node replaced its state with a snapshot from a peer";
-const SERVING = "this node has caught up with its cluster, and serves again";
+const SMALL_LATE_MS = 2_000;
+const SMALL_BODY = Buffer.alloc(60_000, "x");
 const RETRY_MS = 500;
 const PICTURES = "/topics/pictures/messages";
 
@@ -70,6 +71,11 @@ function loadsOf({ http, mqtt }: ClusterNode, other: ClusterNode, mixed: MixedLo
       clients: 64,
       work: () => mixed.sendPictureWith((payload) => uploadOverHttp(http, PICTURES, payload)),
       fills: "buffers_upload_bytes",
+    },
+    "small-uploads": {
+      clients: 100,
+      // These reserve no memory. They begin once the large ones have filled the pool, and so exceed it.
+      work: () => delay(SMALL_LATE_MS).then(() => uploadOverHttp(http, "/topics/small/messages", SMALL_BODY)),
     },
     latest: {
       clients: 1,
@@ -175,14 +181,12 @@ async function run(cluster: Cluster, testbed: LimitedTestbed, role: Role, given:
       () => !lagging.running || hasLogged(INSTALLED),
       SNAPSHOT_TIMEOUT_MS,
     );
-  const untilServing = (): Promise<void> =>
-    until("the follower serves again", () => !lagging.running || hasLogged(SERVING), SNAPSHOT_TIMEOUT_MS);
   const catchUp = async (): Promise<string> => {
     await delay(LEAD_MS);
     await cluster.testbed.heal();
     // A follower needs the most memory when it installs the snapshot. A leader needs the same for each chunk, and may
     // take minutes for all of them while it is overloaded.
-    if (role === "follower") await untilInstalled().then(untilServing);
+    if (role === "follower") await untilInstalled();
     else await until("the follower receives a snapshot", () => hasLogged(RECEIVING) || hasLogged(INSTALLED));
     await delay(1_000 * given.number("seconds", 60));
     return "all at once, with a catch-up by snapshot";
