@@ -41,7 +41,7 @@ const STREAM_STALL_MS = 25_000;
 const SNAPSHOT_TIMEOUT_MS = 3 * PATIENCE_MS;
 const RECEIVING = "left by snapshot";
 const INSTALLED = "this node replaced its state with a snapshot from a peer";
-const SMALL_LATE_MS = 2_000;
+const SMALL_LATE_MS = 4_000;
 const SMALL_BODY = Buffer.alloc(60_000, "x");
 const RETRY_MS = 500;
 const PICTURES = "/topics/pictures/messages";
@@ -74,8 +74,8 @@ function loadsOf({ http, mqtt }: ClusterNode, other: ClusterNode, mixed: MixedLo
     },
     "small-uploads": {
       clients: 100,
-      // These reserve no memory. They begin once the large ones have filled the pool, and so exceed it.
-      work: () => delay(SMALL_LATE_MS).then(() => uploadOverHttp(http, "/topics/small/messages", SMALL_BODY)),
+      // These reserve no memory. They arrive once the large ones have filled the pool, and so exceed it.
+      work: () => uploadOverHttp(http, "/topics/small/messages", SMALL_BODY, SMALL_LATE_MS),
     },
     latest: {
       clients: 1,

@@ -17,10 +17,17 @@ const LAST_BYTES = 1_000;
 /** A reader of a stream leaves once it has received this much, which is more than the kernel buffers for it. */
 const STREAM_BYTES = 8_000_000;
 
-export function uploadOverHttp({ host, port }: Address, path: string, payload: Buffer): Promise<boolean> {
+/** Sends the headers at once, most of the body after `lateMs`, and the rest after the stall. */
+export function uploadOverHttp(
+  { host, port }: Address,
+  path: string,
+  payload: Buffer,
+  lateMs = 0,
+): Promise<boolean> {
   const headers = { "content-length": payload.length };
   const upload = request({ host, port, path, headers, method: "POST", agent: false });
-  upload.write(payload.subarray(0, -LAST_BYTES));
+  upload.flushHeaders();
+  void delay(lateMs).then(() => upload.write(payload.subarray(0, -LAST_BYTES)));
   void delay(STALL_MS).then(() => upload.end(payload.subarray(-LAST_BYTES)));
   return new Promise<boolean>((resolve) => {
     upload.once("response", ({ statusCode }) => resolve(statusCode === 201));

@@ -7,10 +7,10 @@ import { asError } from "../../../common/errors.js";
 import { RateLimitedLog } from "../../../common/rate-limited-log.js";
 import { JangadaError } from "../../base/errors.js";
 import { authenticationLimits } from "../../base/limits/limits.js";
+import { loadArgon2 } from "../../base/runtime/argon2-binary.js";
 import type { Cancel, Clock } from "../../base/runtime/clock.js";
 import type { Logger } from "../../base/runtime/logger.js";
 import { threadProgram } from "../../base/runtime/package.js";
-import { loadArgon2 } from "./argon2-binary.js";
 import type { HashJob } from "./hash-worker.js";
 
 interface Caller {

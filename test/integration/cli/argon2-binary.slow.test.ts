@@ -5,7 +5,7 @@ import { dirname, join, relative } from "node:path";
 import { expect, it, onTestFinished } from "vitest";
 import { repositoryRoot } from "../../../load/lib/paths.js";
 import { startServer } from "../../../load/lib/server.js";
-import { loadArgon2 } from "../../../src/services/security/argon2-binary.js";
+import { loadArgon2 } from "../../../src/base/runtime/argon2-binary.js";
 import { addChosenPassword, expectChosenPassword } from "../../support/chosen-password.js";
 import { PATIENCE_MS } from "../../support/until.js";
 import { emptyFolder } from "./pseudo-terminal.js";
