@@ -56,9 +56,11 @@ export class ResponseBudget {
     if (bytes <= SMALL_TRANSFER_BYTES) return make();
     if (makeSmall !== undefined && !this.#parts.transfers.isFreeFor("response", bytes)) {
       try {
-        return await this.#smallPages.run(this.#parts.userOf(response.req), () =>
-          makeSmall(SMALL_PAGE_BYTES),
-        );
+        return await this.#smallPages.run(this.#parts.userOf(response.req), async () => {
+          // Pages from memory would otherwise all be built in one turn of the event loop.
+          await new Promise<void>((resolve) => this.#parts.clock.soon(resolve));
+          return makeSmall(SMALL_PAGE_BYTES);
+        });
       } catch (error) {
         if (!(error instanceof NotSmall)) throw error;
       }
