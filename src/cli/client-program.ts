@@ -6,7 +6,7 @@
 import { runAndExit, runCommand } from "./base/run-command.js";
 import { CLIENT_COMMANDS } from "./client-commands.js";
 
-/** Runs the command line and exits, if it names a client command. Otherwise it does nothing. */
+/** If the arguments name a command that only calls a node, such as `pub`, runs it and exits. Otherwise it returns. */
 export async function runIfClientCommand([word = "", ...args]: readonly string[]): Promise<void> {
   const command = CLIENT_COMMANDS.find(({ name }) => name === word);
   if (command !== undefined) await runAndExit(() => runCommand(command, args));

@@ -54,7 +54,7 @@ export interface MemoryPorts {
   allocatedBytes(): number;
   /** Collects all garbage and compacts the heap, in a later turn of the event loop. */
   collect(): Promise<unknown>;
-  /** Collects the garbage among the young objects, which takes a hundredth of the time of a full collection. */
+  /** Collects the garbage among the young objects, which is much faster than a full collection. */
   readonly collectYoung?: () => void;
   /** Collects all garbage before it returns. It exists only in a process that was started with `--expose-gc`. */
   readonly collectNow?: (() => void) | undefined;

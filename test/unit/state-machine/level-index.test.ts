@@ -78,7 +78,7 @@ function* fleetOf(devices: number): Iterable<string> {
 describe("a search by wildcard filter", () => {
   test("finds the same topics as plain matching while topics come and go", () => {
     // These names make a walk of the tree expensive enough that it uses the index.
-    const crowd = Array.from({ length: 140 }, (_, n) => [`n${n}/a`, `a/n${n}/b`]).flat();
+    const otherNames = Array.from({ length: 140 }, (_, n) => [`n${n}/a`, `a/n${n}/b`]).flat();
     const round = fc.record({
       changes: fc.array(name, { minLength: 20, maxLength: 120, size: "max" }),
       filters: fc.uniqueArray(filter, { minLength: 1, maxLength: 4 }),
@@ -88,7 +88,7 @@ describe("a search by wildcard filter", () => {
     });
     fc.assert(
       fc.property(fc.array(round, { minLength: 10, maxLength: 20 }), (rounds) => {
-        const fleet = new Fleet(crowd);
+        const fleet = new Fleet(otherNames);
         const asked: string[][] = [];
         for (const { changes, filters: latest, prefix, after, limit } of rounds) {
           for (const changed of changes) fleet.toggle(changed);

@@ -81,7 +81,7 @@ async function pageOf(
   const last = history?.last ?? Number.POSITIVE_INFINITY;
   const search = (last: number, upTo: number): Promise<number> =>
     findReplayStart(context, response, filters, { since, last }, upTo);
-  /** Returns a function that reads pages. With `bytesMax`, it throws if a page is larger. */
+  /** Returns a function that reads one page. If `bytesMax` is given, it throws `NotSmall` for a larger page. */
   const readerOf =
     (bytesMax?: number): Read =>
     async (from, count, upTo) => {

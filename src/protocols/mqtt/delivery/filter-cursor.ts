@@ -75,7 +75,7 @@ export class FilterCursor {
     return { after: start, filters: this.#filters, changes: next === undefined ? [] : [next] };
   }
 
-  /** Moves to `position` for good, and returns the next change. */
+  /** Moves to `position`, forgets the changes up to it, and returns the first change after it. */
   #moveTo(position: number): FilterChange | undefined {
     this.above(position);
     this.#floor = position;
