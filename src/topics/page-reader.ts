@@ -10,7 +10,7 @@ import { REFERENCE_BYTES } from "./fanout-memory.js";
 import { FilterSet } from "./filter-set.js";
 import type { BatchCache, RecentBatches } from "./recent-batches.js";
 import { DeliveryBatch } from "./subscriber.js";
-import { type PresentTopics, selectTopics } from "./topic-selection.js";
+import { type PresentTopics, selectTopics, topicMatcher } from "./topic-selection.js";
 
 /**
  * The topics that match `filters`. `at` records how many topics had been created when they were selected. If
@@ -147,11 +147,7 @@ export class PageReader {
     const filters = this.#filters;
     if (!filters.isDerived || range.through - range.after > filters.size) return null;
     const { store, topics } = this.#source;
-    const accepts = (id: number): boolean => {
-      const topic = topics.directory.byId(id);
-      return topic !== undefined && filters.matches(topic.name);
-    };
-    const query = { topics: { accepts }, ...range };
+    const query = { topics: { accepts: topicMatcher(filters, topics.directory) }, ...range };
     const page = store.readRecent(query);
     return page === null ? null : this.#keep(query, page);
   }

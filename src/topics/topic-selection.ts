@@ -92,10 +92,18 @@ export function testedTopics(filters: FilterSet, directory: Pick<TopicDirectory,
   return {
     filters: filters.filters.map(({ filter }) => filter),
     ...(filters.except.length > 0 && { except: filters.except }),
-    accepts: (id) => {
-      const topic = directory.byId(id);
-      return topic !== undefined && filters.matches(topic.name);
-    },
+    accepts: topicMatcher(filters, directory),
+  };
+}
+
+/** Returns a function that tells whether the topic with a given id exists and matches the filters. */
+export function topicMatcher(
+  filters: FilterSet,
+  directory: Pick<TopicDirectory, "byId">,
+): (id: number) => boolean {
+  return (id) => {
+    const topic = directory.byId(id);
+    return topic !== undefined && filters.matches(topic.name);
   };
 }
 
