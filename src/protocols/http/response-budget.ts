@@ -4,6 +4,7 @@
  */
 
 import type { IncomingMessage, ServerResponse } from "node:http";
+import { setImmediate } from "node:timers/promises";
 import { FairQueue } from "../../../common/fair-queue.js";
 import { JangadaError } from "../../base/errors.js";
 import type { Clock } from "../../base/runtime/clock.js";
@@ -58,7 +59,7 @@ export class ResponseBudget {
       try {
         return await this.#smallPages.run(this.#parts.userOf(response.req), async () => {
           // Pages from memory would otherwise all be built in one turn of the event loop.
-          await new Promise<void>((resolve) => this.#parts.clock.soon(resolve));
+          await setImmediate();
           return makeSmall(SMALL_PAGE_BYTES);
         });
       } catch (error) {
