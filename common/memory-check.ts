@@ -3,13 +3,14 @@
  * memory guard would run only after that turn, when a small node may already have been killed.
  */
 
-let check = (): void => undefined;
+let check = (): number => Number.POSITIVE_INFINITY;
 
-/** Sets the check of this thread. It must be cheap, and may collect garbage. */
-export function onMemoryCheck(task: () => void): void {
+/** Sets the check of this thread, which returns the process's free memory. It must be cheap, and may collect garbage. */
+export function onMemoryCheck(task: () => number): void {
   check = task;
 }
 
-export function checkMemory(): void {
-  check();
+/** Collects garbage if that is necessary, and returns the bytes that the process may still allocate. */
+export function checkMemory(): number {
+  return check();
 }

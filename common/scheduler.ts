@@ -4,6 +4,7 @@
  * `if (scheduler.isDue()) await scheduler.nextTurn()` at each step.
  */
 import { RoundRobin } from "./fair-queue.js";
+import { checkMemory } from "./memory-check.js";
 
 /**
  * The smallest time budget that background work gets in each event loop turn. It is kept small for low
@@ -185,6 +186,7 @@ export class Scheduler {
     for (; left > 0; left -= 1) {
       const taken = this.#waiting.take();
       const next = taken === "user" ? this.#ofUsers.take() : taken;
+      checkMemory();
       next?.run();
       // An async task does its work in microtasks, after `run()` has returned. Let those run before checking
       // the elapsed time and starting the next task. A `nextTick` callback scheduled from a microtask runs

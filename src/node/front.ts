@@ -184,7 +184,7 @@ export class Front {
     onMemoryCheck(guard.check);
     const pool = new BufferPool(poolBytesOf(ownMemory(config).totalBytes, payloadLimit(config)), {
       totalBytes: processBytes(),
-      freeBytes: guard.freeBytes,
+      freeBytes: guard.check,
     });
     this.parts = {
       config,

@@ -1,4 +1,5 @@
 /** Rebuilds the state from the records of a checkpoint or snapshot. Inconsistent records stop the node. */
+import { checkMemory } from "../../common/memory-check.js";
 import { canHold, type GivenMemory, type StateSize } from "../base/limits/limits.js";
 import { NEWEST_CLUSTER_VERSION, unknownClusterVersion } from "./cluster-version.js";
 import type { Loader, Loading } from "./feature.js";
@@ -26,6 +27,8 @@ export function loadState(state: State, records: Iterable<StateRecord>, memory?:
   let uncheckedBytes = 0;
   const check = (): void => {
     uncheckedBytes = 0;
+    // The state that a snapshot replaces is garbage by now, and both may not fit beside the clients' buffers.
+    checkMemory();
     if (memory !== undefined && !canHold(memory, loader.size))
       throw tooLittleMemory(memory, sizeWith(loader.size, rest));
   };
@@ -77,6 +80,7 @@ class StateLoader implements Loading {
   }
 
   checkMemory(): void {
+    checkMemory();
     if (this.#memory === undefined) return;
     const size = stateSizeOf(this.#state);
     if (!canHold(this.#memory, size)) throw tooLittleMemory(this.#memory, size);

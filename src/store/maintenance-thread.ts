@@ -8,6 +8,7 @@
 import { Worker } from "node:worker_threads";
 import type { Pace } from "../../common/disk.js";
 import { asError, FatalError } from "../../common/errors.js";
+import { checkMemory } from "../../common/memory-check.js";
 import { nodeDisk } from "../../common/node-disk.js";
 import { systemScheduler } from "../../common/scheduler.js";
 import {
@@ -37,6 +38,11 @@ const IDLE_MS = 1_000;
 const ATTEMPTS = 3;
 /** The size limit of the thread's young generation. V8's default would grow with the machine's memory. */
 const YOUNG_GENERATION_MIB = 12;
+/**
+ * The free memory that a thread needs to start. It takes about 30 MiB, which a busy small node may not have. The task
+ * then runs in the calling thread, in slices.
+ */
+const FREE_BYTES_MIN = 48 * 1024 * 1024;
 const DIED = Symbol();
 
 export class MaintenanceThread {
@@ -60,6 +66,7 @@ export class MaintenanceThread {
     pace?: Pace,
   ): Promise<MaintenanceResult<Kind>> => {
     for (let attempt = 0; attempt < ATTEMPTS; attempt += 1) {
+      if (this.#worker === null && checkMemory() < FREE_BYTES_MIN) break;
       const result = await this.#attempt({ id: ++this.#lastId, kind, job }, pace);
       if (result !== DIED) return result as MaintenanceResult<Kind>;
     }

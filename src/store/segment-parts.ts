@@ -146,7 +146,7 @@ export function assembleParts(
     ...parts,
     reader,
     scan,
-    history: new HistorySearch({ ...parts, reader }),
+    history: new HistorySearch({ ...parts, reader }, cacheBytesMax),
     reclaimer,
     repairs,
     cache,

@@ -54,7 +54,12 @@ interface Load {
   readonly fills?: string;
 }
 
-function loadsOf({ http, mqtt }: ClusterNode, other: ClusterNode, mixed: MixedLoad): Record<string, Load> {
+function loadsOf(
+  { http, mqtt }: ClusterNode,
+  other: ClusterNode,
+  mixed: MixedLoad,
+  maps: number,
+): Record<string, Load> {
   return {
     "stalled-streams": {
       clients: 60,
@@ -82,6 +87,8 @@ function loadsOf({ http, mqtt }: ClusterNode, other: ClusterNode, mixed: MixedLo
       work: () => mixed.moveCars(other.http).then(() => true),
       fills: "buffers_latest_bytes",
     },
+    // A follower closes its streams while it is cut off, which would leave the buffer of `latest` empty.
+    maps: { clients: maps, work: () => mixed.reopenMap(http, maps) },
     batches: { clients: 20, work: () => mixed.sendBatch(http), fills: WRITE_QUEUE },
     charts: { clients: 12, work: () => readResponsesLate(http, mixed.chartPath, 3) },
     history: {
@@ -125,7 +132,8 @@ async function run(cluster: Cluster, testbed: LimitedTestbed, role: Role, given:
   const [other, lagging] = cluster.nodes.filter((node) => node !== leader);
   assert(other !== undefined && lagging !== undefined);
   const target = role === "leader" ? leader : lagging;
-  const loads = Object.entries(loadsOf(target, other, mixed));
+  const maps = given.number("streams", 60);
+  const loads = Object.entries(loadsOf(target, other, mixed, maps));
   const sendPictures = (): Promise<void> =>
     inParallel(PICTURE_COUNT, 4, () => until("a picture is accepted", () => mixed.sendPicture(leader.http)));
   /** Runs the tasks at once, logs their outcomes and the member's peaks, and checks that `gauge` was filled. */
@@ -147,9 +155,7 @@ async function run(cluster: Cluster, testbed: LimitedTestbed, role: Role, given:
     await prepare(leader, mixed, fleet);
     await sendPictures();
     assert.equal(await cluster.waitUntilEqual(PATIENCE_MS), null);
-    await inParallel(given.number("streams", 60), 16, () =>
-      until("a stream opens", () => mixed.openMap(target.http)),
-    );
+    await inParallel(maps, 16, () => until("a stream opens", () => mixed.openMap(target.http)));
     campaign.log(`  node ${target.id} has ${fleet.acknowledged.size} retained messages`);
   });
   const alone = async (name: string, load: Load): Promise<string> => {

@@ -50,8 +50,8 @@ export class MixedLoad {
   }
 
   /** Opens a `latest` stream of all cars, with a filter set that no other stream has. */
-  async openMap({ host, port }: Address): Promise<boolean> {
-    const path = `/stream?topic=cars/%2B&topic=users/${this.#serial++}&latest=10s`;
+  async openMap({ host, port }: Address, query = ""): Promise<boolean> {
+    const path = `/stream?topic=cars/%2B&topic=users/${this.#serial++}&latest=10s${query}`;
     const request = get({ host, port, path, agent: false });
     const [response] = (await once(request, "response")) as [IncomingMessage];
     request.on("error", () => undefined);
@@ -70,6 +70,11 @@ export class MixedLoad {
       if (this.maps.delete(map)) this.#refused("stream closed");
     });
     return true;
+  }
+
+  /** Replaces a map that the node has closed, as a page would, if fewer than `count` are open. */
+  async reopenMap(node: Address, count: number): Promise<boolean> {
+    return this.maps.size >= count || (await this.openMap(node, "&from=earliest"));
   }
 
   closeMaps(): void {

@@ -63,11 +63,10 @@ export interface MemoryPorts {
 export interface MemoryGuard {
   /**
    * Measures the memory if that is due, and collects garbage if necessary. Call it between the steps of long work,
-   * because a burst can fill the margin within one turn of the event loop, before any timer runs.
+   * because a burst can fill the margin within one turn of the event loop, before any timer runs. Returns the
+   * memory that was free at the last measurement.
    */
-  readonly check: () => void;
-  /** Does the same as `check`, and returns the memory that was free at the last measurement. */
-  readonly freeBytes: () => number;
+  readonly check: () => number;
   readonly stop: Cancel;
 }
 
@@ -116,18 +115,16 @@ export function guardMemory(clock: Clock, limitBytes: number, ports: MemoryPorts
     }
     if (!isStopped) cancel = clock.after(Math.max(PERIOD_MS_MIN, safeForMs()), () => void checkByTimer());
   };
-  const check = (): void => {
-    if (clock.monotonicMs() < measureAtMs) return;
-    measure();
-    measureAtMs = clock.monotonicMs() + Math.max(MEASURED_EVERY_MS, safeForMs());
+  const check = (): number => {
+    if (clock.monotonicMs() >= measureAtMs) {
+      measure();
+      measureAtMs = clock.monotonicMs() + Math.max(MEASURED_EVERY_MS, safeForMs());
+    }
+    return limitBytes - usedBytes;
   };
   let cancel = clock.after(0, () => void checkByTimer());
   return {
     check,
-    freeBytes() {
-      check();
-      return limitBytes - usedBytes;
-    },
     stop() {
       isStopped = true;
       cancel();

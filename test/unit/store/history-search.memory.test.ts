@@ -14,7 +14,7 @@ function bufferBytes(): number {
   return process.memoryUsage().arrayBuffers;
 }
 
-test("a hundred searches hold no more messages than the sixteen reads that may run at once", async () => {
+test("a hundred searches hold no more messages than the two reads that a small store runs at once", async () => {
   const store = await opened(new SimulatedDisk(), EMPTY_MARK, { segmentBytes: 64 * MIB, cacheBytesMax: 0 });
   const stream = new Stream();
   for (let count = 0; count < 12; count += 1) {
@@ -27,5 +27,5 @@ test("a hundred searches hold no more messages than the sixteen reads that may r
   await Promise.race(searches);
   const heldBytes = bufferBytes() - before;
   expect(new Set(await Promise.all(searches))).toEqual(new Set([4]));
-  expect(heldBytes).toBeLessThan(16 * 2 * MIB);
+  expect(heldBytes).toBeLessThan((2 + 1) * 2 * MIB);
 });

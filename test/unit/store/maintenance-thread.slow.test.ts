@@ -3,6 +3,7 @@ import { mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from "n
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { expect, it, onTestFinished } from "vitest";
+import { onMemoryCheck } from "../../../common/memory-check.js";
 import { threadProgram } from "../../../src/base/runtime/package.js";
 import type { MaintenanceRunner } from "../../../src/store/maintenance.js";
 import { MaintenanceThread } from "../../../src/store/maintenance-thread.js";
@@ -72,6 +73,15 @@ it("background compression writes the same bytes as the main thread would, even 
   }
   expect(call).toBeGreaterThan(12);
 }, 120_000);
+
+it("starts no thread while memory is short, and writes the same bytes", async () => {
+  const expected = await packedInLine();
+  onMemoryCheck(() => 40 * 1024 * 1024);
+  onTestFinished(() => onMemoryCheck(() => Number.POSITIVE_INFINITY));
+  const { pack, files, deaths } = await filled(() => "process.exit(1)");
+  await pack();
+  expect([files(), deaths]).toEqual([expected, []]);
+});
 
 /** Builds a store whose first index is large enough to be written by a background job, by storing each message separately. */
 async function indexed(before?: (dir: string) => string, harm?: (path: string) => void) {

@@ -18,9 +18,10 @@ const PAGE_MESSAGES_MAX = 2_000;
 const PAGE_BYTES_MAX = 1024 * 1024;
 /**
  * The maximum number of concurrent disk reads for all "last N messages" searches together. Each read holds a
- * page of messages, so this bounds the memory when many clients request history at once.
+ * page of messages, so this bounds the memory when many clients request history at once. A small node allows fewer.
  */
 const READS_MAX = 16;
+const READS_MIN = 2;
 
 interface Parts {
   readonly catalog: SegmentCatalog;
@@ -31,10 +32,14 @@ interface Parts {
 
 export class HistorySearch {
   readonly #parts: Parts;
-  readonly #reads = new FairQueue(READS_MAX);
+  readonly #reads: FairQueue;
 
-  constructor(parts: Parts) {
+  /** `bytesMax` is the memory for the pages that are being read. */
+  constructor(parts: Parts, bytesMax: number) {
     this.#parts = parts;
+    this.#reads = new FairQueue(
+      Math.max(READS_MIN, Math.min(READS_MAX, Math.floor(bytesMax / PAGE_BYTES_MAX))),
+    );
   }
 
   /**
