@@ -44,7 +44,11 @@ function parsed({ bytes }: LinkResponse): unknown {
  * members are contacted directly, unless the link is broken. An edge node, which takes no part in Raft, is
  * reached through the one member that it is connected to.
  */
-export function memberLinks({ member: { raft, feeds, replica }, serving: { broker } }: Core): NodeLinks {
+export function memberLinks({
+  ports,
+  member: { raft, feeds, replica },
+  serving: { broker },
+}: Core): NodeLinks {
   const askOwn = (edge: string, name: string, question: unknown): Promise<LinkResponse> =>
     feeds.ask(edge, name, { question }, TIMEOUT_MS);
   raft.calls.handle(RELAY, (_from, { edge, name, question }) => askOwn(String(edge), String(name), question));
@@ -64,7 +68,7 @@ export function memberLinks({ member: { raft, feeds, replica }, serving: { broke
     );
   };
   return {
-    self: () => broker.status().nodeId,
+    self: () => ports.config.nodeId,
     nodes: () => {
       // List all nodes that can be asked for monitoring data. Add this node's own id explicitly, because it
       // is missing from `members` while the node is still joining the cluster.

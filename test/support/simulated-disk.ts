@@ -72,6 +72,8 @@ function overwritten(content: Buffer, change: Change): Buffer<ArrayBuffer> {
 export class SimulatedDisk implements Disk {
   /** The number of calls so far. */
   calls = 0;
+  /** The number of bytes that have been read so far. */
+  readBytes = 0;
   fault: Fault | null = null;
   readonly #random: () => number;
   #names: Names = new Map();
@@ -267,6 +269,7 @@ export class SimulatedDisk implements Disk {
       write: (parts, position) => this.#write(inode, durable, { position, bytes: Buffer.concat(parts) }),
       read: async (target, position) => {
         await this.#call("read");
+        this.readBytes += target.length;
         return readSync(target, position);
       },
       sync: async () => {

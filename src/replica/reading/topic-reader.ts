@@ -1,6 +1,7 @@
 /** Combines the replicated topic metadata with this node's storage statistics for each topic. */
 
 import type { Scheduler } from "../../../common/scheduler.js";
+import { candidatesFor } from "../../base/topic-names/filter-candidates.js";
 import type { Retention } from "../../state-machine/command.js";
 import type { Machine, Topic } from "../../state-machine/machine.js";
 import type { TopicRef } from "../../state-machine/message.js";
@@ -94,6 +95,11 @@ export class TopicReader {
       if (topics !== null) return topics;
       await this.#options.scheduler.nextTurn();
     }
+  }
+
+  /** Returns topics in name order that include all matches of a filter, and few others. */
+  async candidatesFor(filter: string): Promise<readonly ListedTopic[]> {
+    return candidatesFor(filter, await this.inOrder(), this);
   }
 
   /** Computes the statistics for `$SYS`. This iterates over all topics. */

@@ -5,8 +5,8 @@
 import type { Scheduler } from "../../../common/scheduler.js";
 import { JangadaError } from "../../base/errors.js";
 import { GROWTH_QUOTA } from "../../base/limits/limits.js";
+import { candidatesFor } from "../../base/topic-names/filter-candidates.js";
 import { importedTopicOf } from "../../base/topic-names/imported-topic.js";
-import { prefixRange } from "../../base/topic-names/prefix-range.js";
 import type { Machine, Topic } from "../../state-machine/machine.js";
 import { IMPORT_RULE, SET_IMPORT_BUDGET } from "../../state-machine/retention/import-budget.js";
 import type { RetentionSurvey } from "../../store/retention-store.js";
@@ -36,7 +36,7 @@ export async function assertImportQuota(usage: ImportUsage, name: string): Promi
   const [rule] = rules.matching(name);
   if (rule?.bytes === undefined) return;
   const topicIds: number[] = [];
-  await usage.scheduler.each(prefixRange(await usage.sortedTopics(), rule.filter), (topic) => {
+  await usage.scheduler.each(candidatesFor(rule.filter, await usage.sortedTopics(), topics), (topic) => {
     const companion = topics.byName(importedTopicOf(topic.name));
     if (companion !== undefined && rules.of(topic) === rule) topicIds.push(companion.id);
   });

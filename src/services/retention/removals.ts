@@ -7,7 +7,6 @@ import { NO_REMOVALS, type Removals } from "../../../common/removals.js";
 import { systemScheduler } from "../../../common/scheduler.js";
 import { JangadaError } from "../../base/errors.js";
 import { importedTopicOf, isImportedTopic } from "../../base/topic-names/imported-topic.js";
-import { prefixRange } from "../../base/topic-names/prefix-range.js";
 import { ANY_SUFFIX, DEAD_PREFIX, filterMatches } from "../../base/topic-names/topic-name.js";
 import type { NodeBroker, TopicView } from "../../replica/broker.js";
 import { losesPayload } from "../../store/erased-dead-letters.js";
@@ -120,7 +119,7 @@ async function countErasedLetters(
 /** Counts the imported readings of the topics that match `filter`. */
 export async function removedWithImports(broker: Broker, filter: string): Promise<Removals> {
   const companions: TopicView[] = [];
-  await systemScheduler.each(prefixRange(await broker.topics.inOrder(), filter), ({ name }) => {
+  await systemScheduler.each(await broker.topics.candidatesFor(filter), ({ name }) => {
     const companion = filterMatches(filter, name) ? broker.topics.get(importedTopicOf(name)) : undefined;
     if (companion !== undefined) companions.push(companion);
   });

@@ -10,7 +10,7 @@ import { NO_REMOVALS, type Removals } from "../../../common/removals.js";
 import { JangadaError } from "../../base/errors.js";
 import { AUTOMATIC, FOREVER, limits as usualLimits } from "../../base/limits/limits.js";
 import type { Clock } from "../../base/runtime/clock.js";
-import { prefixRange } from "../../base/topic-names/prefix-range.js";
+import { candidatesFor } from "../../base/topic-names/filter-candidates.js";
 import { filterMatches } from "../../base/topic-names/topic-name.js";
 import type {
   BudgetUse,
@@ -423,13 +423,13 @@ export class RuleKeeper implements RetentionControl {
     before: RuleOf,
     after: RuleOf,
   ): Promise<Matched & { messages: number; topicIds: readonly number[] | undefined }> {
-    const { clock, store, terms, sizeLimit } = this.#options;
+    const { clock, machine, store, terms, sizeLimit } = this.#options;
     const matched = { messages: 0, ruled: 0, withOwn: 0, overridden: 0, exposed: 0, unruled: 0 };
     const topics = await this.#sortedTopics();
     const isNodeFull = store.bytes() > (sizeLimit.lastCapacities(terms())?.ordinary ?? terms().bytes);
     const topicIds: number[] = [];
     let competes = false;
-    for (const topic of prefixRange(topics, filter)) {
+    for (const topic of candidatesFor(filter, topics, machine().topics)) {
       if (clock.scheduler.isDue()) await clock.scheduler.nextTurn();
       if (!filterMatches(filter, topic.name)) continue;
       const old = before(topic);

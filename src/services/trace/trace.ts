@@ -9,6 +9,8 @@ import { subscriptionsTo } from "./session-trace.js";
 import { traceShared } from "./shared-trace.js";
 import type { TraceSource, TraceState, Verdict } from "./verdict.js";
 
+const SESSIONS_PER_STEP = 64;
+
 /** A reader of the traced message, and what became of the message there. */
 export type Delivery = { readonly verdict: Verdict } & (
   | { readonly kind: "session"; readonly client: string }
@@ -17,8 +19,8 @@ export type Delivery = { readonly verdict: Verdict } & (
 );
 
 /**
- * One kind of reader, such as the sessions. It examines the reader that follows the one with the number
- * `after`, and returns `undefined` if there is none. `delivery` is absent if the message does not concern it.
+ * One kind of reader, such as the sessions. It examines some readers after the one with the number `after`, up
+ * to the first that the message concerns. It returns the last of them, or `undefined` if there is none.
  */
 export type ReaderList = (
   source: TraceSource,
@@ -125,11 +127,10 @@ export async function pageOfDeliveries(
 }
 
 const sessions: ReaderList = (source, message, after) => {
-  const [session] = source.state.sessions.page(after, 1);
-  if (session === undefined) return undefined;
-  const { number, clientId } = session;
-  if (subscriptionsTo(session, message.topic.name).length === 0) return { number };
-  return { number, delivery: clientDelivery(source, message, clientId) };
+  const step = source.state.sessions.page(after, SESSIONS_PER_STEP);
+  const found = step.find((session) => subscriptionsTo(session, message.topic.name).length > 0);
+  if (found === undefined) return step.at(-1);
+  return { number: found.number, delivery: clientDelivery(source, message, found.clientId) };
 };
 
 /** Lists the clients whose matching session has ended, unless their current session lists them already. */

@@ -1,5 +1,4 @@
 /** Accounts for the memory of alarms, in total and for each user who created a monitored topic. */
-import { filterMatches } from "../../base/topic-names/topic-name.js";
 import type { Holdings } from "../holdings.js";
 import type { AlarmRule, Watch } from "./alarm-rule.js";
 import { raisedCost, watchCost } from "./costs.js";
@@ -8,6 +7,7 @@ import type { RuleMatcher } from "./rule-matcher.js";
 export interface MemoryHost {
   readonly topics: {
     names(): Iterable<string>;
+    namesMatching(filter: string): readonly string[];
     userOf(name: string): string | undefined;
     byName(name: string): { readonly user: string } | undefined;
   };
@@ -83,10 +83,7 @@ export class AlarmMemory {
 
   #unwatched(rule: string, filter: string): readonly string[] {
     const watches = this.#rules.get(rule)?.watches;
-    const names: string[] = [];
-    for (const name of this.#host.topics.names())
-      if (filterMatches(filter, name) && !watches?.has(name)) names.push(name);
-    return names;
+    return this.#host.topics.namesMatching(filter).filter((name) => !watches?.has(name));
   }
 
   /**

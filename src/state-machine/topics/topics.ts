@@ -4,6 +4,7 @@
  */
 
 import { firstIndex, firstIndexFrom } from "../../../common/search.js";
+import { filterMatches, isWildcard } from "../../base/topic-names/topic-name.js";
 import { isListedTopic, type TopicPool, topicPoolOf } from "../../base/topic-names/topic-pool.js";
 import { newTopicCost, topicCost } from "../footprint.js";
 import type { Holdings } from "../holdings.js";
@@ -107,6 +108,14 @@ export class Topics {
   *names(): Iterable<string> {
     yield* this.#byName.keys();
     yield* this.#expected.keys();
+  }
+
+  /** Returns those of `names` that match a filter, in no particular order. */
+  namesMatching(filter: string): readonly string[] {
+    if (!isWildcard(filter)) return this.isNew(filter) ? [] : [filter];
+    const indexed = this.#levels.matching(filter)?.map(({ name }) => name);
+    const names = indexed === undefined ? this.names() : new Set([...indexed, ...this.#expected.keys()]);
+    return [...names].filter((name) => filterMatches(filter, name));
   }
 
   /** Returns the user who is charged for an existing or reserved topic. */

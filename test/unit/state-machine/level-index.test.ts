@@ -1,6 +1,7 @@
 /** Tests that readers of a wildcard filter find what plain matching finds, and visit little else. */
 import fc from "fast-check";
-import { describe, expect, test } from "vitest";
+import { describe, expect, test, vi } from "vitest";
+import { candidatesFor } from "../../../src/base/topic-names/filter-candidates.js";
 import { filterMatches, isTopicFilter } from "../../../src/base/topic-names/topic-name.js";
 import { topicsOf } from "../../../src/replica/topic-directory.js";
 import { Holdings } from "../../../src/state-machine/holdings.js";
@@ -49,6 +50,10 @@ class Fleet {
       );
       if (selection !== null) return "ids" in selection ? this.names(selection.ids) : "predicate";
     }
+  }
+
+  candidates(filter: string): string[] {
+    return candidatesFor(filter, this.topics.inOrder(Infinity) ?? [], this.topics).map(({ name }) => name);
   }
 
   stepped(filters: readonly string[], prefix = "", after: string | null = null, limit = 100): string[] {
@@ -101,6 +106,11 @@ describe("a search by wildcard filter", () => {
             for (const one of filters) fleet.tree.find(one, found);
             expect(fleet.names(found)).toEqual(expected);
             expect(fleet.selected(filters)).toEqual(expected);
+            for (const one of filters) {
+              const own = expected.filter((text) => filterMatches(one, text));
+              expect(fleet.topics.namesMatching(one).toSorted()).toEqual(own);
+              expect(fleet.candidates(one).filter((text) => filterMatches(one, text))).toEqual(own);
+            }
             expect(fleet.stepped(filters, prefix, after, limit).filter(matches)).toEqual(
               expected.filter((text) => text.startsWith(prefix) && text > (after ?? "")),
             );
@@ -119,6 +129,10 @@ describe("a search by wildcard filter", () => {
       (asked) => {
         expect(fleet.selected([asked])).toHaveLength(100);
         expect(fleet.stepped([asked])).toHaveLength(100);
+        expect(fleet.candidates(asked)).toHaveLength(100);
+        const allNames = vi.spyOn(fleet.topics, "names");
+        expect(fleet.topics.namesMatching(asked)).toHaveLength(100);
+        expect(allNames).not.toHaveBeenCalled();
         fleet.tree.find(asked, new Set());
         expect(fleet.tree.find(asked, new Set())).toBeLessThan(1_200);
       },

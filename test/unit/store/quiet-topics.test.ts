@@ -50,6 +50,22 @@ describe("a quiet topic among busy ones", () => {
   });
 });
 
+test("a short range of many topics is read without the rest of the burst that it was stored with", async () => {
+  const ids = Array.from({ length: 20 }, (_, at) => 1 + 2 * at);
+  const readBytes: number[] = [];
+  for (const count of [4_000, 40_000]) {
+    const disk = new SimulatedDisk();
+    const store = await opened(disk, EMPTY_MARK, { recentBytesMax: 0, segmentBytes: 2 ** 26 });
+    store.append(new Stream().batch(...Array.from({ length: count }, (_, at) => at + 1)));
+    await store.sync();
+    const before = disk.readBytes;
+    expect(positions(await store.read(query({ topics: { ids }, through: 40 })))).toEqual(ids);
+    readBytes.push(disk.readBytes - before);
+  }
+  expect(readBytes[1]).toBe(readBytes[0]);
+  expect(readBytes[0]).toBeLessThan(10_000);
+});
+
 describe("a segment's topic bitmap", () => {
   test.each([
     [1, 0],

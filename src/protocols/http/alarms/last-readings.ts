@@ -7,7 +7,6 @@ import { isDeepStrictEqual } from "node:util";
 import { delayedTimeOf } from "../../../../common/reading-order.js";
 import { FieldScanner } from "../../../base/fields/scanner.js";
 import { importedTopicOf } from "../../../base/topic-names/imported-topic.js";
-import { prefixRange } from "../../../base/topic-names/prefix-range.js";
 import { filterMatches, isWildcard } from "../../../base/topic-names/topic-name.js";
 import type { TopicView } from "../../../replica/broker.js";
 import type { AlarmRule } from "../../../state-machine/alarms/alarm-rule.js";
@@ -49,7 +48,7 @@ export async function collectLastReadings(
   const related = criteria.detectsMissing ? rulesOfSameField(broker, criteria, where) : [];
   const readings: LastReading[] = [];
   let passedOver = 0;
-  const names = isWildcard(filter) ? prefixRange(await broker.topics.inOrder(), filter) : [{ name: filter }];
+  const names = isWildcard(filter) ? await broker.topics.candidatesFor(filter) : [{ name: filter }];
   for (const { name } of names) {
     if (clock.scheduler.isDue()) await clock.scheduler.nextTurn();
     if (!filterMatches(filter, name)) continue;

@@ -6,7 +6,6 @@ import { DAY_MS } from "../../../../common/units.js";
 import { invalid, JangadaError } from "../../../base/errors.js";
 import { limits } from "../../../base/limits/limits.js";
 import { importedTopicOf } from "../../../base/topic-names/imported-topic.js";
-import { prefixRange } from "../../../base/topic-names/prefix-range.js";
 import { filterMatches, isStoredName, isTopicFilter } from "../../../base/topic-names/topic-name.js";
 import type { StoredMessage } from "../../../state-machine/message.js";
 import { ownTimeOf } from "../../../store/series/readings.js";
@@ -225,7 +224,7 @@ export const importRoutes: readonly Route[] = [
       await cluster.readBarrier();
       const permissions = await requestPermissionsOf(context, request);
       const found: Json<typeof importedTopicSchema>[] = [];
-      for (const { name } of prefixRange(await broker.topics.inOrder(), filter)) {
+      for (const { name } of await broker.topics.candidatesFor(filter)) {
         if (found.length > limit) break;
         if (systemScheduler.isDue()) await systemScheduler.nextTurn();
         const companion = name > after ? broker.topics.get(importedTopicOf(name)) : undefined;

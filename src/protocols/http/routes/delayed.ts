@@ -5,7 +5,7 @@ import { systemScheduler } from "../../../../common/scheduler.js";
 import type { Identity } from "../../../base/access/model.js";
 import { invalid, JangadaError } from "../../../base/errors.js";
 import { isTopicName } from "../../../base/topic-names/topic-name.js";
-import { TopN } from "../../../services/overview/base/top-n.js";
+import { RANKED_PER_CHECK, TopN } from "../../../services/overview/base/top-n.js";
 import { nextRunMs } from "../../../services/schedules/next-run.js";
 import { type DelayedView, STOP_REASONS } from "../../../state-machine/delays/delay-view.js";
 import { controlledBy, controlsAll } from "../../../state-machine/delays/owners.js";
@@ -96,12 +96,17 @@ async function firstAfter(
   const permissions = gate.permissionsOf(identity);
   const first = new TopN<Found>(limit, byDueTime);
   const nowMs = broker.nowMs();
-  await systemScheduler.each(broker.state.delayed(selection.topic), (waiting) => {
-    const { number, topic } = waiting;
-    const found = { number, dueMs: nextRunMs(broker.state, waiting, nowMs), waiting };
-    if (byDueTime(found, after) <= 0 || !selection.has(waiting)) return;
-    if (permissions.mayWrite(topic) || permissions.mayRead(topic)) first.offer(found);
-  });
+  const isListed = (found: Found): boolean => {
+    const { topic } = found.waiting;
+    const isWanted = byDueTime(found, after) > 0 && selection.has(found.waiting);
+    return isWanted && (permissions.mayWrite(topic) || permissions.mayRead(topic));
+  };
+  const offer = (waiting: DelayedView): void =>
+    first.offer(
+      { number: waiting.number, dueMs: nextRunMs(broker.state, waiting, nowMs), waiting },
+      isListed,
+    );
+  await systemScheduler.each(broker.state.delayed(selection.topic), offer, RANKED_PER_CHECK);
   return first.sorted();
 }
 

@@ -79,16 +79,17 @@ export class Ranking {
     const after = keyOfCursor(cursor, (key) => CURSOR.test(key));
     const [, tag = randomUUID(), value = "Infinity", key = ""] = CURSOR.exec(after ?? "") ?? [];
     const last = { key, value: Number(value) };
-    const sortValues = this.#cache.get(tag) ?? (await sortValuesOf(measure));
     const top = new TopN(limit + 1, inOrder);
     const isOnPage = (row: RankedRow): boolean => inOrder(last, row) < 0 && shown(row.key);
-    await systemScheduler.each(
-      sortValues.keys.keys(),
-      (at) => {
-        top.offer({ key: sortValues.keys[at] ?? "", value: sortValues.values[at] ?? 0 }, isOnPage);
-      },
-      RANKED_PER_CHECK,
-    );
+    const offer = (key: string, value: number): void => top.offer({ key, value }, isOnPage);
+    const cached = this.#cache.get(tag);
+    if (cached !== undefined)
+      await systemScheduler.each(
+        cached.keys.keys(),
+        (at) => offer(cached.keys[at] ?? "", cached.values[at] ?? 0),
+        RANKED_PER_CHECK,
+      );
+    const sortValues = cached ?? (await sortValuesOf(measure, offer));
     const { rows, next } = pageOf(top.sorted(), limit, (row) => `${tag} ${row.value} ${row.key}`);
     if (next !== null) this.#store(tag, sortValues);
     return { rows: rows.map((row) => row.key), next };
@@ -104,11 +105,12 @@ export class Ranking {
   }
 }
 
-async function sortValuesOf(measure: Measure): Promise<SortValues> {
+async function sortValuesOf(measure: Measure, visit: Parameters<Measure>[0]): Promise<SortValues> {
   const sortValues: SortValues = { keys: [], values: [] };
   await measure((key, value) => {
     sortValues.keys.push(key);
     sortValues.values.push(value);
+    visit(key, value);
   });
   return sortValues;
 }

@@ -3,10 +3,9 @@
  * later requests.
  */
 import { systemScheduler } from "../../../../common/scheduler.js";
-import { firstIndex } from "../../../../common/search.js";
 import type { Permissions } from "../../../base/access/permissions.js";
 import type { Cancel, Clock } from "../../../base/runtime/clock.js";
-import { prefixRange } from "../../../base/topic-names/prefix-range.js";
+import { candidatesFor } from "../../../base/topic-names/filter-candidates.js";
 import {
   filterMatches,
   isTopicFilter,
@@ -34,12 +33,6 @@ const CHEAP_STEPS = 10_000;
  * Repeating the search that often takes about 1% of a CPU core.
  */
 const STEPS_PER_STALE_MS = 50;
-/**
- * The matches of a filter are looked up if more than `LISTED_FROM` names have its prefix, and at most
- * `LISTED_MAX` match.
- */
-const LISTED_FROM = 256;
-const LISTED_MAX = 2_048;
 
 interface CachedSelection {
   readonly all: readonly ListedTopic[];
@@ -51,29 +44,6 @@ type TopicSource = Pick<NodeBroker["topics"], "inOrder" | "matching">;
 
 function isFilter(search: string): boolean {
   return isWildcard(search) && isTopicFilter(search);
-}
-
-/**
- * Returns the part of `all` that can match a search, without visiting the rest. That is all of it, unless the
- * search is a filter.
- */
-function candidatesOf(
-  all: readonly ListedTopic[],
-  search: string,
-  source: TopicSource,
-): readonly ListedTopic[] {
-  if (!isFilter(search)) return all;
-  const range = prefixRange(all, search);
-  const isWide = range.length > LISTED_FROM && search.includes("+");
-  const matches = isWide ? source.matching(search, LISTED_MAX) : null;
-  if (matches === null) return range;
-  return matches
-    .map(({ name }) => name)
-    .sort()
-    .flatMap((name) => {
-      const topic = range[firstIndex(range, (other) => other.name >= name)];
-      return topic?.name === name ? topic : [];
-    });
 }
 
 /**
@@ -150,7 +120,7 @@ export class Selections {
       const madeAtMs = this.#clock.monotonicMs();
       const all = await this.#topics.inOrder();
       if (cached?.all !== all) {
-        const candidates = candidatesOf(all, search, this.#topics);
+        const candidates = isFilter(search) ? candidatesFor(search, all, this.#topics) : all;
         const selection = await select(hasPins ? candidates : withoutPins(candidates), permissions, search);
         cached = { all, madeAtMs, selection };
       }

@@ -12,7 +12,7 @@ import { nodeOfProcess } from "../../../state-machine/effects.js";
 import type { Session } from "../../../state-machine/sessions/session-view.js";
 import { addedRates, type ClientName, clientKey } from "../base/report.js";
 import { throttled } from "../base/throttled.js";
-import { TopN } from "../base/top-n.js";
+import { RANKED_PER_CHECK, TopN } from "../base/top-n.js";
 import { type Lags, type LagTable, NO_LAG } from "../statistics/lags.js";
 import { adviceOn } from "./advice.js";
 import { deliveryWarning, diagnose } from "./client-state.js";
@@ -236,9 +236,9 @@ export class ClientFinder {
     limit: number,
   ): Promise<{ ids: string[]; more: boolean; unanswered: string[] }> {
     const owners = new Set<string>();
-    await systemScheduler.each(this.#sources.sessions(), ({ isPersistent, owner }) => {
-      if (!isPersistent && owner !== null) owners.add(owner.node);
-    });
+    const note = ({ isPersistent, owner }: Session): unknown =>
+      !isPersistent && owner && owners.add(owner.node);
+    await systemScheduler.each(this.#sources.sessions(), note, RANKED_PER_CHECK);
     const { responses, unanswered } = await this.#cleanSessions.atAll({ topic, limit: limit + 1 }, [
       ...owners,
     ]);
@@ -297,7 +297,7 @@ export class ClientFinder {
       };
       if (isInState(search, row)) top.offer(row);
     };
-    await systemScheduler.each(sessions(), offer);
+    await systemScheduler.each(sessions(), offer, RANKED_PER_CHECK);
     return top.sorted();
   }
 }

@@ -8,7 +8,7 @@ import type { SubscriptionOptions } from "../../../state-machine/command.js";
 import { nodeOfProcess } from "../../../state-machine/effects.js";
 import type { Session } from "../../../state-machine/sessions/session-view.js";
 import { type ClientName, clientKey } from "../base/report.js";
-import { TopN } from "../base/top-n.js";
+import { RANKED_PER_CHECK, TopN } from "../base/top-n.js";
 import { type Lags, type LagTable, NO_LAG } from "../statistics/lags.js";
 import type { Metered, Meters } from "../statistics/meters.js";
 import { isRefusalEvent, mostRelevantEvent } from "./advice.js";
@@ -53,7 +53,7 @@ export type Ranked = Pick<NodeRow, "id" | "state" | "since" | "rates" | "lag" | 
 
 /** Returns whether any field contains `text`, ignoring case. `text` must be in lower case. */
 export function hasText(text: string, ...fields: readonly string[]): boolean {
-  return fields.some((field) => field.toLowerCase().includes(text));
+  return text === "" || fields.some((field) => field.toLowerCase().includes(text));
 }
 
 /**
@@ -127,8 +127,8 @@ export class OwnClients {
     // the two reads would have a history but no connection, and be shown as disconnected.
     const clients = this.#connected();
     const histories = events.all();
-    await systemScheduler.each(clients, offerClient);
-    await systemScheduler.each(histories, offerHistory);
+    await systemScheduler.each(clients, offerClient, RANKED_PER_CHECK);
+    await systemScheduler.each(histories, offerHistory, RANKED_PER_CHECK);
     return top.sorted().map(({ row }) => row());
   }
 

@@ -362,9 +362,20 @@ function topicsByIndex(
   }
   const lookups = index.isCompressed ? ids.length * Math.ceil(reads / page.messagesLeft) : 0;
   const cost = Math.max(reads * OTHERS_PER_READ, lookups * OTHERS_PER_COMPRESSED_TOPIC);
-  return ids.length <= TOPICS_BY_INDEX_MAX || cost < through - after || savesBytes(segment, index, ids, page)
-    ? ids
-    : null;
+  const isCheaper = cost < scannedPositions(segment, index, after, through);
+  return ids.length <= TOPICS_BY_INDEX_MAX || isCheaper || savesBytes(segment, index, ids, page) ? ids : null;
+}
+
+/**
+ * Returns the number of positions that a scan of a range reads. It reads whole groups, and a burst's group is far larger
+ * than a short range. The groups of a compressed segment are cached instead.
+ */
+function scannedPositions(segment: Segment, index: SegmentIndex, after: number, through: number): number {
+  const [first, end] = [index.groupAt(after + 1), index.groupAt(through) + 1];
+  if (index.isCompressed || first >= index.groupCount) return through - after;
+  return (
+    (end < index.groupCount ? index.groupFirst(end) : segment.lastPosition + 1) - index.groupFirst(first)
+  );
 }
 
 function hasLargeBlocks({ bytes }: Segment, { blockCount }: SegmentIndex): boolean {
