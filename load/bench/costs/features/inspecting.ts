@@ -184,7 +184,8 @@ export const inspecting: readonly Feature[] = [
   {
     name: "doctor",
     work: "check the node's health",
-    size: TOPICS,
+    size: SESSIONS,
+    grows: "all rows",
     cli: (c) => c.command("doctor", /\S/),
   },
   {
