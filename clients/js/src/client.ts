@@ -317,8 +317,8 @@ export class Jangada {
   ): Promise<Delayed>;
   /**
    * Publishes a message, and resolves once a majority of the cluster has written it to disk. Automatic
-   * retries are deduplicated, so they never publish it twice. A user's messages to one topic are stored in
-   * call order, awaited or not, as the option `ordered` describes. Throws `JangadaError`.
+   * retries are deduplicated, so they never publish it twice. Calls to one topic are stored in call order,
+   * awaited or not. Throws `JangadaError`.
    */
   publish(
     topic: string,

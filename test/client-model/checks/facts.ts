@@ -27,16 +27,11 @@ export function isAbandoned({ failure }: Call): boolean {
   return failure !== undefined && (failure.code === undefined || failure.mayBeDone);
 }
 
-/** Returns how long a call waits for an earlier one that may be another user's. */
-export function waitMsMax({ timeoutMs }: Call): number {
-  return Math.min(2_000, Math.max(500, timeoutMs / 2));
-}
-
-/** Returns whether nothing that the client sees tells it who makes a call. */
-export function hasUnknownUser({ view }: Call, { program }: History): boolean {
-  const { isPage, credentials, tokenFormat, isFresh } = program;
-  if (isPage || view !== undefined) return false;
-  return credentials === "fetch" || (credentials === "function" && tokenFormat === "opaque" && isFresh);
+/** Returns whether two calls were made by the client itself, by one view, or by views with one user's fixed token. */
+export function areInOneOrder(one: Call, other: Call, { program }: History): boolean {
+  if (one.view === other.view) return true;
+  const areViews = one.view !== undefined && other.view !== undefined;
+  return areViews && program.viewToken === "string" && one.user === other.user;
 }
 
 /** Returns whether a call lived through a change of its user that the client could not prove. */
@@ -59,10 +54,12 @@ export function exceedsKeepalive(calls: readonly Call[]): boolean {
 export function cannotShareRequest(call: Call, atMs: number, history: History): boolean {
   const { program, calls } = history;
   const pending = calls.filter((it) => isPendingAt(it, atMs));
-  const mayBeSameUser = (it: Call): boolean =>
-    it.step.caller === call.step.caller || it.tokenAtMs >= atMs || hasUnknownUser(it, history);
   const queue = pending.filter(
-    (it) => it.id <= call.id && it.step.ordered !== false && sharesTopic(it, call) && mayBeSameUser(it),
+    (it) =>
+      it.id <= call.id &&
+      it.step.ordered !== false &&
+      sharesTopic(it, call) &&
+      areInOneOrder(it, call, history),
   );
   if (queue.length < 2) return false;
   // Only a page that is being left sends different JWTs of one subject, or a custom `fetch`'s calls, together.

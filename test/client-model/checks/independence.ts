@@ -1,6 +1,6 @@
-/** Independence: a call waits only for earlier calls to its topic that may be its user's, and not for their backoff. */
+/** Independence: a call waits only for earlier calls to its topic in the same order, and not for their backoff. */
 import { type Call, type History, NEVER } from "../history.js";
-import { hasUnknownUser, isPendingAt, type Report, sharesTopic, waitMsMax } from "./facts.js";
+import { areInOneOrder, isPendingAt, type Report, sharesTopic } from "./facts.js";
 
 /** Covers a few calls of a healthy token function, and timers that are rounded up. */
 const SLACK_MS = 50;
@@ -36,42 +36,20 @@ function checkPace({ id, attempts }: Call, { hiddenAtMs, shownAtMs }: History, r
 function checkFirstAttempt(call: Call, history: History, report: Report): void {
   if (call.tokenCalls.some(({ fault }) => fault !== undefined)) return;
   const earlier = history.calls.filter(
-    (it) => it.id < call.id && it.step.ordered !== false && sharesTopic(it, call),
+    (it) =>
+      it.id < call.id &&
+      it.step.ordered !== false &&
+      sharesTopic(it, call) &&
+      areInOneOrder(it, call, history),
   );
   const blockers = call.step.ordered === false ? [] : earlier;
-  const dueMs = Math.max(call.tokenAtMs, ...blockers.map((it) => mayWaitUntilMs(call, it, history)));
+  const dueMs = Math.max(call.tokenAtMs, ...blockers.map((it) => it.settledAtMs));
   const sentAtMs = call.attempts[0]?.atMs ?? call.settledAtMs;
   if (sentAtMs > dueMs + SLACK_MS)
     report(
       "independence/delayed",
       `#${call.id} could be sent at ${dueMs.toFixed(0)}, but waits until ${sentAtMs.toFixed(0)}`,
     );
-}
-
-function mayWaitUntilMs(call: Call, earlier: Call, history: History): number {
-  const { program } = history;
-  const isUnknown = hasUnknownUser(call, history) && hasUnknownUser(earlier, history);
-  if (earlier.step.caller === call.step.caller || isUnknown) return earlier.settledAtMs;
-  if (earlier.view !== undefined || call.view !== undefined) return 0;
-  // Opaque tokens show two users only if each caller gets the same token again.
-  const getsOtherToken = ({ token, tokenCalls }: Call): boolean =>
-    token !== undefined &&
-    tokenCalls.slice(tokenCalls.findIndex((it) => it.token === token)).some((it) => it.token !== token);
-  // Two callers that both get another one look like a token for each call, which the client remembers.
-  const looksFresh = history.calls.slice(0, call.id).filter(getsOtherToken).length >= 2;
-  if (program.tokenFormat === "opaque" && (looksFresh || [call, earlier].some(getsOtherToken)))
-    return earlier.settledAtMs;
-  const waitEndsAtMs = call.step.ordered === true ? NEVER : call.tokenAtMs + waitMsMax(call);
-  if (program.tokenFormat !== "opaque" || earlier.tokenAtMs >= waitEndsAtMs)
-    return Math.min(earlier.tokenAtMs, earlier.settledAtMs, waitEndsAtMs);
-  // Opaque tokens may be one user's until the token function has been called again for both. That may be slow, and
-  // it is done only once, by a call in between that may end first.
-  const between = history.calls.slice(earlier.id + 1, call.id).filter((it) => sharesTopic(it, earlier));
-  if (between.some((it) => it.failure !== undefined)) return earlier.settledAtMs;
-  const recheckEndsMs = [earlier, ...between].flatMap((it) =>
-    it.tokenCalls.map(({ endedAtMs }) => endedAtMs),
-  );
-  return Math.min(Math.max(...recheckEndsMs), earlier.settledAtMs);
 }
 
 /** Checks that a call that begins after all trouble has ended takes little more than its round trips. */

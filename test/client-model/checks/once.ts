@@ -2,7 +2,7 @@
 import { type Call, type Failure, type History, NEVER, placesOf } from "../history.js";
 import { ROOM } from "../program.js";
 import { ownKeyOf } from "../runner.js";
-import { hasUnprovableChange, isAbandoned, isPendingAt, type Report, sharesTopic } from "./facts.js";
+import { hasUnprovableChange, isAbandoned, isPendingAt, type Report } from "./facts.js";
 
 /** The longest backoff with `Retry-After`. A call fails early if its next attempt would come too late. */
 const BACKOFF_MS_MAX = 13_000;
@@ -38,8 +38,8 @@ export function checkOnce(history: History, report: Report): void {
 }
 
 function hasReason(call: Call, { code, status }: Failure, history: History): boolean {
-  const { step, tokenCalls, attempts } = call;
-  const { program, calls } = history;
+  const { step, attempts } = call;
+  const { program } = history;
   if (code === undefined) return call.abortedAtMs !== NEVER;
   if (code === "client_closed") return history.closedAtMs !== NEVER;
   if (code === "user_changed") return step.caller === 0 && isPendingAt(call, history.userChangedAtMs);
@@ -58,9 +58,5 @@ function hasReason(call: Call, { code, status }: Failure, history: History): boo
     faults.includes("failing") ||
     faults.includes("hung") ||
     attempts.some(({ fault, endedAtMs }) => fault !== undefined || endedAtMs === history.hiddenAtMs);
-  if (hasFailed && leftMs <= BACKOFF_MS_MAX) return true;
-  // A call with `ordered: true` may pass one whose token function fails, which then must not be stored.
-  const isPassedBy = (it: Call): boolean =>
-    it.id > call.id && it.step.ordered === true && sharesTopic(it, call);
-  return tokenCalls.some(({ fault }) => fault === "failing" || fault === "hung") && calls.some(isPassedBy);
+  return hasFailed && leftMs <= BACKOFF_MS_MAX;
 }

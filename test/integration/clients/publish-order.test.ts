@@ -212,21 +212,23 @@ it("client.request is sent after earlier publishes, and later publishes do not w
   expect(await request).toBe("ok");
 });
 
-it("messages from job.publish and client.publish are stored in call order", async () => {
-  const { client } = connect((deliver, nth) => sleep(Math.max(0, 60 - 10 * nth)).then(deliver));
+it("a job has an order of its own, which does not wait for the client's calls", async () => {
+  const { client } = connect((deliver, nth, url) =>
+    url.search.includes("retain") ? never() : sleep(Math.max(0, 60 - 10 * nth)).then(deliver),
+  );
   await client.consumers.set("work", { filters: ["work"] });
   await client.publish("work", "");
   for await (const job of client.consume("work")) {
     expect(JSON.parse(JSON.stringify(job))).toMatchObject({ payload: "", attempt: 1 });
+    void outcomeOf(client.publish(topic, "stuck", { retain: true }));
     await Promise.all([
-      client.publish(topic, 0),
+      job.publish(topic, 0),
       job.publish(topic, 1),
-      client.publish(topic, 2),
-      job.done({ publish: [{ topic, payload: 3 }] }),
+      job.done({ publish: [{ topic, payload: 2 }] }),
     ]);
     break;
   }
-  expect(await texts()).toEqual(numbers(4));
+  expect(await texts()).toEqual(numbers(3));
 });
 
 it("a delayed message can be cancelled even if its publish was not awaited", async () => {
@@ -314,16 +316,15 @@ it.each(["login", "logout"])("the client sends its queued writes before a %s", a
   ]);
 });
 
-it("writes that cannot be batched, such as transactions and patches, are sent concurrently", async () => {
+it("calls with ordered: false are in flight together", async () => {
   const { client, posts } = connect(never);
+  const unordered = { ordered: false };
   for (const n of numbers(2)) {
-    void outcomeOf(client.publishBatch(topic, [n]));
-    void outcomeOf(client.transaction({ publish: [{ topic, payload: n }] }));
-    void outcomeOf(client.patch(topic, { n }));
-    void outcomeOf(client.request(topic, n));
+    void outcomeOf(client.publish(topic, n, unordered));
+    void outcomeOf(client.publishBatch(topic, [n], unordered));
+    void outcomeOf(client.transaction({ publish: [{ topic, payload: n }] }, unordered));
   }
-  // The mock network blocks only POSTs, so the two patches are stored. The `request` calls wait behind the blocked writes.
-  await expect.poll(async () => [posts.length, (await stored()).length]).toEqual([4, 2]);
+  await expect.poll(() => posts.map(({ lines }) => lines)).toEqual([1, 1, 1, 1, 1, 1]);
 });
 
 it("a publish that passes default options explicitly is batched with one that omits them", async () => {

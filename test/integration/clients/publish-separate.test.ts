@@ -2,7 +2,6 @@
 import { AsyncLocalStorage } from "node:async_hooks";
 import { afterAll, beforeAll, beforeEach, expect, it, onTestFinished, vi } from "vitest";
 import { Jangada, type TopicMessage } from "../../../clients/js/src/index.js";
-import { SERIAL_REQUESTS_MAX } from "../../../clients/js/src/publishing/batch-plan.js";
 import { AdmissionControl } from "../../../src/replica/admission/admission.js";
 import { startTestNode, type TestNode } from "../../support/test-node.js";
 import { Admin } from "./closed-node.js";
@@ -140,7 +139,6 @@ it("a failed publish does not use up its idempotency key, so the caller can retr
   expect(await texts()).toEqual(numbers(2));
 });
 
-const MANY = SERIAL_REQUESTS_MAX + 4;
 const user = new AsyncLocalStorage<string>();
 
 it.each([
@@ -148,7 +146,7 @@ it.each([
   ["a custom fetch", direct, {}],
   ["changing tokens", direct, { token: () => freshJwt({ sub: "ana" }) }],
 ])(
-  "with %s, the client cannot batch, so it sends publishes one at a time unless many are queued",
+  "with %s, the client cannot batch, so it sends 200 publishes one at a time, each in its own async context",
   async (_, network, options) => {
     let open = 0;
     let openMax = 0;
@@ -159,33 +157,34 @@ it.each([
       return network(...request).finally(() => open--);
     };
     const { client } = connectTo(node.url, counting, options);
-    const concurrency = async (count: number, more = {}) => {
-      callers.clear();
-      await Promise.all(
-        numbers(count).map((n) =>
-          user.run(n, () => client.publish(topic, n, { idempotencyKey: n, ...more })),
-        ),
-      );
-      return openMax;
-    };
-    expect([
-      await concurrency(5),
-      await concurrency(MANY, { ordered: true }),
-      await concurrency(MANY),
-    ]).toEqual([1, 1, MANY]);
-    expect([callers.size, await texts()]).toEqual([MANY, numbers(MANY)]);
+    const sent = numbers(200);
+    await Promise.all(sent.map((n) => user.run(n, () => client.publish(topic, n, { idempotencyKey: n }))));
+    expect([openMax, callers.size, await texts()]).toEqual([1, sent.length, sent]);
   },
 );
 
-it("a long queue of alternating publish and publishBatch calls is sent concurrently", async () => {
-  const held: (() => void)[] = [];
-  const { client } = connectTo(node.url, (deliver) =>
-    new Promise<void>((resolve) => held.push(resolve)).then(deliver),
-  );
-  const calls = numbers(MANY).flatMap((n) => [client.publish(topic, n), client.publishBatch(topic, [n])]);
-  await expect.poll(() => held.length).toBe(2 * MANY);
-  for (const release of held) release();
-  await Promise.all(calls);
+it("200 patches, batches and transactions that are not awaited are stored in call order", async () => {
+  const { client } = connectTo(node.url, slowFirst);
+  const write = [
+    (n: number) => client.patch(topic, { n }),
+    (n: number) => client.publishBatch(topic, [{ n }]),
+    (n: number) => client.transaction({ publish: [{ topic, payload: { n } }] }),
+    (n: number) => client.patch(topic, { n }),
+  ];
+  await Promise.all(numbers(200).map((_, n) => write[n % write.length]!(n)));
+  expect(await texts()).toEqual(numbers(200).map((n) => `{"n":${n}}`));
+});
+
+it("a user property of 20 KB is stored whether its publish is alone, unordered or in a burst", async () => {
+  const { client } = connectTo(node.url);
+  const options = { userProperties: [["note", "n".repeat(20_000)]] } as const;
+  await client.publish(topic, 0, options);
+  await client.publish(topic, 1, { ...options, ordered: false, idempotencyKey: topic });
+  await client.publish(topic, 1, { ...options, idempotencyKey: topic });
+  await Promise.all([2, 3, 4].map((n) => client.publish(topic, n, options)));
+  const stored = [];
+  for await (const message of client.history(topic)) stored.push([message.text(), message.userProperties]);
+  expect(stored).toEqual(numbers(5).map((n) => [n, options.userProperties]));
 });
 
 it("the user's permissions and rate limit apply to each message of a batch", async () => {

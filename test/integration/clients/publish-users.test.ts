@@ -3,7 +3,7 @@ import { AsyncLocalStorage } from "node:async_hooks";
 import { setTimeout as sleep } from "node:timers/promises";
 import { afterAll, beforeAll, beforeEach, describe, expect, it, vi } from "vitest";
 import * as z from "zod";
-import type { ClientOptions, Jangada } from "../../../clients/js/src/index.js";
+import type { Jangada } from "../../../clients/js/src/index.js";
 import { seededRandom } from "../../../load/lib/support.js";
 import { startTestNode, type TestNode } from "../../support/test-node.js";
 import { until } from "../../support/until.js";
@@ -60,25 +60,25 @@ const writeInEveryWay = (client: Jangada): Promise<unknown> =>
     client.publish(topic, "later", { ...BRIEF, delay: "1h", key: "k" }),
   ]);
 
-it.each<[string, Network, ClientOptions]>([
-  ["token function throws", direct, { token: () => (name() === "ana" ? expired() : name()) }],
-  ["token function hangs", direct, { token: () => (name() === "ana" ? hang() : name()) }],
-  ["rate limit is exceeded", forAna(limited), { token: name }],
-  ["request hangs", forAna(never), { token: name }],
-  ["custom fetch throws", forAna(expired), {}],
-  ["rate limit is exceeded in a custom fetch", forAna(limited), {}],
-])("when one user's %s, another user's writes are stored in order", async (_, network, options) => {
-  const { client } = connectTo(node.url, network, options);
-  void as("ana", () => client.publish(topic, "stuck"));
-  void as("ana", () => client.publish(topic, "stuck", { delay: "1h", key: "k" }));
-  expect(await as("bia", () => writeInEveryWay(client))).toBe("ok");
+it.each<[string, Network, () => string | Promise<string>]>([
+  ["token function throws", direct, expired],
+  ["token function hangs", direct, hang],
+  ["rate limit is exceeded", forAna(limited), name],
+  ["request hangs", forAna(never), name],
+  ["custom fetch throws", forAna(expired), name],
+])("when one view's %s, another view's writes are stored in order", async (_, network, token) => {
+  const { client } = connectTo(node.url, network, {});
+  const ana = client.as(token);
+  void as("ana", () => ana.publish(topic, "stuck"));
+  void as("ana", () => ana.publish(topic, "stuck", { delay: "1h", key: "k" }));
+  expect(await as("bia", () => writeInEveryWay(client.as("bia")))).toBe("ok");
   expect(await texts()).toEqual(numbers(5));
 });
 
-it("when one user's validator hangs, another user can publish", async () => {
-  const { client } = connectTo(node.url, direct, { token: name });
-  void as("ana", () => client.publish(topic, "stuck", { schema: z.string().refine(hang) }));
-  expect(await as("bia", () => client.publish(topic, 0, { ...BRIEF, ordered: true }))).toBe("ok");
+it("when one view's validator hangs, another view can publish", async () => {
+  const { client } = connectTo(node.url, direct, {});
+  void outcomeOf(client.as("ana").publish(topic, "stuck", { schema: z.string().refine(hang) }));
+  expect(await outcomeOf(client.as("bia").publish(topic, 0, BRIEF))).toBe("ok");
 });
 
 describe.each([
@@ -86,23 +86,22 @@ describe.each([
   ["a new JWT for each call", () => freshJwt({ sub: name(), nonce: crypto.randomUUID() })],
   ["JWTs without a subject", () => freshJwt({ email: name() })],
 ])("with %s", (_, token) => {
-  it("twenty users have their requests in flight together", async () => {
+  it("twenty views have their requests in flight together", async () => {
     const { client, posts } = connectTo(node.url, never, { token });
-    for (const user of numbers(20)) void as(user, () => client.publish(topic, user));
+    for (const user of numbers(20)) void as(user, () => client.as(token()).publish(topic, user));
     await expect.poll(() => posts.length, { timeout: BRIEF.timeoutMs }).toBe(20);
   });
 
-  it("each user's messages stay in order when fetching tokens and sending requests take random times", async () => {
+  it("the users of one client share an order and no request, when fetching tokens and sending requests take random times", async () => {
     const random = seededRandom(1);
     const network: Network = (deliver) => sleep(random() * 20).then(deliver);
-    const { client } = connectTo(node.url, network, { token: () => sleep(random() * 20).then(token) });
+    const { client, posts } = connectTo(node.url, network, { token: () => sleep(random() * 20).then(token) });
     const users = ["a", "b", "c", "d", "e"];
     await Promise.all(
       numbers(10).flatMap((n) => users.map((user) => as(user, () => client.publish(topic, user + n)))),
     );
-    const stored = await texts();
-    for (const user of users)
-      expect(stored.filter((text) => text.startsWith(user))).toEqual(numbers(10).map((n) => user + n));
+    expect(await texts()).toEqual(numbers(10).flatMap((n) => users.map((user) => user + n)));
+    expect(posts).toHaveLength(50);
   });
 });
 
@@ -138,18 +137,6 @@ it("when a failing token function recovers, a new publish is stored after the pu
   token.mockResolvedValue("ana");
   await Promise.all([...calls, client.publish(topic, 5)]);
   expect(await texts()).toEqual(numbers(6));
-});
-
-it("while one user's token is unavailable, another user can publish, and the first user's messages stay in order", async () => {
-  let isExpired = true;
-  const { client } = connectTo(node.url, direct, {
-    token: () => (isExpired && name() === "ana" ? expired() : name()),
-  });
-  const calls = numbers(5).map((n) => as("ana", () => client.publish(topic, n)));
-  await as("bia", () => client.publish(topic, "bia", BRIEF));
-  isExpired = false;
-  await Promise.all(calls);
-  expect(await texts()).toEqual(["bia", ...numbers(5)]);
 });
 
 it("a publish that never gets a token fails with the function's error", async () => {

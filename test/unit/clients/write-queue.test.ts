@@ -2,8 +2,6 @@
 import { expect, it } from "vitest";
 import { Author } from "../../../clients/js/src/credentials/author.js";
 import { Callers } from "../../../clients/js/src/credentials/callers.js";
-import { Place } from "../../../clients/js/src/writes/place.js";
-import { Write } from "../../../clients/js/src/writes/write.js";
 import { queueFull, WAITING_MAX, WriteQueue } from "../../../clients/js/src/writes/write-queue.js";
 
 it.each([
@@ -14,7 +12,7 @@ it.each([
   const add = (token: string, topic: string) => {
     const author = new Author(new Callers({ token }, true));
     const { signal } = new AbortController();
-    const write = new Write(queue.lists, { author, topics: [topic], signal, timeoutMs: 0 });
+    const write = queue.add({ author, topics: [topic], signal, timeoutMs: 0 });
     queue.reserve(write, bytes);
     return write;
   };
@@ -25,14 +23,18 @@ it.each([
   expect(() => add("ana", "full")).not.toThrow();
 });
 
-it("a write that may run concurrently still waits for all earlier ordered writes to finish", () => {
-  const lists = new Map();
-  const places = [false, true, false, true, true].map(
-    (isConcurrent, nth) => new Place(lists, ["a"], nth, isConcurrent),
-  );
-  const blocker = () => places[4]!.findEarlier(() => true);
-  places[2]!.remove();
-  expect(blocker()).toBe(0);
-  places[0]!.remove();
-  expect(blocker()).toBeUndefined();
+it("an ignored write waits for earlier writes to each of its topics, and delays no later one", () => {
+  const queue = new WriteQueue();
+  const callers = new Callers({}, false);
+  const { signal } = new AbortController();
+  const add = (topics: string[], isIgnored = false) =>
+    queue.add({ author: new Author(callers), topics, signal, timeoutMs: 0, isIgnored });
+  const [a, b, aborted] = [add(["a"]), add(["b"]), add(["a"])];
+  const [ignored, later] = [add(["a", "b"], true), add(["a"])];
+  aborted.end();
+  expect([ignored.isBehind, later.isBehind]).toEqual([true, true]);
+  a.end();
+  expect([ignored.isBehind, later.isBehind]).toEqual([true, false]);
+  b.end();
+  expect(ignored.isBehind).toBe(false);
 });

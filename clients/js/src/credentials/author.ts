@@ -4,7 +4,7 @@
  */
 
 import { JangadaError, throwAfterRenewal } from "../base/errors.js";
-import type { Callers, NamedToken, Period, Recheck } from "./callers.js";
+import type { Callers, NamedToken, Period } from "./callers.js";
 import { type Credentials, type Token, usesCookie } from "./credentials.js";
 import { fetchToken } from "./token-function.js";
 
@@ -13,25 +13,17 @@ type TokenFunction = Exclude<Token, string>;
 export class Author {
   readonly callers: Callers;
   /** Whether the token function has failed for this call. */
-  hasFailed = false;
+  #hasFailed = false;
   /** The call's first token. It is `undefined` until the token function has returned one. */
   #first: NamedToken | undefined;
   #current: string | undefined;
   #state: "new" | "sent" | "refused" = "new";
   #hasLostCookie = false;
-  readonly #isOnlyUser: boolean;
   readonly #tokenBefore: string | undefined;
   readonly #period: Period;
-  /** Calls the token function again. Only this call may use it, because the result depends on the async context. */
-  #recheck: (() => Promise<Recheck>) | undefined;
-  /** The same for other calls to use. */
-  #recheckOnce: (() => Promise<Recheck>) | undefined;
-  #rechecks: AbortController | undefined;
-  #comparison: Promise<void> | undefined;
 
   constructor(callers: Callers) {
     this.callers = callers;
-    this.#isOnlyUser = callers.haveOneUser;
     this.#period = callers.period;
     this.#tokenBefore = callers.period.latest;
     const { token } = callers.credentials;
@@ -42,14 +34,9 @@ export class Author {
     return this.#first !== undefined;
   }
 
-  /** Whether the call's token tells its user from other users of the same client. */
-  get isToldApart(): boolean {
-    return !this.#isOnlyUser && this.#first !== undefined && this.callers.tellsUser(this.#first);
-  }
-
-  /** The name that the call shares with those that it is ordered with, once it has a token. */
+  /** A name that the calls of one user share, as far as their tokens show the user. */
   get user(): string {
-    return (this.isToldApart ? this.name : undefined) ?? this.callers.orderName;
+    return this.#first?.hasSubject ? this.#first.name : this.callers.orderName;
   }
 
   /** What the call's first token says about its user. */
@@ -65,19 +52,13 @@ export class Author {
     try {
       this.#current = await fetchToken(token, signal);
     } catch (failure) {
-      this.hasFailed = true;
+      this.#hasFailed = true;
       throw failure;
     }
     const first = callers.named(this.#current);
     const earlier = this.#earlierToken();
     if (earlier !== undefined) checkSameUser(callers.named(earlier), first);
     this.#first = first;
-    if (first.hasSubject || !callers.canLearn) return;
-    this.#recheck = async () => {
-      this.#rechecks ??= new AbortController();
-      return [first, callers.named(await fetchToken(token, this.#rechecks.signal))];
-    };
-    this.#recheckOnce = inThisContext(this.#recheck);
   }
 
   /** Runs `request` with the call's credentials, and once more if they are refused and can be renewed. */
@@ -107,20 +88,9 @@ export class Author {
     }
   }
 
-  /** Stops waiting for the token function, so that no timer outlives the call. */
-  end(): void {
-    this.#rechecks?.abort();
-  }
-
   /** Makes the call's further attempts fail if they would be sent with the next user's session cookie. */
   onCookieChange(): void {
     this.#hasLostCookie = usesCookie(this.callers.credentials);
-  }
-
-  /** Returns whether two calls with the same `orderName` may be the same user's. */
-  mayBeSameAs(other: Author): boolean {
-    if (!this.isIdentified || !other.isIdentified || this.name === other.name) return true;
-    return !this.isToldApart && !other.isToldApart;
   }
 
   /**
@@ -134,24 +104,6 @@ export class Author {
 
   hasSameName(other: Author): boolean {
     return this.name === other.name && this.#hasLostCookie === other.#hasLostCookie;
-  }
-
-  /**
-   * Finds out whether this call and a later one have different tokens because their users differ. Tokens without
-   * a subject do not show that. It must be called in the later call's async context. Returns `undefined` if there is nothing to find out.
-   */
-  compareWith(later: Author): Promise<void> | undefined {
-    const { callers } = this;
-    if (this.#recheckOnce === undefined || later.#recheck === undefined) return undefined;
-    if (!callers.canLearn || later.hasSameName(this)) return undefined;
-    this.#comparison ??= Promise.all([this.#recheckOnce(), later.#recheck()])
-      .then((rechecks) => callers.learn(...rechecks))
-      // A failing token function teaches nothing, and the calls keep their order.
-      .catch(() => undefined)
-      .finally(() => {
-        this.#recheckOnce = undefined;
-      });
-    return this.#comparison;
   }
 
   /** Replaces a refused token, if the function has another. Throws `JangadaError`. */
@@ -169,10 +121,10 @@ export class Author {
     const { callers } = this;
     const period = this.#period;
     if (callers.isView) return period.first;
-    if (!this.#isOnlyUser) return undefined;
+    if (!callers.haveOneUser) return undefined;
     const known = this.#tokenBefore ?? period.first;
     if (period !== callers.period) return known ?? period.before ?? period.late;
-    return this.hasFailed ? known : undefined;
+    return this.#hasFailed ? known : undefined;
   }
 }
 
@@ -185,16 +137,4 @@ function userChanged(): JangadaError {
     "user_changed",
     "the user has changed since the call began, so it is not sent as the new one: await calls before a logout",
   );
-}
-
-/** Returns a function that runs `task` once, in the async context of this call, which a promise preserves. */
-function inThisContext<Result>(task: () => Promise<Result>): () => Promise<Result> {
-  let start: () => void;
-  const result = new Promise<void>((resolve) => {
-    start = resolve;
-  }).then(task);
-  return () => {
-    start();
-    return result;
-  };
 }

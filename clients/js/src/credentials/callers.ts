@@ -15,9 +15,6 @@ export interface NamedToken {
   readonly hasSubject: boolean;
 }
 
-/** A call's token, and what the token function returned when it was called again in that call's async context. */
-export type Recheck = readonly [first: NamedToken, again: NamedToken];
-
 /** The tokens that the token function has returned between two calls of `reauthenticate`, for any purpose. */
 export interface Period {
   first?: string | undefined;
@@ -40,8 +37,6 @@ export class Callers {
   readonly orderName: string;
   period: Period = {};
   #lastNamed: NamedToken | undefined;
-  /** Why tokens without a subject differ from each other. Until `learn` shows more, they keep one order. */
-  #variation: "renewal" | "unclear" | "user" | "call" = "renewal";
 
   constructor(credentials: Credentials, isView: boolean) {
     const { token } = credentials;
@@ -53,10 +48,6 @@ export class Callers {
     else this.orderName = `user ${this.named(token).name}`;
   }
 
-  get hasTokenFunction(): boolean {
-    return typeof this.credentials.token === "function";
-  }
-
   /** Whether a custom `fetch` may add each caller's credentials, which the client then never sees. */
   get mayFetchAddCredentials(): boolean {
     return this.credentials.fetch !== undefined && usesCookie(this.credentials);
@@ -65,23 +56,7 @@ export class Callers {
   /** Whether all calls are one user's. A page has one user at a time, whatever its credentials are. */
   get haveOneUser(): boolean {
     if (this.isView || page.document !== undefined) return true;
-    return !this.hasTokenFunction && !this.mayFetchAddCredentials;
-  }
-
-  /** Whether the client cannot tell its users apart, so that calls in one queue may come from different users. */
-  get areUnknown(): boolean {
-    if (this.haveOneUser) return false;
-    return this.mayFetchAddCredentials || this.#variation === "unclear" || this.#variation === "call";
-  }
-
-  /** Whether `learn` can still change which calls share an order. */
-  get canLearn(): boolean {
-    return !this.haveOneUser && (this.#variation === "renewal" || this.#variation === "unclear");
-  }
-
-  /** Returns whether a token's name tells its user from the client's other users. */
-  tellsUser({ hasSubject }: NamedToken): boolean {
-    return hasSubject || this.#variation === "user";
+    return typeof this.credentials.token !== "function" && !this.mayFetchAddCredentials;
   }
 
   /** Called when the user may have changed. A view's user never does. */
@@ -92,15 +67,6 @@ export class Callers {
   named(text: string | undefined): NamedToken {
     if (this.#lastNamed === undefined || this.#lastNamed.text !== text) this.#lastNamed = namedToken(text);
     return this.#lastNamed;
-  }
-
-  /** Concludes why two calls had different tokens without a subject, from the tokens that they get now. */
-  learn([one, oneAgain]: Recheck, [other, otherAgain]: Recheck): void {
-    if (!this.canLearn) return;
-    const unchanged = Number(one.name === oneAgain.name) + Number(other.name === otherAgain.name);
-    if (oneAgain.name === otherAgain.name) this.#variation = "renewal";
-    else if (unchanged === 2) this.#variation = "user";
-    else this.#variation = unchanged === 0 ? "call" : "unclear";
   }
 
   #noting(token: Exclude<Token, string>): Token {

@@ -11,7 +11,6 @@ import {
   type Ask,
   commit,
   onlyResult,
-  queuesOf,
   type Receipt,
   type Transaction,
   type TransactionMessage,
@@ -27,7 +26,6 @@ export class JobCalls {
   readonly #held: HeldJob;
   readonly #receipt: Receipt;
   readonly #lifetime: Lifetime;
-  /** Orders the job's messages with the client's own. Different jobs do not wait for each other. */
   readonly #writer: Writer;
   readonly #stopping: AbortSignal | undefined;
   /**
@@ -147,9 +145,9 @@ export class JobCalls {
       options.timeoutMs === Number.POSITIVE_INFINITY
         ? retryThroughOutage(() => tryFor(TIMEOUT_MS), this.#isOver)
         : tryFor(Number(options.timeoutMs ?? TIMEOUT_MS));
-    const steps = { isConcurrent: true, identify, prepare, send: sendFenced };
-    const run = (signal: AbortSignal): Promise<Result> =>
-      this.#writer.run(queuesOf(parts), { ...options, signal }, steps);
+    const steps = { identify, prepare, send: sendFenced };
+    // The write names no topics, because a job has an order of its own and waits for no other call.
+    const run = (signal: AbortSignal): Promise<Result> => this.#writer.run([], { ...options, signal }, steps);
     return this.#asLast(this.#lifetime.run(options.signal, run));
   }
 

@@ -12,12 +12,6 @@ import {
 } from "./publish-records.js";
 import type { Publish } from "./publishing.js";
 
-/**
- * The maximum number of requests that wait for each other because their publishes cannot be batched. Beyond
- * it they are sent concurrently. A program that publishes more than once per round trip would otherwise build
- * a backlog until its calls time out.
- */
-export const SERIAL_REQUESTS_MAX = 32;
 export const BATCH_MESSAGES_MAX = 1_000;
 
 export interface Waiting {
@@ -38,12 +32,13 @@ export function areUniform(one: Waiting, other: Waiting): boolean {
   return oneMs <= 2 * otherMs && otherMs <= 2 * oneMs && haveSameOptions(one.publish, other.publish);
 }
 
-/** Returns whether two messages can share a request. A page that is being left needs only the same user for that. */
+/** Returns whether two writes can be sent with one token. A page that is being left needs only the same user. */
+export function canShareCredentials({ author }: Write, other: Write): boolean {
+  return author.hasSameToken(other.author) || (isUnloading() && author.hasSameName(other.author));
+}
+
 function canShare(one: Waiting, other: Waiting, canSeparate: boolean): boolean {
-  const { author } = one.write;
-  const hasSameAuthor =
-    author.hasSameToken(other.write.author) || (isUnloading() && author.hasSameName(other.write.author));
-  return hasSameAuthor && (canSeparate || areUniform(one, other));
+  return canShareCredentials(one.write, other.write) && (canSeparate || areUniform(one, other));
 }
 
 /**
@@ -77,16 +72,4 @@ export function batchLength(
 
 function sizesOf({ write, publish }: Waiting): readonly [Write, number] {
   return [write, separateLineBytes(publish)];
-}
-
-/**
- * Returns whether messages need too many requests to be sent one at a time. `undefined` stands for another
- * write between them, which ends a batch.
- */
-export function isLongBacklog(messages: readonly (Waiting | undefined)[], canSeparate: boolean): boolean {
-  const firstOfRequests = messages.filter((message, nth) => {
-    const previous = messages[nth - 1];
-    return message !== undefined && (previous === undefined || !canShare(previous, message, canSeparate));
-  });
-  return firstOfRequests.length > SERIAL_REQUESTS_MAX;
 }

@@ -21,6 +21,7 @@ import { type Published, publishedIn } from "./publishing.js";
 
 /** A publish that has its token and its request. */
 export interface Message extends Waiting {
+  readonly topic: string;
   hasUsedKey: boolean;
   /** The limit of a batch that starts here. Each refusal halves it, which isolates a refused message. */
   sizeMax: number;
@@ -43,16 +44,21 @@ export class Batch {
   /** The idempotency key of the whole request, unless a caller chose it. */
   readonly key: string | undefined;
 
-  /** With `atomicKey` the batch is atomic. Otherwise it is separate, or an ordinary publish if it has one message. */
-  constructor(topic: string, messages: readonly [Message, ...Message[]], atomicKey: string | undefined) {
+  /** With `atomicKey` the batch is atomic. Otherwise it is separate, or else an ordinary publish of one message. */
+  constructor(
+    messages: readonly [Message, ...Message[]],
+    atomicKey: string | undefined,
+    isSeparate: boolean,
+  ) {
     const [first] = messages;
+    const { topic } = first;
     const publishes = messages.map(({ publish }) => publish);
     this.messages = messages;
     this.key = atomicKey;
     if (atomicKey !== undefined) {
       this.kind = "atomic";
       this.request = recordsRequest(topic, publishes, atomicKey);
-    } else if (messages.length > 1) {
+    } else if (isSeparate) {
       this.kind = "separate";
       this.request = separateRequest(topic, publishes);
     } else {

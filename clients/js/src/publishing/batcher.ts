@@ -13,8 +13,8 @@ import { type AttemptSignals, Retries } from "../writes/retries.js";
 import { unsentReason, type Write } from "../writes/write.js";
 import type { WriteQueue } from "../writes/write-queue.js";
 import { Batch, type Message, mayBeStored, settle } from "./batch.js";
-import { areUniform, BATCH_MESSAGES_MAX, batchLength, isLongBacklog } from "./batch-plan.js";
-import { fitsRecord, type RateLimit, UNLIMITED } from "./publish-records.js";
+import { areUniform, BATCH_MESSAGES_MAX, batchLength, canShareCredentials } from "./batch-plan.js";
+import { fitsRecord, needsRecord, type RateLimit, UNLIMITED } from "./publish-records.js";
 import { type Publish, type Published, randomKey } from "./publishing.js";
 import { mayBePublished } from "./requesting.js";
 
@@ -26,8 +26,6 @@ const REMEMBERED_MAX = 10_000;
  * tries again, because the node may have been upgraded.
  */
 const UNSUPPORTED_MS = 60_000;
-const BACKLOG_WARNING =
-  "many publishes to one topic cannot be batched, so they are sent concurrently and may be reordered. The cause is a custom fetch, changing tokens, other writes in between, or a 1.0.0 node. Pass ordered: true to keep their order, or ordered: false";
 
 /** One attempt to send a batch, and the backoff after it. */
 interface Attempt {
@@ -58,6 +56,7 @@ export class Batcher {
   /** Sends a message in its turn, unless the request of an earlier message settles it first. */
   async deliver(
     write: Write,
+    topic: string,
     publish: Publish,
     hasCallersKey: boolean,
     queue: WriteQueue,
@@ -66,6 +65,7 @@ export class Batcher {
     const sizeMax = BATCH_MESSAGES_MAX;
     const message: Message = {
       write,
+      topic: String(topic),
       publish,
       hasCallersKey,
       hasUsedKey: false,
@@ -98,14 +98,14 @@ export class Batcher {
     if (attempt.isInFlight) batch.markUnknown(message);
     if (!unsettled.delete(message) || unsettled.size > 0) return;
     attempt.controller.abort();
-    if (batch.key !== undefined && mayBeStored(message))
+    if (batch.key !== undefined && mayBeStored(message) && message.write.topics.length > 0)
       remember(this.#abandonedKeys, nameOf(message), batch.key);
   }
 
   /** While a page is being left, repeats the request before a new message, so that one request holds both. */
   #joinPrevious(message: Message, queue: WriteQueue): void {
     const { write } = message;
-    const earlier = write.isWaiting ? write.previous : undefined;
+    const [earlier] = write.isWaiting ? write.place.neighbours("previous") : [];
     const previous = earlier && this.#messages.get(earlier);
     const batch = previous && this.#attempts.get(previous)?.batch;
     if (batch === undefined || batch.kind === "atomic") return;
@@ -117,21 +117,19 @@ export class Batcher {
   #plan(first: Message, queue: WriteQueue): Batch {
     const { write } = first;
     const hasTime = !write.isLastChance && !isUnloading();
-    const followers = this.#followersOf(write);
-    if (hasTime && write.startedAtMs === undefined && !write.isAhead)
-      this.#releaseLongBacklog(first, followers);
     const sizeMax = Math.min(first.sizeMax, hasTime ? first.retrySize : first.sizeMax);
     const ready = [first];
-    for (const follower of followers) {
+    for (const follower of write.place.neighbours("next")) {
       const message = this.#messages.get(follower);
       if (message === undefined || !follower.isWaiting || ready.length === sizeMax) break;
-      // A message that would wait longer than the first one does not overtake together with it.
-      const mayOvertake = !follower.isStrict && (!hasTime || follower.timeoutMs <= write.timeoutMs);
-      if (message.repeats !== undefined || (write.isAhead && !mayOvertake)) break;
+      if (message.repeats !== undefined || (follower.isStrict && write.isBehind)) break;
+      // Stop early, because a long queue of messages that cannot share would otherwise be walked for each of them.
+      if (!canShareCredentials(write, follower)) break;
       ready.push(message);
     }
     const messages = [first, ...ready.slice(1, this.#lengthOf(first, ready, queue))] as const;
-    return new Batch(topicOf(first), messages, this.#atomicKeyFor(messages, hasTime));
+    const isSeparate = messages.length > 1 || (needsRecord(first.publish) && this.#canSeparate(first));
+    return new Batch(messages, this.#atomicKeyFor(messages, hasTime), isSeparate);
   }
 
   /** Returns the key with which messages are sent as an atomic batch, or `undefined` if each keeps its own. */
@@ -141,23 +139,16 @@ export class Batcher {
     if (!fitsRecord(first.publish) || !messages.every((it) => areUniform(first, it))) return undefined;
     // A page avoids atomic batches, because it could add no later message to one when it is left.
     if (page.document !== undefined && this.#canSeparate(first)) return undefined;
-    const abandonedKey = hasTime && !first.write.isAhead ? this.#abandonedKeys.get(nameOf(first)) : undefined;
+    const abandonedKey =
+      isInOrder(first.write) && hasTime ? this.#abandonedKeys.get(nameOf(first)) : undefined;
     return abandonedKey ?? (messages.length > 1 ? randomKey() : undefined);
-  }
-
-  /** Returns the next writes that wait for `first`, up to the size of a batch. */
-  #followersOf(first: Write): Write[] {
-    const followers: Write[] = [];
-    for (const write of first.place.later())
-      if (write.follows(first) && followers.push(write) === BATCH_MESSAGES_MAX - 1) break;
-    return followers;
   }
 
   #lengthOf(first: Message, messages: readonly Message[], queue: WriteQueue): number {
     const { author, isLastChance } = first.write;
     const limit =
       isLastChance || isUnloading() ? UNLIMITED : (this.#rateLimits.get(author.name) ?? ASSUMED_LIMIT);
-    const topics = queue.topicCount(author.user);
+    const topics = queue.topicCount(first.write);
     const share = {
       publishesPerSecond: limit.publishesPerSecond / topics,
       bytesPerSecond: limit.bytesPerSecond / topics,
@@ -167,15 +158,6 @@ export class Batcher {
 
   #canSeparate({ split }: Message): boolean {
     return split === undefined && performance.now() >= this.#separateAgainAtMs;
-  }
-
-  #releaseLongBacklog(first: Message, followers: readonly Write[]): void {
-    // A write that is not ready may be a publish that can join a batch, so it must not count as a boundary.
-    const end = followers.findIndex((write) => write.isStrict || write.isPreparing);
-    const writes = end === -1 ? followers : followers.slice(0, end);
-    const messages = [first, ...writes.map((write) => this.#messages.get(write))];
-    if (first.write.isStrict || !isLongBacklog(messages, this.#canSeparate(first))) return;
-    for (const write of writes) write.release(BACKLOG_WARNING);
   }
 
   /** Makes one attempt. The messages that it leaves unsettled return to the queue after the backoff. */
@@ -203,7 +185,7 @@ export class Batcher {
       attempt.isInFlight = false;
       isRetrying = isRetryable(failure);
       if (signal.aborted) return;
-      if (isRetryable(failure)) await this.#backOff(first, attempt, retries, failure);
+      if (isRetryable(failure)) await this.#backOff(attempt, retries, failure);
       else this.#onRejected(first, attempt, failure);
     }
     for (const message of unsettled) {
@@ -226,9 +208,8 @@ export class Batcher {
     }, signals.attempt);
   }
 
-  async #backOff(first: Message, attempt: Attempt, retries: Retries, failure: JangadaError): Promise<void> {
+  async #backOff(attempt: Attempt, retries: Retries, failure: JangadaError): Promise<void> {
     const retryAtMs = retries.schedule(failure);
-    first.write.onFailedAttempt(failure);
     for (const message of attempt.unsettled) {
       message.retrySize = attempt.batch.messages.length;
       if (retryAtMs >= message.write.endsAtMs) settle(message, { failure });
@@ -261,12 +242,12 @@ export class Batcher {
 /** The errors with which an older node, or a proxy that blocks the route, refuses a separate batch. */
 const NO_SEPARATE_BATCHES = ["invalid_request", "not_found", "http_403", "http_404", "http_405"];
 
-function topicOf({ write }: Message): string {
-  return write.topics[0] ?? "";
+function isInOrder(write: Write): boolean {
+  return write.topics.length > 0 && !write.isBehind;
 }
 
 function nameOf(message: Message): string {
-  return JSON.stringify([message.write.author.user, topicOf(message)]);
+  return JSON.stringify([message.write.author.user, message.topic]);
 }
 
 /** Sets an entry, and removes the oldest one if the map is too large. */

@@ -32,6 +32,17 @@ export function fitsRecord(publish: Publish): boolean {
   );
 }
 
+/** Larger headers may exceed the limit of a node or a proxy. That of nginx is 8 KiB for each. */
+const HEADER_BYTES_MAX = 4 * 1_024;
+
+/**
+ * Returns whether a publish is sent as a record even when it is alone, because its properties may not fit in
+ * headers. Its outcome would otherwise depend on whether it happens to share a request.
+ */
+export function needsRecord(publish: Publish): boolean {
+  return Object.values(publish.headers).join("").length > HEADER_BYTES_MAX && fitsRecord(publish);
+}
+
 /** The options that apply to a whole request, each with its default. */
 const REQUEST_DEFAULTS = Object.entries({ retain: "false", expires: undefined, qos: "1" });
 

@@ -3,8 +3,7 @@
 import { refuse } from "../base/options.js";
 import type { AnySchema } from "../messages/schema.js";
 import { topicPath } from "../requests/address.js";
-import type { Placement } from "../writes/write.js";
-import { isOrdered, type WaitOptions, type Writer } from "../writes/writer.js";
+import type { WaitOptions, Writer } from "../writes/writer.js";
 import { Batcher } from "./batcher.js";
 import {
   cancelRequest,
@@ -42,9 +41,6 @@ import {
 
 export type AnyBatch = BatchOptions & (DelayOptions | NoDelay) & AnySchema;
 
-/** The calls for a delayed message are never concurrent, because each replaces the previous one with its key. */
-const ONE_AT_A_TIME = { isConcurrent: false };
-
 export class Publisher {
   readonly #writer: Writer;
   readonly #batcher: Batcher;
@@ -58,7 +54,7 @@ export class Publisher {
   async publish(topic: string, payload: Payload, options: AnyPublish): Promise<Published | Delayed> {
     if ("ifVersion" in options || isScheduled(options)) {
       const parts = { publish: [{ ...options, topic, payload }] };
-      return onlyResult(await this.commit(parts, options, isDelayed(options) ? ONE_AT_A_TIME : {}));
+      return onlyResult(await this.commit(parts, options));
     }
     const prepare = (): Promise<Publish> => publishOne(payload, options);
     return isDelayed(options)
@@ -72,11 +68,11 @@ export class Publisher {
     options: PublishOptions,
   ): Promise<Published> {
     // A generated reply topic takes no batches.
-    const isAlone = !topic || /^\$reply\//.test(topic) || !isOrdered(options);
-    if (isAlone) return publishedIn(await this.#sendAlone(topic, prepare, options));
+    if (!topic || /^\$reply\//.test(topic))
+      return publishedIn(await this.#sendAlone(topic, prepare, options));
     const hasCallersKey = (options.idempotencyKey ?? null) !== null;
     return this.#writer.enqueue([topic], options, { prepare }, (write, publish, queue) =>
-      this.#batcher.deliver(write, publish, hasCallersKey, queue),
+      this.#batcher.deliver(write, topic, publish, hasCallersKey, queue),
     );
   }
 
@@ -92,13 +88,8 @@ export class Publisher {
     return batchIn(await this.#sendAlone(topic, prepare, options));
   }
 
-  commit(
-    parts: Transaction,
-    options: CallOptions,
-    placement: Pick<Placement, "isConcurrent"> = {},
-  ): Promise<Committed> {
+  commit(parts: Transaction, options: CallOptions): Promise<Committed> {
     return this.#writer.run(queuesOf(parts), options, {
-      ...placement,
       prepare: () => transactionRequest(parts, options),
       send: commit,
     });
@@ -106,7 +97,6 @@ export class Publisher {
 
   cancelDelayed(topic: string, key: string, options: WaitOptions): Promise<unknown> {
     return this.#writer.run(delayedQueue(topic, key), options, {
-      ...ONE_AT_A_TIME,
       prepare: () => ({}),
       send: (ask, _, timeoutMs) => ask(cancelRequest(topic, key), timeoutMs),
     });
@@ -127,7 +117,6 @@ export class Publisher {
   ): Promise<Delayed> {
     const path = topicPath(topic, "/messages");
     return this.#writer.run(delayedQueue(topic, options.key), options, {
-      ...ONE_AT_A_TIME,
       prepare,
       send: async (ask, publish, timeoutMs) => {
         const query = { ...publish.query, ...delayQuery(options) };

@@ -95,9 +95,8 @@ export interface CallOptions {
   /** How long the client waits for earlier writes and retries, in milliseconds. Defaults to 60,000. */
   readonly timeoutMs?: number;
   /**
-   * Whether the call waits for its user's earlier writes to the topic. By default it does, unless it could then
-   * time out or stay unsent, and except that consecutive transactions, patches and batches run concurrently. With
-   * `true` it always waits. With `false` it is sent immediately, in a request of its own.
+   * Calls to one topic are stored in call order. With `false`, a call is instead sent immediately, in a request of
+   * its own. With `true`, it stays unsent if its turn has not come when the client closes or its page is left.
    */
   readonly ordered?: boolean;
 }

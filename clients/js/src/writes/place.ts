@@ -1,106 +1,82 @@
 /** The call order of unfinished writes, as doubly linked lists. A write is in one list for each of its topics. */
 
-interface Link<Item> {
-  readonly topic: string;
-  readonly place: Place<Item>;
-  /** The item's user, once it is certain. Walks skip other users' items, of which there may be thousands. */
-  user: string | undefined;
-  previous: Link<Item> | undefined;
-  next: Link<Item> | undefined;
-  /** The nearest earlier item that is not concurrent. It lets a concurrent item skip thousands of its kind. */
-  previousSerial: Link<Item> | undefined;
+export interface Queued {
+  /** Whether later items need not wait for this one. It then leaves each list as soon as it is first there. */
+  readonly isIgnored: boolean;
+  /** Called when the item has become the first of a list. */
+  onFirst(): void;
 }
 
-/** The end of each topic's list. */
-export type Lists<Item> = Map<string, Link<Item>>;
+interface Link<Item extends Queued> {
+  readonly place: Place<Item>;
+  readonly list: List<Item>;
+  previous: Link<Item> | undefined;
+  next: Link<Item> | undefined;
+}
+
+/** One topic's items, with the totals that are limited. */
+export class List<Item extends Queued> {
+  first: Link<Item> | undefined;
+  last: Link<Item> | undefined;
+  writes = 0;
+  bytes = 0;
+  readonly onEmpty: () => void;
+
+  constructor(onEmpty: () => void) {
+    this.onEmpty = onEmpty;
+  }
+}
 
 /** One item's position in the lists of its topics. */
-export class Place<Item> {
-  readonly isConcurrent: boolean;
-  isRemoved = false;
-  readonly #lists: Lists<Item>;
+export class Place<Item extends Queued> {
   readonly #item: Item;
-  readonly #links: readonly Link<Item>[];
+  #links: readonly Link<Item>[];
 
-  /** Appends an item to each topic's list. Concurrent items have no order among themselves. */
-  constructor(lists: Lists<Item>, topics: readonly string[], item: Item, isConcurrent: boolean) {
-    this.#lists = lists;
+  /** Appends an item to each list. */
+  constructor(lists: readonly List<Item>[], item: Item) {
     this.#item = item;
-    this.isConcurrent = isConcurrent;
-    this.#links = topics.map((topic) => {
-      const previous = lists.get(topic);
-      const previousSerial = previous?.place.isConcurrent ? Place.#serialBefore(previous) : previous;
-      const link: Link<Item> = {
-        topic,
-        place: this,
-        user: undefined,
-        previous,
-        previousSerial,
-        next: undefined,
-      };
-      if (previous !== undefined) previous.next = link;
-      lists.set(topic, link);
+    this.#links = lists.map((list) => {
+      const link: Link<Item> = { place: this, list, previous: list.last, next: undefined };
+      if (list.last === undefined) list.first = link;
+      else list.last.next = link;
+      list.last = link;
       return link;
     });
   }
 
-  setUser(user: string | undefined): void {
-    for (const link of this.#links) link.user = user;
+  get lists(): readonly List<Item>[] {
+    return this.#links.map(({ list }) => list);
   }
 
-  /** Returns the nearest earlier item that matches, in the first topic that has one. */
-  findEarlier(matches: (item: Item) => boolean): Item | undefined {
-    for (const own of this.#links)
-      for (let link = this.#before(own, own); link !== undefined; link = this.#before(link, own))
-        if (matches(link.place.#item)) return link.place.#item;
-    return undefined;
+  /** The first item of each list in which this one has to wait. */
+  get blockers(): readonly Item[] {
+    return this.#links.flatMap(({ previous, list: { first } }) =>
+      previous && first ? first.place.#item : [],
+    );
   }
 
-  /** Visits the earlier items of each topic, nearest first, for as long as `visit` returns true. */
-  walkEarlier(visit: (item: Item) => boolean): void {
-    for (const own of this.#links) {
-      let link = this.#before(own, own);
-      while (link !== undefined && visit(link.place.#item)) link = this.#before(link, own);
-    }
-  }
-
-  /** Yields the later items of the first topic. */
-  *later(): Generator<Item, void, void> {
-    const [own] = this.#links;
-    if (own === undefined) return;
-    for (let link = own.next; link !== undefined; link = link.next)
-      if (!areOthers(own, link)) yield link.place.#item;
+  /** Yields the earlier or later items of the first list that are not ignored, nearest first. */
+  *neighbours(side: "previous" | "next"): Generator<Item, void, void> {
+    for (let link = this.#links[0]?.[side]; link !== undefined; link = link[side])
+      if (!link.place.#item.isIgnored) yield link.place.#item;
   }
 
   remove(): void {
-    if (this.isRemoved) return;
-    this.isRemoved = true;
-    for (const link of this.#links) {
-      const { topic, previous, next } = link;
-      if (previous !== undefined) previous.next = next;
-      if (next !== undefined) next.previous = previous;
-      else if (previous !== undefined) this.#lists.set(topic, previous);
-      else this.#lists.delete(topic);
-      link.previous = undefined;
-      link.next = undefined;
-      link.previousSerial = Place.#serialBefore(link);
+    for (const link of this.#links) Place.#unlink(link);
+  }
+
+  static #unlink<Item extends Queued>(removed: Link<Item>): void {
+    for (let link: Link<Item> | undefined = removed; link !== undefined;) {
+      const { place, list, previous, next }: Link<Item> = link;
+      place.#links = place.#links.filter((other) => other !== link);
+      if (previous === undefined) list.first = next;
+      else previous.next = next;
+      if (next === undefined) list.last = previous;
+      else next.previous = previous;
+      if (list.first === undefined) list.onEmpty();
+      if (previous !== undefined || next === undefined) return;
+      next.place.#item.onFirst();
+      link = next.place.#item.isIgnored ? next : undefined;
     }
   }
-
-  #before(start: Link<Item>, own: Link<Item>): Link<Item> | undefined {
-    let link: Link<Item> | undefined = start;
-    do link = this.isConcurrent ? Place.#serialBefore(link) : link.previous;
-    while (link !== undefined && areOthers(own, link));
-    return link;
-  }
-
-  static #serialBefore<Item>({ previousSerial }: Link<Item>): Link<Item> | undefined {
-    let link = previousSerial;
-    while (link?.place.isRemoved) link = link.previousSerial;
-    return link;
-  }
-}
-
-function areOthers<Item>(one: Link<Item>, other: Link<Item>): boolean {
-  return one.user !== undefined && other.user !== undefined && one.user !== other.user;
 }

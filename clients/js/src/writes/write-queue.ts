@@ -12,10 +12,10 @@ import {
 } from "../browser/page-unload.js";
 import { usesCookie } from "../credentials/credentials.js";
 import { onUserChange } from "../tabs/login-changes.js";
-import type { Lists } from "./place.js";
-import type { Write } from "./write.js";
+import { List } from "./place.js";
+import { Write, type WriteOptions } from "./write.js";
 
-/** The maximum number of one user's unfinished writes to a topic. */
+/** The maximum number of unfinished writes to a topic, in one order. */
 export const WAITING_MAX = 100_000;
 const WAITING_BYTES_MAX = 256 * 1_024 * 1_024;
 /**
@@ -28,16 +28,10 @@ const CLOSE_WARNING =
 const UNLOAD_WARNING =
   "the page is being left, so writes that cannot share a request may be reordered: await them first";
 
-interface Usage {
-  writes: number;
-  bytes: number;
-}
-
 export class WriteQueue {
-  readonly lists: Lists<Write> = new Map();
   readonly #writes = new Set<Write>();
-  /** What each user has waiting for each topic. */
-  readonly #usage = new Map<string, Map<string, Usage>>();
+  /** The unfinished writes, by `Callers.orderName` and then by topic. */
+  readonly #orders = new Map<string, Map<string, List<Write>>>();
   /** These remove the listeners that the queue has in a page while it is not idle. */
   #stopWatchingPage: (() => void) | undefined;
   #stopWatchingCookie: (() => void) | undefined;
@@ -51,13 +45,21 @@ export class WriteQueue {
     return [...this.#writes].flatMap(({ topics }) => topics);
   }
 
-  add(write: Write): void {
+  /** Creates a write, and gives it its place behind the unfinished writes to its topics. */
+  add(options: WriteOptions): Write {
+    const { orderName } = options.author.callers;
+    const lists = options.topics.flatMap((topic) => {
+      const list = this.#orders.get(orderName)?.get(topic);
+      return list ?? (options.isIgnored ? [] : this.#newList(orderName, topic));
+    });
+    const write = new Write(lists, options);
     if (page.document !== undefined) this.#watch(write);
     this.#writes.add(write);
     write.onEnd(() => {
       this.#writes.delete(write);
       if (this.isIdle) this.#stopWatching();
     });
+    return write;
   }
 
   /** Called when a write has its token and its request. */
@@ -68,28 +70,22 @@ export class WriteQueue {
     this.#leavePage([write]);
   }
 
-  /** Counts a write against its user's limits until it ends. Throws `queue_full`. */
+  /** Counts a write against the limits of its topics until it ends. Throws `queue_full`. */
   reserve(write: Write, bytes: number): void {
-    const { user } = write.author;
-    const byTopic = this.#usage.get(user) ?? new Map<string, Usage>();
-    for (const topic of write.topics) {
-      const usage = byTopic.get(topic) ?? { writes: 0, bytes: 0 };
-      if (usage.writes >= WAITING_MAX || usage.bytes + bytes > WAITING_BYTES_MAX) throw queueFull();
-      this.#usage.set(user, byTopic.set(topic, usage));
-      usage.writes += 1;
-      usage.bytes += bytes;
+    for (const list of write.place.lists) {
+      if (list.writes >= WAITING_MAX || list.bytes + bytes > WAITING_BYTES_MAX) throw queueFull();
+      list.writes += 1;
+      list.bytes += bytes;
       write.onEnd(() => {
-        usage.writes -= 1;
-        usage.bytes -= bytes;
-        if (usage.writes === 0) byTopic.delete(topic);
-        if (byTopic.size === 0) this.#usage.delete(user);
+        list.writes -= 1;
+        list.bytes -= bytes;
       });
     }
   }
 
-  /** Returns the number of topics that a user is writing to. */
-  topicCount(user: string): number {
-    return this.#usage.get(user)?.size ?? 1;
+  /** Returns the number of topics that have unfinished writes in the same order as `write`. */
+  topicCount({ author }: Write): number {
+    return this.#orders.get(author.callers.orderName)?.size ?? 1;
   }
 
   /** Returns the writes that a closing client or view has to finish. */
@@ -116,6 +112,16 @@ export class WriteQueue {
         clearTimeout(timer);
       },
     };
+  }
+
+  #newList(orderName: string, topic: string): List<Write> {
+    const lists = this.#orders.get(orderName) ?? new Map<string, List<Write>>();
+    const list = new List<Write>(() => {
+      lists.delete(topic);
+      if (lists.size === 0) this.#orders.delete(orderName);
+    });
+    this.#orders.set(orderName, lists.set(topic, list));
+    return list;
   }
 
   #watch({ author }: Write): void {

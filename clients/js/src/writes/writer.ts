@@ -1,6 +1,5 @@
 /** Takes the writes of one client or view through their steps: the token, the request, the turn and the attempts. */
 
-import { JangadaError } from "../base/errors.js";
 import type { Backlog } from "../base/lifetime.js";
 import type { RequestLocal } from "../base/request-local.js";
 import { isUnloading, keepaliveBudget } from "../browser/page-unload.js";
@@ -10,7 +9,7 @@ import { type AskWithFailover, askAt, TIMEOUT_MS } from "../requests/ask.js";
 import { byteLength, type Request } from "../requests/exchange.js";
 import type { Nodes } from "../requests/nodes.js";
 import { type AttemptSignals, Retries } from "./retries.js";
-import { type Placement, unsentReason, Write } from "./write.js";
+import { unsentReason, type Write, type WriteOptions } from "./write.js";
 import type { WriteQueue } from "./write-queue.js";
 
 export interface WaitOptions {
@@ -21,7 +20,7 @@ export interface WaitOptions {
 
 type Body = Pick<Request, "body">;
 
-interface Preparation<Prepared> extends Omit<Placement, "isStrict"> {
+interface Preparation<Prepared> extends Pick<WriteOptions, "isIgnored"> {
   /** Builds the request. The write already has its place, so a slow validator or file does not change the order. */
   prepare(): Prepared | Promise<Prepared>;
   /** Decides how long a failing token function is retried. The default is the call's timeout. */
@@ -34,7 +33,7 @@ interface Steps<Prepared, Result> extends Preparation<Prepared> {
 }
 
 /** The steps of a call that only waits for earlier writes. It runs application code, which may itself publish. */
-export const AFTER_EARLIER = { isIgnored: true, isConcurrent: false, prepare: () => ({}) } as const;
+export const AFTER_EARLIER = { isIgnored: true, prepare: () => ({}) } as const;
 
 export class Writer {
   readonly nodes: Nodes;
@@ -62,19 +61,15 @@ export class Writer {
     return this.#queue.current.backlog(({ author }) => !callers.isView || author.callers === callers);
   }
 
-  /**
-   * Sends a write in its turn. By default it is concurrent unless `ordered` is true, because one request at a
-   * time would limit a topic to one call for each round trip.
-   */
+  /** Sends a write in its turn, in a request of its own. */
   run<Prepared extends Body, Result>(
     topics: readonly string[],
     options: WaitOptions,
     steps: Steps<Prepared, Result>,
   ): Promise<Result> {
-    const preparation = { isConcurrent: !isStrict(options), ...steps };
-    return this.enqueue(topics, options, preparation, async (write, request, queue) => {
+    return this.enqueue(topics, options, steps, async (write, request, queue) => {
       // Bytes are limited only while they wait, because a request that starts at once is the network's concern.
-      if (!steps.isIgnored) queue.reserve(write, write.previous === undefined ? 0 : write.bytes);
+      if (!steps.isIgnored) queue.reserve(write, write.isBehind ? write.bytes : 0);
       await write.turn();
       if (write.isOver) throw unsentReason(write.signal);
       write.start();
@@ -86,22 +81,20 @@ export class Writer {
   async enqueue<Prepared extends Body, Result>(
     topics: readonly string[],
     options: WaitOptions,
-    { prepare, identify, isConcurrent = false, isIgnored = false }: Preparation<Prepared>,
+    { prepare, identify, isIgnored = false }: Preparation<Prepared>,
     deliver: (write: Write, request: Prepared, queue: WriteQueue) => Promise<Result>,
   ): Promise<Result> {
     const { signal = new AbortController().signal, timeoutMs = TIMEOUT_MS } = options;
     signal.throwIfAborted();
     const queue = this.#queue.current;
-    const write = new Write(queue.lists, {
+    const write = queue.add({
       author: new Author(this.#callers),
       topics: isOrdered(options) ? [...new Set(topics.map(String))] : [],
       signal,
       timeoutMs: Number(timeoutMs),
       isStrict: isStrict(options),
-      isConcurrent,
       isIgnored,
     });
-    queue.add(write);
     try {
       const tryFor = (ms: number): Promise<void> => this.#identify(write, ms);
       const identified = write.author.isIdentified
@@ -125,12 +118,12 @@ export class Writer {
   async #identify(write: Write, timeoutMs: number): Promise<void> {
     const retries = new Retries(this.nodes);
     const attempt = async (): Promise<void> => {
-      if (!write.isOver) await noting(write, write.author.identify(write.signal));
+      if (!write.isOver) await write.author.identify(write.signal);
     };
     write.retries = retries;
     write.onEnd(() => retries.resend());
     await retries.run(attempt, performance.now() + timeoutMs, write.signal);
-    write.onIdentified();
+    write.retries = undefined;
   }
 
   /** Returns a function that sends a write's requests as its author. */
@@ -145,7 +138,7 @@ export class Writer {
         );
       const attempt = (): Promise<unknown> => {
         if (isUnloading()) keepaliveBudget.spend(byteLength(request.body), [write]);
-        return noting(write, retries.attempt(sendTo, signal));
+        return retries.attempt(sendTo, signal);
       };
       write.retries = retries;
       return retries.run(attempt, performance.now() + Number(timeoutMs), signal);
@@ -153,15 +146,7 @@ export class Writer {
   }
 }
 
-/** Tells a write if an attempt fails, because later writes may then stop waiting for it. */
-function noting<Result>(write: Write, attempt: Promise<Result>): Promise<Result> {
-  return attempt.catch((failure: unknown) => {
-    if (failure instanceof JangadaError) write.onFailedAttempt(failure);
-    throw failure;
-  });
-}
-
-export function isOrdered({ ordered }: WaitOptions): boolean {
+function isOrdered({ ordered }: WaitOptions): boolean {
   return String(ordered) !== "false";
 }
 
